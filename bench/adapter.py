@@ -32,10 +32,10 @@ from tests.support.harness.adapter import (
 
 WORKLOADS: Final = 1_000
 MEMBERS: Final = 10
-ANSWERS: Final = 8_000
+REQUESTS: Final = 8_000
 REFRESH_S: Final = 0.5
 """Ten times the usual rate, so that a short run includes cache refreshes."""
-WARM: Final = 200
+WARMUP_REQUESTS: Final = 200
 
 
 class CachingPrometheus(FakePrometheus):
@@ -43,14 +43,14 @@ class CachingPrometheus(FakePrometheus):
 
     def __init__(self) -> None:
         super().__init__()
-        self._kept: dict[str, PromReply] = {}
+        self._cache: dict[str, PromReply] = {}
 
     def reply(self, form: Mapping[str, list[str]]) -> PromReply:
         query = form["query"][0]
-        self.asked.append(query)
-        if query not in self._kept:
-            self._kept[query] = super().reply(form)
-        return self._kept[query]
+        self.queries.append(query)
+        if query not in self._cache:
+            self._cache[query] = super().reply(form)
+        return self._cache[query]
 
 
 def measure() -> Iterator[Figure]:
@@ -69,42 +69,45 @@ def _export(api: FakePrometheus) -> None:
 
 
 async def _run(folder: Path, api: FakePrometheus) -> list[Figure]:
-    authority = FakeAuthApi()
+    auth_api = FakeAuthApi()
     for workload in range(WORKLOADS):
-        authority.scale(f"w{workload}", replicas=MEMBERS, running=MEMBERS)
-    served = [replace(each, metric=replace(each.metric, refresh_s=REFRESH_S)) for each in SERVED]
-    async with running_adapter(folder, authority, api, served=served) as adapter:
-        return await _figures(adapter, api)
+        auth_api.scale(f"w{workload}", replicas=MEMBERS, running=MEMBERS)
+    served = [replace(item, metric=replace(item.metric, refresh_s=REFRESH_S)) for item in SERVED]
+    async with running_adapter(folder, auth_api, api, served=served) as adapter:
+        return await _measure(adapter, api)
 
 
-async def _figures(adapter: RunningAdapter, api: FakePrometheus) -> list[Figure]:
+async def _measure(adapter: RunningAdapter, api: FakePrometheus) -> list[Figure]:
     paths = [
         value_path(metric, query=f"labelSelector=hpa_target_name%3Dw{workload}")
         for workload in range(WORKLOADS)
         for metric in (E, S)
     ]
-    await time_requests(adapter, paths[:WARM])
+    await time_requests(adapter, paths[:WARMUP_REQUESTS])
     gc.collect()
     reset_peak()
-    begun_s, cpu_s, queries = time.perf_counter(), time.process_time(), len(api.asked)
+    started_s, cpu_s, queries = time.perf_counter(), time.process_time(), len(api.queries)
     latencies = sorted(
-        await time_requests(adapter, [paths[i % len(paths)] for i in range(ANSWERS)])
+        await time_requests(adapter, [paths[i % len(paths)] for i in range(REQUESTS)])
     )
-    wall_s, spent_s = time.perf_counter() - begun_s, time.process_time() - cpu_s
-    pages = sorted(await time_requests(adapter, [f"{ROOT}", "/apis"] * 100))
-    how = f"{ANSWERS:,} requests for {WORKLOADS:,} workloads with {MEMBERS} members, over TLS"
+    wall_s, spent_s = time.perf_counter() - started_s, time.process_time() - cpu_s
+    discovery = sorted(await time_requests(adapter, [f"{ROOT}", "/apis"] * 100))
+    note = f"{REQUESTS:,} requests for {WORKLOADS:,} workloads with {MEMBERS} members, over TLS"
     return [
-        Figure("throughput", ANSWERS / spent_s, "/s", f"per CPU second, client included; {how}"),
-        Figure("p50", latencies[len(latencies) // 2] * 1e3, "ms", how),
-        Figure("p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how),
+        Figure("throughput", REQUESTS / spent_s, "/s", f"per CPU second, client included; {note}"),
+        Figure("p50", latencies[len(latencies) // 2] * 1e3, "ms", note),
+        Figure("p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", note),
         Figure(
             "queries",
-            (len(api.asked) - queries) / wall_s,
+            (len(api.queries) - queries) / wall_s,
             "/s",
             f"to Prometheus, over {wall_s:.1f} s",
         ),
         Figure(
-            "discovery, p99", pages[len(pages) * 99 // 100] * 1e3, "ms", "both discovery endpoints"
+            "discovery, p99",
+            discovery[len(discovery) * 99 // 100] * 1e3,
+            "ms",
+            "both discovery endpoints",
         ),
         Figure("memory", peak_mib(), "MiB", "client, API server and Prometheus included"),
     ]
@@ -118,12 +121,12 @@ async def time_requests(adapter: RunningAdapter, paths: list[str]) -> list[float
     )
     latencies = []
     for path in paths:
-        begun_s = time.perf_counter()
+        started_s = time.perf_counter()
         writer.write(f"GET {path} HTTP/1.1\r\nHost: x\r\n{HPA}\r\n".encode())
         head = await reader.readuntil(b"\r\n\r\n")
         size = int(head.lower().partition(b"content-length:")[2].split(b"\r\n")[0])
         await reader.readexactly(size)
-        latencies.append(time.perf_counter() - begun_s)
+        latencies.append(time.perf_counter() - started_s)
         assert head.startswith(b"HTTP/1.1 200"), head
     writer.close()
     await writer.wait_closed()

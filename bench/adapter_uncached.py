@@ -20,8 +20,8 @@ from tests.support.fakes.prometheus_api import FakePrometheus
 from tests.support.harness.adapter import SERVED, E, FakeAuthApi, S, running_adapter, value_path
 from tests.support.harness.prometheus import real_prometheus
 
-ANSWERS: Final = 100
-NO_TIME_S: Final = 1e-9
+REQUESTS: Final = 100
+REFRESH_S: Final = 1e-9
 SCRAPE: Final = "5s"
 
 
@@ -31,7 +31,7 @@ def measure() -> Iterator[Figure]:
         return
     with (
         tempfile.TemporaryDirectory() as folder,
-        real_prometheus(program, Path(folder), _metrics_text(), every=SCRAPE) as url,
+        real_prometheus(program, Path(folder), _metrics_text(), interval=SCRAPE) as url,
     ):
         api = FakePrometheus()
         api.url = url
@@ -39,23 +39,23 @@ def measure() -> Iterator[Figure]:
 
 
 async def _run(folder: Path, api: FakePrometheus) -> list[Figure]:
-    authority = FakeAuthApi()
+    auth_api = FakeAuthApi()
     for workload in range(WORKLOADS):
-        authority.scale(f"w{workload}", replicas=MEMBERS, running=MEMBERS)
-    served = [replace(each, metric=replace(each.metric, refresh_s=NO_TIME_S)) for each in SERVED]
-    async with running_adapter(folder, authority, api, served=served) as adapter:
+        auth_api.scale(f"w{workload}", replicas=MEMBERS, running=MEMBERS)
+    served = [replace(item, metric=replace(item.metric, refresh_s=REFRESH_S)) for item in SERVED]
+    async with running_adapter(folder, auth_api, api, served=served) as adapter:
         paths = [
             value_path((E, S)[number % 2], query=f"labelSelector=hpa_target_name%3Dw{number * 7}")
-            for number in range(ANSWERS)
+            for number in range(REQUESTS)
         ]
         await time_requests(adapter, paths[:2])
-        begun_s = time.perf_counter()
-        taken = sorted(await time_requests(adapter, paths))
-        wall_s = time.perf_counter() - begun_s
-    how = f"{WORKLOADS:,} workloads of {MEMBERS} members; {ANSWERS} requests in {wall_s:.1f} s"
+        started_s = time.perf_counter()
+        latencies = sorted(await time_requests(adapter, paths))
+        wall_s = time.perf_counter() - started_s
+    note = f"{WORKLOADS:,} workloads of {MEMBERS} members; {REQUESTS} requests in {wall_s:.1f} s"
     return [
-        Figure("p50", taken[len(taken) // 2] * 1e3, "ms", how),
-        Figure("p99", taken[len(taken) * 99 // 100] * 1e3, "ms", how),
+        Figure("p50", latencies[len(latencies) // 2] * 1e3, "ms", note),
+        Figure("p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", note),
     ]
 
 

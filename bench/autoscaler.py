@@ -53,36 +53,36 @@ def _run(workload: Callable[[], Any]) -> list[Figure]:
 async def _scale_up() -> list[Figure]:
     template = decode_node(msgspec.json.encode(_plain_node(0)), DecodeCache())
     group = NodeGroup(name="g", max_size=1000, template=template)
-    world = _World([], (_plain_pod(index, 200) for index in range(50_000)))
-    world.provided = [ProviderGroup(group=group, target=0)]
-    controller = await world.start(AutoscalerSettings())
+    backend = _FakeBackend([], (_plain_pod(index, 200) for index in range(50_000)))
+    backend.provider_groups = [ProviderGroup(group=group, target=0)]
+    controller = await backend.start(AutoscalerSettings())
     took_s = await _cpu_s(controller.run_once())
-    assert world.provided[0].target == 1000
-    again_s = await _cpu_s(controller.run_once())
-    how = f"Cluster Autoscaler: 14.9 s; the next loop, with 1,000 upcoming nodes: {again_s:.2f} s"
-    return [Figure("50,000 pods onto 1,000 new nodes", took_s, "s", how)]
+    assert backend.provider_groups[0].target == 1000
+    next_s = await _cpu_s(controller.run_once())
+    note = f"Cluster Autoscaler: 14.9 s; the next loop, with 1,000 upcoming nodes: {next_s:.2f} s"
+    return [Figure("50,000 pods onto 1,000 new nodes", took_s, "s", note)]
 
 
 async def _scale_down() -> list[Figure]:
     pods = (_plain_pod(index, 100, f"n{index % 2000}") for index in range(80_000))
-    world = _World(map(_plain_node, range(2000)), pods)
-    world.provided = [_group("g", [f"n{index}" for index in range(2000)])]
+    backend = _FakeBackend(map(_plain_node, range(2000)), pods)
+    backend.provider_groups = [_group("g", [f"n{index}" for index in range(2000)])]
     options = ScaleDownOptions(unneeded_s=0, parallelism_max=2000, drain_parallelism_max=2000)
-    controller = await world.start(AutoscalerSettings(scale_down=options))
+    controller = await backend.start(AutoscalerSettings(scale_down=options))
     started_s = time.process_time()
     await controller.run_once()
     await asyncio.sleep(0)  # The drains taint their nodes.
     took_s = time.process_time() - started_s
-    assert world.tainted == 1200, world.tainted
-    how = "until 1,200 nodes are tainted; Cluster Autoscaler: 17.6 s"
-    return [Figure("scale-down of 2,000 nodes to 800", took_s, "s", how)]
+    assert backend.tainted == 1200, backend.tainted
+    note = "until 1,200 nodes are tainted; Cluster Autoscaler: 17.6 s"
+    return [Figure("scale-down of 2,000 nodes to 800", took_s, "s", note)]
 
 
 async def _large() -> list[Figure]:
     def node(index: int) -> Json:
-        made = clusters.node(index, 20)
-        made["metadata"]["name"] = made["spec"]["providerID"] = f"n{index}"
-        return made
+        item = clusters.node(index, 20)
+        item["metadata"]["name"] = item["spec"]["providerID"] = f"n{index}"
+        return item
 
     def pod(index: int) -> Json:
         host, slot = divmod(index, 30)
@@ -94,37 +94,39 @@ async def _large() -> list[Figure]:
         )
 
     shapes = clusters.shapes(100)
-    world = _World(map(node, range(5000)), map(pod, range(150_000)))
-    world.provided = [_group(f"g{g}", [f"n{n}" for n in range(g, 5000, 20)]) for g in range(20)]
-    controller = await world.start(AutoscalerSettings())
+    backend = _FakeBackend(map(node, range(5000)), map(pod, range(150_000)))
+    backend.provider_groups = [
+        _group(f"g{g}", [f"n{n}" for n in range(g, 5000, 20)]) for g in range(20)
+    ]
+    controller = await backend.start(AutoscalerSettings())
     await controller.run_once()
     idle_s = min([await _cpu_s(controller.run_once()) for _ in range(3)])
     for index in range(100):
-        world.send_pod("DELETED", pod(index * 30))
+        backend.send_pod("DELETED", pod(index * 30))
     await asyncio.sleep(0.1)
     changed_s = await _cpu_s(controller.run_once())
     running = asyncio.create_task(controller.run())
     await asyncio.sleep(0.5)
     started_s = time.perf_counter()
     pending = clusters.pod(150_000, shapes[0] | {"cpu": "100", "gpumem": 8000}, placed=None)
-    world.send_pod("ADDED", pending | {"status": UNSCHEDULABLE})
-    await asyncio.wait_for(world.increased.wait(), 60)
+    backend.send_pod("ADDED", pending | {"status": UNSCHEDULABLE})
+    await asyncio.wait_for(backend.increased.wait(), 60)
     latency_s = time.perf_counter() - started_s
     running.cancel()
-    how = "5,000 nodes of 8 GPUs in 20 groups, 150,000 GPU pods"
+    note = "5,000 nodes of 8 GPUs in 20 groups, 150,000 GPU pods"
     return [
-        Figure("nothing changed", idle_s * 1000, "ms", how),
-        Figure("100 pods changed", changed_s * 1000, "ms", how),
-        Figure("unschedulable pod to provider call", latency_s, "s", f"{how}; wall time"),
-        Figure("peak memory", peak_mib(), "MiB", how),
+        Figure("nothing changed", idle_s * 1000, "ms", note),
+        Figure("100 pods changed", changed_s * 1000, "ms", note),
+        Figure("unschedulable pod to provider call", latency_s, "s", f"{note}; wall time"),
+        Figure("peak memory", peak_mib(), "MiB", note),
     ]
 
 
-class _World:
+class _FakeBackend:
     """The API transport and the provider."""
 
     def __init__(self, nodes: Iterable[Json], pods: Iterable[Json]) -> None:
-        self.provided: list[ProviderGroup] = []
+        self.provider_groups: list[ProviderGroup] = []
         self.increased = asyncio.Event()
         self.tainted = 0
         self._lists = {"/api/v1/nodes": iter(nodes), "/api/v1/pods": iter(pods)}
@@ -147,7 +149,7 @@ class _World:
             informers=informers,
             settings=settings,
             clock=clock,
-            calendar=MachineWallClock(),
+            wall_clock=MachineWallClock(),
             rng=rng,
             log=log,
         )
@@ -177,11 +179,14 @@ class _World:
     async def groups(self, _nodes: object) -> list[ProviderGroup]:
         """Return new records each time, as a real provider does."""
         return [
-            replace(each, instances=tuple(map(replace, each.instances))) for each in self.provided
+            replace(item, instances=tuple(map(replace, item.instances)))
+            for item in self.provider_groups
         ]
 
     async def increase_size(self, group: ProviderGroup, count: int) -> None:
-        self.provided[self.provided.index(group)] = replace(group, target=group.target + count)
+        self.provider_groups[self.provider_groups.index(group)] = replace(
+            group, target=group.target + count
+        )
         self.increased.set()
 
 
@@ -192,7 +197,7 @@ async def _cpu_s(work: Awaitable[None]) -> float:
 
 
 def _group(name: str, ids: list[str]) -> ProviderGroup:
-    instances = tuple(Instance(id=each) for each in ids)
+    instances = tuple(Instance(id=instance_id) for instance_id in ids)
     return ProviderGroup(
         group=NodeGroup(name=name, max_size=5000), target=len(ids), instances=instances
     )

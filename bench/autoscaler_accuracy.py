@@ -37,7 +37,7 @@ def main():
             row = (seed, pool, sizes, len(pods), *measure(sandbox, pods))
             print("|", " | ".join(map(str, row)), "|", flush=True)
             sandbox.delete_pods()
-            sandbox.plane.ask("DELETE", NODES)
+            sandbox.plane.request("DELETE", NODES)
 
 
 def workload(seed):
@@ -68,11 +68,11 @@ def measure(sandbox, pods):
         sandbox.plane.create(PODS, pod)
     eventually(
         lambda: by_name(sandbox.plane, PODS).values(),
-        lambda found: all("conditions" in each["status"] for each in found),
+        lambda objects: all("conditions" in pod["status"] for pod in objects),
     )
     os.kill(autoscaler, signal.SIGCONT)
     sandbox.wait_for_pods(len(pods))
-    used = {each["spec"]["nodeName"] for each in by_name(sandbox.plane, PODS).values()}
+    used = {pod["spec"]["nodeName"] for pod in by_name(sandbox.plane, PODS).values()}
     log = sandbox.plane.processes.log("autoscaler").read_text()
     planned = int(re.findall(r"size set to (\d+) instead of 0", log)[-1])
     return planned, len(sandbox.nodes()), len(used)

@@ -42,44 +42,48 @@ class NoOpCluster(MemoryCluster):
 
 
 def measure() -> Iterator[Figure]:
-    for nodes, named in PEER_MS:
-        yield from asyncio.run(_by_names(nodes, named))
+    for nodes, candidates in PEER_MS:
+        yield from asyncio.run(_by_names(nodes, candidates))
         gc.collect()
     yield from asyncio.run(_full_nodes())
 
 
-async def _by_names(nodes: int, named: int) -> list[Figure]:
-    world = SchedulerFixture(nodes)
-    bodies = [body(index, NodeNames=world.called(named)) for index in range(CALLS + WARM_CALLS)]
-    latencies = sorted((await time_filter_calls(world, bodies))[WARM_CALLS:])
-    name = f"{nodes:,} nodes, {named:,} candidates"
-    how = f"{CALLS:,} calls; stored figure for HAMi, without HTTP: {PEER_MS[nodes, named]} ms"
+async def _by_names(nodes: int, candidates: int) -> list[Figure]:
+    fixture = SchedulerFixture(nodes)
+    bodies = [
+        body(index, NodeNames=fixture.candidate_names(candidates))
+        for index in range(CALLS + WARM_CALLS)
+    ]
+    latencies = sorted((await time_filter_calls(fixture, bodies))[WARM_CALLS:])
+    name = f"{nodes:,} nodes, {candidates:,} candidates"
+    note = f"{CALLS:,} calls; stored figure for HAMi, without HTTP: {PEER_MS[nodes, candidates]} ms"
     return [
-        Figure(f"{name}, p50", latencies[len(latencies) // 2] * 1e3, "ms", how),
-        Figure(f"{name}, p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how),
+        Figure(f"{name}, p50", latencies[len(latencies) // 2] * 1e3, "ms", note),
+        Figure(f"{name}, p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", note),
     ]
 
 
 async def _full_nodes() -> list[Figure]:
-    world = SchedulerFixture(5_000)
-    filling = "x" * WHOLE_NODE_BYTES
-    items = [{"metadata": {"name": name}, "status": filling} for name in world.names]
+    fixture = SchedulerFixture(5_000)
+    padding = "x" * WHOLE_NODE_BYTES
+    items = [{"metadata": {"name": name}, "status": padding} for name in fixture.names]
     bodies = [body(index, Nodes={"items": items}) for index in range(3)]
     size = len(bodies[0]) / 1e6
-    how = f"best of {len(bodies)}, {size:.0f} MB"
-    pause = LoopStallMonitor()
-    async with _serving(world) as listener:
+    note = f"best of {len(bodies)}, {size:.0f} MB"
+    monitor = LoopStallMonitor()
+    async with _serving(fixture) as listener:
         # Send from another thread: writing this much would itself stall the event loop.
         latencies = [
-            await pause.during(asyncio.to_thread(_time_post, listener, each)) for each in bodies
+            await monitor.during(asyncio.to_thread(_time_post, listener, payload))
+            for payload in bodies
         ]
     return [
-        Figure("5,000 full nodes", min(latencies), "s", how),
+        Figure("5,000 full nodes", min(latencies), "s", note),
         Figure(
             "longest event loop stall",
-            min(pause.longest_s) * 1e3,
+            min(monitor.longest_s) * 1e3,
             "ms",
-            f"thread CPU time; {how}",
+            f"thread CPU time; {note}",
         ),
     ]
 
@@ -102,22 +106,22 @@ class LoopStallMonitor:
         return task.result()
 
 
-def _time_post(listener: Listener, sent: bytes) -> float:
+def _time_post(listener: Listener, payload: bytes) -> float:
     """Return the latency of one call on a new connection."""
     with socket.create_connection((listener.host, listener.port)) as connection:
-        begun = time.perf_counter()
-        connection.sendall(_head(sent))
-        connection.sendall(sent)
-        answer, size = connection.makefile("rb"), 0
-        while line := answer.readline().strip():
+        started = time.perf_counter()
+        connection.sendall(_head(payload))
+        connection.sendall(payload)
+        response, size = connection.makefile("rb"), 0
+        while line := response.readline().strip():
             if line.startswith(b"content-length:"):
                 size = int(line.rpartition(b" ")[2])
-        assert answer.read(size).endswith(b'"Error":""}')
-        return time.perf_counter() - begun
+        assert response.read(size).endswith(b'"Error":""}')
+        return time.perf_counter() - started
 
 
-def _head(sent: bytes) -> bytes:
-    return b"POST /filter HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % len(sent)
+def _head(payload: bytes) -> bytes:
+    return b"POST /filter HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % len(payload)
 
 
 def body(index: int, **nodes: object) -> bytes:
@@ -127,25 +131,25 @@ def body(index: int, **nodes: object) -> bytes:
     return msgspec.json.encode({"Pod": pod, **nodes})
 
 
-async def time_filter_calls(world: SchedulerFixture, bodies: list[bytes]) -> list[float]:
+async def time_filter_calls(fixture: SchedulerFixture, bodies: list[bytes]) -> list[float]:
     """Return the latency of each call, sent sequentially on one connection."""
-    async with _serving(world) as listener:
+    async with _serving(fixture) as listener:
         return await _timed(listener, bodies)
 
 
 @asynccontextmanager
-async def _serving(world: SchedulerFixture) -> AsyncIterator[Listener]:
+async def _serving(fixture: SchedulerFixture) -> AsyncIterator[Listener]:
     """Run an extender on the fixture's scheduler."""
     process = ExtenderServer(
         NoOpCluster(ObjectStore()),
-        world.live,
+        fixture.live,
         settings=ExtenderSettings(),
         times=ExtenderClocks(MachineClock(), MachineWallClock()),
         log=_discard_log,
     )
     listener, stop = open_listener("127.0.0.1:0"), asyncio.Event()
     running = asyncio.create_task(process.run(Listeners(calls=listener), stop))
-    await process.scheduling.ready.wait()
+    await process.driver.ready.wait()
     gc.collect()
     gc.freeze()
     try:
@@ -159,17 +163,17 @@ async def _serving(world: SchedulerFixture) -> AsyncIterator[Listener]:
 async def _timed(listener: Listener, bodies: list[bytes]) -> list[float]:
     reader, writer = await asyncio.open_connection(listener.host, listener.port)
     latencies = []
-    for sent in bodies:
-        begun = time.perf_counter()
-        writer.write(_head(sent))
-        writer.write(sent)
+    for payload in bodies:
+        started = time.perf_counter()
+        writer.write(_head(payload))
+        writer.write(payload)
         head = await reader.readuntil(b"\r\n\r\n")
-        answer = await reader.readexactly(int(head.rpartition(b"content-length: ")[2].split()[0]))
-        latencies.append(time.perf_counter() - begun)
-        assert answer.endswith(b'"Error":""}'), answer
+        response = await reader.readexactly(int(head.rpartition(b"content-length: ")[2].split()[0]))
+        latencies.append(time.perf_counter() - started)
+        assert response.endswith(b'"Error":""}'), response
     writer.close()
     return latencies
 
 
-def _discard_log(event: str, *, is_fault: bool = False, **facts: object) -> None:
-    del event, is_fault, facts
+def _discard_log(event: str, *, is_fault: bool = False, **fields: object) -> None:
+    del event, is_fault, fields

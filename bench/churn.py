@@ -48,44 +48,44 @@ class Placer(Protocol):
 
     def place(self, pod: int, uid: int) -> bool: ...
 
-    def leave(self, uid: int) -> None: ...
+    def release(self, uid: int) -> None: ...
 
 
 class ChurnResult(NamedTuple):
     """Rejected GPU demand and mean allocation, in percent."""
 
-    refused_pct: float
+    rejected_pct: float
     allocated_pct: float
 
 
 class PublishedPlacer:
     """A published policy, extended with pod removal."""
 
-    def __init__(self, found: TraceWorkload, name: str, seed: int) -> None:
-        self._shapes = [shape_of(pod) for pod in found.pods]
-        self._state = TraceCluster(found.nodes)
-        measure, rng = FragmentationMeasure(found.typical), SplitMix64(seed, RandomStream.POLICY)
-        self._placing = PUBLISHED[name](
+    def __init__(self, workload: TraceWorkload, name: str, seed: int) -> None:
+        self._shapes = [shape_of(pod) for pod in workload.pods]
+        self._state = TraceCluster(workload.nodes)
+        measure, rng = FragmentationMeasure(workload.typical), SplitMix64(seed, RandomStream.POLICY)
+        self._policy = PUBLISHED[name](
             TraceContext(state=self._state, fragmentation=measure, rng=rng)
         )
-        self._tables = ScoreTables(self._state, self._placing)
-        self._held: dict[int, tuple[int, int, tuple[int, ...]]] = {}
+        self._tables = ScoreTables(self._state, self._policy)
+        self._placements: dict[int, tuple[int, int, tuple[int, ...]]] = {}
 
     def place(self, pod: int, uid: int) -> bool:
         """Place a pod and return whether it fit."""
         shape = self._shapes[pod]
         scores = self._tables.scores(shape)
-        row = self._placing.chosen(scores)
+        row = self._policy.chosen(scores)
         if scores[row] == REJECTED:
             return False
-        devices = self._placing.devices(shape, row)
+        devices = self._policy.devices(shape, row)
         self._state.take(row, shape, devices)
-        self._placing.moved(row)
-        self._held[uid] = (pod, row, devices)
+        self._policy.moved(row)
+        self._placements[uid] = (pod, row, devices)
         return True
 
-    def leave(self, uid: int) -> None:
-        pod, row, devices = self._held.pop(uid)
+    def release(self, uid: int) -> None:
+        pod, row, devices = self._placements.pop(uid)
         shape, state = self._shapes[pod], self._state
         state.cpu_free[row] += shape.cpu_milli
         state.memory_free[row] += shape.memory_mib
@@ -97,69 +97,69 @@ class PublishedPlacer:
         state.idle[row] = state.gpus_free[row].count(GPU_MILLI)
         state.total_free[row] += shape.total_milli
         state.log.append(row)
-        self._placing.moved(row)
+        self._policy.moved(row)
 
 
 def measure() -> Iterator[Figure]:
     for name in ("prod", *BASELINES):
-        found = run_churn("default", name, seed=42, load=LOAD)
-        how = f"{found.allocated_pct:.2f} % of all GPUs allocated, at a load of {LOAD:.0%}"
-        yield Figure(name, found.refused_pct, "% rejected", how)
+        result = run_churn("default", name, seed=42, load=LOAD)
+        note = f"{result.allocated_pct:.2f} % of all GPUs allocated, at a load of {LOAD:.0%}"
+        yield Figure(name, result.rejected_pct, "% rejected", note)
 
 
 def run_churn(trace: str, name: str, *, seed: int, load: float) -> ChurnResult:
-    found = seeded_workload(openb_nodes(), openb_pods(trace), seed=seed, tune=0)
-    path: Placer
+    workload = seeded_workload(openb_nodes(), openb_pods(trace), seed=seed, tune=0)
+    placer: Placer
     if name == "prod":
-        path = LivePath(found, RECOMMENDED_POLICIES)
+        placer = LivePath(workload, RECOMMENDED_POLICIES)
     elif name == "default":
-        path = LivePath(found, PlacementPolicies())
+        placer = LivePath(workload, PlacementPolicies())
     else:
-        path = PublishedPlacer(found, name, seed)
-    return _simulate(found, path, seed=seed, load=load)
+        placer = PublishedPlacer(workload, name, seed)
+    return _simulate(workload, placer, seed=seed, load=load)
 
 
-def _simulate(found: TraceWorkload, path: Placer, *, seed: int, load: float) -> ChurnResult:
+def _simulate(workload: TraceWorkload, placer: Placer, *, seed: int, load: float) -> ChurnResult:
     rng = np.random.default_rng(seed)
-    milli = np.array([pod.gpus * pod.gpu_milli for pod in found.pods])
-    rate = load * found.capacity.gpu_milli / milli.mean()
+    milli = np.array([pod.gpus * pod.gpu_milli for pod in workload.pods])
+    rate = load * workload.capacity.gpu_milli / milli.mean()
     count = int(rate * (WARMUP_LIVES + MEASURED_LIVES))
-    comes = np.cumsum(rng.exponential(1 / rate, count)).tolist()
-    stays = rng.exponential(1, count).tolist()
+    arrivals = np.cumsum(rng.exponential(1 / rate, count)).tolist()
+    lifetimes = rng.exponential(1, count).tolist()
     pods = rng.integers(len(milli), size=count).tolist()
-    leaving: list[tuple[float, int]] = []
-    used = asked = refused = 0
-    held, now = 0.0, float(WARMUP_LIVES)
-    for uid, (time, stay, pod) in enumerate(zip(comes, stays, pods, strict=True)):
-        while leaving and leaving[0][0] <= time:
-            left_at, gone = heapq.heappop(leaving)
-            held, now = held + used * max(left_at - now, 0), max(now, left_at)
-            used -= int(milli[pods[gone]])
-            path.leave(gone)
-        held, now = held + used * max(time - now, 0), max(now, time)
-        is_placed = path.place(pod, uid)
+    departures: list[tuple[float, int]] = []
+    used = requested = rejected = 0
+    area, now = 0.0, float(WARMUP_LIVES)
+    for uid, (time, lifetime, pod) in enumerate(zip(arrivals, lifetimes, pods, strict=True)):
+        while departures and departures[0][0] <= time:
+            end, ended = heapq.heappop(departures)
+            area, now = area + used * max(end - now, 0), max(now, end)
+            used -= int(milli[pods[ended]])
+            placer.release(ended)
+        area, now = area + used * max(time - now, 0), max(now, time)
+        is_placed = placer.place(pod, uid)
         if is_placed:
             used += int(milli[pod])
-            heapq.heappush(leaving, (time + stay, uid))
+            heapq.heappush(departures, (time + lifetime, uid))
         if time > WARMUP_LIVES:
-            asked += int(milli[pod])
-            refused += 0 if is_placed else int(milli[pod])
+            requested += int(milli[pod])
+            rejected += 0 if is_placed else int(milli[pod])
     lives = max(now - WARMUP_LIVES, 1e-9)
-    return ChurnResult(100 * refused / asked, 100 * held / lives / found.capacity.gpu_milli)
+    return ChurnResult(100 * rejected / requested, 100 * area / lives / workload.capacity.gpu_milli)
 
 
-def main(words: list[str]) -> None:
+def main(args: list[str]) -> None:
     """Print the means of several seeds for one trace and load."""
     defaults = ("default", "0.95", "42-44", ",".join(("prod", "default", *PUBLISHED)))
-    trace, load, seeds, names = [*words, *defaults[len(words) :]]
+    trace, load, seeds, names = [*args, *defaults[len(args) :]]
     first, last = map(int, seeds.split("-"))
     for name in names.split(","):
-        found = [
+        results = [
             run_churn(trace, name, seed=seed, load=float(load)) for seed in range(first, last + 1)
         ]
-        refused, allocated = np.mean(found, axis=0)
-        by_seed = " ".join(f"{each.refused_pct:.2f}" for each in found)
-        print(f"{name:14s} allocated {allocated:5.2f} % rejected {refused:5.2f} % ({by_seed})")
+        rejected, allocated = np.mean(results, axis=0)
+        by_seed = " ".join(f"{run.rejected_pct:.2f}" for run in results)
+        print(f"{name:14s} allocated {allocated:5.2f} % rejected {rejected:5.2f} % ({by_seed})")
 
 
 if __name__ == "__main__":

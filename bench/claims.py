@@ -38,14 +38,14 @@ def measure() -> Iterator[Figure]:
             InputSource("cluster.json", json.dumps(cluster(nodes, pods)).encode()),
             InputSource("groups.json", json.dumps(GROUPS).encode()),
         ]
-        found = decode(sources)
-        spent_s = cpu_s(lambda: run(found, PlanRequest(), clock=CLOCK, rng=RNG))  # noqa: B023 - called at once
+        decoded = decode(sources)
+        spent_s = cpu_s(lambda: run(decoded, PlanRequest(), clock=CLOCK, rng=RNG))  # noqa: B023 - called at once
         yield Figure(name, pods / spent_s, "pods/s", f"{pods:,} pods in {len(COUNTS)} templates")
 
 
 def cluster(nodes: int, pods: int) -> dict[str, Any]:
     """Return a cluster whose nodes have devices, with pending pods that claim some."""
-    items = [each for index in range(nodes) for each in (_node(index), _slice(index))]
+    items = [item for index in range(nodes) for item in (_node(index), _slice(index))]
     templates = [_template(count) for count in COUNTS]
     pending = [_pod(index, COUNTS[index % len(COUNTS)]) for index in range(pods)]
     return {"apiVersion": "v1", "kind": "List", "items": [*items, CLASS, *templates, *pending]}

@@ -75,7 +75,7 @@ def node(index: int, groups: int, *, cards: int = 8, images: int = 50) -> Json:
     }
 
 
-def pod(index: int, ask: Json, *, placed: tuple[str, str] | None, memory_mib: int = 0) -> Json:
+def pod(index: int, shape: Json, *, placed: tuple[str, str] | None, memory_mib: int = 0) -> Json:
     """Return one pod; `placed` is its node and device id, with this much memory allocated."""
     item: Json = {
         "apiVersion": "v1",
@@ -83,24 +83,24 @@ def pod(index: int, ask: Json, *, placed: tuple[str, str] | None, memory_mib: in
         "metadata": {
             "annotations": {},
             "creationTimestamp": "2026-11-29T06:55:43Z",
-            "generateName": f"work-{ask['shape']}-",
-            "labels": {"app": f"work-{ask['shape']}", "pod-template-hash": "5d4f8c9b7"},
-            "name": f"work-{ask['shape']}-{index:06d}",
-            "namespace": f"team-{ask['shape'] % 7}",
+            "generateName": f"work-{shape['shape']}-",
+            "labels": {"app": f"work-{shape['shape']}", "pod-template-hash": "5d4f8c9b7"},
+            "name": f"work-{shape['shape']}-{index:06d}",
+            "namespace": f"team-{shape['shape'] % 7}",
             "ownerReferences": [
                 {
                     "apiVersion": "apps/v1",
                     "blockOwnerDeletion": True,
                     "controller": True,
                     "kind": "ReplicaSet",
-                    "name": f"work-{ask['shape']}",
-                    "uid": f"rs-{ask['shape']}",
+                    "name": f"work-{shape['shape']}",
+                    "uid": f"rs-{shape['shape']}",
                 }
             ],
             "resourceVersion": str(100000 + index),
             "uid": f"pod-uid-{index:06d}",
         },
-        "spec": _pod_spec(ask),
+        "spec": _pod_spec(shape),
         "status": {
             "conditions": [
                 {
@@ -149,18 +149,18 @@ def dump(
 
     The first two pods on each card use `placed_share` of its memory each; the rest use none.
     """
-    asks = shapes(shape_count)
-    listed = [node(index, groups) for index in range(nodes)]
-    items = [json.dumps(each) for each in listed]
+    requests = shapes(shape_count)
+    node_objects = [node(index, groups) for index in range(nodes)]
+    items = [json.dumps(item) for item in node_objects]
     for index in range(placed):
         row, card = index % nodes, index // nodes
-        name = listed[row]["metadata"]["name"]
+        name = node_objects[row]["metadata"]["name"]
         memory_mib = int(CARDS[row % groups % len(CARDS)][2] * placed_share) if card < 16 else 0
-        ask = {**asks[index % shape_count], "gpumem": memory_mib}
+        request = {**requests[index % shape_count], "gpumem": memory_mib}
         placed_on = (name, f"GPU-{row:05d}-{card % 8}" if memory_mib else "")
-        items.append(json.dumps(pod(index, ask, placed=placed_on, memory_mib=memory_mib)))
+        items.append(json.dumps(pod(index, request, placed=placed_on, memory_mib=memory_mib)))
     items += [
-        json.dumps(pod(placed + index, asks[index % shape_count], placed=None))
+        json.dumps(pod(placed + index, requests[index % shape_count], placed=None))
         for index in range(pending)
     ]
     return f'{{"apiVersion": "v1", "items": [{", ".join(items)}], "kind": "List"}}'.encode()
@@ -181,16 +181,16 @@ def node_groups(count: int, *, max_size: int = 1000) -> bytes:
     return json.dumps(document).encode()
 
 
-def _pod_spec(ask: Json) -> Json:
+def _pod_spec(shape: Json) -> Json:
     limits = {
-        "cpu": ask["cpu"],
-        "memory": ask["memory"],
+        "cpu": shape["cpu"],
+        "memory": shape["memory"],
     }
-    if ask["gpumem"]:
+    if shape["gpumem"]:
         limits |= {
             "nvidia.com/gpu": "1",
-            "nvidia.com/gpucores": str(ask["gpucores"]),
-            "nvidia.com/gpumem": str(ask["gpumem"]),
+            "nvidia.com/gpucores": str(shape["gpucores"]),
+            "nvidia.com/gpumem": str(shape["gpumem"]),
         }
     return {
         "containers": [

@@ -23,5 +23,5 @@ def measure() -> Iterator[Figure]:
         current = runs.pop("current")
         yield Figure(name, current.cpu_s * 1e3, "ms", f"CPU; wall {current.wall_s * 1e3:.0f} ms")
         for label, other in runs.items():
-            how = f"{other.cpu_s * 1e3:.0f} ms of CPU in the same run"
-            yield Figure(f"{name} vs {label}", current.cpu_s / other.cpu_s, "times", how)
+            note = f"{other.cpu_s * 1e3:.0f} ms of CPU in the same run"
+            yield Figure(f"{name} vs {label}", current.cpu_s / other.cpu_s, "times", note)

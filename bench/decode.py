@@ -16,31 +16,31 @@ from springtide.wire.source import InputSource
 
 
 def measure() -> Iterator[Figure]:
-    data = _listed(5_000)
+    data = _node_list(5_000)
     size = len(data) / 1e6
     typed = cpu_s(lambda: LIST_DECODER.decode(data), repeat=3)
-    whole = cpu_s(lambda: decode([InputSource(name="nodes.json", data=data)]), repeat=3)
+    decode_s = cpu_s(lambda: decode([InputSource(name="nodes.json", data=data)]), repeat=3)
     plain = cpu_s(lambda: json.loads(data), repeat=2)
     yield Figure("typed pass", size / typed, "MB/s", f"{size:.0f} MB in {typed:.3f} s of CPU")
-    yield Figure("to records", size / whole, "MB/s", f"{whole:.3f} s of CPU for 5,000 nodes")
+    yield Figure("to records", size / decode_s, "MB/s", f"{decode_s:.3f} s of CPU for 5,000 nodes")
     yield Figure(
-        "speed-up over json.loads", plain / whole, "times", "the same bytes in the same run"
+        "speed-up over json.loads", plain / decode_s, "times", "the same bytes in the same run"
     )
     yield from _to_ledgers()
 
 
 def _to_ledgers() -> Iterator[Figure]:
-    kinds = build_families(None, PlacementPolicies())
+    families = build_families(None, PlacementPolicies())
     for count in (1_000, 5_000):
-        given = [InputSource(name="nodes.json", data=_listed(count))]
-        took_s = cpu_s(partial(_to_ledger, given, kinds), repeat=5)
+        sources = [InputSource(name="nodes.json", data=_node_list(count))]
+        took_s = cpu_s(partial(_to_ledger, sources, families), repeat=5)
         yield Figure(f"{count:,} nodes to a ledger", took_s * 1e3, "ms", "with 8 cards each")
 
 
-def _to_ledger(given: list[InputSource], kinds: dict[str, DeviceFamily]) -> Ledger:
-    return assemble(decode(given), kinds).ledger
+def _to_ledger(sources: list[InputSource], families: dict[str, DeviceFamily]) -> Ledger:
+    return assemble(decode(sources), families).ledger
 
 
-def _listed(count: int) -> bytes:
+def _node_list(count: int) -> bytes:
     items = [clusters.node(index, 20, images=50) for index in range(count)]
     return json.dumps({"apiVersion": "v1", "items": items, "kind": "List"}).encode()

@@ -26,20 +26,20 @@ def measure() -> Iterator[Figure]:
     for name, expression in EXPRESSIONS.items():
         rate = DEVICES / _evaluation_s(expression, devices)
         yield Figure(name, rate, "devices/s", f"{DEVICES:,} different devices with 6 attributes")
-    with_one = wall_s(lambda: _process("CelEvaluator().fault_of('true')"), repeat=5)
+    with_one = wall_s(lambda: _process("CelEvaluator().compile_error('true')"), repeat=5)
     without = wall_s(lambda: _process("CelEvaluator()"), repeat=5)
     yield Figure("first expression", (with_one - without) * 1e3, "ms", "loads the library")
 
 
 def _evaluation_s(expression: str, devices: list[DeviceProperties]) -> float:
     selectors = CelEvaluator()
-    assert selectors.fault_of(expression) is None
+    assert selectors.compile_error(expression) is None
 
-    def judge() -> None:
+    def evaluate() -> None:
         for device in devices:
             selectors.matches(expression, device)
 
-    return cpu_s(judge, repeat=3)
+    return cpu_s(evaluate, repeat=3)
 
 
 def _process(statement: str) -> None:

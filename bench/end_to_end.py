@@ -85,11 +85,11 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ScenarioResult(msgspec.Struct, frozen=True, kw_only=True):
-    """Measurements of one run. `told` holds the increase of the extender's metrics."""
+    """Measurements of one run. `metrics` holds the increase of the extender's metrics."""
 
     took_s: float
     created_s: float
-    told: Mapping[str, float]
+    metrics: Mapping[str, float]
     requests: Mapping[str, float]
     cpu_s: Mapping[str, float]
     memory_mib: float
@@ -115,50 +115,54 @@ def measure() -> Iterator[Figure]:
     yield _rate(plain, run(plain))
 
 
-def compare(situation: Scenario) -> Iterator[Figure]:
+def compare(scenario: Scenario) -> Iterator[Figure]:
     """Measure one scenario, then repeat it with the baseline and HAMi, if they are given."""
-    ours = run(situation)
-    yield from figures(situation, ours)
+    current = run(scenario)
+    yield from _measurements(scenario, current)
     others = {"baseline": executables().get("baseline"), "HAMi": os.environ.get("HAMI_SCHEDULER")}
     for label, executable in others.items():
         if not executable:
             continue
-        theirs = run(replace(situation, executable=executable, is_hami=label == "HAMi"))
-        for what, unit, value in (
-            ("rate", "pods/s", lambda seen: situation.pods / seen.took_s),
-            ("CPU", "ms/pod", lambda seen: seen.cpu_s[EXTENDER] / situation.pods * 1e3),
-            ("memory", "MiB", lambda seen: seen.memory_mib),
-            ("requests", "per pod", lambda seen: sum(seen.requests.values()) / situation.pods),
+        other = run(replace(scenario, executable=executable, is_hami=label == "HAMi"))
+        for quantity, unit, value in (
+            ("rate", "pods/s", lambda result: scenario.pods / result.took_s),
+            ("CPU", "ms/pod", lambda result: result.cpu_s[EXTENDER] / scenario.pods * 1e3),
+            ("memory", "MiB", lambda result: result.memory_mib),
+            ("requests", "per pod", lambda result: sum(result.requests.values()) / scenario.pods),
         ):
-            name = f"{situation.name}, {what} vs {label}"
-            how = f"{value(ours):.1f} / {value(theirs):.1f} {unit} in the same run"
-            yield Figure(name, value(ours) / value(theirs), "times", how)
+            name = f"{scenario.name}, {quantity} vs {label}"
+            note = f"{value(current):.1f} / {value(other):.1f} {unit} in the same run"
+            yield Figure(name, value(current) / value(other), "times", note)
         if label == "baseline":
-            quiet = run(replace(situation, records_success=False))
-            ratio = quiet.cpu_s[EXTENDER] / theirs.cpu_s[EXTENDER]
-            how = "with successEvents: false"
-            yield Figure(f"{situation.name}, CPU without events vs baseline", ratio, "times", how)
+            quiet = run(replace(scenario, records_success=False))
+            ratio = quiet.cpu_s[EXTENDER] / other.cpu_s[EXTENDER]
+            note = "with successEvents: false"
+            yield Figure(f"{scenario.name}, CPU without events vs baseline", ratio, "times", note)
 
 
-def figures(situation: Scenario, seen: ScenarioResult) -> Iterator[Figure]:
-    name, pods = situation.name, situation.pods
-    yield _rate(situation, seen)
+def _measurements(scenario: Scenario, result: ScenarioResult) -> Iterator[Figure]:
+    name, pods = scenario.name, scenario.pods
+    yield _rate(scenario, result)
     for call in ("filter", "bind"):
-        how = "histogram bucket upper bound"
-        yield Figure(f"{name}, {call}, p50", _quantile(seen.told, call, 0.5) * 1e3, "ms", how)
-        yield Figure(f"{name}, {call}, p99", _quantile(seen.told, call, 0.99) * 1e3, "ms", how)
-    failed = seen.told.get(f'{PREFIX}_binds_total{{outcome="failed"}}', 0.0)
+        note = "histogram bucket upper bound"
+        yield Figure(f"{name}, {call}, p50", _quantile(result.metrics, call, 0.5) * 1e3, "ms", note)
+        yield Figure(
+            f"{name}, {call}, p99", _quantile(result.metrics, call, 0.99) * 1e3, "ms", note
+        )
+    failed = result.metrics.get(f'{PREFIX}_binds_total{{outcome="failed"}}', 0.0)
     yield Figure(f"{name}, failed binds", failed, "binds", "retried after scheduler backoff")
-    asked = ", ".join(f"{count / pods:.2f} {what}" for what, count in seen.requests.items())
-    yield Figure(f"{name}, requests", sum(seen.requests.values()) / pods, "per pod", asked)
-    spent = ", ".join(f"{whose} {used / pods * 1e3:.1f}" for whose, used in seen.cpu_s.items())
-    yield Figure(
-        f"{name}, extender CPU", seen.cpu_s[EXTENDER] / pods * 1e3, "ms/pod", f"of {spent}"
+    breakdown = ", ".join(f"{count / pods:.2f} {kind}" for kind, count in result.requests.items())
+    yield Figure(f"{name}, requests", sum(result.requests.values()) / pods, "per pod", breakdown)
+    spent = ", ".join(
+        f"{process} {used / pods * 1e3:.1f}" for process, used in result.cpu_s.items()
     )
-    yield Figure(f"{name}, extender memory", seen.memory_mib, "MiB", "process RSS")
+    yield Figure(
+        f"{name}, extender CPU", result.cpu_s[EXTENDER] / pods * 1e3, "ms/pod", f"of {spent}"
+    )
+    yield Figure(f"{name}, extender memory", result.memory_mib, "MiB", "process RSS")
 
 
-def run(situation: Scenario) -> ScenarioResult:
+def run(scenario: Scenario) -> ScenarioResult:
     """Start the cluster and measure one scenario."""
     port = free_port()
     setup = PlaneOptions(
@@ -169,43 +173,43 @@ def run(situation: Scenario) -> ScenarioResult:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder)
         with (
-            control_plane(situation.programs, path, setup) as plane,
-            _extender(situation, plane, port, path) as (process, metrics_port),
-            admin_cluster(plane) as (cluster, aside),
+            control_plane(scenario.programs, path, setup) as plane,
+            _extender(scenario, plane, port, path) as (process, metrics_port),
+            admin_cluster(plane) as (cluster, loop),
         ):
-            create_nodes(plane, situation.nodes)
-            extender_process.wait_for_devices(metrics_port, situation.nodes * CARDS)
+            create_nodes(plane, scenario.nodes)
+            extender_process.wait_for_devices(metrics_port, scenario.nodes * CARDS)
             plugins = InstantPlugins(cluster)
-            aside.start(plugins.run())
+            loop.start(plugins.run())
             pids = {name: plane.processes.process_id(name) for name in PROGRAMS}
             pids |= {EXTENDER: process.pid, BENCH: os.getpid()}
-            watched = RunningCluster(plane=plane, plugins=plugins, port=metrics_port, pids=pids)
+            running = RunningCluster(plane=plane, plugins=plugins, port=metrics_port, pids=pids)
             _create_and_wait(
-                watched, [_pod(f"warm-{n}", situation.policy) for n in range(WARM_PODS)]
+                running, [_pod(f"warm-{n}", scenario.policy) for n in range(WARM_PODS)]
             )
-            return _measure_scenario(situation, watched)
+            return _measure_scenario(scenario, running)
 
 
 @contextmanager
 def _extender(
-    situation: Scenario, plane: ControlPlane, port: int, folder: Path
+    scenario: Scenario, plane: ControlPlane, port: int, folder: Path
 ) -> Iterator[tuple[subprocess.Popen[bytes], int]]:
     """Run the scenario's extender; yield its process and metrics port."""
-    policy = "spread" if situation.policy == PLAIN else situation.policy
+    policy = "spread" if scenario.policy == PLAIN else scenario.policy
     options, log = [f"--node-scheduler-policy={policy}"], folder / "extender.log"
-    if not situation.records_success:
+    if not scenario.records_success:
         (folder / "extender.yaml").write_text(NO_SUCCESS_EVENTS)
         options.append(f"--config={folder / 'extender.yaml'}")
-    if not situation.is_hami:
+    if not scenario.is_hami:
         with extender_process.extender(
-            plane, port, log, options=options, executable=situation.executable
+            plane, port, log, options=options, executable=scenario.executable
         ) as process:
             yield process, port
         return
     config, metrics_port = folder / "devices.yaml", free_port()
     config.write_text(HAMI_DEVICES)
     command = [
-        situation.executable,
+        scenario.executable,
         f"--http_bind=127.0.0.1:{port}",
         f"--metrics-bind-address=127.0.0.1:{metrics_port}",
         f"--device-config-file={config}",
@@ -221,34 +225,34 @@ def _extender(
             process.kill()
 
 
-def _measure_scenario(situation: Scenario, watched: RunningCluster) -> ScenarioResult:
-    bodies = [_pod(f"pod-{number}", situation.policy) for number in range(situation.pods)]
-    told, requests = metrics(watched.port), _requests(watched.plane)
-    cpu_s = {whose: process_cpu_s(pid) for whose, pid in watched.pids.items()}
-    begun_s = time.perf_counter()
-    created_s = _create_and_wait(watched, bodies)
-    memory_mib = _memory_mib(watched.pids[EXTENDER])
-    spent_s = {whose: process_cpu_s(pid) - cpu_s[whose] for whose, pid in watched.pids.items()}
+def _measure_scenario(scenario: Scenario, cluster: RunningCluster) -> ScenarioResult:
+    bodies = [_pod(f"pod-{number}", scenario.policy) for number in range(scenario.pods)]
+    samples_before, requests = metrics(cluster.port), _requests(cluster.plane)
+    cpu_s = {name: process_cpu_s(pid) for name, pid in cluster.pids.items()}
+    started_s = time.perf_counter()
+    created_s = _create_and_wait(cluster, bodies)
+    memory_mib = _memory_mib(cluster.pids[EXTENDER])
+    spent_s = {name: process_cpu_s(pid) - cpu_s[name] for name, pid in cluster.pids.items()}
     return ScenarioResult(
-        took_s=max(watched.plugins.bound_s.values()) - begun_s,
+        took_s=max(cluster.plugins.bound_s.values()) - started_s,
         created_s=created_s,
-        told=_deltas(told, metrics(watched.port)),
-        requests=_deltas(requests, _requests(watched.plane)),
+        metrics=_deltas(samples_before, metrics(cluster.port)),
+        requests=_deltas(requests, _requests(cluster.plane)),
         cpu_s=spent_s,
         memory_mib=memory_mib,
     )
 
 
-def _create_and_wait(watched: RunningCluster, bodies: list[Object]) -> float:
+def _create_and_wait(cluster: RunningCluster, bodies: list[Object]) -> float:
     """Create pods, wait until all are bound and allocated, and return the creation time."""
-    plugins = watched.plugins
+    plugins = cluster.plugins
     count = len(plugins.bound_s) + len(bodies)
-    begun_s = time.perf_counter()
-    create_all(watched.plane, PODS, bodies)
-    created_s = time.perf_counter() - begun_s
-    eventually(lambda: len(plugins.bound_s), lambda found: found == count, limit_s=LIMIT_S)
-    eventually(lambda: plugins.waiting, lambda found: found == 0, limit_s=LIMIT_S)
-    _wait_until_idle(watched.pids[EXTENDER])
+    started_s = time.perf_counter()
+    create_all(cluster.plane, PODS, bodies)
+    created_s = time.perf_counter() - started_s
+    eventually(lambda: len(plugins.bound_s), lambda actual: actual == count, timeout_s=LIMIT_S)
+    eventually(lambda: plugins.pending, lambda actual: actual == 0, timeout_s=LIMIT_S)
+    _wait_until_idle(cluster.pids[EXTENDER])
     return created_s
 
 
@@ -267,9 +271,9 @@ def _pod(name: str, policy: str) -> Object:
     )
 
 
-def _rate(situation: Scenario, seen: ScenarioResult) -> Figure:
-    how = f"{situation.pods:,} pods, created within {seen.created_s:.1f} s"
-    return Figure(situation.name, situation.pods / seen.took_s, "pods/s", how)
+def _rate(scenario: Scenario, result: ScenarioResult) -> Figure:
+    note = f"{scenario.pods:,} pods, created within {result.created_s:.1f} s"
+    return Figure(scenario.name, scenario.pods / result.took_s, "pods/s", note)
 
 
 def _deltas(before: Mapping[str, float], after: Mapping[str, float]) -> dict[str, float]:
@@ -280,27 +284,27 @@ def _deltas(before: Mapping[str, float], after: Mapping[str, float]) -> dict[str
 def _requests(plane: ControlPlane) -> dict[str, float]:
     """Return the API server's request counts by verb and resource."""
     counts: dict[str, float] = {}
-    for key, count in samples(plane.ask("GET", "/metrics")).items():
+    for key, count in samples(plane.request("GET", "/metrics")).items():
         name, _, labels = key.partition("{")
         if name != "apiserver_request_total":
             continue
-        said = dict(re.findall(r'(\w+)="([^"]*)"', labels))
-        if said["verb"] in VERBS and said["resource"] in RESOURCES:
-            about = "/".join(filter(None, (said["resource"], said["subresource"])))
-            what = f"{said['verb']} {about}"
-            counts[what] = counts.get(what, 0.0) + count
+        values = dict(re.findall(r'(\w+)="([^"]*)"', labels))
+        if values["verb"] in VERBS and values["resource"] in RESOURCES:
+            resource = "/".join(filter(None, (values["resource"], values["subresource"])))
+            kind = f"{values['verb']} {resource}"
+            counts[kind] = counts.get(kind, 0.0) + count
     return counts
 
 
-def _quantile(told: Mapping[str, float], call: str, part: float) -> float:
+def _quantile(values: Mapping[str, float], call: str, quantile: float) -> float:
     """Return the upper bound of the histogram bucket that contains the quantile."""
     buckets = sorted(
-        (float(found.group(1)), count)
-        for key, count in told.items()
-        if key.startswith(f"{PREFIX}_{call}_seconds_bucket") and (found := _BUCKET.search(key))
+        (float(match.group(1)), count)
+        for key, count in values.items()
+        if key.startswith(f"{PREFIX}_{call}_seconds_bucket") and (match := _BUCKET.search(key))
     )
-    wanted = max(count for _, count in buckets) * part
-    return next(bound for bound, count in buckets if count >= wanted)
+    rank = max(count for _, count in buckets) * quantile
+    return next(bound for bound, count in buckets if count >= rank)
 
 
 def _memory_mib(pid: int) -> float:

@@ -32,28 +32,28 @@ from springtide.state.registry import PlacementPolicies, build_families
 def measure() -> Iterator[Figure]:
     many, _ = _devices(pods=50_000, shape_count=100)
     yield Figure("50,000 pods in 100 shapes", many[0], "s", f"{many[1].node_count} new nodes")
-    few, lot = _devices(pods=10, shape_count=1)[0], _devices(pods=10_000, shape_count=1)[0]
-    how = f"{lot[0] * 1e3:.1f} ms for {lot[1].node_count} nodes, {few[0] * 1e3:.1f} ms for 10 pods"
-    yield Figure("10,000 identical pods vs 10", lot[0] / few[0], "times", how)
-    took_s, answer = _plain()
-    how = f"{took_s:.2f} s, {answer.node_count} nodes, {len(answer.placed)} pods"
-    yield Figure("no devices, 51,000 pods", 51_000 / took_s, "pods/s", how)
+    small, large = _devices(pods=10, shape_count=1)[0], _devices(pods=10_000, shape_count=1)[0]
+    note = f"{large[0] * 1e3:.1f} ms for {large[1].node_count} nodes, {small[0] * 1e3:.1f} ms for 10 pods"
+    yield Figure("10,000 identical pods vs 10", large[0] / small[0], "times", note)
+    took_s, result = _plain()
+    note = f"{took_s:.2f} s, {result.node_count} nodes, {len(result.placed)} pods"
+    yield Figure("no devices, 51,000 pods", 51_000 / took_s, "pods/s", note)
 
 
 Timed = tuple[float, NodeEstimate]
 
 
 def _devices(*, pods: int, shape_count: int) -> tuple[Timed, NodeTemplate]:
-    kinds = build_families(None, PlacementPolicies())
+    families = build_families(None, PlacementPolicies())
     dump = clusters.dump(nodes=1, placed=0, pending=pods, shape_count=shape_count, groups=1)
-    picture = assemble(world.read(dump, groups=1, max_size=100_000), kinds)
-    template = picture.groups[0].template
+    snapshot = assemble(world.read(dump, groups=1, max_size=100_000), families)
+    template = snapshot.groups[0].template
     assert isinstance(template, NodeTemplate)
-    names = frozenset(name for family in kinds.values() for name in family.resource_names())
+    names = frozenset(name for family in families.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=names))
-    items = batch_pods(picture.waiting, PodClassifier(kinds))
-    tables = ClassTables(picture.ledger, framework, kinds)
-    return _timed(template, tables, items), template
+    batches = batch_pods(snapshot.pending, PodClassifier(families))
+    tables = ClassTables(snapshot.ledger, framework, families)
+    return _timed(template, tables, batches), template
 
 
 def _plain() -> Timed:
@@ -74,15 +74,17 @@ def _pods(name: str, count: int, cpu: str, memory: str) -> list[Pod]:
 
 
 def _timed(
-    template: NodeTemplate, tables: ClassTables, items: list[PodBatch], *, nodes_max: int = 0
+    template: NodeTemplate, tables: ClassTables, batches: list[PodBatch], *, nodes_max: int = 0
 ) -> Timed:
-    answers: list[NodeEstimate] = []
+    results: list[NodeEstimate] = []
 
     def once() -> None:
         overlay = Overlay(tables.ledger)
-        start = prepare_estimate(template, tables, overlay, [item.pod_class for item in items])
+        context = prepare_estimate(
+            template, tables, overlay, [batch.pod_class for batch in batches]
+        )
         limiter = EstimationLimiter([EstimationThreshold(nodes_max)], world.MonotonicClock())
         with overlay.trial():
-            answers.append(estimate(items, start, limiter))
+            results.append(estimate(batches, context, limiter))
 
-    return cpu_s(once, repeat=2), answers[-1]
+    return cpu_s(once, repeat=2), results[-1]

@@ -26,29 +26,31 @@ def measure() -> Iterator[Figure]:
     dump = clusters.dump(
         nodes=NODES, placed=PLACED, pending=1, shape_count=40, groups=GROUPS, placed_share=0.8
     )
-    found = world.read(dump, groups=GROUPS)
+    decoded = world.read(dump, groups=GROUPS)
     clock = world.MonotonicClock()
     slowest: dict[str, float] = {}
-    with open_cluster_state(found, policies=PlacementPolicies(), calls=None, clock=clock) as stage:
-        scene = ExplainInput(
-            tables=stage.tables,
-            classifier=stage.classifier,
-            overlay=Overlay(stage.picture.ledger),
-            evictable=stage.picture.evictable,
-            groups=stage.picture.groups,
+    with open_cluster_state(
+        decoded, policies=PlacementPolicies(), calls=None, clock=clock
+    ) as state:
+        inputs = ExplainInput(
+            tables=state.tables,
+            classifier=state.classifier,
+            overlay=Overlay(state.snapshot.ledger),
+            evictable=state.snapshot.evictable,
+            groups=state.snapshot.groups,
             clock=clock,
         )
-        for name, pod in _pods(stage.picture.waiting[0]):
+        for name, pod in _pods(state.snapshot.pending[0]):
             explained: list[PodExplanation] = []
-            slowest[name] = wall_s(partial(_explain, pod, scene, explained))
+            slowest[name] = wall_s(partial(_explain, pod, inputs, explained))
             assert not explained[0].fits, name
-    name = max(slowest, key=lambda each: slowest[each])
-    how = ", ".join(f"{each} {seconds:.2f}" for each, seconds in slowest.items())
-    yield Figure(f"{NODES:,} nodes", slowest[name], "s", how)
+    name = max(slowest, key=lambda cause: slowest[cause])
+    note = ", ".join(f"{cause} {seconds:.2f}" for cause, seconds in slowest.items())
+    yield Figure(f"{NODES:,} nodes", slowest[name], "s", note)
 
 
-def _explain(pod: Pod, scene: ExplainInput, explained: list[PodExplanation]) -> None:
-    explained.append(explain(pod, scene))
+def _explain(pod: Pod, inputs: ExplainInput, explained: list[PodExplanation]) -> None:
+    explained.append(explain(pod, inputs))
 
 
 def _pods(first: Pod) -> Iterator[tuple[str, Pod]]:
@@ -58,10 +60,10 @@ def _pods(first: Pod) -> Iterator[tuple[str, Pod]]:
     yield "cores and memory", _with_requests(first, gpumem=70_000, gpucores=100)
     yield "cards", _with_requests(first, gpu=9, gpumem=1_000)
     labels = (*first.spec.node_selector, ("disk", "fast"), ("kubernetes.io/arch", "arm64"))
-    kept = replace(first.spec, node_selector=labels)
-    yield "labels", replace(first, spec=kept)
-    wanted = _with_requests(first, gpumem=70_000)
-    yield "priority", replace(wanted, spec=replace(wanted.spec, priority=1000))
+    spec = replace(first.spec, node_selector=labels)
+    yield "labels", replace(first, spec=spec)
+    large = _with_requests(first, gpumem=70_000)
+    yield "priority", replace(large, spec=replace(large.spec, priority=1000))
 
 
 def _with_requests(pod: Pod, **amounts: int) -> Pod:

@@ -33,7 +33,7 @@ class Cluster:
         self.pods = [admit_pod(pod, families) for pod in pods]
         self.random, self.uids, self.running = random.Random(1), map(str, count()), []
         for name in self.names:
-            self.scheduler.node_seen(sample.node(name), now_s=0)
+            self.scheduler.update_node(sample.node(name), now_s=0)
         for name in 2 * self.names:
             self.filter([name])
 
@@ -48,7 +48,9 @@ class Cluster:
         return elapsed
 
     def step(self) -> float:
-        self.scheduler.pod_gone(self.running.pop(self.random.randrange(len(self.running))), now_s=0)
+        self.scheduler.delete_pod(
+            self.running.pop(self.random.randrange(len(self.running))), now_s=0
+        )
         return self.filter(self.names)
 
 

@@ -8,25 +8,25 @@ from typing import NamedTuple
 
 
 class Figure(NamedTuple):
-    """One measurement. `how` describes its conditions."""
+    """One measurement. `note` describes its conditions."""
 
     name: str
     value: float
     unit: str
-    how: str
+    note: str
 
 
 def cpu_s(call: Callable[[], object], *, repeat: int = 1) -> float:
     """Return the minimum CPU time of `repeat` calls."""
-    return min(_once(call, time.process_time) for _ in range(repeat))
+    return min(_time_call(call, time.process_time) for _ in range(repeat))
 
 
 def wall_s(call: Callable[[], object], *, repeat: int = 1) -> float:
     """Return the minimum wall time of `repeat` calls."""
-    return min(_once(call, time.perf_counter) for _ in range(repeat))
+    return min(_time_call(call, time.perf_counter) for _ in range(repeat))
 
 
-def _once(call: Callable[[], object], now: Callable[[], float]) -> float:
+def _time_call(call: Callable[[], object], now: Callable[[], float]) -> float:
     started = now()
     call()
     return now() - started
@@ -41,5 +41,5 @@ def process_cpu_s(pid: int) -> float:
 def process_peak_mib(pid: int) -> float:
     """Return the peak resident memory of a process."""
     status = Path(f"/proc/{pid}/status").read_text(encoding="ascii")
-    line = next(each for each in status.splitlines() if each.startswith("VmHWM"))
+    line = next(entry for entry in status.splitlines() if entry.startswith("VmHWM"))
     return int(line.split()[1]) / 1024

@@ -35,21 +35,21 @@ CLASSIFY = PodClassifier({}, keys=KEYS).classify
 
 def measure() -> Iterator[Figure]:
     ledger = _ledger(5_000)
-    yield from _filter_figures(_ledger(1_000))
-    yield from _filter_figures(ledger)
-    took_s, told = _fit_error_s(ledger)
-    yield Figure("FitError, 5,000 nodes", took_s * 1e3, "ms", told)
+    yield from _measure_filters(_ledger(1_000))
+    yield from _measure_filters(ledger)
+    took_s, message = _fit_error_s(ledger)
+    yield Figure("FitError, 5,000 nodes", took_s * 1e3, "ms", message)
     took_s = _revert_s(ledger)
     yield Figure("fork, hold, revert", took_s * 1e6, "us", "a pod with inter-pod constraints")
 
 
-def _filter_figures(ledger: Ledger) -> Iterator[Figure]:
+def _measure_filters(ledger: Ledger) -> Iterator[Figure]:
     nodes, pods = ledger.count, len(ledger.holdings)
     took_s = _unconstrained_s(ledger)
     yield Figure(f"simple pod, {nodes:,} nodes", took_s * 1e3, "ms", "uncached class")
     took_s = _constrained_s(ledger)
-    how = f"after each placement, among {pods:,} pods"
-    yield Figure(f"inter-pod constraints, {nodes:,} nodes", took_s * 1e3, "ms", how)
+    note = f"after each placement, among {pods:,} pods"
+    yield Figure(f"inter-pod constraints, {nodes:,} nodes", took_s * 1e3, "ms", note)
 
 
 def _ledger(nodes: int) -> Ledger:
@@ -58,28 +58,28 @@ def _ledger(nodes: int) -> Ledger:
     for kind in range(KINDS):
         # Every tenth kind has anti-affinity; the first selects the measured pod.
         others = (_term(HOSTNAME_LABEL, f"app-{kind + 1}"),) if kind % 10 == 0 else ()
-        neighbours = InterPodConstraints(anti_affinity=others)
-        asking = records.spec(requests={"cpu": "50m"}, neighbours=neighbours)
+        constraints = InterPodConstraints(anti_affinity=others)
+        spec = records.spec(requests={"cpu": "50m"}, constraints=constraints)
         running += records.pods(
             nodes * PODS_A_NODE // KINDS,
-            asking,
+            spec,
             name=f"kind-{kind}",
             labels={"app": f"app-{kind}"},
         )
-    there = records.nodes(nodes, zones=ZONES)
-    return records.ledger(there, records.assign_round_robin(running, nodes), KEYS, {})
+    cluster_nodes = records.nodes(nodes, zones=ZONES)
+    return records.ledger(cluster_nodes, records.assign_round_robin(running, nodes), KEYS, {})
 
 
 def _unconstrained_s(ledger: Ledger) -> float:
     """Return the mean filter time of distinct pods without inter-pod constraints."""
     framework, rows = Framework(), np.arange(ledger.count)
-    asks = [build_pod_info(_unique_pod(number)) for number in range(ROUNDS)]
+    infos = [build_pod_info(_unique_pod(number)) for number in range(ROUNDS)]
 
-    def judge() -> None:
-        for ask in asks:
-            framework.evaluate(framework.prepare(ask, ledger), ledger, rows)
+    def evaluate() -> None:
+        for info in infos:
+            framework.evaluate(framework.prepare(info, ledger), ledger, rows)
 
-    return cpu_s(judge, repeat=5) / len(asks)
+    return cpu_s(evaluate, repeat=5) / len(infos)
 
 
 def _constrained_s(ledger: Ledger) -> float:
@@ -88,12 +88,12 @@ def _constrained_s(ledger: Ledger) -> float:
     row = int(tables.candidates(pod_class)[0])
     numbers = count()
 
-    def place_and_look() -> None:
+    def place_and_refresh() -> None:
         for _ in range(ROUNDS):
             ledger.hold(holding_of(f"new-{next(numbers)}", pod_class, Placement(row=row)))
             tables.table(pod_class)
 
-    took_s = cpu_s(place_and_look, repeat=5) / ROUNDS
+    took_s = cpu_s(place_and_refresh, repeat=5) / ROUNDS
     for number in range(next(numbers)):
         ledger.release(f"new-{number}")
     return took_s
@@ -105,21 +105,21 @@ def _fit_error_s(ledger: Ledger) -> tuple[float, str]:
     pod_class = CLASSIFY(records.pods(1, _oversized_spec())[0])
     assert not len(tables.candidates(pod_class))
 
-    def tell() -> str:
+    def format_error() -> str:
         return fit_error(ledger.count, tables.histogram(pod_class, below=ledger.count))
 
-    return cpu_s(lambda: [tell() for _ in range(ROUNDS)], repeat=5) / ROUNDS, tell()
+    return cpu_s(lambda: [format_error() for _ in range(ROUNDS)], repeat=5) / ROUNDS, format_error()
 
 
 def _revert_s(ledger: Ledger) -> float:
     """Return the time to place one pod and roll it back."""
     pod_class: PodClass = CLASSIFY(_constrained_pod())
-    held, overlay = holding_of("new", pod_class, Placement(row=0)), Overlay(ledger)
+    holding, overlay = holding_of("new", pod_class, Placement(row=0)), Overlay(ledger)
 
     def rounds() -> None:
         for _ in range(ROUNDS):
             overlay.fork()
-            overlay.hold(held)
+            overlay.hold(holding)
             overlay.revert()
 
     return cpu_s(rounds, repeat=20) / ROUNDS
@@ -139,13 +139,13 @@ def _constrained_pod() -> Pod:
     spread = SpreadConstraint(
         max_skew=10**6, topology_key=records.ZONE, selector=label_selector({"app": "app-1"})
     )
-    neighbours = InterPodConstraints(
+    constraints = InterPodConstraints(
         spread=(spread,),
         affinity=(_term(records.ZONE, "app-1"),),
         anti_affinity=(_term(HOSTNAME_LABEL, "app-none"),),
     )
-    asking = records.spec(requests={"cpu": "0"}, neighbours=neighbours)
-    return records.pods(1, asking, labels={"app": "app-1"})[0]
+    spec = records.spec(requests={"cpu": "0"}, constraints=constraints)
+    return records.pods(1, spec, labels={"app": "app-1"})[0]
 
 
 def _oversized_spec() -> PodSpec:

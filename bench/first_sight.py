@@ -21,36 +21,40 @@ NODES = 5_000
 
 def measure() -> Iterator[Figure]:
     dump = clusters.dump(nodes=NODES, placed=20_000, pending=40, shape_count=40, groups=20)
-    kinds = build_families(None, PlacementPolicies())
-    picture = assemble(world.read(dump, groups=20), kinds)
-    ledger = picture.ledger
-    names = frozenset(name for family in kinds.values() for name in family.resource_names())
+    families = build_families(None, PlacementPolicies())
+    snapshot = assemble(world.read(dump, groups=20), families)
+    ledger = snapshot.ledger
+    names = frozenset(name for family in families.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=names))
-    classify = PodClassifier(kinds).classify
-    classes = [classify(pod) for pod in picture.waiting]
+    classify = PodClassifier(families).classify
+    classes = [classify(pod) for pod in snapshot.pending]
     rows = np.arange(ledger.count)
 
     def filters() -> None:
         for item in classes:
-            framework.evaluate(framework.prepare(item.framework, ledger), ledger, rows)
+            framework.evaluate(framework.prepare(item.info, ledger), ledger, rows)
 
     filters_s = cpu_s(filters, repeat=5) / len(classes)
     yield Figure(
         "framework filters", filters_s * 1e3, "ms", f"{len(classes)} classes, {NODES} nodes"
     )
 
-    family, columns = kinds["NVIDIA"], ledger.devices["NVIDIA"]
-    asks = [item.asks[0] for item in classes]
+    family, columns = families["NVIDIA"], ledger.devices["NVIDIA"]
+    requests = [item.device_requests[0] for item in classes]
 
     def fits() -> None:
-        for ask in asks:
-            family.evaluate(ask, copy.copy(columns), rows)
+        for request in requests:
+            family.evaluate(request, copy.copy(columns), rows)
 
-    fits_s = cpu_s(fits, repeat=5) / len(asks)
-    yield Figure("device fit", fits_s * 1e3, "ms", f"{len(asks)} requests, {NODES} nodes x 8 cards")
+    fits_s = cpu_s(fits, repeat=5) / len(requests)
+    yield Figure(
+        "device fit", fits_s * 1e3, "ms", f"{len(requests)} requests, {NODES} nodes x 8 cards"
+    )
 
     views = [view for row in range(500) if (view := ledger.view(row, "NVIDIA")) is not None]
-    plain_s = cpu_s(lambda: [family.place(asks[0], view) for view in views]) * NODES / len(views)
+    plain_s = (
+        cpu_s(lambda: [family.place(requests[0], view) for view in views]) * NODES / len(views)
+    )
     yield Figure(
         "speed-up over per-node loop",
         plain_s / fits_s,

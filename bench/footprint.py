@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from tests.e2e.support.bulk import create_all, create_nodes
-from tests.e2e.support.controlplane import READING, all_programs, control_plane
+from tests.e2e.support.controlplane import CORE_PROGRAMS, all_programs, control_plane
 from tests.e2e.support.extender_process import shared_gpu_pod
 from tests.e2e.support.helm_cluster import DEPLOYMENTS, helm_cluster
 from tests.e2e.support.objects import PODS
@@ -31,10 +31,12 @@ def measure(cluster, nodes, prometheus_url):
         f"--set=replicasAdapter.config.prometheus.url={prometheus_url}",
         f"--set=replicasGuard.config.prometheus.url={prometheus_url}",
     )
-    cluster.start(*(each["metadata"]["name"] for each in cluster.get(DEPLOYMENTS)["items"]))
+    cluster.start(*(item["metadata"]["name"] for item in cluster.get(DEPLOYMENTS)["items"]))
     time.sleep(IDLE_S)
     processes = cluster.plane.processes
-    ids = {name: processes.process_id(name) for name in processes.names if name not in READING}
+    ids = {
+        name: processes.process_id(name) for name in processes.names if name not in CORE_PROGRAMS
+    }
     before_s = {name: cpu_s(pid) for name, pid in ids.items()}
     time.sleep(IDLE_S)
     for name, pid in ids.items():

@@ -80,19 +80,21 @@ def _binding(cluster: NpuCluster) -> Iterator[Figure]:
         _submit(cluster, "gang", SIZE, "springtide-gang", minMember=SIZE + 1)
         time.sleep(2 * PERIOD_S)  # Like the loop, the scheduler knows the pods beforehand.
         patch = f"{GROUPS}/gang", {"spec": {"minMember": SIZE}}
-        ours_s = wall_s(lambda: until_bound(lambda: cluster.patch(*patch)))
-    eventually(lambda: cluster.metric("run", "bound_pods_total"), lambda found: found == SIZE)
+        gang_s = wall_s(lambda: until_bound(lambda: cluster.patch(*patch)))
+    eventually(
+        lambda: cluster.metric("run", "bound_pods_total"), lambda bound_pods: bound_pods == SIZE
+    )
     spent_ms = 1000 * (process_cpu_s(pid) - before_s) / SIZE
     cluster.plane.stop("run")
     yield Figure("CPU per pod", spent_ms, "ms", "500 pods on 1,000 nodes, from creation to bound")
-    how = f"{SIZE / ours_s:.0f} pods/s with planning; Bindings alone {SIZE / plain_s:.0f}"
-    yield Figure("binding rate", 100 * plain_s / ours_s, "%", how)
+    note = f"{SIZE / gang_s:.0f} pods/s with planning; Bindings alone {SIZE / plain_s:.0f}"
+    yield Figure("binding rate", 100 * plain_s / gang_s, "%", note)
 
 
 def _prioritize(cluster: NpuCluster) -> Iterator[Figure]:
     calls = map(json.loads, gzip.decompress(RECORDING.read_bytes()).splitlines())
-    requests = [each["request"] for each in calls if each["verb"] == "prioritize"]
-    node = next(node for each in requests for node in each["nodes"] or () if node["Tasks"])
+    requests = [entry["request"] for entry in calls if entry["verb"] == "prioritize"]
+    node = next(node for entry in requests for node in entry["nodes"] or () if node["Tasks"])
     nodes = json.dumps([node | {"Name": name} for name in cluster.objects.nodes])
     _submit(cluster, "offered", CALLS, "volcano")
     cluster.start("sidecar", "volcano", "--namespace=default")
@@ -110,20 +112,22 @@ def _prioritize(cluster: NpuCluster) -> Iterator[Figure]:
     pid, times = cluster.plane.processes.process_id("sidecar"), []
     before_s = process_cpu_s(pid)
     for rank in range(CALLS):
-        uid = cluster.plane.ask("GET", f"{PODS}/offered-{rank}")["metadata"]["uid"]
+        uid = cluster.plane.request("GET", f"{PODS}/offered-{rank}")["metadata"]["uid"]
         task = json.dumps(requests[0]["task"] | {"UID": uid})
         body = f'{{"task":{task},"nodes":{nodes}}}'.encode()
         times.append(wall_s(lambda body=body: score(body)))
     spent_ms = 1000 * (process_cpu_s(pid) - before_s) / CALLS
     cluster.plane.stop("sidecar")
-    how = f"1,000 recorded nodes, {len(nodes) / 1e6:.1f} MB; {spent_ms:.0f} ms of CPU per call"
-    yield Figure("prioritize, p95", 1000 * sorted(times)[int(0.95 * CALLS) - 1], "ms", how)
+    note = f"1,000 recorded nodes, {len(nodes) / 1e6:.1f} MB; {spent_ms:.0f} ms of CPU per call"
+    yield Figure("prioritize, p95", 1000 * sorted(times)[int(0.95 * CALLS) - 1], "ms", note)
 
 
 def _memory(cluster: NpuCluster) -> Figure:
-    cluster.grow(5000)
+    cluster.scale_up_to(5000)
     _submit(cluster, "large", 2000, "springtide-gang")
     cluster.start("run", "run")
-    eventually(lambda: cluster.metric("run", "bound_pods_total"), lambda n: n == 2000, limit_s=600)
+    eventually(
+        lambda: cluster.metric("run", "bound_pods_total"), lambda n: n == 2000, timeout_s=600
+    )
     peak = process_peak_mib(cluster.plane.processes.process_id("run"))
     return Figure("memory", peak, "MiB", "peak on 5,000 nodes, binding a gang of 2,000")

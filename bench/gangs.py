@@ -31,14 +31,14 @@ def measure() -> Iterator[Figure]:
         yield _figure(name, _snapshot(share, max_size))
 
 
-def _figure(name: str, picture: ClusterSnapshot) -> Figure:
-    gangs = _gangs(picture)
+def _figure(name: str, snapshot: ClusterSnapshot) -> Figure:
+    gangs = _gangs(snapshot)
     plans: list[ScaleUpPlan] = []
-    without_s = cpu_s(lambda: plans.append(_planned(picture, ())))
-    took_s = cpu_s(lambda: plans.append(_planned(picture, gangs)))
-    met = sum(answer.is_met for answer in plans[-1].gangs)
-    how = f"{met} of {GANGS} gangs; {without_s:.2f} s without gangs"
-    return Figure(f"{GANGS:,} gangs, {name}", took_s, "s", how)
+    without_s = cpu_s(lambda: plans.append(_plan(snapshot, ())))
+    took_s = cpu_s(lambda: plans.append(_plan(snapshot, gangs)))
+    met = sum(gang.is_met for gang in plans[-1].gangs)
+    note = f"{met} of {GANGS} gangs; {without_s:.2f} s without gangs"
+    return Figure(f"{GANGS:,} gangs, {name}", took_s, "s", note)
 
 
 def _snapshot(share: float, max_size: int) -> ClusterSnapshot:
@@ -56,30 +56,30 @@ def _snapshot(share: float, max_size: int) -> ClusterSnapshot:
     )
 
 
-def _gangs(picture: ClusterSnapshot) -> list[Gang]:
-    alike = sorted(picture.waiting, key=lambda pod: repr(pod.spec))
+def _gangs(snapshot: ClusterSnapshot) -> list[Gang]:
+    pods = sorted(snapshot.pending, key=lambda pod: repr(pod.spec))
     return [
         Gang(
             api="bench",
             namespace="default",
             name=f"gang-{index}",
             minimum=SIZE - index % 4,
-            waiting=tuple(GangMember(pod) for pod in alike[index * SIZE : (index + 1) * SIZE]),
+            pending=tuple(GangMember(pod) for pod in pods[index * SIZE : (index + 1) * SIZE]),
         )
         for index in range(GANGS)
     ]
 
 
-def _planned(picture: ClusterSnapshot, gangs: Sequence[Gang]) -> ScaleUpPlan:
-    kinds = build_families(None, PlacementPolicies())
-    names = frozenset(name for family in kinds.values() for name in family.resource_names())
+def _plan(snapshot: ClusterSnapshot, gangs: Sequence[Gang]) -> ScaleUpPlan:
+    families = build_families(None, PlacementPolicies())
+    names = frozenset(name for family in families.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=names))
-    situation = PlanInput(
-        tables=ClassTables(picture.ledger, framework, kinds),
-        classifier=PodClassifier(kinds),
-        pending=picture.waiting,
+    inputs = PlanInput(
+        tables=ClassTables(snapshot.ledger, framework, families),
+        classifier=PodClassifier(families),
+        pending=snapshot.pending,
         gangs=gangs,
-        groups=picture.groups,
+        groups=snapshot.groups,
         clock=world.MonotonicClock(),
     )
-    return plan(situation, (LeastWasteExpander(),))
+    return plan(inputs, (LeastWasteExpander(),))

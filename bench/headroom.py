@@ -26,37 +26,37 @@ from springtide.state.registry import PlacementPolicies, build_families
 from tests.support.builders.records import pod
 
 NODES = 5_000
-STEPPED = 300
+BASELINE_PODS = 300
 
 
 def measure() -> Iterator[Figure]:
     dump = clusters.dump(nodes=NODES, placed=20_000, pending=0, shape_count=40, groups=20)
-    kinds = build_families(None, PlacementPolicies())
-    found = world.read(dump, groups=20)
-    picture = assemble(found, kinds)
-    picture.ledger.hold_all([_use(row) for row in range(NODES)])
-    names = frozenset(name for family in kinds.values() for name in family.resource_names())
+    families = build_families(None, PlacementPolicies())
+    decoded = world.read(dump, groups=20)
+    snapshot = assemble(decoded, families)
+    snapshot.ledger.hold_all([_random_usage(row) for row in range(NODES)])
+    names = frozenset(name for family in families.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=names))
-    classify = PodClassifier(kinds).classify
-    asks = [classify(each) for each in _asks()]
+    classify = PodClassifier(families).classify
+    classes = [classify(item) for item in _request_pods()]
     total = 0
 
     def all_at_once() -> None:
         nonlocal total
-        tables = ClassTables(picture.ledger, framework, kinds)
-        overlay, walks = Overlay(picture.ledger), ExactHeadroom(tables)
-        answers = [compute_headroom(each, tables, overlay, walks) for each in asks]
-        total = sum(int(each.counts.sum()) for each in answers)
+        tables = ClassTables(snapshot.ledger, framework, families)
+        overlay, exact = Overlay(snapshot.ledger), ExactHeadroom(tables)
+        results = [compute_headroom(item, tables, overlay, exact) for item in classes]
+        total = sum(int(result.counts.sum()) for result in results)
 
     took_s = cpu_s(all_at_once, repeat=3)
     yield Figure("30 requests", took_s, "s", f"{NODES} nodes x 8 cards, headroom for {total} pods")
-    tables = ClassTables(picture.ledger, framework, kinds)
-    each_s = cpu_s(lambda: _one_by_one(asks, tables)) / STEPPED
-    how = f"{each_s * 1e6:.0f} us per pod, over {STEPPED} pods"
-    yield Figure("speed-up over pod-by-pod", each_s * total / took_s, "times", how)
+    tables = ClassTables(snapshot.ledger, framework, families)
+    per_pod_s = cpu_s(lambda: _one_by_one(classes, tables)) / BASELINE_PODS
+    note = f"{per_pod_s * 1e6:.0f} us per pod, over {BASELINE_PODS} pods"
+    yield Figure("speed-up over pod-by-pod", per_pod_s * total / took_s, "times", note)
 
 
-def _use(row: int) -> Holding:
+def _random_usage(row: int) -> Holding:
     rng = random.Random(row)
     shares = tuple(
         DeviceShare(position=card, memory_mib=rng.randrange(12_000), cores=rng.randrange(0, 60, 10))
@@ -66,7 +66,7 @@ def _use(row: int) -> Holding:
     return Holding(uid=f"use-{row}", row=row, shares=(("NVIDIA", shares),))
 
 
-def _asks() -> Sequence[Pod]:
+def _request_pods() -> Sequence[Pod]:
     parts = [pod(gpu=1, gpumem=memory) for memory in (2048, 4096, 8192, 16384, 20480, 40960)]
     whole = [pod(gpu=count, gpucores=100) for count in (1, 2, 3, 4, 6, 8)]
     shared = [
@@ -81,14 +81,14 @@ def _asks() -> Sequence[Pod]:
     return [*parts, *whole, *shared, *several]
 
 
-def _one_by_one(asks: Sequence[PodClass], tables: ClassTables) -> None:
+def _one_by_one(classes: Sequence[PodClass], tables: ClassTables) -> None:
     overlay = Overlay(tables.ledger)
-    for ask in asks:
+    for pod_class in classes:
         with overlay.trial():
-            for number in range(STEPPED // len(asks)):
-                rows = tables.candidates(ask)
-                order = np.argsort(-tables.table(ask).rank[rows], kind="stable")
-                placement = tables.first_fit(ask, rows[order].tolist())
+            for number in range(BASELINE_PODS // len(classes)):
+                rows = tables.candidates(pod_class)
+                order = np.argsort(-tables.table(pod_class).score[rows], kind="stable")
+                placement = tables.first_fit(pod_class, rows[order].tolist())
                 if placement is None:
                     break
-                overlay.hold(holding_of(f"more-{number}", ask, placement))
+                overlay.hold(holding_of(f"more-{number}", pod_class, placement))

@@ -46,16 +46,16 @@ def measure() -> Iterator[Figure]:
         try:
             assert process.stdout is not None
             url = process.stdout.readline().strip()
-            follower = [sys.executable, __file__, "follow", url]
-            run = subprocess.run(follower, stdout=subprocess.PIPE, check=True)
+            watcher = [sys.executable, __file__, "follow", url]
+            run = subprocess.run(watcher, stdout=subprocess.PIPE, check=True)
         finally:
             process.kill()
-    found = json.loads(run.stdout)
-    how = f"{found['cpu_s']:.1f} s of CPU, including 5,000 nodes"
-    yield Figure("list, 150,000 pods", found["list_s"], "s", how)
-    yield Figure("memory after sync", found["kept_mib"], "MiB", "process RSS")
-    yield Figure("peak memory", found["peak_mib"], "MiB", "process RSS")
-    yield Figure("pod updates", found["changes_per_s"], "1/s", f"{CHANGES:,} watch events")
+    result = json.loads(run.stdout)
+    note = f"{result['cpu_s']:.1f} s of CPU, including 5,000 nodes"
+    yield Figure("list, 150,000 pods", result["list_s"], "s", note)
+    yield Figure("memory after sync", result["kept_mib"], "MiB", "process RSS")
+    yield Figure("peak memory", result["peak_mib"], "MiB", "process RSS")
+    yield Figure("pod updates", result["changes_per_s"], "1/s", f"{CHANGES:,} watch events")
 
 
 class _Pages(BaseHTTPRequestHandler):
@@ -116,15 +116,15 @@ def _pages(objects: Iterator[str]) -> Iterator[bytes]:
         yield ",".join(page).encode()
 
 
-def _text(each: dict[str, Any]) -> str:
-    managed = kubectl_dump.with_server_metadata(each)
+def _text(item: dict[str, Any]) -> str:
+    managed = kubectl_dump.with_server_metadata(item)
     listed = {key: value for key, value in managed.items() if key not in {"kind", "apiVersion"}}
     return json.dumps(listed, separators=(",", ":"))
 
 
 def _pods(models: list[dict[str, Any]], count: int) -> Iterator[str]:
     """Yield copies of the model pods with unique names and UIDs."""
-    texts = [(each["metadata"]["name"], each["metadata"]["uid"], _text(each)) for each in models]
+    texts = [(pod["metadata"]["name"], pod["metadata"]["uid"], _text(pod)) for pod in models]
     for index in range(count):
         name, uid, text = texts[index % len(texts)]
         yield text.replace(name, f"{name}-{index:06d}").replace(uid, f"{uid}-{index:06d}")
@@ -135,51 +135,51 @@ def _change(index: int, pod: str) -> bytes:
     return f'{{"type":"MODIFIED","object":{changed}}}\n'.encode()
 
 
-async def follow(url: str) -> dict[str, float]:
+async def watch(url: str) -> dict[str, float]:
     """List and watch nodes and pods, and return the measurements."""
-    parts = DecodeCache()
+    cache = DecodeCache()
     inbox: asyncio.Queue[Any] = asyncio.Queue(1024)
-    kept: dict[str, Any] = {}
+    store: dict[str, Any] = {}
     kinds: list[TypedResource[Any]] = [
-        TypedResource(port.NODES, lambda data: decode_node(data, parts)),
-        TypedResource(port.PODS, lambda data: decode_pod(data, parts)),
+        TypedResource(port.NODES, lambda data: decode_node(data, cache)),
+        TypedResource(port.PODS, lambda data: decode_pod(data, cache)),
     ]
 
     async def until(synced: int, changes: int) -> None:
         while synced or changes:
             match await inbox.get():
                 case Added(key=key, record=record):
-                    kept[key] = record
+                    store[key] = record
                 case Updated(key=key, record=record):
-                    kept[key] = record
+                    store[key] = record
                     changes -= 1
                 case Synced():
                     synced -= 1
                 case _:
                     pass
 
-    waiting = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
+    timing = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
     with tempfile.TemporaryDirectory() as folder:
-        access = ConnectionOptions(kubeconfig=_kubeconfig(Path(folder), url))
-        async with await connect(access) as connection:
-            cluster = KubeCluster(connection, waiting=waiting)
-            begun_s, cpu_s = time.perf_counter(), time.process_time()
-            tasks = [asyncio.create_task(cluster.follow(each, inbox.put)) for each in kinds]
+        options = ConnectionOptions(kubeconfig=_kubeconfig(Path(folder), url))
+        async with await connect(options) as connection:
+            cluster = KubeCluster(connection, waiting=timing)
+            started_s, cpu_s = time.perf_counter(), time.process_time()
+            tasks = [asyncio.create_task(cluster.follow(kind, inbox.put)) for kind in kinds]
             await until(len(kinds), 0)
             listed_s, listed_cpu_s = time.perf_counter(), time.process_time()
-            kept_mib = _resident_mib()
+            synced_mib = _resident_mib()
             await until(0, CHANGES)
-            told_s = time.perf_counter()
+            updated_s = time.perf_counter()
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
-    assert len(kept) == NODES + PODS
+    assert len(store) == NODES + PODS
     return {
-        "list_s": listed_s - begun_s,
+        "list_s": listed_s - started_s,
         "cpu_s": listed_cpu_s - cpu_s,
-        "kept_mib": kept_mib,
+        "kept_mib": synced_mib,
         "peak_mib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024,
-        "changes_per_s": CHANGES / (told_s - listed_s),
+        "changes_per_s": CHANGES / (updated_s - listed_s),
     }
 
 
@@ -204,4 +204,4 @@ if __name__ == "__main__":
     if sys.argv[1:] == ["serve"]:
         serve()
     else:
-        print(json.dumps(asyncio.run(follow(sys.argv[2]))))
+        print(json.dumps(asyncio.run(watch(sys.argv[2]))))

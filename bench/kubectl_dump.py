@@ -28,7 +28,7 @@ CREATED = "2026-11-01T06:55:24Z"
 
 
 def main(arguments: list[str]) -> int:
-    if len(arguments) != 2 or not all(each.isdigit() for each in arguments):
+    if len(arguments) != 2 or not all(arg.isdigit() for arg in arguments):
         print("usage: bench/kubectl_dump.py NODES PODS")
         return 2
     nodes, pods = map(int, arguments)
@@ -85,31 +85,31 @@ def api_object(version: str, kind: str, name: str, namespace: str = "", **fields
 
 
 def namespace(name: str) -> Json:
-    made = api_object("v1", "Namespace", name, spec={"finalizers": ["kubernetes"]})
-    made["metadata"]["labels"] = {"kubernetes.io/metadata.name": name}
-    return made | {"status": {"phase": "Active"}}
+    item = api_object("v1", "Namespace", name, spec={"finalizers": ["kubernetes"]})
+    item["metadata"]["labels"] = {"kubernetes.io/metadata.name": name}
+    return item | {"status": {"phase": "Active"}}
 
 
 def node(index: int, name: str) -> Json:
     """Return a node of the GPU pool, the system pool or the general pool."""
     pool = index % 3
-    made = clusters.node(index, 20, cards=8, images=20)
-    made["metadata"]["name"] = name
-    made["metadata"]["labels"] |= {
+    item = clusters.node(index, 20, cards=8, images=20)
+    item["metadata"]["name"] = name
+    item["metadata"]["labels"] |= {
         "example.com/node-group": f"pool-{pool}",
         "kubernetes.io/hostname": name,
         "topology.kubernetes.io/zone": ZONES[index // 3 % 3],
     }
     if pool:
-        del made["metadata"]["labels"]["gpu"]
-        del made["metadata"]["annotations"]["hami.io/node-nvidia-register"]
-        for resources in (made["status"]["allocatable"], made["status"]["capacity"]):
+        del item["metadata"]["labels"]["gpu"]
+        del item["metadata"]["annotations"]["hami.io/node-nvidia-register"]
+        for resources in (item["status"]["allocatable"], item["status"]["capacity"]):
             resources |= {"cpu": "12", "memory": "48Gi"}
             del resources["nvidia.com/gpu"]
     if pool == 1:
-        made["spec"]["taints"] = [{"effect": "NoSchedule", "key": "dedicated", "value": "system"}]
-    made["spec"]["providerID"] = f"cloud:///pool-{pool}/i-{index:08d}"
-    return made
+        item["spec"]["taints"] = [{"effect": "NoSchedule", "key": "dedicated", "value": "system"}]
+    item["spec"]["providerID"] = f"cloud:///pool-{pool}/i-{index:08d}"
+    return item
 
 
 def csi_node(name: str) -> Json:
@@ -134,9 +134,11 @@ def storage() -> Iterator[Json]:
     )
     for index in range(0, WORKLOADS, 10):
         spec = {"accessModes": ["ReadWriteMany"], "storageClassName": "fast"}
-        asked = {"resources": {"requests": {"storage": "10Gi"}}, "volumeName": f"pv-{index}"}
+        request = {"resources": {"requests": {"storage": "10Gi"}}, "volumeName": f"pv-{index}"}
         team = f"team-{index % 7}"
-        claim = api_object("v1", "PersistentVolumeClaim", f"data-{index}", team, spec=spec | asked)
+        claim = api_object(
+            "v1", "PersistentVolumeClaim", f"data-{index}", team, spec=spec | request
+        )
         claim["metadata"]["annotations"] = {"pv.kubernetes.io/bind-completed": "yes"}
         yield claim | {"status": {"phase": "Bound"}}
         volume = spec | {
@@ -187,8 +189,8 @@ def agent_spec() -> Json:
 def spec_of(index: int) -> Json:
     """Return a pod spec; `index` selects cards, spread, anti-affinity and volumes."""
     selector = {"matchLabels": {"app": f"work-{index}"}}
-    ask = clusters.shapes(WORKLOADS)[index] | ({"gpumem": 0} if index % 3 else {})
-    spec: Json = clusters.pod(index, ask, placed=None)["spec"]
+    shape = clusters.shapes(WORKLOADS)[index] | ({"gpumem": 0} if index % 3 else {})
+    spec: Json = clusters.pod(index, shape, placed=None)["spec"]
     spec["nodeSelector"] = {"example.com/node-group": "pool-2"} if index % 3 else {"gpu": "on"}
     spec["schedulerName"] = "default-scheduler" if index % 3 else "hami-scheduler"
     if index % 4 == 1:
@@ -224,20 +226,20 @@ def team_pods(count: int, names: list[str], rng: random.Random) -> Iterator[Json
     others = [name for name in names if name.startswith("pool-2")]
     for number in range(count):
         index = rng.randrange(WORKLOADS)
-        ask = clusters.shapes(WORKLOADS)[index] | ({"gpumem": 0} if index % 3 else {})
+        shape = clusters.shapes(WORKLOADS)[index] | ({"gpumem": 0} if index % 3 else {})
         row = rng.choice(with_cards)
         place = (
             (rng.choice(others), "") if index % 3 else (names[row], f"GPU-{row:05d}-{number % 8}")
         )
         is_pending = rng.random() < 0.05
-        made = clusters.pod(
-            number, ask, placed=None if is_pending else place, memory_mib=ask["gpumem"]
+        pod = clusters.pod(
+            number, shape, placed=None if is_pending else place, memory_mib=shape["gpumem"]
         )
-        made["metadata"]["namespace"] = f"team-{index % 7}"
-        made["spec"] = spec_of(index) | ({} if is_pending else {"nodeName": place[0]})
+        pod["metadata"]["namespace"] = f"team-{index % 7}"
+        pod["spec"] = spec_of(index) | ({} if is_pending else {"nodeName": place[0]})
         if not is_pending and rng.random() < 0.02:
-            made["status"] = {"phase": "Succeeded"}
-        yield made
+            pod["status"] = {"phase": "Succeeded"}
+        yield pod
 
 
 def unrelated_objects(names: list[str]) -> Iterator[Json]:

@@ -29,7 +29,7 @@ from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
 from springtide.state.registry import PlacementPolicies, build_families
 
-KINDS = build_families(None, PlacementPolicies())
+FAMILIES = build_families(None, PlacementPolicies())
 NOW_S = 1_767_225_900.0
 MEASURED = 2_000
 CLASSES = 20
@@ -38,108 +38,110 @@ PEER_MS = {(1_000, 1_000): 65, (5_000, 500): 161, (5_000, 5_000): 338}
 
 
 def measure() -> Iterator[Figure]:
-    for nodes, named in PEER_MS:
-        yield from _decisions(nodes, named)
+    for nodes, candidates in PEER_MS:
+        yield from _decisions(nodes, candidates)
         gc.collect()
-    world = SchedulerFixture(5_000)
-    yield _rejection(world)
-    yield _lifecycle(world)
-    yield _rebuild(world)
+    fixture = SchedulerFixture(5_000)
+    yield _rejection(fixture)
+    yield _lifecycle(fixture)
+    yield _rebuild(fixture)
 
 
 class SchedulerFixture:
     """A scheduler with four pods per node, and a stream of new pods."""
 
     def __init__(self, nodes: int) -> None:
-        self.live = DeviceScheduler(KINDS, DeviceSchedulerSettings(scheduler_name="ours"))
+        self.live = DeviceScheduler(FAMILIES, DeviceSchedulerSettings(scheduler_name="ours"))
         self.nodes = [_node(index) for index in range(nodes)]
         self.names = [node.name for node in self.nodes]
         for node in self.nodes:
-            self.live.node_seen(node, now_s=NOW_S, version="1")
+            self.live.update_node(node, now_s=NOW_S, version="1")
         self.specs = [spec_of(index) for index in range(CLASSES)]
-        self.chance = random.Random(1)
+        self.rng = random.Random(1)
         self._number = count()
-        self.placed = [self._begun() for _ in range(4 * nodes)]
+        self.placed = [self._start_pod() for _ in range(4 * nodes)]
 
     def next(self) -> Pod:
         number = next(self._number)
-        spec = self.chance.choice(self.specs)
+        spec = self.rng.choice(self.specs)
         return Pod(namespace="default", name=f"pod-{number}", uid=f"uid-{number}", spec=spec)
 
-    def called(self, named: int) -> list[str]:
+    def candidate_names(self, candidates: int) -> list[str]:
         """Return candidate node names as newly allocated strings."""
-        first = self.chance.randrange(len(self.names))
-        names = (self.names[first:] + self.names[:first])[:named]
+        first = self.rng.randrange(len(self.names))
+        names = (self.names[first:] + self.names[:first])[:candidates]
         return [("x" + name)[1:] for name in names]
 
-    def _begun(self) -> Pod:
+    def _start_pod(self) -> Pod:
         pod = self.next()
-        answer = self.live.filter(pod, self.called(50), now_s=NOW_S)
-        assert answer.patch is not None
+        decision = self.live.filter(pod, self.candidate_names(50), now_s=NOW_S)
+        assert decision.patch is not None
         annotations = {
-            name: text for name, text in answer.patch.annotations.items() if text is not None
+            name: text for name, text in decision.patch.annotations.items() if text is not None
         }
-        bound = replace(pod, node_name=answer.node or "", annotations=annotations, phase="Running")
-        self.live.pod_seen(bound, now_s=NOW_S)
+        bound = replace(
+            pod, node_name=decision.node or "", annotations=annotations, phase="Running"
+        )
+        self.live.update_pod(bound, now_s=NOW_S)
         return bound
 
 
-def _decisions(nodes: int, named: int) -> Iterator[Figure]:
-    world = SchedulerFixture(nodes)
+def _decisions(nodes: int, candidates: int) -> Iterator[Figure]:
+    fixture = SchedulerFixture(nodes)
     gc.freeze()  # As the extender does once its caches have synced.
-    took = [_time_filter(world, named) for _ in range(MEASURED)][CLASSES * 10 :]
+    took = [_time_filter(fixture, candidates) for _ in range(MEASURED)][CLASSES * 10 :]
     gc.unfreeze()
     took.sort()
-    median_ms, late_ms = took[len(took) // 2] / 1e6, took[len(took) * 99 // 100] / 1e6
-    peer = PEER_MS[nodes, named]
-    label = f"{nodes:,} nodes, {named:,} candidates"
-    how = f"p50; {peer / median_ms:,.0f} times faster than HAMi's stored figure, {peer} ms"
-    yield Figure(label, median_ms, "ms", how)
-    yield Figure(f"{label}, p99", late_ms, "ms", "CPU time")
+    median_ms, p99_ms = took[len(took) // 2] / 1e6, took[len(took) * 99 // 100] / 1e6
+    peer = PEER_MS[nodes, candidates]
+    label = f"{nodes:,} nodes, {candidates:,} candidates"
+    note = f"p50; {peer / median_ms:,.0f} times faster than HAMi's stored figure, {peer} ms"
+    yield Figure(label, median_ms, "ms", note)
+    yield Figure(f"{label}, p99", p99_ms, "ms", "CPU time")
 
 
-def _time_filter(world: SchedulerFixture, named: int) -> int:
-    pod, names = world.next(), world.called(named)
-    begun = process_time_ns()
-    answer = world.live.filter(pod, names, now_s=NOW_S)
-    took = process_time_ns() - begun
-    assert answer.node is not None
-    world.live.pod_gone(pod.uid, now_s=NOW_S)
+def _time_filter(fixture: SchedulerFixture, candidates: int) -> int:
+    pod, names = fixture.next(), fixture.candidate_names(candidates)
+    started = process_time_ns()
+    decision = fixture.live.filter(pod, names, now_s=NOW_S)
+    took = process_time_ns() - started
+    assert decision.node is not None
+    fixture.live.delete_pod(pod.uid, now_s=NOW_S)
     return took
 
 
-def _rejection(world: SchedulerFixture) -> Figure:
+def _rejection(fixture: SchedulerFixture) -> Figure:
     """Measure a filter call in which every node is rejected with a reason."""
-    spec = replace(world.specs[0], containers=(_large(world.specs[0]),))
+    spec = replace(fixture.specs[0], containers=(_large(fixture.specs[0]),))
     took = []
     for _ in range(20):
-        pod = replace(world.next(), spec=spec)
-        names = world.called(5_000)
-        begun = process_time_ns()
-        answer = world.live.filter(pod, names, now_s=NOW_S)
-        took.append(process_time_ns() - begun)
-        assert len(answer.refusals) == len(names)
+        pod = replace(fixture.next(), spec=spec)
+        names = fixture.candidate_names(5_000)
+        started = process_time_ns()
+        decision = fixture.live.filter(pod, names, now_s=NOW_S)
+        took.append(process_time_ns() - started)
+        assert len(decision.refusals) == len(names)
     return Figure("5,000 nodes rejected", min(took) / 1e6, "ms", "with per-node reasons")
 
 
-def _lifecycle(world: SchedulerFixture) -> Figure:
+def _lifecycle(fixture: SchedulerFixture) -> Figure:
     """Measure filter, bind, lock, allocation, unlock and informer updates together."""
-    pods = [(world.next(), world.called(500)) for _ in range(MEASURED)]
-    begun = process_time_ns()
+    pods = [(fixture.next(), fixture.candidate_names(500)) for _ in range(MEASURED)]
+    started = process_time_ns()
     for pod, names in pods:
-        _run_lifecycle(world.live, pod, names)
-    rate = MEASURED / (process_time_ns() - begun) * 1e9
+        _run_lifecycle(fixture.live, pod, names)
+    rate = MEASURED / (process_time_ns() - started) * 1e9
     return Figure("filter to bind, without I/O", rate, "pods/s", "5,000 nodes, 500 candidates")
 
 
 def _run_lifecycle(live: DeviceScheduler, pod: Pod, names: Sequence[str]) -> None:
-    answer = live.filter(pod, names, now_s=NOW_S)
-    assert answer.patch is not None
-    node = answer.node or ""
+    decision = live.filter(pod, names, now_s=NOW_S)
+    assert decision.patch is not None
+    node = decision.node or ""
     annotations = {
-        name: text for name, text in answer.patch.annotations.items() if text is not None
+        name: text for name, text in decision.patch.annotations.items() if text is not None
     }
-    live.pod_seen(replace(pod, annotations=annotations), now_s=NOW_S)
+    live.update_pod(replace(pod, annotations=annotations), now_s=NOW_S)
     commands = live.bind(
         uid=pod.uid, namespace=pod.namespace, name=pod.name, node=node, now_s=NOW_S
     )
@@ -148,24 +150,24 @@ def _run_lifecycle(live: DeviceScheduler, pod: Pod, names: Sequence[str]) -> Non
         if not isinstance(command, PatchNode | CreateBinding) and not getattr(command, "bind", ""):
             break
         commands = live.outcome(pod.uid, CommandSucceeded(), now_s=NOW_S)
-    live.pod_seen(
+    live.update_pod(
         replace(pod, annotations=annotations, node_name=node, phase="Running"), now_s=NOW_S
     )
-    known = live.stock.get(node)
-    assert known is not None
-    annotations = {name: text for name, text in known.node.annotations.items() if name != NODE_LOCK}
-    live.node_seen(replace(known.node, annotations=annotations), now_s=NOW_S, version="1")
+    entry = live.nodes.get(node)
+    assert entry is not None
+    annotations = {name: text for name, text in entry.node.annotations.items() if name != NODE_LOCK}
+    live.update_node(replace(entry.node, annotations=annotations), now_s=NOW_S, version="1")
 
 
-def _rebuild(world: SchedulerFixture) -> Figure:
+def _rebuild(fixture: SchedulerFixture) -> Figure:
     """Measure the state rebuild at start-up."""
-    live = DeviceScheduler(KINDS, DeviceSchedulerSettings(scheduler_name="ours"))
-    begun = process_time_ns()
-    for node in world.nodes:
-        live.node_seen(node, now_s=NOW_S, version="1")
-    for pod in world.placed:
-        live.pod_seen(pod, now_s=NOW_S)
-    took_s = (process_time_ns() - begun) / 1e9
+    live = DeviceScheduler(FAMILIES, DeviceSchedulerSettings(scheduler_name="ours"))
+    started = process_time_ns()
+    for node in fixture.nodes:
+        live.update_node(node, now_s=NOW_S, version="1")
+    for pod in fixture.placed:
+        live.update_pod(pod, now_s=NOW_S)
+    took_s = (process_time_ns() - started) / 1e9
     return Figure("rebuild", took_s, "s", "5,000 nodes x 8, 20,000 pods, from records")
 
 
@@ -185,7 +187,7 @@ def _node(index: int) -> Node:
 def _large(spec: PodSpec) -> object:
     (container,) = spec.containers
     pairs = tuple(
-        (name, parse("900000") if name == "nvidia.com/gpumem" else each)
-        for name, each in container.limits
+        (name, parse("900000") if name == "nvidia.com/gpumem" else amount)
+        for name, amount in container.limits
     )
     return replace(container, limits=pairs, requests=pairs)

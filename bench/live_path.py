@@ -15,20 +15,20 @@ from springtide.engine.trace import TraceWorkload, seeded_workload
 from springtide.state.registry import RECOMMENDED_POLICIES, PlacementPolicies
 from tests.support.builders.traces import openb_nodes, openb_pods
 
-TIMES = 4
+SCALE = 4
 PLACED_MAX = 20_000
 
 
 def measure() -> Iterator[Figure]:
-    found = seeded_workload(openb_nodes(), openb_pods("default"), seed=42, tune=1.3)
-    yield _figure("prod", found, RECOMMENDED_POLICIES)
-    yield _figure("binpack and spread", found, PlacementPolicies())
-    yield _figure("prod, four times the nodes", _larger(found), RECOMMENDED_POLICIES)
+    workload = seeded_workload(openb_nodes(), openb_pods("default"), seed=42, tune=1.3)
+    yield _figure("prod", workload, RECOMMENDED_POLICIES)
+    yield _figure("binpack and spread", workload, PlacementPolicies())
+    yield _figure("prod, four times the nodes", _larger(workload), RECOMMENDED_POLICIES)
 
 
-def _figure(name: str, found: TraceWorkload, policies: PlacementPolicies) -> Figure:
-    replay = LiveReplay(found, policies)
-    pods = min(len(found.arrivals), PLACED_MAX)
+def _figure(name: str, workload: TraceWorkload, policies: PlacementPolicies) -> Figure:
+    replay = LiveReplay(workload, policies)
+    pods = min(len(workload.arrivals), PLACED_MAX)
 
     def place_all() -> None:
         for _ in range(pods):
@@ -36,15 +36,13 @@ def _figure(name: str, found: TraceWorkload, policies: PlacementPolicies) -> Fig
 
     took_s = cpu_s(place_all)
     placed = sum(row >= 0 for row, _ in replay.placed)
-    how = (
-        f"{placed:,} of {pods:,} pods placed on {len(found.nodes):,} nodes in {took_s:.2f} s of CPU"
-    )
-    return Figure(name, pods / took_s, "pods/s", how)
+    note = f"{placed:,} of {pods:,} pods placed on {len(workload.nodes):,} nodes in {took_s:.2f} s of CPU"
+    return Figure(name, pods / took_s, "pods/s", note)
 
 
-def _larger(found: TraceWorkload) -> TraceWorkload:
-    """Return the workload with nodes and pods multiplied by `TIMES`."""
+def _larger(workload: TraceWorkload) -> TraceWorkload:
+    """Return the workload with nodes and pods multiplied by `SCALE`."""
     number = count()
-    nodes = [replace(node, name=f"{node.name}-{next(number)}") for node in found.nodes * TIMES]
-    pods = [replace(pod, name=f"{pod.name}-{next(number)}") for pod in found.pods * TIMES]
+    nodes = [replace(node, name=f"{node.name}-{next(number)}") for node in workload.nodes * SCALE]
+    pods = [replace(pod, name=f"{pod.name}-{next(number)}") for pod in workload.pods * SCALE]
     return seeded_workload(nodes, pods, seed=42, tune=0)

@@ -41,8 +41,8 @@ def _cycle(name: str, cluster: GangCluster, *, placed: int = 0, evicted: int = 0
         result = GangScheduler(policy_for, (FairShare(),)).run_cycle(*snapshots.pop(), now_s=0)
         assert (len(result.assignments), len(result.evictions)) == (placed, evicted)
 
-    how = f"{len(cluster.nodes):,} nodes; decoding takes {reading_s:.2f} s more"
-    return Figure(name, 1000 * cpu_s(run, repeat=2), "ms", how)
+    note = f"{len(cluster.nodes):,} nodes; decoding takes {reading_s:.2f} s more"
+    return Figure(name, 1000 * cpu_s(run, repeat=2), "ms", note)
 
 
 def _large_gang(policy: str) -> GangCluster:

@@ -25,7 +25,7 @@ from tests.support.builders.traces import openb_nodes, openb_pods, openb_recorde
 from tests.support.reference.trace import ReferenceReplay
 
 PLAIN_PODS = 12
-TIMES = 10
+SCALE = 10
 REPLAYS = {
     "FGD": ("default", "fgd"),
     "FGD, model constraints": ("gpuspec33", "fgd"),
@@ -37,7 +37,7 @@ REPLAYS = {
 def measure() -> Iterator[Figure]:
     for name, (pods, policy) in REPLAYS.items():
         yield _rate(name, openb_recorded(pods), policy, repeat=3)
-    yield _against_plain(openb_recorded("default"))
+    yield _speed_up(openb_recorded("default"))
     large = tenfold()
     yield _rate("FGD, ten-fold", large, "fgd", repeat=1)
     yield _rate("BestFit, ten-fold", large, "bestfit", repeat=1)
@@ -46,7 +46,7 @@ def measure() -> Iterator[Figure]:
 
 def tenfold() -> TraceWorkload:
     """Return ten copies of each node and pod, in seeded order, without clones."""
-    copies = range(TIMES)
+    copies = range(SCALE)
     nodes = [replace(node, name=f"{node.name}-{n}") for n in copies for node in openb_nodes()]
     pods = [replace(pod, name=f"{pod.name}-{n}") for n in copies for pod in openb_pods("default")]
     return seeded_workload(nodes, pods, seed=42, tune=0)
@@ -54,21 +54,23 @@ def tenfold() -> TraceWorkload:
 
 def _rate(name: str, workload: TraceWorkload, policy: str, *, repeat: int) -> Figure:
     count = len(workload.arrivals)
-    took_s = cpu_s(lambda: _decided(workload, policy, count), repeat=repeat)
+    took_s = cpu_s(lambda: _decide(workload, policy, count), repeat=repeat)
     whole_s = cpu_s(lambda: _run(workload, policy), repeat=repeat)
-    how = f"{count:,} pods, {len(workload.nodes):,} nodes; decisions alone {count / took_s:,.0f}"
-    return Figure(name, count / whole_s, "pods/s", how)
+    note = f"{count:,} pods, {len(workload.nodes):,} nodes; decisions alone {count / took_s:,.0f}"
+    return Figure(name, count / whole_s, "pods/s", note)
 
 
-def _against_plain(workload: TraceWorkload) -> Figure:
+def _speed_up(workload: TraceWorkload) -> Figure:
     """Measure the speed-up over the naive reference."""
-    world = ReferenceReplay(workload.nodes, workload.typical, SplitMix64(42, RandomStream.POLICY))
+    reference = ReferenceReplay(
+        workload.nodes, workload.typical, SplitMix64(42, RandomStream.POLICY)
+    )
     first = [workload.pods[index] for index in workload.arrivals[:PLAIN_PODS].tolist()]
-    plain_s = cpu_s(lambda: [world.place(pod, "fgd") for pod in first]) / PLAIN_PODS
+    plain_s = cpu_s(lambda: [reference.place(pod, "fgd") for pod in first]) / PLAIN_PODS
     count = len(workload.arrivals)
-    ours_s = cpu_s(lambda: _decided(workload, "fgd", count), repeat=3) / count
-    how = f"{ours_s * 1e6:.0f} µs per pod, reference {plain_s * 1e3:.0f} ms on {PLAIN_PODS} pods"
-    return Figure("speed-up over reference", plain_s / ours_s, "times", how)
+    fast_s = cpu_s(lambda: _decide(workload, "fgd", count), repeat=3) / count
+    note = f"{fast_s * 1e6:.0f} µs per pod, reference {plain_s * 1e3:.0f} ms on {PLAIN_PODS} pods"
+    return Figure("speed-up over reference", plain_s / fast_s, "times", note)
 
 
 def _memory(workload: TraceWorkload) -> Figure:
@@ -83,7 +85,7 @@ def _run(workload: TraceWorkload, policy: str) -> TraceRun:
     return replay_trace(workload, PUBLISHED[policy], rng=SplitMix64(42, RandomStream.POLICY))
 
 
-def _decided(workload: TraceWorkload, policy: str, count: int) -> None:
+def _decide(workload: TraceWorkload, policy: str, count: int) -> None:
     replay = TraceReplay(workload, PUBLISHED[policy], rng=SplitMix64(42, RandomStream.POLICY))
     for _ in range(count):
         replay.place()

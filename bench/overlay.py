@@ -20,11 +20,11 @@ def measure() -> Iterator[Figure]:
 
 def _round_s(nodes: int) -> float:
     dump = clusters.dump(nodes=nodes, placed=0, pending=0, shape_count=1, groups=20)
-    kinds = build_families(None, PlacementPolicies())
-    picture = assemble(world.read(dump, groups=20), kinds)
-    overlay = Overlay(picture.ledger)
-    node = picture.ledger.nodes[0]
-    inventory = picture.ledger.devices["NVIDIA"].inventory_at(0)
+    families = build_families(None, PlacementPolicies())
+    snapshot = assemble(world.read(dump, groups=20), families)
+    overlay = Overlay(snapshot.ledger)
+    node = snapshot.ledger.nodes[0]
+    inventory = snapshot.ledger.devices["NVIDIA"].inventory_at(0)
     assert inventory is not None
 
     def rounds() -> None:

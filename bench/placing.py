@@ -25,8 +25,8 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Container, Pod, PodSpec
 from springtide.state.registry import PlacementPolicies, build_families
 
-KINDS = build_families(None, PlacementPolicies())
-NAMES = frozenset(name for family in KINDS.values() for name in family.resource_names())
+FAMILIES = build_families(None, PlacementPolicies())
+NAMES = frozenset(name for family in FAMILIES.values() for name in family.resource_names())
 PEER = 6
 """Pods per second of HAMi's scheduler at 5,000 nodes, measured separately."""
 MEASURED = 10_000
@@ -34,26 +34,26 @@ TRIES = 2_000
 
 
 def measure() -> Iterator[Figure]:
-    world = PlacementFixture(5_000, classes=100)
-    yield _first_sight(world)
-    rate_s = world.place(MEASURED)
-    how = (
+    fixture = PlacementFixture(5_000, classes=100)
+    yield _uncached_class(fixture)
+    rate_s = fixture.place(MEASURED)
+    note = (
         f"5,000 nodes x 8, 100 classes; {1 / rate_s / PEER:,.0f} times HAMi's stored figure, {PEER}"
     )
-    yield Figure("100 classes", 1 / rate_s, "pods/s", how)
-    plain_s = world.place_plainly(10)
-    how = f"{plain_s * 1e3:.0f} ms per pod with a per-node loop"
-    yield Figure("100 classes, speed-up over per-node loop", plain_s / rate_s, "times", how)
-    yield from _trial_figures(world)
-    del world
+    yield Figure("100 classes", 1 / rate_s, "pods/s", note)
+    plain_s = fixture.place_per_node(10)
+    note = f"{plain_s * 1e3:.0f} ms per pod with a per-node loop"
+    yield Figure("100 classes, speed-up over per-node loop", plain_s / rate_s, "times", note)
+    yield from _measure_trials(fixture)
+    del fixture
     gc.collect()
     many_s = PlacementFixture(5_000, classes=1_000).place(MEASURED)
     yield Figure("1,000 classes", 1 / many_s, "pods/s", "exceeds the table cache")
     gc.collect()
     large = PlacementFixture(20_000, classes=100)
     large_s = large.place(MEASURED)
-    how = f"{large_s * 1e6:.0f} us per pod vs {rate_s * 1e6:.0f} us"
-    yield Figure("20,000 nodes vs 5,000", large_s / rate_s, "times", how)
+    note = f"{large_s * 1e6:.0f} us per pod vs {rate_s * 1e6:.0f} us"
+    yield Figure("20,000 nodes vs 5,000", large_s / rate_s, "times", note)
     del large
     gc.collect()
     yield _memory()
@@ -65,44 +65,44 @@ class PlacementFixture:
     def __init__(self, nodes: int, *, classes: int) -> None:
         self.ledger = ledger(nodes)
         self.tables = ClassTables(
-            self.ledger, Framework(FrameworkConfig(ignored_resources=NAMES)), KINDS
+            self.ledger, Framework(FrameworkConfig(ignored_resources=NAMES)), FAMILIES
         )
-        self.classify = PodClassifier(KINDS).classify
+        self.classify = PodClassifier(FAMILIES).classify
         self.specs = [spec_of(index) for index in range(classes)]
-        self._chance = random.Random(1)
+        self._rng = random.Random(1)
         self._number = count()
         for _ in range(4 * nodes):
             self._place_one(self.next())
 
     def place(self, pods: int) -> float:
         """Place pods and return the CPU seconds per pod."""
-        coming = [self.next() for _ in range(pods)]
+        pending = [self.next() for _ in range(pods)]
 
         def place_all() -> None:
-            for pod in coming:
+            for pod in pending:
                 self._place_one(pod)
 
         return cpu_s(place_all) / pods
 
-    def place_plainly(self, pods: int) -> float:
+    def place_per_node(self, pods: int) -> float:
         """Run the exact fit on every node and return the CPU seconds per pod."""
-        coming = [self.classify(self.next()) for _ in range(pods)]
-        family = KINDS["NVIDIA"]
+        pending = [self.classify(self.next()) for _ in range(pods)]
+        family = FAMILIES["NVIDIA"]
         rows = range(self.ledger.count)
 
         def decide_all() -> None:
-            for pod_class in coming:
+            for pod_class in pending:
                 for row in rows:
                     view = self.ledger.view(row, family.name)
                     assert view is not None
-                    family.place(pod_class.asks[0], view)
+                    family.place(pod_class.device_requests[0], view)
 
         return cpu_s(decide_all) / pods
 
     def next(self) -> Pod:
         """Return a new pod of a random class."""
         number = next(self._number)
-        spec = self._chance.choice(self.specs)
+        spec = self._rng.choice(self.specs)
         return Pod(namespace="default", name=f"pod-{number}", uid=f"pod-{number}", spec=spec)
 
     def _place_one(self, pod: Pod) -> None:
@@ -112,34 +112,34 @@ class PlacementFixture:
             self.ledger.hold(holding_of(pod.uid, pod_class, placement))
 
 
-def _first_sight(world: PlacementFixture) -> Figure:
+def _uncached_class(fixture: PlacementFixture) -> Figure:
     classes = [
-        world.classify(
+        fixture.classify(
             Pod(namespace="n", name=f"new-{index}", uid=f"new-{index}", spec=spec_of(index))
         )
         for index in range(200, 240)
     ]
-    took_s = cpu_s(lambda: [best_fit(each, world.tables) for each in classes]) / len(classes)
+    took_s = cpu_s(lambda: [best_fit(item, fixture.tables) for item in classes]) / len(classes)
     return Figure("uncached class", took_s * 1e3, "ms", "5,000 nodes x 8, best node chosen")
 
 
-def _trial_figures(world: PlacementFixture) -> Iterator[Figure]:
+def _measure_trials(fixture: PlacementFixture) -> Iterator[Figure]:
     """Measure a trial placement and its rollback at two cluster sizes."""
     small = PlacementFixture(500, classes=100)
-    large_s, small_s = _trial_s(world), _trial_s(small)
+    large_s, small_s = _trial_s(fixture), _trial_s(small)
     yield Figure("fork, place, revert", large_s * 1e6, "us", "one pod with a card, 5,000 nodes x 8")
-    how = f"{large_s * 1e6:.0f} us vs {small_s * 1e6:.0f} us"
-    yield Figure("fork, place, revert: 5,000 nodes vs 500", large_s / small_s, "times", how)
+    note = f"{large_s * 1e6:.0f} us vs {small_s * 1e6:.0f} us"
+    yield Figure("fork, place, revert: 5,000 nodes vs 500", large_s / small_s, "times", note)
 
 
-def _trial_s(world: PlacementFixture) -> float:
-    overlay = Overlay(world.ledger)
-    pod_class = world.classify(world.next())
+def _trial_s(fixture: PlacementFixture) -> float:
+    overlay = Overlay(fixture.ledger)
+    pod_class = fixture.classify(fixture.next())
 
     def tries() -> None:
         for _ in range(TRIES):
             overlay.fork()
-            placement = best_fit(pod_class, world.tables)
+            placement = best_fit(pod_class, fixture.tables)
             assert isinstance(placement, Placement)
             overlay.hold(holding_of("tried", pod_class, placement))
             overlay.revert()
@@ -151,7 +151,7 @@ def _memory() -> Figure:
     """Measure the ledger's memory per device."""
     tracemalloc.start()
     before = tracemalloc.get_traced_memory()[0]
-    kept = ledger(5_000)
+    with_devices = ledger(5_000)
     devices = tracemalloc.get_traced_memory()[0] - before
     before = tracemalloc.get_traced_memory()[0]
     bare = Ledger()
@@ -159,19 +159,19 @@ def _memory() -> Figure:
         bare.add_node(_node(index))
     without = tracemalloc.get_traced_memory()[0] - before
     tracemalloc.stop()
-    del kept
-    each = (devices - without) / (5_000 * 8)
+    del with_devices
+    per_device = (devices - without) / (5_000 * 8)
     return Figure(
-        "memory", each, "bytes", "per device, with its record; nodes without devices deducted"
+        "memory", per_device, "bytes", "per device, with its record; nodes without devices deducted"
     )
 
 
 def ledger(nodes: int) -> Ledger:
     """Return a cluster of nodes with 8 cards of four models."""
-    made = Ledger()
+    result = Ledger()
     for index in range(nodes):
-        made.add_node(_node(index), {"NVIDIA": _inventory(index)})
-    return made
+        result.add_node(_node(index), {"NVIDIA": _inventory(index)})
+    return result
 
 
 def _node(index: int) -> Node:
@@ -198,12 +198,12 @@ def _inventory(index: int) -> Inventory:
 def spec_of(index: int) -> PodSpec:
     """Return the pod spec of class `index`."""
     rng = random.Random(index)
-    asked = {
+    amounts = {
         "cpu": rng.choice(("500m", "1", "2", "4")),
         "memory": rng.choice(("2Gi", "4Gi", "8Gi")),
         "nvidia.com/gpu": "1" if index % 10 else "2",
         "nvidia.com/gpucores": str(rng.choice((0, 10, 20, 30))),
         "nvidia.com/gpumem": str(1000 + 13 * index + rng.randrange(13)),
     }
-    pairs = tuple((name, parse(text)) for name, text in asked.items())
+    pairs = tuple((name, parse(text)) for name, text in amounts.items())
     return PodSpec(containers=(Container(name="main", requests=pairs, limits=pairs),))

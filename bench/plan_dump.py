@@ -26,27 +26,27 @@ def measure() -> Iterator[Figure]:
             groups=GROUPS,
             placed_share=share,
         )
-        yield from _figures(name, dump)
+        yield from _measure(name, dump)
 
 
-def _figures(name: str, dump: bytes) -> Iterator[Figure]:
-    given = world.sources(dump, groups=GROUPS)
-    kinds = build_families(None, PlacementPolicies())
-    load_s = cpu_s(lambda: assemble(decode(given), kinds), repeat=3)
-    found = decode(given)
+def _measure(name: str, dump: bytes) -> Iterator[Figure]:
+    sources = world.sources(dump, groups=GROUPS)
+    families = build_families(None, PlacementPolicies())
+    load_s = cpu_s(lambda: assemble(decode(sources), families), repeat=3)
+    decoded = decode(sources)
     reports: list[PlanReport] = []
     whole_s = cpu_s(
         lambda: reports.append(
-            run(found, PlanRequest(), clock=world.MonotonicClock(), rng=world.SeededRng())
+            run(decoded, PlanRequest(), clock=world.MonotonicClock(), rng=world.SeededRng())
         ),
         repeat=2,
     )
-    plan_s = whole_s - cpu_s(lambda: assemble(found, kinds), repeat=2)
+    plan_s = whole_s - cpu_s(lambda: assemble(decoded, families), repeat=2)
     report = reports[-1]
-    grown = sum(group.size_after - group.size_before for group in report.groups)
-    outcome = f"{len(report.fitting)} fit, {grown} nodes added"
+    added = sum(group.size_after - group.size_before for group in report.groups)
+    outcome = f"{len(report.fitting)} fit, {added} nodes added"
     megabytes = len(dump) / 1e6
-    how = f"{megabytes:.0f} MB to a ledger in {load_s:.2f} s of CPU"
-    yield Figure(f"load, {name}", megabytes / load_s, "MB/s", how)
-    how = f"{plan_s:.2f} s of CPU; {outcome}"
-    yield Figure(f"plan, {name}", PENDING / plan_s, "pods/s", how)
+    note = f"{megabytes:.0f} MB to a ledger in {load_s:.2f} s of CPU"
+    yield Figure(f"load, {name}", megabytes / load_s, "MB/s", note)
+    note = f"{plan_s:.2f} s of CPU; {outcome}"
+    yield Figure(f"plan, {name}", PENDING / plan_s, "pods/s", note)

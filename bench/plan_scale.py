@@ -29,11 +29,11 @@ def measure() -> Iterator[Figure]:
         yield Figure(f"{nodes:,} nodes", cost.cpu_s, "s", f"CPU; {size / 1e6:.0f} MB of JSON")
         yield Figure(f"{nodes:,} nodes, memory", cost.peak_mib, "MiB", "peak RSS")
         if before := runs.get("baseline"):
-            how = f"{before.cpu_s:.2f} s and {before.peak_mib:.0f} MiB in the same run"
-            yield Figure(f"{nodes:,} nodes vs baseline", cost.cpu_s / before.cpu_s, "times", how)
-    how = "for ten times the input"
-    yield Figure("time growth", costs[LARGE].cpu_s / costs[SMALL].cpu_s, "times", how)
-    yield Figure("memory growth", costs[LARGE].peak_mib / costs[SMALL].peak_mib, "times", how)
+            note = f"{before.cpu_s:.2f} s and {before.peak_mib:.0f} MiB in the same run"
+            yield Figure(f"{nodes:,} nodes vs baseline", cost.cpu_s / before.cpu_s, "times", note)
+    note = "for ten times the input"
+    yield Figure("time growth", costs[LARGE].cpu_s / costs[SMALL].cpu_s, "times", note)
+    yield Figure("memory growth", costs[LARGE].peak_mib / costs[SMALL].peak_mib, "times", note)
 
 
 def _write_input(folder: Path, nodes: int) -> int:

@@ -16,11 +16,11 @@ FOLDER = Path(__file__).resolve().parent.parent / "tests" / "recorded" / "hami"
 
 def measure() -> Iterator[Figure]:
     reports = list(_reports())
-    judged = sum(report.judged for report in reports)
-    unlike = sum(len(report.unlike) for report in reports)
-    how = f"{len(reports):,} scenarios, one pod on one node each"
-    yield Figure("results", judged, "results", how)
-    yield Figure("cache mismatches", unlike, "results", f"of {judged:,}")
+    evaluations = sum(report.evaluations for report in reports)
+    mismatches = sum(len(report.table_mismatches) for report in reports)
+    note = f"{len(reports):,} scenarios, one pod on one node each"
+    yield Figure("results", evaluations, "results", note)
+    yield Figure("cache mismatches", mismatches, "results", f"of {evaluations:,}")
 
 
 def _reports() -> Iterator[ScenarioReport]:

@@ -18,10 +18,10 @@ NODES = 5_000
 
 
 def nodes(
-    count: int = NODES, *, zones: Sequence[str] = (), others: Mapping[str, str] | None = None
+    count: int = NODES, *, zones: Sequence[str] = (), extended: Mapping[str, str] | None = None
 ) -> list[Node]:
     """Return identical nodes, assigned to zones round-robin."""
-    amounts = {"cpu": "4", "memory": "32Gi", "pods": "110", **(others or {})}
+    amounts = {"cpu": "4", "memory": "32Gi", "pods": "110", **(extended or {})}
     allocatable = tuple((name, parse(text)) for name, text in sorted(amounts.items()))
     return [
         Node(
@@ -38,21 +38,21 @@ def spec(
     *,
     requests: Mapping[str, str] | None = None,
     terms: tuple[NodeSelectorTerm, ...] | None = None,
-    neighbours: InterPodConstraints = NO_INTER_POD_CONSTRAINTS,
+    constraints: InterPodConstraints = NO_INTER_POD_CONSTRAINTS,
 ) -> PodSpec:
     """Return the spec of a small pod."""
-    asked = {"cpu": "100m", "memory": "500Mi"} if requests is None else requests
-    pairs = tuple((name, parse(text)) for name, text in asked.items())
+    amounts = {"cpu": "100m", "memory": "500Mi"} if requests is None else requests
+    pairs = tuple((name, parse(text)) for name, text in amounts.items())
     return PodSpec(
         containers=(Container(name="pause", requests=pairs),),
         required_node_terms=terms,
-        neighbours=neighbours,
+        neighbours=constraints,
     )
 
 
 def pods(
     count: int,
-    asking: PodSpec | None = None,
+    pod_spec: PodSpec | None = None,
     *,
     name: str = "there",
     labels: Mapping[str, str] | None = None,
@@ -60,7 +60,7 @@ def pods(
 ) -> list[Pod]:
     """Return pods that differ only in name."""
     first = Pod(
-        namespace=namespace, name=name, uid=name, spec=asking or spec(), labels=labels or {}
+        namespace=namespace, name=name, uid=name, spec=pod_spec or spec(), labels=labels or {}
     )
     return [replace(first, name=f"{name}-{n}", uid=f"{name}-{n}") for n in range(count)]
 
@@ -70,24 +70,24 @@ def assign_round_robin(pending: Iterable[Pod], count: int = NODES) -> list[Pod]:
 
 
 def ledger(
-    there: Sequence[Node],
+    cluster_nodes: Sequence[Node],
     running: Iterable[Pod],
     keys: frozenset[str] | None,
     namespaces: Mapping[str, Mapping[str, str]],
 ) -> Ledger:
     """Return a ledger; `keys` are the labels that inter-pod constraints read."""
-    made = Ledger()
-    made.namespaces = namespaces
-    for node in there:
-        made.add_node(node)
-    made.hold_all(
+    result = Ledger()
+    result.namespaces = namespaces
+    for node in cluster_nodes:
+        result.add_node(node)
+    result.hold_all(
         [
             bound_holding(
                 pod,
-                made.rows[pod.node_name],
-                presence=None if keys is None else to_indexed_pod(pod, keys),
+                result.rows[pod.node_name],
+                indexed_pod=None if keys is None else to_indexed_pod(pod, keys),
             )
             for pod in running
         ]
     )
-    return made
+    return result

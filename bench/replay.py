@@ -16,16 +16,16 @@ REQUEST = ReplayRequest(policy="binpack/spread", against="spread/binpack")
 
 
 def measure() -> Iterator[Figure]:
-    yield _measured("all fit", nodes=5_000, placed=PODS)
-    yield _measured("few fit", nodes=500, placed=0)
+    yield _measure("all fit", nodes=5_000, placed=PODS)
+    yield _measure("few fit", nodes=500, placed=0)
 
 
-def _measured(name: str, *, nodes: int, placed: int) -> Figure:
+def _measure(name: str, *, nodes: int, placed: int) -> Figure:
     dump = clusters.dump(
         nodes=nodes, placed=placed, pending=PODS - placed, shape_count=SHAPES, groups=20
     )
-    found = world.read(dump, groups=20)
+    decoded = world.read(dump, groups=20)
     reports: list[ReplayReport] = []
-    took_s = cpu_s(lambda: reports.append(run(found, REQUEST, clock=world.MonotonicClock())))
-    refused = reports[-1].runs[0].refused
-    return Figure(name, took_s, "s", f"{nodes} nodes x 8, {PODS} pods, {refused} rejected")
+    took_s = cpu_s(lambda: reports.append(run(decoded, REQUEST, clock=world.MonotonicClock())))
+    rejected = reports[-1].runs[0].refused
+    return Figure(name, took_s, "s", f"{nodes} nodes x 8, {PODS} pods, {rejected} rejected")

@@ -28,7 +28,7 @@ EVALUATIONS: Final = 100
 SNAPSHOTS: Final = 200
 NOW_MS: Final = int(EPOCH_S * 1000)
 INTERVAL_MS: Final = 20_000
-LISTED: Final = tuple(
+METRIC_POLICIES: Final = tuple(
     MetricPolicy(
         name=f"load_{number}",
         aggregation=Aggregation(operator=AggregationOperator.SUM),
@@ -41,51 +41,51 @@ LISTED: Final = tuple(
 
 def measure() -> Iterator[Figure]:
     seconds = cpu_s(_evaluations, repeat=3) / EVALUATIONS
-    how = f"{POLICIES} policies, from response bytes to decision"
-    yield Figure("evaluation", 1000 * seconds, "ms", how)
+    note = f"{POLICIES} policies, from response bytes to decision"
+    yield Figure("evaluation", 1000 * seconds, "ms", note)
     yield Figure(
         "snapshot", 1e6 * run(_snapshots()), "µs", f"{MEMBERS} members, {POLICIES} policies"
     )
 
 
 def _evaluations() -> None:
-    settings = replace(SETTINGS, custom=LISTED)
-    book = DecisionConfig(policies=LISTED, course=round_config(settings))
+    settings = replace(SETTINGS, custom=METRIC_POLICIES)
+    config = DecisionConfig(policies=METRIC_POLICIES, rounds=round_config(settings))
     windows = initial_windows(settings, now_ms=0, expect=MEMBERS)
-    state, _ = step(book, DecisionState(windows=windows), _seen())
+    state, _ = step(config, DecisionState(windows=windows), _status_event())
     for number in range(EVALUATIONS):
         at_ms = NOW_MS + number * INTERVAL_MS
-        circumstance = ValidityContext(now_ms=at_ms, members_expected=MEMBERS)
-        judged = {
-            each.name: validate_result(
-                each, read_query_result(200, _body(at_ms, number)), circumstance
+        context = ValidityContext(now_ms=at_ms, members_expected=MEMBERS)
+        values = {
+            policy.name: validate_result(
+                policy, read_query_result(200, _body(at_ms, number)), context
             )
-            for each in LISTED
+            for policy in METRIC_POLICIES
         }
         due = EvaluationDue(
-            judged=judged,
+            values=values,
             observed=MEMBERS,
             now_ms=at_ms,
-            steady_ms=number * INTERVAL_MS,
+            monotonic_ms=number * INTERVAL_MS,
             cause="bench",
         )
-        state, _ = step(book, state, due)
+        state, _ = step(config, state, due)
 
 
 async def _snapshots() -> float:
     """Return the seconds per snapshot on a leader that has polled all metrics."""
-    async with fleet(MEMBERS, replace(SETTINGS, custom=LISTED), load=1200) as found:
+    async with fleet(MEMBERS, replace(SETTINGS, custom=METRIC_POLICIES), load=1200) as group:
         await asyncio.sleep(90)
-        showing = found.members["chat-0"].controller._parts.showing  # noqa: SLF001
+        builder = group.members["chat-0"].controller._components.snapshots  # noqa: SLF001
 
         def snapshots() -> None:
             for _ in range(SNAPSHOTS):
-                showing.snapshot()
+                builder.snapshot()
 
         return cpu_s(snapshots, repeat=3) / SNAPSHOTS
 
 
-def _seen() -> StatusSeen:
+def _status_event() -> StatusSeen:
     status = ScalingStatus(
         current=MEMBERS,
         expect=MEMBERS,

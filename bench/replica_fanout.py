@@ -27,9 +27,9 @@ from tests.support.harness.etcd import MISSING, Etcd, program, running_etcd
 MEMBERS: Final = 1_000
 PROCESSES: Final = 4
 CHANGES: Final = 5
-BEGIN_S_MAX: Final = 120.0
-SEEN_S_MAX: Final = 60.0
-BEGIN_S: Final = 0.02
+START_TIMEOUT_S: Final = 120.0
+CHANGE_TIMEOUT_S: Final = 60.0
+START_DELAY_S: Final = 0.02
 """Delay between member starts, to avoid a thundering herd."""
 WORKLOAD: Final = WorkloadIdentity(name="chat", kind="StatefulSet", api_version="apps/v1")
 FIRST: Final = 1
@@ -40,38 +40,40 @@ def measure() -> Iterator[Figure]:
         print(MISSING)
         return
     with tempfile.TemporaryDirectory() as folder:
-        took = sorted(asyncio.run(_measured(Path(folder))))
-    how = f"{MEMBERS:,} members in {PROCESSES} processes, the slowest of {CHANGES} changes"
-    yield Figure("propagation, max", took[-1], "s", how)
+        took = sorted(asyncio.run(_measure(Path(folder))))
+    note = f"{MEMBERS:,} members in {PROCESSES} processes, the slowest of {CHANGES} changes"
+    yield Figure("propagation, max", took[-1], "s", note)
     yield Figure("propagation, p50", took[len(took) // 2], "s", f"{CHANGES} changes")
 
 
-async def _measured(folder: Path) -> list[float]:
+async def _measure(folder: Path) -> list[float]:
     async with running_etcd(folder) as etcd:
         await _write(etcd, FIRST)
         context = multiprocessing.get_context("spawn")
         ends = [context.Pipe() for _ in range(PROCESSES)]
-        followers = [
-            context.Process(target=follow, args=(etcd.url, MEMBERS // PROCESSES, there))
-            for _, there in ends
+        watchers = [
+            context.Process(target=watch, args=(etcd.url, MEMBERS // PROCESSES, child_end))
+            for _, child_end in ends
         ]
-        for each in followers:
-            each.start()
-        here = [end for end, _ in ends]
+        for process in watchers:
+            process.start()
+        parent_ends = [end for end, _ in ends]
         try:
-            await _wait_for_generation(here, FIRST, limit_s=BEGIN_S_MAX)
-            return [await _change(etcd, here, FIRST + 1 + number) for number in range(CHANGES)]
+            await _wait_for_generation(parent_ends, FIRST, limit_s=START_TIMEOUT_S)
+            return [
+                await _change(etcd, parent_ends, FIRST + 1 + number) for number in range(CHANGES)
+            ]
         finally:
-            for each in followers:
-                each.kill()
-                each.join()
+            for process in watchers:
+                process.kill()
+                process.join()
 
 
 async def _change(etcd: Etcd, ends: list[Connection], generation: int) -> float:
     await asyncio.sleep(1)
-    begun_s = time.monotonic()
+    started_s = time.monotonic()
     await _write(etcd, generation)
-    return await _wait_for_generation(ends, generation, limit_s=SEEN_S_MAX) - begun_s
+    return await _wait_for_generation(ends, generation, limit_s=CHANGE_TIMEOUT_S) - started_s
 
 
 async def _wait_for_generation(ends: list[Connection], generation: int, *, limit_s: float) -> float:
@@ -79,11 +81,11 @@ async def _wait_for_generation(ends: list[Connection], generation: int, *, limit
 
     def wait(end: Connection) -> float:
         assert end.poll(limit_s), f"generation {generation} was not seen within {limit_s:g} s"
-        seen, at_s = end.recv()
-        assert seen == generation
+        received, at_s = end.recv()
+        assert received == generation
         return float(at_s)
 
-    return max(await asyncio.gather(*(asyncio.to_thread(wait, each) for each in ends)))
+    return max(await asyncio.gather(*(asyncio.to_thread(wait, end) for end in ends)))
 
 
 async def _write(etcd: Etcd, generation: int) -> None:
@@ -91,28 +93,28 @@ async def _write(etcd: Etcd, generation: int) -> None:
         current=8, expect=8, start_ms=0, end_ms=0, scaling_ms=0, generation=generation
     )
     key = workload_keys(KeyScope(workload=WORKLOAD)).status
-    await etcd.do(put(key, write_status(status, has_objects=False)))
+    await etcd.transact(put(key, write_status(status, has_objects=False)))
 
 
-def follow(url: str, count: int, end: Connection) -> None:
+def watch(url: str, count: int, end: Connection) -> None:
     """Watch with `count` stores, and report when all have received each generation."""
-    asyncio.run(_follow(url, count, end))
+    asyncio.run(_watch(url, count, end))
 
 
-async def _follow(url: str, count: int, end: Connection) -> None:
-    seen: dict[int, int] = {}
+async def _watch(url: str, count: int, end: Connection) -> None:
+    counts: dict[int, int] = {}
 
-    def take(event: StoreEvent) -> None:
+    def on_event(event: StoreEvent) -> None:
         if isinstance(event, StatusRead) and event.status is not None:
             generation = event.status.generation
-            seen[generation] = seen.get(generation, 0) + 1
-            if seen[generation] == count:
+            counts[generation] = counts.get(generation, 0) + 1
+            if counts[generation] == count:
                 end.send((generation, time.monotonic()))
 
     # Periodic confirmations would deliver the same status again.
-    access = EtcdConfig(endpoints=(url,), pace=EtcdTiming(confirm_s=600.0))
+    config = EtcdConfig(endpoints=(url,), pace=EtcdTiming(confirm_s=600.0))
     async with asyncio.TaskGroup() as group:
         for number in range(count):
-            store = EtcdStore(access, WORKLOAD, rng=SeededRng(number))
-            group.create_task(store.follow(take))
-            await asyncio.sleep(BEGIN_S)
+            store = EtcdStore(config, WORKLOAD, rng=SeededRng(number))
+            group.create_task(store.follow(on_event))
+            await asyncio.sleep(START_DELAY_S)

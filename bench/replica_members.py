@@ -40,16 +40,16 @@ AS_DEPLOYED: Final[Object] = {
 def measure() -> Iterator[Figure]:
     with tempfile.TemporaryDirectory() as folder:
         try:
-            with shared_backends(Path(folder)) as place:
-                yield from _measured(place)
-        except pytest.skip.Exception as missing:
-            print(missing)
+            with shared_backends(Path(folder)) as backends:
+                yield from _measure(backends)
+        except pytest.skip.Exception as error:
+            print(error)
 
 
-def _measured(place: SharedBackends) -> Iterator[Figure]:
-    with member_group(place, "idle", MEMBERS, parts=AS_DEPLOYED) as fleet:
-        targets = [each for one in fleet.members for each in one.targets]
-        place.scrape(fleet.name, targets, every="15s")
+def _measure(backends: SharedBackends) -> Iterator[Figure]:
+    with member_group(backends, "idle", MEMBERS, overrides=AS_DEPLOYED) as fleet:
+        targets = [target for member in fleet.members for target in member.targets]
+        backends.scrape(fleet.name, targets, interval="15s")
         yield from _idle(fleet)
         yield _labels(fleet)
         yield _fail_over(fleet)
@@ -57,16 +57,18 @@ def _measured(place: SharedBackends) -> Iterator[Figure]:
 
 def _idle(fleet: MemberGroup) -> Iterator[Figure]:
     leader = fleet.leader()
-    followers = [each for each in fleet.members if each is not leader]
+    followers = [member for member in fleet.members if member is not leader]
     time.sleep(SETTLE_S)
-    begun_s, asked = time.monotonic(), _etcd_requests(followers)
-    took_s = {each.name: _cpu_s(each) for each in fleet.members}
+    started_s, requests = time.monotonic(), _etcd_requests(followers)
+    took_s = {member.name: _cpu_s(member) for member in fleet.members}
     time.sleep(IDLE_S)
-    for_s = time.monotonic() - begun_s
-    shares = {each.name: (_cpu_s(each) - took_s[each.name]) / for_s * 100 for each in fleet.members}
-    idle = sum(shares[each.name] for each in followers) / len(followers)
-    rate = (_etcd_requests(followers) - asked) / for_s / len(followers)
-    yield Figure("CPU of an idle member", idle, "% of a core", f"the mean over {for_s:.0f} s")
+    elapsed_s = time.monotonic() - started_s
+    shares = {
+        item.name: (_cpu_s(item) - took_s[item.name]) / elapsed_s * 100 for item in fleet.members
+    }
+    idle = sum(shares[item.name] for item in followers) / len(followers)
+    rate = (_etcd_requests(followers) - requests) / elapsed_s / len(followers)
+    yield Figure("CPU of an idle member", idle, "% of a core", f"the mean over {elapsed_s:.0f} s")
     yield Figure("CPU of a leader", shares[leader.name], "% of a core", "one metric every 20 s")
     yield Figure("requests of an idle member", rate, "/s", "to etcd")
     yield Figure("memory of a member", max(map(_rss_mib, followers)), "MiB", "resident")
@@ -77,17 +79,17 @@ def _labels(fleet: MemberGroup) -> Figure:
     last, took_s = fleet[MEMBERS], []
     leader = fleet.leader()
     if leader is last:
-        last.ask("/v1/shutdown", {"inSeconds": 0})
-        leader = fleet.leader(but=last)
+        last.request("/v1/shutdown", {"inSeconds": 0})
+        leader = fleet.leader(excluding=last)
     for number in range(CHANGES):
-        wanted = MEMBERS - 1 if number % 2 == 0 else MEMBERS
-        before = len(last.application.news("target_changed"))
-        leader.ask("/v1/replicas", {"replicas": wanted, "force": True})
-        begun_s = time.monotonic()
-        while len(last.application.news("target_changed")) == before:
-            assert time.monotonic() - begun_s < LIMIT_S, "no label moved"
+        replicas = MEMBERS - 1 if number % 2 == 0 else MEMBERS
+        before = len(last.application.events_of("target_changed"))
+        leader.request("/v1/replicas", {"replicas": replicas, "force": True})
+        started_s = time.monotonic()
+        while len(last.application.events_of("target_changed")) == before:
+            assert time.monotonic() - started_s < LIMIT_S, "no label moved"
             time.sleep(0.01)
-        took_s.append(last.application.news("target_changed")[-1].at_s - begun_s)
+        took_s.append(last.application.events_of("target_changed")[-1].at_s - started_s)
     return Figure(
         "label propagation", max(took_s), "s", f"from a manual override, the slowest of {CHANGES}"
     )
@@ -97,15 +99,15 @@ def _fail_over(fleet: MemberGroup) -> Figure:
     """Measure the time from killing the leader to the next election."""
     killed = fleet.leader()
     killed.kill()
-    begun_s = time.monotonic()
-    fleet.leader(but=killed)
+    started_s = time.monotonic()
+    fleet.leader(excluding=killed)
     return Figure(
-        "leader failover", time.monotonic() - begun_s, "s", "after a kill, with a lease of 15 s"
+        "leader failover", time.monotonic() - started_s, "s", "after a kill, with a lease of 15 s"
     )
 
 
 def _etcd_requests(members: list[SidecarProcess]) -> int:
-    return sum(each.lines.etcd.requests for each in members)
+    return sum(member.proxies.etcd.requests for member in members)
 
 
 def _cpu_s(member: SidecarProcess) -> float:

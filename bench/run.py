@@ -71,7 +71,7 @@ def _measure(name: str) -> int:
         has_missed |= is_missed
         label = f"{name}: {figure.name}"
         print(
-            f"{label:44} {figure.value:12,.2f} {figure.unit:10} {verdict:24} {figure.how}",
+            f"{label:44} {figure.value:12,.2f} {figure.unit:10} {verdict:24} {figure.note}",
             flush=True,
         )
     return int(has_missed)

@@ -21,22 +21,22 @@ PEER_S = 5.9
 
 
 def measure() -> Iterator[Figure]:
-    took_s, found = _full()
-    how = f"{PEER_S / took_s:,.0f} times as fast as Cluster Autoscaler's stored figure; {len(found.placed)} fit"
-    yield Figure("12,000 pending, none fit", took_s, "s", how)
-    took_s, found = _roomy()
-    how = f"{len(found.placed):,} of {PENDING:,} fit, in {took_s:.2f} s"
-    yield Figure("12,000 pending, cards free", PENDING / took_s, "pods/s", how)
+    took_s, result = _full()
+    note = f"{PEER_S / took_s:,.0f} times as fast as Cluster Autoscaler's stored figure; {len(result.placed)} fit"
+    yield Figure("12,000 pending, none fit", took_s, "s", note)
+    took_s, result = _with_free_cards()
+    note = f"{len(result.placed):,} of {PENDING:,} fit, in {took_s:.2f} s"
+    yield Figure("12,000 pending, cards free", PENDING / took_s, "pods/s", note)
 
 
 def _full() -> tuple[float, FillResult]:
     ledger = records.ledger(records.nodes(NODES), _running(), None, {})
-    asked = [
+    specs = [
         records.spec(requests={"cpu": f"{2000 + shape}m", "memory": "1Gi"})
         for shape in range(SHAPES)
     ]
     pending = [
-        Pod(namespace="default", name=f"p{n}", uid=f"p{n}", spec=asked[n % SHAPES])
+        Pod(namespace="default", name=f"p{n}", uid=f"p{n}", spec=specs[n % SHAPES])
         for n in range(PENDING)
     ]
     return _timed(ClassTables(ledger, Framework(), {}), PodClassifier({}), pending)
@@ -47,10 +47,10 @@ def _running() -> list[Pod]:
     return records.assign_round_robin(records.pods(NODES, spec), NODES)
 
 
-def _roomy() -> tuple[float, FillResult]:
-    world = placing.PlacementFixture(NODES, classes=SHAPES)
+def _with_free_cards() -> tuple[float, FillResult]:
+    fixture = placing.PlacementFixture(NODES, classes=SHAPES)
     return _timed(
-        world.tables, PodClassifier(placing.KINDS), [world.next() for _ in range(PENDING)]
+        fixture.tables, PodClassifier(placing.FAMILIES), [fixture.next() for _ in range(PENDING)]
     )
 
 
@@ -58,10 +58,10 @@ def _timed(
     tables: ClassTables, classifier: PodClassifier, pending: list[Pod]
 ) -> tuple[float, FillResult]:
     overlay = Overlay(tables.ledger)
-    found: list[FillResult] = []
+    results: list[FillResult] = []
 
     def once() -> None:
         with overlay.trial():
-            found.append(fill_nodes(pending, tables, overlay, classifier))
+            results.append(fill_nodes(pending, tables, overlay, classifier))
 
-    return cpu_s(once, repeat=2), found[-1]
+    return cpu_s(once, repeat=2), results[-1]

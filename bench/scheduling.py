@@ -36,12 +36,12 @@ TEAMS: Mapping[str, Mapping[str, str]] = {f"team-{n}": {"team": "devops"} for n 
 
 
 class PerfWorkload(NamedTuple):
-    """One workload. `asks` is kube-scheduler's threshold in pods/s; `there` are the initial pods."""
+    """One workload. `threshold` is kube-scheduler's, in pods/s."""
 
     name: str
-    asks: int
+    threshold: int
     nodes: list[Node]
-    there: list[Pod]
+    initial: list[Pod]
     measured: list[Pod]
 
 
@@ -51,39 +51,43 @@ Choose = Callable[["PerfCluster", Pod, PodClass], int | None]
 class PerfCluster:
     """Cluster state while a workload is scheduled."""
 
-    def __init__(self, shape: PerfWorkload, keys: frozenset[str] | None) -> None:
-        self.ledger = records.ledger(shape.nodes, shape.there, keys, TEAMS)
+    def __init__(self, workload: PerfWorkload, keys: frozenset[str] | None) -> None:
+        self.ledger = records.ledger(workload.nodes, workload.initial, keys, TEAMS)
         self.tables = ClassTables(self.ledger, Framework(), {})
         self.classify = PodClassifier({}, keys=keys).classify
         self.scoring = ScoreRunner()
 
     def place(self, pod: Pod, pod_class: PodClass) -> int | None:
         """Return the first feasible row."""
-        found = self.tables.first_fit(pod_class, self.tables.candidates(pod_class))
-        return None if found is None else found.row
+        placement = self.tables.first_fit(pod_class, self.tables.candidates(pod_class))
+        return None if placement is None else placement.row
 
     def place_best(self, pod: Pod, pod_class: PodClass) -> int | None:
         """Return the feasible row with the highest total score."""
         rows = self.tables.candidates(pod_class)
         if not len(rows):
             return None
-        return self.scoring.score(_score_ask(pod), self.ledger, rows).best()
+        return self.scoring.score(_scoring_info(pod), self.ledger, rows).best()
 
 
 def measure() -> Iterator[Figure]:
     for make in WORKLOADS:
-        shape = make()
-        if shape.name != PREFERRED:
-            keys = referenced_label_keys(each.spec for each in (*shape.there, *shape.measured))
-            yield _figure(PerfCluster(shape, keys), shape, choose=PerfCluster.place)
-        some = shape._replace(name=f"{shape.name}, scored", measured=shape.measured[:SCORED])
+        workload = make()
+        if workload.name != PREFERRED:
+            keys = referenced_label_keys(
+                pod.spec for pod in (*workload.initial, *workload.measured)
+            )
+            yield _figure(PerfCluster(workload, keys), workload, choose=PerfCluster.place)
+        scored = workload._replace(
+            name=f"{workload.name}, scored", measured=workload.measured[:SCORED]
+        )
         # Score plugins read pod labels even when no filter does.
-        yield _figure(PerfCluster(some, COLOR), some, choose=PerfCluster.place_best)
+        yield _figure(PerfCluster(scored, COLOR), scored, choose=PerfCluster.place_best)
         gc.collect()
 
 
-def _figure(cluster: PerfCluster, shape: PerfWorkload, *, choose: Choose) -> Figure:
-    ledger, tables, pods, placed = cluster.ledger, cluster.tables, shape.measured, 0
+def _figure(cluster: PerfCluster, workload: PerfWorkload, *, choose: Choose) -> Figure:
+    ledger, tables, pods, placed = cluster.ledger, cluster.tables, workload.measured, 0
 
     def place_all() -> None:
         nonlocal placed
@@ -98,20 +102,20 @@ def _figure(cluster: PerfCluster, shape: PerfWorkload, *, choose: Choose) -> Fig
 
     took_s = cpu_s(place_all)
     rate = len(pods) / took_s
-    how = (
-        f"{rate / shape.asks:.0f} times the {shape.asks} that kube-scheduler must reach; "
+    note = (
+        f"{rate / workload.threshold:.0f} times the {workload.threshold} that kube-scheduler must reach; "
         f"{placed:,} of {len(pods):,} placed in {took_s:.2f} s of CPU"
     )
-    return Figure(shape.name, rate, "pods/s", how)
+    return Figure(workload.name, rate, "pods/s", note)
 
 
-_SCORE_ASKS: dict[PodSpec, ScoringPodInfo] = {}
+_SCORING_INFOS: dict[PodSpec, ScoringPodInfo] = {}
 
 
-def _score_ask(pod: Pod) -> ScoringPodInfo:
+def _scoring_info(pod: Pod) -> ScoringPodInfo:
     """Return the scoring input, cached by pod spec."""
-    found = _SCORE_ASKS.get(pod.spec)
-    return found or _SCORE_ASKS.setdefault(pod.spec, build_scoring_info(pod))
+    cached = _SCORING_INFOS.get(pod.spec)
+    return cached or _SCORING_INFOS.setdefault(pod.spec, build_scoring_info(pod))
 
 
 # Workloads
@@ -144,7 +148,7 @@ def _topology_spreading() -> PerfWorkload:
     constraint = SpreadConstraint(
         max_skew=5, topology_key=records.ZONE, selector=label_selector({"color": "blue"})
     )
-    spec = records.spec(neighbours=InterPodConstraints(spread=(constraint,)))
+    spec = records.spec(constraints=InterPodConstraints(spread=(constraint,)))
     measured = records.pods(5_000, spec, name="m", labels={"color": "blue"})
     nodes = records.nodes(zones=["moon-1", "moon-2", "moon-3"])
     return PerfWorkload(
@@ -159,7 +163,7 @@ def _preferred_spreading() -> PerfWorkload:
         is_hard=False,
         selector=label_selector({"color": "blue"}),
     )
-    spec = records.spec(neighbours=InterPodConstraints(spread=(constraint,)))
+    spec = records.spec(constraints=InterPodConstraints(spread=(constraint,)))
     measured = records.pods(5_000, spec, name="m", labels={"color": "blue"})
     nodes = records.nodes(zones=["moon-1", "moon-2", "moon-3"])
     return PerfWorkload(
@@ -184,7 +188,7 @@ def _term(key: str, color: str) -> AffinityTerm:
 
 
 def _pod_affinity() -> PerfWorkload:
-    spec, blue = records.spec(neighbours=_affinity("blue")), {"color": "blue"}
+    spec, blue = records.spec(constraints=_affinity("blue")), {"color": "blue"}
     existing = records.pods(5_000, spec, labels=blue, namespace="sched-0")
     measured = records.pods(5_000, spec, name="m", labels=blue, namespace="sched-1")
     return PerfWorkload(
@@ -197,7 +201,7 @@ def _pod_affinity() -> PerfWorkload:
 
 
 def _pod_anti_affinity() -> PerfWorkload:
-    spec, green = records.spec(neighbours=_anti_affinity("green")), {"color": "green"}
+    spec, green = records.spec(constraints=_anti_affinity("green")), {"color": "green"}
     existing = records.pods(1_000, spec, labels=green, namespace="sched-0")
     measured = records.pods(2_000, spec, name="m", labels=green, namespace="sched-1")
     return PerfWorkload(
@@ -211,7 +215,7 @@ def _namespace_selector() -> PerfWorkload:
         selector=label_selector({"color": "green"}),
         namespace_selector=label_selector({"team": "devops"}),
     )
-    spec = records.spec(neighbours=InterPodConstraints(anti_affinity=(term,)))
+    spec = records.spec(constraints=InterPodConstraints(anti_affinity=(term,)))
     existing = [
         pod
         for team in TEAMS
@@ -248,14 +252,14 @@ def _mixed() -> PerfWorkload:
         *records.pods(2_000, name="base"),
         *records.pods(
             2_000,
-            records.spec(neighbours=_affinity("blue")),
+            records.spec(constraints=_affinity("blue")),
             name="near",
             labels={"color": "blue"},
             namespace="sched-0",
         ),
         *records.pods(
             2_000,
-            records.spec(neighbours=_anti_affinity("green")),
+            records.spec(constraints=_anti_affinity("green")),
             name="away",
             labels={"color": "green"},
             namespace="sched-0",
@@ -273,7 +277,7 @@ def _mixed() -> PerfWorkload:
 
 def _extended_resource() -> PerfWorkload:
     spec = records.spec(requests={GPU: "1"})
-    nodes = records.nodes(others={GPU: "4"})
+    nodes = records.nodes(extended={GPU: "4"})
     return PerfWorkload("ExtendedResource", 180, nodes, [], records.pods(10_000, spec, name="m"))
 
 

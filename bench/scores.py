@@ -37,25 +37,25 @@ def measure() -> Iterator[Figure]:
     rows = np.arange(ledger.count)
     scoring, overlay = ScoreRunner(), Overlay(ledger)
     pods = [_pod(app, REPLICAS) for app in range(ROUNDS)]
-    asks = [build_scoring_info(pod) for pod in pods]
-    first_s = cpu_s(lambda: [scoring.score(ask, ledger, rows) for ask in asks]) / ROUNDS
+    infos = [build_scoring_info(pod) for pod in pods]
+    first_s = cpu_s(lambda: [scoring.score(info, ledger, rows) for info in infos]) / ROUNDS
     yield Figure("uncached class", first_s * 1e3, "ms", f"{NODES} nodes, {APPS * REPLICAS} pods")
 
     def place_and_score() -> None:
-        for ask, pod in zip(asks, pods, strict=True):
+        for info, pod in zip(infos, pods, strict=True):
             overlay.fork()
-            found = scoring.score(ask, ledger, rows)
-            shown = to_indexed_pod(pod, with_leanings=True)
-            overlay.hold(bound_holding(pod, found.best(), presence=shown))
-            scoring.score(ask, ledger, rows)
+            scores = scoring.score(info, ledger, rows)
+            indexed = to_indexed_pod(pod, with_weighted_terms=True)
+            overlay.hold(bound_holding(pod, scores.best(), indexed_pod=indexed))
+            scoring.score(info, ledger, rows)
             overlay.revert()
 
     next_s = cpu_s(place_and_score, repeat=5) / ROUNDS / 2
-    count = len(scoring.score(asks[0], ledger, rows).plugins)
+    count = len(scoring.score(infos[0], ledger, rows).plugins)
     yield Figure("cached class", next_s * 1e3, "ms", f"{count} plugins on {NODES} nodes")
     plain_s = _plain_s(pods[0], ledger)
-    how = f"{plain_s:.0f} s for {NODES} nodes, in clusters of {PLAIN_NODES}"
-    yield Figure("speed-up over per-node loop", plain_s / next_s, "times", how)
+    note = f"{plain_s:.0f} s for {NODES} nodes, in clusters of {PLAIN_NODES}"
+    yield Figure("speed-up over per-node loop", plain_s / next_s, "times", note)
 
 
 def _ledger() -> Ledger:
@@ -64,9 +64,9 @@ def _ledger() -> Ledger:
         ledger.add_node(node)
     ledger.hold_all(
         [
-            bound_holding(pod, ledger.rows[pod.node_name], presence=shown)
+            bound_holding(pod, ledger.rows[pod.node_name], indexed_pod=indexed)
             for app in range(APPS)
-            for shown in [to_indexed_pod(_pod(app, 0), with_leanings=True)]
+            for indexed in [to_indexed_pod(_pod(app, 0), with_weighted_terms=True)]
             for pod in (_pod(app, index) for index in range(REPLICAS))
         ]
     )
@@ -80,10 +80,10 @@ def _plain_s(pod: Pod, ledger: Ledger) -> float:
     running = [
         _pod(app, 0, on=nodes[app % PLAIN_NODES].name) for app in range(APPS * REPLICAS // share)
     ]
-    world = reference.ScoreInput(
-        pod=pod, nodes=nodes, running=running, fitting=nodes, namespaces={}
+    inputs = reference.ScoreInput(
+        pod=pod, nodes=nodes, running=running, feasible=nodes, namespaces={}
     )
-    return cpu_s(lambda: reference.scores(world, ScoringConfig())) * share
+    return cpu_s(lambda: reference.scores(inputs, ScoringConfig())) * share
 
 
 def _nodes() -> list[Node]:
@@ -109,7 +109,7 @@ _SPECS: dict[int, tuple[PodSpec, Preferences]] = {}
 
 
 def _pod(app: int, index: int, *, on: str = "") -> Pod:
-    spec, preferences = _SPECS.get(app) or _SPECS.setdefault(app, _asked(app))
+    spec, preferences = _SPECS.get(app) or _SPECS.setdefault(app, _spec_and_preferences(app))
     name = f"app-{app}-{index}"
     return Pod(
         namespace=f"team-{app % 40}",
@@ -122,18 +122,18 @@ def _pod(app: int, index: int, *, on: str = "") -> Pod:
     )
 
 
-def _asked(app: int) -> tuple[PodSpec, Preferences]:
+def _spec_and_preferences(app: int) -> tuple[PodSpec, Preferences]:
     selector = label_selector({"app": f"app-{app}"})
     spread = tuple(
         SpreadConstraint(max_skew=1, topology_key=key, is_hard=False, selector=selector)
         for key in (HOSTNAME_LABEL, ZONE)
     )
     requests = (("cpu", quantity.parse(f"{100 + app % 10}m")),)
-    liked = AffinityTerm(topology_key=HOSTNAME_LABEL, selector=selector)
+    term = AffinityTerm(topology_key=HOSTNAME_LABEL, selector=selector)
     return (
         PodSpec(
             containers=(Container(name="main", requests=requests),),
             neighbours=InterPodConstraints(spread=spread),
         ),
-        Preferences(away=(PreferredPods(100, liked),), images=(f"registry/app-{app}:1",)),
+        Preferences(away=(PreferredPods(100, term),), images=(f"registry/app-{app}:1",)),
     )

@@ -37,33 +37,33 @@ Json = dict[str, Any]
 def measure() -> Iterator[Figure]:
     for nodes, peer in PEER_MS.items():
         bare = [bare_node(index) for index in range(nodes)]
-        yield from _called(f"{nodes:,} nodes", bare, peer=peer)
+        yield from _measure_filter(f"{nodes:,} nodes", bare, peer=peer)
         gc.collect()
-    whole = [node(index, GROUPS, images=IMAGES) for index in range(5_000)]
-    yield from _called("5,000 full nodes", whole)
+    full = [node(index, GROUPS, images=IMAGES) for index in range(5_000)]
+    yield from _measure_filter("5,000 full nodes", full)
     gc.collect()
-    yield from _placed()
-    yield from _evaluated()
-    yield from _estimated()
+    yield from _measure_place()
+    yield from _measure_evaluate()
+    yield from _measure_estimate()
 
 
-def _called(name: str, nodes: list[Json], *, peer: int = 0) -> Iterator[Figure]:
+def _measure_filter(name: str, nodes: list[Json], *, peer: int = 0) -> Iterator[Figure]:
     body = encoded({"Pod": pod(0, gpumem=8192, gpucores=10), "Nodes": {"items": nodes}})
-    first_ms, again_ms = [], []
+    first_ms, cached_ms = [], []
     for _ in range(TRIES):
-        given = build_context()
-        first_ms.append(cpu_s(lambda: filter_simulation(body, given).body) * 1e3)  # noqa: B023 - called at once
-        again_ms.append(cpu_s(lambda: filter_simulation(body, given).body) * 1e3)  # noqa: B023 - called at once
+        context = build_context()
+        first_ms.append(cpu_s(lambda: filter_simulation(body, context).body) * 1e3)  # noqa: B023 - called at once
+        cached_ms.append(cpu_s(lambda: filter_simulation(body, context).body) * 1e3)  # noqa: B023 - called at once
     size = f"{len(body) / 1e6:.0f} MB"
-    how = f"{size}, stored figure for HAMi: {peer} ms" if peer else size
-    yield Figure(name, min(first_ms), "ms", how)
-    yield Figure(f"{name}, cached", min(again_ms), "ms", size)
+    note = f"{size}, stored figure for HAMi: {peer} ms" if peer else size
+    yield Figure(name, min(first_ms), "ms", note)
+    yield Figure(f"{name}, cached", min(cached_ms), "ms", size)
 
 
-def _placed() -> Iterator[Figure]:
+def _measure_place() -> Iterator[Figure]:
     """Measure placement in a session and compare it with a stateless call."""
     nodes = [bare_node(index) for index in range(1_000)]
-    names = [each["metadata"]["name"] for each in nodes]
+    names = [item["metadata"]["name"] for item in nodes]
     service = _session(nodes)
     numbers = count()
     bodies = [
@@ -86,14 +86,14 @@ def _placed() -> Iterator[Figure]:
 
     rate = BATCH * BATCHES / cpu_s(place)
     yield Figure("pods placed in a session", rate, "pods/s", f"1,000 nodes, batches of {BATCH}")
-    one = encoded({"Pod": pod(0, gpumem=1000), "Nodes": {"items": nodes}})
-    given = build_context()
-    call_s = cpu_s(lambda: filter_simulation(one, given).body, repeat=TRIES)
-    how = f"{call_s * 1e3:.1f} ms for 1,000 nodes, {1e6 / rate:.0f} µs per pod"
-    yield Figure("session speed-up over stateless call", call_s * rate, "times", how)
+    request = encoded({"Pod": pod(0, gpumem=1000), "Nodes": {"items": nodes}})
+    context = build_context()
+    call_s = cpu_s(lambda: filter_simulation(request, context).body, repeat=TRIES)
+    note = f"{call_s * 1e3:.1f} ms for 1,000 nodes, {1e6 / rate:.0f} µs per pod"
+    yield Figure("session speed-up over stateless call", call_s * rate, "times", note)
 
 
-def _evaluated() -> Iterator[Figure]:
+def _measure_evaluate() -> Iterator[Figure]:
     service = _session([bare_node(index) for index in range(5_000)])
     body = encoded({"pods": [pod(0, gpumem=8192, gpucores=10)]})
 
@@ -104,7 +104,7 @@ def _evaluated() -> Iterator[Figure]:
     yield Figure("evaluation, 5,000 nodes", cpu_s(evaluate, repeat=20) * 1e3, "ms", "cached class")
 
 
-def _estimated() -> Iterator[Figure]:
+def _measure_estimate() -> Iterator[Figure]:
     for shapes, kinds in ((1, 20), (10, GROUPS)):
         templates = [{"node": _template(index, kinds)} for index in range(20)]
         pods = [
@@ -114,8 +114,8 @@ def _estimated() -> Iterator[Figure]:
         body = encoded({"templates": templates, "pods": pods})
         service = SimulationService(build_context(), MachineClock())
         took_ms = cpu_s(lambda: service.estimate(body), repeat=TRIES) * 1e3  # noqa: B023 - called at once
-        how = f"10,000 pods of {shapes} shapes, 20 templates of {kinds} kinds"
-        yield Figure(f"estimate, {shapes} shapes", took_ms, "ms", how)
+        note = f"10,000 pods of {shapes} shapes, 20 templates of {kinds} kinds"
+        yield Figure(f"estimate, {shapes} shapes", took_ms, "ms", note)
 
 
 def _session(nodes: list[Json]) -> SimulationService:
@@ -137,13 +137,13 @@ def bare_node(index: int) -> Json:
 
 def _template(index: int, kinds: int) -> Json:
     """Return one of `kinds` templates that differ in device memory."""
-    made = node(index, GROUPS, images=0)
+    template = node(index, GROUPS, images=0)
     key = "hami.io/node-nvidia-register"
-    cards = json.loads(made["metadata"]["annotations"][key])
+    cards = json.loads(template["metadata"]["annotations"][key])
     for card in cards:
         card["devmem"] = 16384 + 2048 * (index % kinds)
-    made["metadata"]["annotations"][key] = json.dumps(cards)
-    return made
+    template["metadata"]["annotations"][key] = json.dumps(cards)
+    return template
 
 
 def pod(index: int, **limits: int) -> Json:

@@ -33,7 +33,7 @@ GROUPS: Final = 4
 IMAGES: Final = 62
 """Images per node; makes 5,000 nodes 75 MB."""
 CALLERS: Final = 16
-CALLS_EACH: Final = 4
+CALLS_PER_CALLER: Final = 4
 BATCH: Final = 500
 BATCHES: Final = 40
 NODES: Final = 1_000
@@ -50,30 +50,30 @@ def measure() -> Iterator[Figure]:
     with tempfile.TemporaryDirectory() as folder:
         pki = SimulationPki(Path(folder))
         with serving(pki) as (server, _):
-            yield _placed(server)
+            yield _measure_place(server)
         nodes = [bare_node(index) for index in range(5_000)]
         with serving(pki) as (server, process):
             yield from _concurrent("5,000 nodes", nodes, server, process)
-        whole = [node(index, GROUPS, images=IMAGES) for index in range(5_000)]
+        full = [node(index, GROUPS, images=IMAGES) for index in range(5_000)]
         with serving(pki) as (server, process):
-            yield from _concurrent("5,000 full nodes", whole, server, process)
+            yield from _concurrent("5,000 full nodes", full, server, process)
         yield from _interference(pki, nodes)
 
 
 @contextmanager
-def serving(papers: SimulationPki, *, is_beside: bool = False) -> Iterator[tuple[Server, int]]:
+def serving(pki: SimulationPki, *, is_subprocess: bool = False) -> Iterator[tuple[Server, int]]:
     """Run a server and yield its address and process ID.
 
-    With `is_beside`, it runs at lower priority, as the subprocess of an extender does.
+    With `is_subprocess`, it runs at lower priority, as the subprocess of an extender does.
     """
-    files = papers.files
+    files = pki.files
     command = [
         sys.executable, "-m", "springtide", "extender", "--simulation-only", "--config=-",
         "--simulation-bind-address=127.0.0.1:0", f"--simulation-cert-file={files.certificate}",
         f"--simulation-key-file={files.key}",
         f"--simulation-client-ca-file={files.client_authorities}", f"--simulation-identity={CLIENT}",
     ]  # fmt: skip
-    command += [f"--simulation-parent={os.getpid()}"] if is_beside else []
+    command += [f"--simulation-parent={os.getpid()}"] if is_subprocess else []
     section = {"watchProfiles": False, "requestTimeout": "60s"}
     document = {
         "apiVersion": "springtide.io/v1alpha1", "kind": "ExtenderConfiguration",
@@ -89,7 +89,7 @@ def serving(papers: SimulationPki, *, is_beside: bool = False) -> Iterator[tuple
             entry = json.loads(process.stderr.readline())
         draining = ThreadPoolExecutor(1)
         draining.submit(process.stderr.read)
-        certificate, key, authority = papers.written(CLIENT)
+        certificate, key, authority = pki.write_client_cert(CLIENT)
         try:
             yield (
                 Server(
@@ -107,7 +107,7 @@ def serving(papers: SimulationPki, *, is_beside: bool = False) -> Iterator[tuple
             draining.shutdown()
 
 
-def _placed(server: Server) -> Figure:
+def _measure_place(server: Server) -> Figure:
     nodes = [bare_node(index) for index in range(NODES)]
     bodies = [
         encoded(
@@ -115,10 +115,10 @@ def _placed(server: Server) -> Figure:
                 "operationId": f"batch-{batch}",
                 "pods": [
                     {
-                        "pod": pod(batch * BATCH + each, gpumem=1000),
-                        "node": nodes[(batch * BATCH + each) % NODES]["metadata"]["name"],
+                        "pod": pod(batch * BATCH + index, gpumem=1000),
+                        "node": nodes[(batch * BATCH + index) % NODES]["metadata"]["name"],
                     }
-                    for each in range(BATCH)
+                    for index in range(BATCH)
                 ],
             }
         )
@@ -126,67 +126,75 @@ def _placed(server: Server) -> Figure:
     ]
     with Client(server) as client, client.session(nodes) as session:
         path = f"/v1/sessions/{session.id}:place"
-        begun_s = time.perf_counter()
+        started_s = time.perf_counter()
         for body in bodies:
-            answer = client.call(ApiCall(method="POST", path=path, body=body, answer=PlaceAnswer))
-            assert all(each.placed for each in answer.results)
-        took_s = time.perf_counter() - begun_s
-    how = f"{NODES:,} nodes, batches of {BATCH}, sequential"
-    return Figure("pods placed over HTTP", BATCH * BATCHES / took_s, "pods/s", how)
+            response = client.call(
+                ApiCall(method="POST", path=path, body=body, response_type=PlaceAnswer)
+            )
+            assert all(result.placed for result in response.results)
+        took_s = time.perf_counter() - started_s
+    note = f"{NODES:,} nodes, batches of {BATCH}, sequential"
+    return Figure("pods placed over HTTP", BATCH * BATCHES / took_s, "pods/s", note)
 
 
 def _concurrent(
     name: str, nodes: list[dict[str, Any]], server: Server, process: int
 ) -> Iterator[Figure]:
     body = encoded({"Pod": pod(0, gpumem=8192, gpucores=10), "Nodes": {"items": nodes}})
-    call = ApiCall(method="POST", path="/filter-simulation", body=body, answer=IgnoredResponse)
+    call = ApiCall(
+        method="POST", path="/filter-simulation", body=body, response_type=IgnoredResponse
+    )
 
-    def ask(_: int) -> list[float]:
+    def run_client(_: int) -> list[float]:
         with Client(server) as client:
-            return [_timed(client, call) for _ in range(CALLS_EACH)]
+            return [_timed(client, call) for _ in range(CALLS_PER_CALLER)]
 
-    alone = ask(0)
+    alone = run_client(0)
     with ThreadPoolExecutor(CALLERS) as callers:
-        begun_s = time.perf_counter()
-        latencies = sorted(each for many in callers.map(ask, range(CALLERS)) for each in many)
-        took_s = time.perf_counter() - begun_s
+        started_s = time.perf_counter()
+        latencies = sorted(
+            latency for batch in callers.map(run_client, range(CALLERS)) for latency in batch
+        )
+        took_s = time.perf_counter() - started_s
     size = f"{len(body) / 1e6:.0f} MB"
     yield Figure(f"{name}, 1 client", min(alone) * 1e3, "ms", f"{size}, the best")
-    how = f"{size}, {len(latencies)} calls, {len(latencies) / took_s:.1f} per second"
-    yield Figure(f"{name}, {CALLERS} clients, p50", latencies[len(latencies) // 2] * 1e3, "ms", how)
+    note = f"{size}, {len(latencies)} calls, {len(latencies) / took_s:.1f} per second"
+    yield Figure(
+        f"{name}, {CALLERS} clients, p50", latencies[len(latencies) // 2] * 1e3, "ms", note
+    )
     yield Figure(f"{name}, {CALLERS} clients, memory", process_peak_mib(process), "MiB", "peak RSS")
 
 
 def _timed(client: Client, call: ApiCall[IgnoredResponse]) -> float:
-    begun_s = time.perf_counter()
+    started_s = time.perf_counter()
     client.call(call)
-    return time.perf_counter() - begun_s
+    return time.perf_counter() - started_s
 
 
 def _interference(pki: SimulationPki, nodes: list[dict[str, Any]]) -> Iterator[Figure]:
     """Measure live filter calls with and without simulation load."""
-    world = SchedulerFixture(NODES)
-    named = world.called(100)
+    fixture = SchedulerFixture(NODES)
+    names = fixture.candidate_names(100)
     count = LIVE_CALLS + calls.WARM_CALLS
-    bodies = [calls.body(index, NodeNames=named) for index in range(count)]
-    alone = asyncio.run(calls.time_filter_calls(world, bodies))[calls.WARM_CALLS :]
-    world = SchedulerFixture(NODES)
-    with serving(pki, is_beside=True) as (server, _), background_load(server, pki, nodes):
-        meanwhile = asyncio.run(calls.time_filter_calls(world, bodies))[calls.WARM_CALLS :]
-    for name, latencies in (("without simulations", alone), ("with simulations", meanwhile)):
+    bodies = [calls.body(index, NodeNames=names) for index in range(count)]
+    alone = asyncio.run(calls.time_filter_calls(fixture, bodies))[calls.WARM_CALLS :]
+    fixture = SchedulerFixture(NODES)
+    with serving(pki, is_subprocess=True) as (server, _), background_load(server, pki, nodes):
+        loaded = asyncio.run(calls.time_filter_calls(fixture, bodies))[calls.WARM_CALLS :]
+    for name, latencies in (("without simulations", alone), ("with simulations", loaded)):
         latencies.sort()
-        how = f"{LIVE_CALLS:,} live calls, {NODES:,} nodes, p50 {latencies[len(latencies) // 2] * 1e3:.2f} ms"
+        note = f"{LIVE_CALLS:,} live calls, {NODES:,} nodes, p50 {latencies[len(latencies) // 2] * 1e3:.2f} ms"
         yield Figure(
-            f"live filter {name}, p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", how
+            f"live filter {name}, p99", latencies[len(latencies) * 99 // 100] * 1e3, "ms", note
         )
 
 
 @contextmanager
 def background_load(
-    server: Server, papers: SimulationPki, nodes: list[dict[str, Any]]
+    server: Server, pki: SimulationPki, nodes: list[dict[str, Any]]
 ) -> Iterator[None]:
     """Send simulation requests continuously from a subprocess."""
-    file = papers.folder / "call.json"
+    file = pki.folder / "call.json"
     file.write_bytes(encoded({"Pod": pod(0, gpumem=8192), "Nodes": {"items": nodes}}))
     settings = msgspec.json.encode(server).decode()
     with subprocess.Popen([sys.executable, __file__, settings, str(file)]) as process:
@@ -203,7 +211,7 @@ def request_forever(settings: str, file: str) -> None:
         method="POST",
         path="/filter-simulation",
         body=Path(file).read_bytes(),
-        answer=IgnoredResponse,
+        response_type=IgnoredResponse,
     )
     with Client(msgspec.json.decode(settings, type=Server)) as client:
         while True:

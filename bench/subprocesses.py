@@ -17,8 +17,8 @@ class CommandCost(NamedTuple):
 
 def best_runs(commands: Mapping[str, Sequence[str]], *, repeat: int) -> dict[str, CommandCost]:
     """Run the commands in turn, and return the run with the least CPU time of each."""
-    rounds = [{label: _run(each) for label, each in commands.items()} for _ in range(repeat)]
-    return {label: min(each[label] for each in rounds) for label in commands}
+    rounds = [{label: _run(args) for label, args in commands.items()} for _ in range(repeat)]
+    return {label: min(costs[label] for costs in rounds) for label in commands}
 
 
 def _run(command: Sequence[str]) -> CommandCost:

@@ -91,7 +91,7 @@ def measure_page(report: Path) -> Iterator[Figure]:
 
         def cpu_ms() -> float:
             metrics = profiler.send("Performance.getMetrics")["metrics"]
-            return 1000 * next(each["value"] for each in metrics if each["name"] == "TaskDuration")
+            return 1000 * next(item["value"] for item in metrics if item["name"] == "TaskDuration")
 
         page.add_init_script(FIRST_PAINT)
         page.goto(report.as_uri())

@@ -22,11 +22,11 @@ def measure() -> Iterator[Figure]:
     # Decoded again so that no object is shared: kubectl writes no aliases.
     as_yaml = yaml.dump(json.loads(as_json), Dumper=yaml.CSafeDumper)
     json_s, yaml_s = (min(_plan_cpu_s(text) for _ in range(3)) for text in (as_json, as_yaml))
-    how = (
+    note = (
         f"{len(as_yaml) / 1e6:.0f} MB of YAML in {yaml_s:.2f} s of CPU, "
         f"{len(as_json) / 1e6:.0f} MB of JSON in {json_s:.2f} s"
     )
-    yield Figure("YAML vs JSON", yaml_s / json_s, "times", how)
+    yield Figure("YAML vs JSON", yaml_s / json_s, "times", note)
 
 
 def _plan_cpu_s(text: str) -> float:

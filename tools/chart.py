@@ -42,7 +42,7 @@ def generated_files():
     for path in sorted(DEPLOY.glob("crds/*.yaml")):
         yield CHART / "crds" / path.name, path.read_text("utf-8")
     watched = defaultdict(list)
-    for group, plural in sorted({(each.group, each.plural) for each in watched_resources()}):
+    for group, plural in sorted({(r.group, r.plural) for r in watched_resources()}):
         watched[group].append(plural)
     for name, value in (
         ("files/watched.json", watched),
@@ -83,7 +83,7 @@ def values_schema():
         },
     }
     providers = ["", "aws", "clusterapi", "externalgrpc", "karpenter", "kwok", "placeholder"]
-    known = {
+    overrides = {
         "extender.config": extender,
         "simulation.config": config_schema(SimulationEntry),
         "replicasAdapter.config": config_schema(AdapterDocument),
@@ -102,11 +102,11 @@ def values_schema():
     }
 
     def infer(value, parent="", key=""):
-        if schema := known.get(f"{parent}.{key}") or known.get(key):
+        if schema := overrides.get(f"{parent}.{key}") or overrides.get(key):
             return schema
         if not (isinstance(value, dict) and value):
             return {"type": JSON_TYPES[type(value)]}
-        fields = {child: infer(each, key, child) for child, each in value.items()}
+        fields = {child: infer(item, key, child) for child, item in value.items()}
         if {"enabled", "resources"} <= value.keys():
             common = "#/properties/common/properties/"
             fields |= {child: {"$ref": common + child} for child in values["common"]}
@@ -123,16 +123,16 @@ def config_schema(struct):
 
     def inline(node):
         if isinstance(node, list):
-            return [inline(each) for each in node]
+            return [inline(item) for item in node]
         if not isinstance(node, dict):
             return node
         if "$ref" in node:
             return inline(definitions[node["$ref"]])
         prose = ("title", "description", "default")
-        return {key: inline(each) for key, each in node.items() if key not in prose and each != []}
+        return {key: inline(item) for key, item in node.items() if key not in prose and item != []}
 
     fields = inline(root)["properties"]
-    return closed({key: each for key, each in fields.items() if key not in SET_BY_CHART})
+    return closed({key: item for key, item in fields.items() if key not in SET_BY_CHART})
 
 
 def flags_schema(command):
@@ -143,7 +143,7 @@ def flags_schema(command):
             return "integer"
         return "boolean" if option.type is click.BOOL else ["string", "number"]
 
-    options = {each.opts[-1].removeprefix("--"): each for each in command.params}
+    options = {param.opts[-1].removeprefix("--"): param for param in command.params}
     return closed({key: {"type": kind(options[key])} for key in options.keys() - SET_BY_CHART})
 
 

@@ -108,8 +108,8 @@ def replay_hami_strictly(case: Case, path: Path) -> CaseResult:
 def _hami_outcome(case: Case, path: Path, *, is_strict: bool) -> CaseResult:
     configs = _configs(path.with_name("configs.json"))
     report = hami.replay(case, configs, is_strict=is_strict)
-    unlike = [f"{case['id']}: {text}" for text in report.unlike]
-    return CaseResult(report.equal, [*report.differences, *unlike], report.skipped)
+    mismatches = [f"{case['id']}: {text}" for text in report.table_mismatches]
+    return CaseResult(report.equal, [*report.differences, *mismatches], report.skipped)
 
 
 def replay_hami_live(case: Case, path: Path) -> CaseResult:
@@ -142,8 +142,8 @@ def replay_npu(case: Case, _path: Path) -> CaseResult:
 
 @cache
 def _configs(path: Path) -> dict[str, str]:
-    found: dict[str, str] = json.loads(path.read_text())
-    return found
+    configs: dict[str, str] = json.loads(path.read_text())
+    return configs
 
 
 PLAIN: dict[str, Callable[[Case], list[str]]] = {

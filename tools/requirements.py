@@ -130,8 +130,8 @@ def find_problems(root: Path) -> Iterator[str]:
     for number in sorted(claims(root).keys() - REQUIREMENTS.keys()):
         yield f"A test covers R-{number}, which is not a requirement: correct its number."
     for row in sorted(rows(root)):
-        group, _, place = row.partition("-")
-        if not 1 <= int(place) <= ROWS[group][1]:
+        group, _, case_number = row.partition("-")
+        if not 1 <= int(case_number) <= ROWS[group][1]:
             yield f"A test is named after {row}, which is not a known case: correct its number."
     path = root / PAGE
     if not path.exists() or path.read_text("utf-8") != page(root):
@@ -142,8 +142,8 @@ def page(root: Path) -> str:
     """Render the page."""
     covered = claims(root)
     lines = [
-        f"| R-{number} | {asked} | {format_tests(covered, number)} |"
-        for number, asked in REQUIREMENTS.items()
+        f"| R-{number} | {description} | {format_tests(covered, number)} |"
+        for number, description in REQUIREMENTS.items()
     ]
     return HEAD + "\n".join(lines) + "\n" + ROWS_HEAD + "\n".join(row_lines(root)) + "\n"
 
@@ -159,13 +159,13 @@ def format_tests(covered: dict[int, dict[str, bool]], number: int) -> str:
 
 def row_lines(root: Path) -> Iterator[str]:
     """Yield one line per case table."""
-    found = rows(root)
-    for group, (about, last) in ROWS.items():
+    covered = rows(root)
+    for group, (topic, last) in ROWS.items():
         named = {number: f"{group}-{number}" for number in range(1, last + 1)}
-        done = [number for number, row in named.items() if row in found]
-        real = [number for number in done if found[named[number]]]
-        left = [number for number in named if number not in done]
-        yield f"| {group} | {about} | {format_ranges(done)} | {format_ranges(real)} | {format_ranges(left)} |"
+        tested = [number for number, row in named.items() if row in covered]
+        real = [number for number in tested if covered[named[number]]]
+        untested = [number for number in named if number not in tested]
+        yield f"| {group} | {topic} | {format_ranges(tested)} | {format_ranges(real)} | {format_ranges(untested)} |"
 
 
 def format_ranges(numbers: list[int]) -> str:
@@ -181,24 +181,24 @@ def format_ranges(numbers: list[int]) -> str:
 
 def claims(root: Path) -> dict[int, dict[str, bool]]:
     """Map each requirement to its tests and whether they cover it fully."""
-    found: dict[int, dict[str, bool]] = {}
+    coverage: dict[int, dict[str, bool]] = {}
     for path in tests(root):
         for test, hit in claimed(path):
             if hit["group"] == "R":
-                whole = hit["part"] is None
-                found.setdefault(int(hit["number"]), {})[test] = whole
-    return found
+                is_full = hit["part"] is None
+                coverage.setdefault(int(hit["number"]), {})[test] = is_full
+    return coverage
 
 
 def rows(root: Path) -> dict[str, bool]:
     """Map each covered case to whether an end-to-end test covers it."""
-    found: dict[str, bool] = {}
+    is_real_by_row: dict[str, bool] = {}
     for path in tests(root):
         is_real = REAL in path.relative_to(root).parts
         for row in (*rows_named(path), *rows_claimed(path)):
             if row.partition("-")[0] in ROWS:
-                found[row] = found.get(row, False) or is_real
-    return found
+                is_real_by_row[row] = is_real_by_row.get(row, False) or is_real
+    return is_real_by_row
 
 
 def rows_named(path: Path) -> Iterator[str]:

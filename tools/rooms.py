@@ -33,74 +33,74 @@ PRINTED_MAX: Final = 5
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run all seeds and return 1 if any failed."""
     options = _parser().parse_args(arguments)
-    faults = tuple(each for each in options.faults.split(",") if each)
+    faults = tuple(name for name in options.faults.split(",") if name)
     if options.real:
         seeds = range(options.first, options.first + options.runs)
-        return _real(seeds, faults, seconds=options.seconds, etcd=options.etcd)
+        return _run_real(seeds, faults, seconds=options.seconds, etcd=options.etcd)
     if options.seed is not None:
-        return _one(options.seed, faults, is_told=options.story)
+        return _run_seed(options.seed, faults, prints_faults=options.story)
     seeds = range(options.first, options.first + options.seeds)
-    began_s, bad, outcomes = time.monotonic(), [], []
+    start_s, failed_seeds, outcomes = time.monotonic(), [], []
     with ProcessPoolExecutor(options.processes) as pool:
         for outcome in pool.map(partial(run_scenario, faults=faults), seeds):
             outcomes.append(outcome)
-            if outcome.wrongs:
-                bad.append(outcome.seed)
+            if outcome.violations:
+                failed_seeds.append(outcome.seed)
                 _print_violations(outcome)
-    print(_summary(outcomes, time.monotonic() - began_s))
-    print(f"{len(bad)} of {len(seeds)} seeds failed{_listed(bad)}.")
-    return 1 if bad else 0
+    print(_summary(outcomes, time.monotonic() - start_s))
+    print(f"{len(failed_seeds)} of {len(seeds)} seeds failed{_format_seeds(failed_seeds)}.")
+    return 1 if failed_seeds else 0
 
 
-def _one(seed: int, faults: tuple[str, ...], *, is_told: bool) -> int:
+def _run_seed(seed: int, faults: tuple[str, ...], *, prints_faults: bool) -> int:
     outcome = run_scenario(seed, faults=faults)
-    if is_told:
-        print("\n".join(outcome.story))
+    if prints_faults:
+        print("\n".join(outcome.fault_log))
     _print_violations(outcome)
     print(_summary([outcome], 0.0))
-    return 1 if outcome.wrongs else 0
+    return 1 if outcome.violations else 0
 
 
-def _real(seeds: range, faults: tuple[str, ...], *, seconds: float, etcd: str) -> int:
+def _run_real(seeds: range, faults: tuple[str, ...], *, seconds: float, etcd: str) -> int:
     """Run each seed in turn with real processes."""
-    bad = []
+    failed_seeds = []
     for seed in seeds:
         plan = DemoOptions(
             seconds=seconds, members=6, rooms=16, seed=seed, faults=faults, pace=0.05, etcd=etcd
         )
-        said: list[str] = []
-        outcome = asyncio.run(run_demo(plan, said.append))
-        tally = outcome.checker.tally
+        lines: list[str] = []
+        outcome = asyncio.run(run_demo(plan, lines.append))
+        counts = outcome.checker.counts
         print(
-            f"run {seed}: {outcome.moved} moves, {tally.asked} requests, {tally.again} retried, "
-            f"{tally.failed} failed",
+            f"run {seed}: {outcome.moved} moves, {counts.sent} requests, {counts.retried} retried, "
+            f"{counts.failed} failed",
             flush=True,
         )
-        if not outcome.is_well:
-            bad.append(seed)
-            print("\n".join(said), flush=True)
-    print(f"{len(bad)} of {len(seeds)} runs failed{_listed(bad)}.")
-    return 1 if bad else 0
+        if not outcome.is_ok:
+            failed_seeds.append(seed)
+            print("\n".join(lines), flush=True)
+    print(f"{len(failed_seeds)} of {len(seeds)} runs failed{_format_seeds(failed_seeds)}.")
+    return 1 if failed_seeds else 0
 
 
 def _print_violations(outcome: ScenarioOutcome) -> None:
-    for words in outcome.wrongs[:PRINTED_MAX]:
-        print(f"seed {outcome.seed}: {words}", flush=True)
+    for violation in outcome.violations[:PRINTED_MAX]:
+        print(f"seed {outcome.seed}: {violation}", flush=True)
 
 
 def _summary(outcomes: Sequence[ScenarioOutcome], seconds: float) -> str:
-    options = sum(each.tally.asked for each in outcomes)
-    failed = sum(each.tally.failed for each in outcomes)
-    again = sum(each.tally.again for each in outcomes)
+    requests = sum(outcome.counts.sent for outcome in outcomes)
+    failed = sum(outcome.counts.failed for outcome in outcomes)
+    retried = sum(outcome.counts.retried for outcome in outcomes)
     return (
-        f"{len(outcomes)} scenarios in {seconds:.0f} s: {sum(each.moves for each in outcomes)} moves, "
-        f"{sum(each.boots for each in outcomes)} starts, {options} requests, of which {again} were "
+        f"{len(outcomes)} scenarios in {seconds:.0f} s: {sum(outcome.moves for outcome in outcomes)} moves, "
+        f"{sum(outcome.boots for outcome in outcomes)} starts, {requests} requests, of which {retried} were "
         f"retried and {failed} timed out."
     )
 
 
-def _listed(seeds: Sequence[int]) -> str:
-    return f": {', '.join(str(each) for each in seeds)}" if seeds else ""
+def _format_seeds(seeds: Sequence[int]) -> str:
+    return f": {', '.join(str(seed) for seed in seeds)}" if seeds else ""
 
 
 def _parser() -> argparse.ArgumentParser:

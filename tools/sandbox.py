@@ -49,7 +49,7 @@ def main(flags: list[str]) -> None:
         programs = filter(None, (Path(sys.executable), find_kubectl()))
         text = INSTRUCTIONS.format(
             kubeconfig=shlex.quote(sandbox.plane.kubeconfig("admin")),
-            path=shlex.quote(":".join(str(each.parent) for each in programs)),
+            path=shlex.quote(":".join(str(path.parent) for path in programs)),
             logs=Path(folder) / "logs",
         )
         print(text, flush=True)

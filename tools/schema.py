@@ -45,18 +45,18 @@ COMMAND_NAMES: Final = {"bench": "bench openb", "profile": "profile check"}
 
 def schema(command: str) -> dict[str, object]:
     """Return a report's schema with sorted definitions."""
-    called = COMMAND_NAMES.get(command, command.replace("-", " "))
-    made = msgspec.json.schema(REPORTS[command])
-    definitions = {name: made["$defs"][name] for name in sorted(made["$defs"])}
+    command_line = COMMAND_NAMES.get(command, command.replace("-", " "))
+    generated = msgspec.json.schema(REPORTS[command])
+    definitions = {name: generated["$defs"][name] for name in sorted(generated["$defs"])}
     return {
         "$schema": DIALECT,
-        "title": f"{command.title()} of {API_VERSION}: output of `springtide {called} -o json`",
-        "$ref": made["$ref"],
+        "title": f"{command.title()} of {API_VERSION}: output of `springtide {command_line} -o json`",
+        "$ref": generated["$ref"],
         "$defs": definitions,
     }
 
 
 if __name__ == "__main__":
     name = sys.argv[1]
-    made = APIS[name]() if name in APIS else schema(name)
-    print(json.dumps(made, indent=2, ensure_ascii=False))
+    document = APIS[name]() if name in APIS else schema(name)
+    print(json.dumps(document, indent=2, ensure_ascii=False))

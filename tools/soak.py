@@ -32,28 +32,31 @@ from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
 NODES: Final = 50
-WAVE: Final = 500
+BATCH_SIZE: Final = 500
 """Pods per batch. A batch starts when the previous one is gone."""
 EARLY_DELETE_RATIO: Final = 0.1
 """Fraction of pods deleted right after creation."""
-WAVE_S: Final = 300.0
-HOLDING: Final = ("hami_gpu_memory_allocated_bytes", "hami_vgpu_memory_allocated_bytes")
-OWN: Final = ("springtide_extender_reservations_held", "springtide_extender_reservations_leaked")
+BATCH_TIMEOUT_S: Final = 300.0
+ALLOCATION_METRICS: Final = ("hami_gpu_memory_allocated_bytes", "hami_vgpu_memory_allocated_bytes")
+RESERVATION_METRICS: Final = (
+    "springtide_extender_reservations_held",
+    "springtide_extender_reservations_leaked",
+)
 
 
 class SoakResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a run. `left` holds leaked amounts by metric."""
+    """The result of a run. `leaked` holds amounts by metric."""
 
     pods: int
     took_s: float
-    left: dict[str, float]
+    leaked: dict[str, float]
     outcomes: dict[str, float]
     memory_mib: tuple[float, ...]
 
 
-def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]) -> SoakResult:
+def soak(programs: Path, folder: Path, *, pods: int, log: Callable[[str], None]) -> SoakResult:
     """Create and delete pods, and report leaks."""
-    port, log = free_port(), folder / "extender.log"
+    port, log_path = free_port(), folder / "extender.log"
     setup = PlaneOptions(
         has_controllers=True,
         extenders=(extender_process.extender_config(port),),
@@ -62,50 +65,56 @@ def soak(programs: Path, folder: Path, *, pods: int, tell: Callable[[str], None]
     options = ["--node-scheduler-policy=spread"]
     with (
         control_plane(programs, folder, setup) as plane,
-        extender_process.extender(plane, port, log, options=options) as process,
-        admin_cluster(plane) as (cluster, aside),
+        extender_process.extender(plane, port, log_path, options=options) as process,
+        admin_cluster(plane) as (cluster, background),
     ):
         create_nodes(plane, NODES)
         extender_process.wait_for_devices(port, NODES * CARDS)
-        plugins = InstantPlugins(cluster, then=lambda served: _delete(cluster, served))
-        running = aside.start(plugins.run())
-        begun_s = time.monotonic()
+        plugins = InstantPlugins(cluster, on_allocated=lambda pod: _delete(cluster, pod))
+        running = background.start(plugins.run())
+        start_s = time.monotonic()
         memory = []
-        for first in range(0, pods, WAVE):
-            _wave(plane, cluster, aside, range(first, min(first + WAVE, pods)))
+        for first in range(0, pods, BATCH_SIZE):
+            _run_batch(plane, cluster, background, range(first, min(first + BATCH_SIZE, pods)))
             memory.append(resident_mib(process.pid))
-            tell(f"{first + WAVE:,} pods, {time.monotonic() - begun_s:.0f} s, {memory[-1]:.1f} MiB")
-        left = eventually(lambda: _left(port), lambda found: not found, limit_s=WAVE_S)
+            log(
+                f"{first + BATCH_SIZE:,} pods, {time.monotonic() - start_s:.0f} s, {memory[-1]:.1f} MiB"
+            )
+        leaked = eventually(
+            lambda: _leaked(port), lambda amounts: not amounts, timeout_s=BATCH_TIMEOUT_S
+        )
         assert not running.done()
-        assert b'"event":"bug"' not in log.read_bytes()
+        assert b'"event":"bug"' not in log_path.read_bytes()
         return SoakResult(
             pods=pods,
-            took_s=time.monotonic() - begun_s,
-            left=left,
+            took_s=time.monotonic() - start_s,
+            leaked=leaked,
             outcomes={k: v for k, v in metrics(port).items() if "binds_total" in k},
             memory_mib=tuple(memory),
         )
 
 
-def _wave(plane: ControlPlane, cluster: Cluster, aside: BackgroundLoop, numbers: range) -> None:
+def _run_batch(
+    plane: ControlPlane, cluster: Cluster, background: BackgroundLoop, numbers: range
+) -> None:
     """Create a batch, delete some pods early, and wait until all are gone."""
     rng = random.Random(numbers.start)  # noqa: S311 - nothing is secret here
-    create_all(plane, PODS, [_a_pod(number, rng) for number in numbers])
+    create_all(plane, PODS, [_random_pod(number, rng) for number in numbers])
     for number in numbers:
         if rng.random() < EARLY_DELETE_RATIO:
-            aside.done(_delete_named(cluster, f"soaked-{number}"))
-    eventually(lambda: _count(plane), lambda found: found == 0, limit_s=WAVE_S)
+            background.run(_delete_named(cluster, f"soaked-{number}"))
+    eventually(lambda: _count(plane), lambda count: count == 0, timeout_s=BATCH_TIMEOUT_S)
 
 
-def _a_pod(number: int, rng: random.Random) -> Object:
+def _random_pod(number: int, rng: random.Random) -> Object:
     memory_mib = rng.choice((1000, 2000, 4000, 8000))
     return extender_process.shared_gpu_pod(
         f"soaked-{number}", memory_mib=memory_mib, cores=rng.choice((1, 5))
     )
 
 
-async def _delete(cluster: Cluster, served: Pod) -> None:
-    await _delete_named(cluster, served.metadata.name)
+async def _delete(cluster: Cluster, pod: Pod) -> None:
+    await _delete_named(cluster, pod.metadata.name)
 
 
 async def _delete_named(cluster: Cluster, name: str) -> None:
@@ -116,23 +125,23 @@ async def _delete_named(cluster: Cluster, name: str) -> None:
 
 
 def _count(plane: ControlPlane) -> int:
-    return len(plane.ask("GET", PODS)["items"])
+    return len(plane.request("GET", PODS)["items"])
 
 
-def _left(port: int) -> dict[str, float]:
+def _leaked(port: int) -> dict[str, float]:
     """Return the nonzero allocation and reservation metrics."""
-    found = metrics(port)
+    samples = metrics(port)
     return {
         name: value
-        for name, value in found.items()
-        if value and name.partition("{")[0] in (*HOLDING, *OWN)
+        for name, value in samples.items()
+        if value and name.partition("{")[0] in (*ALLOCATION_METRICS, *RESERVATION_METRICS)
     }
 
 
 def resident_mib(pid: int) -> float:
     """Return the resident memory of a process."""
     lines = Path(f"/proc/{pid}/status").read_text(encoding="utf-8").splitlines()
-    (line,) = (each for each in lines if each.startswith("VmRSS:"))
+    (line,) = (entry for entry in lines if entry.startswith("VmRSS:"))
     return int(line.split()[1]) / 1024
 
 
@@ -141,22 +150,24 @@ def main() -> int:
     parser.add_argument(
         "--pods", type=int, default=20_000, help="number of pods (default: %(default)s)"
     )
-    asked = parser.parse_args()
+    args = parser.parse_args()
     programs = all_programs()
     if programs is None:
         print(MISSING)
         return 2
     with tempfile.TemporaryDirectory() as folder:
-        came = soak(
-            programs, Path(folder), pods=asked.pods, tell=lambda text: print(text, flush=True)
+        result = soak(
+            programs, Path(folder), pods=args.pods, log=lambda text: print(text, flush=True)
         )
-    rate = came.pods / came.took_s
-    print(f"{came.pods:,} pods created and deleted in {came.took_s:.0f} s, {rate:.0f} per second.")
+    rate = result.pods / result.took_s
     print(
-        f"Binds: {came.outcomes}. Memory: {came.memory_mib[0]:.0f} to {came.memory_mib[-1]:.0f} MiB."
+        f"{result.pods:,} pods created and deleted in {result.took_s:.0f} s, {rate:.0f} per second."
     )
-    print("No leaks." if not came.left else f"Leaked: {came.left}")
-    return 1 if came.left else 0
+    print(
+        f"Binds: {result.outcomes}. Memory: {result.memory_mib[0]:.0f} to {result.memory_mib[-1]:.0f} MiB."
+    )
+    print("No leaks." if not result.leaked else f"Leaked: {result.leaked}")
+    return 1 if result.leaked else 0
 
 
 if __name__ == "__main__":

@@ -39,6 +39,10 @@ def main() -> None:
         print("Training starts on", *cluster.start_tidal_jobs("super-pod", "reclaim"), flush=True)
         while True:
             time.sleep(PAUSE_S)
-            print("Peak: training is evicted, and inference runs on", *cluster.rise(), flush=True)
+            print(
+                "Peak: training is evicted, and inference runs on",
+                *cluster.scale_out_inference(),
+                flush=True,
+            )
             time.sleep(PAUSE_S)
-            print("Off-peak: training runs on", *cluster.ebb(), flush=True)
+            print("Off-peak: training runs on", *cluster.scale_in_inference(), flush=True)

@@ -44,10 +44,10 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True, order=True):
 
     path: str
     line: int
-    sentence: str
+    message: str
 
     def __str__(self) -> str:
-        return f"{self.path}:{self.line}: {self.sentence}"
+        return f"{self.path}:{self.line}: {self.message}"
 
 
 def main() -> int:
@@ -68,8 +68,8 @@ def undocumented_reasons(root: Path) -> Iterator[Finding]:
     for path in sorted((root / "src").rglob("*.py")):
         for line, reason in reasons_in(path):
             if f"`{reason}`" not in text:
-                sentence = f"Reason {reason} is not in {REASONS}: document it there."
-                yield make_finding(root, path, line, sentence)
+                message = f"Reason {reason} is not in {REASONS}: document it there."
+                yield make_finding(root, path, line, message)
 
 
 def reasons_in(path: Path) -> Iterator[tuple[int, str]]:
@@ -113,8 +113,8 @@ def unexplained_dependencies(root: Path) -> Iterator[Finding]:
     runtime, development = declared(root)
     explained = {word.lower() for word in PACKAGE.findall(read(root / DEPENDENCIES))}
     for name in sorted((runtime | development) - explained):
-        sentence = f"{name} is not in {DEPENDENCIES}: explain there why it is needed."
-        yield make_finding(root, root / "pyproject.toml", 1, sentence)
+        message = f"{name} is not in {DEPENDENCIES}: explain there why it is needed."
+        yield make_finding(root, root / "pyproject.toml", 1, message)
 
 
 def machine_paths(root: Path) -> Iterator[Finding]:
@@ -122,8 +122,8 @@ def machine_paths(root: Path) -> Iterator[Finding]:
     for path in sources(root, SOURCE_SUFFIXES):
         for line, text in lines_of(path):
             if hit := MACHINE_PATH.search(text):
-                sentence = f"{hit[0]} is machine-specific: use a path relative to the root."
-                yield make_finding(root, path, line, sentence)
+                message = f"{hit[0]} is machine-specific: use a path relative to the root."
+                yield make_finding(root, path, line, message)
 
 
 def unfinished_work(root: Path) -> Iterator[Finding]:
@@ -131,8 +131,8 @@ def unfinished_work(root: Path) -> Iterator[Finding]:
     for path in sources(root, CODE_SUFFIXES):
         for line, text in lines_of(path):
             if (hit := UNFINISHED.search(text)) and not ISSUE.search(text):
-                sentence = f"{hit[0]} has no issue number: add one, as in #12, or do it now."
-                yield make_finding(root, path, line, sentence)
+                message = f"{hit[0]} has no issue number: add one, as in #12, or do it now."
+                yield make_finding(root, path, line, message)
 
 
 def stale_schema(root: Path) -> Iterator[Finding]:
@@ -141,13 +141,13 @@ def stale_schema(root: Path) -> Iterator[Finding]:
         return
     for path in sorted((root / SCHEMAS).glob("*.json")) or [root / SCHEMA]:
         command = [sys.executable, str(SCHEMA_TOOL), path.name.partition(".")[0]]
-        made = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
-        if made.returncode != 0:
-            last = (made.stderr.strip().splitlines() or ["no error output"])[-1]
+        result = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
+        if result.returncode != 0:
+            last = (result.stderr.strip().splitlines() or ["no error output"])[-1]
             yield make_finding(
                 root, root / SCHEMA_TOOL, 1, f"The schema cannot be generated: {last}."
             )
-        elif made.stdout != read(path):
+        elif result.stdout != read(path):
             yield make_finding(root, path, 1, "The schema is out of date: run `make schema`.")
 
 
@@ -156,13 +156,13 @@ def stale_definition(root: Path) -> Iterator[Finding]:
     if not (root / DEFINITION_TOOL).exists():
         return
     command = [sys.executable, str(DEFINITION_TOOL)]
-    made = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
-    if made.returncode != 0:
-        last = (made.stderr.strip().splitlines() or ["no error output"])[-1]
+    result = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        last = (result.stderr.strip().splitlines() or ["no error output"])[-1]
         yield make_finding(
             root, root / DEFINITION_TOOL, 1, f"The definition cannot be generated: {last}."
         )
-    elif made.stdout != read(root / DEFINITION):
+    elif result.stdout != read(root / DEFINITION):
         yield make_finding(
             root, root / DEFINITION, 1, "The definition is out of date: run `make crds`."
         )
@@ -180,8 +180,8 @@ def stale_by(root: Path, tool: Path) -> Iterator[Finding]:
     command = [sys.executable, "-m", ".".join(tool.with_suffix("").parts), "--check"]
     checked = subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
     for line in checked.stdout.splitlines():
-        page, _, sentence = line.partition("\t")
-        yield make_finding(root, root / page, 1, sentence)
+        page, _, message = line.partition("\t")
+        yield make_finding(root, root / page, 1, message)
     if checked.returncode != 0 and not checked.stdout:
         last = (checked.stderr.strip().splitlines() or ["no error output"])[-1]
         yield make_finding(root, root / tool, 1, f"The pages cannot be checked: {last}.")
@@ -200,9 +200,9 @@ RULES: tuple[Callable[[Path], Iterator[Finding]], ...] = (
 )
 
 
-def make_finding(root: Path, path: Path, line: int, sentence: str) -> Finding:
+def make_finding(root: Path, path: Path, line: int, message: str) -> Finding:
     """Return a finding with a path relative to the root."""
-    return Finding(path=path.relative_to(root).as_posix(), line=line, sentence=sentence)
+    return Finding(path=path.relative_to(root).as_posix(), line=line, message=message)
 
 
 def sources(root: Path, suffixes: frozenset[str]) -> Iterator[Path]:

@@ -71,8 +71,8 @@ def main(arguments: list[str] | None = None) -> int:
     missed = summary.missed_goals(results, is_sample=not args.case)
     if len(results) < len(set(names)):
         missed.append(f"only {len(results)} of {len(names)} cases have run")
-    for sentence in missed:
-        print(f"Missed: {sentence}.")
+    for message in missed:
+        print(f"Missed: {message}.")
     return 1 if missed else 0
 
 

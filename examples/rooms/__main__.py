@@ -17,13 +17,13 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run the demo and return 1 if a check failed."""
     parser = _parser()
     options = parser.parse_args(arguments)
-    faults = tuple(each for each in options.faults.split(",") if each)
-    unknown = [each for each in faults if each not in FAULTS]
+    faults = tuple(name for name in options.faults.split(",") if name)
+    unknown = [name for name in faults if name not in FAULTS]
     if unknown:
         parser.error(f"--faults: {unknown[0]} is not one of {', '.join(FAULTS)}.")
     if options.members not in MEMBERS:
         parser.error(f"--members: {options.members} is not between 4 and 12.")
-    plan = DemoOptions(
+    demo_options = DemoOptions(
         seconds=options.seconds,
         members=options.members,
         rooms=options.rooms,
@@ -34,23 +34,23 @@ def main(arguments: Sequence[str] | None = None) -> int:
         etcd=options.etcd,
     )
     try:
-        return 0 if asyncio.run(run_demo(plan, _say)).is_well else 1
+        return 0 if asyncio.run(run_demo(demo_options, _print)).is_ok else 1
     except KeyboardInterrupt:
         return 130
     except EtcdStartError as error:
         parser.error(f"--etcd: {error}")
     except ExceptionGroup as faults:
         # The wipe fault restarts etcd inside a task group.
-        found: Exception | None = faults.subgroup(EtcdStartError)
-        while isinstance(found, ExceptionGroup):
-            found = found.exceptions[0]
-        if found is None:
+        cause: Exception | None = faults.subgroup(EtcdStartError)
+        while isinstance(cause, ExceptionGroup):
+            cause = cause.exceptions[0]
+        if cause is None:
             raise
-        parser.error(f"--etcd: {found}")
+        parser.error(f"--etcd: {cause}")
 
 
-def _say(words: str) -> None:
-    sys.stdout.write(f"{words}\n")
+def _print(text: str) -> None:
+    sys.stdout.write(f"{text}\n")
     sys.stdout.flush()
 
 

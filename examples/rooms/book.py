@@ -94,28 +94,28 @@ class RoomBook:
     def __init__(self) -> None:
         self.rooms: dict[str, Room] = {}
         """Local rooms, including unconfirmed outgoing transfers."""
-        self.giving: dict[str, str] = {}
+        self.outgoing: dict[str, str] = {}
         """Receiver of each outgoing transfer."""
-        self.gone: dict[str, str] = {}
+        self.moved_to: dict[str, str] = {}
         """Receiver of each completed transfer."""
-        self.expecting: dict[str, str] = {}
+        self.incoming: dict[str, str] = {}
         """Sender of each expected transfer."""
-        self.refused: dict[str, int] = {}
+        self.rejected: dict[str, int] = {}
         self.versions = Versions()
         self.created = 0
 
     def accepts_writes(self, room: str) -> bool:
-        return room in self.rooms and room not in self.giving
+        return room in self.rooms and room not in self.outgoing
 
     @property
     def owned(self) -> int:
         """Return the number of rooms and expected transfers."""
-        return len(self.rooms) + len(self.expecting)
+        return len(self.rooms) + len(self.incoming)
 
     @property
     def people(self) -> int:
         """Return how many people are in the rooms here."""
-        return sum(each.people for each in self.rooms.values())
+        return sum(room.people for room in self.rooms.values())
 
     def was_never_created(self, room: str, *, by: str) -> bool:
         """Return whether the name is in this member's sequence but has not been issued."""
@@ -124,45 +124,45 @@ class RoomBook:
         is_number = number.isascii() and number.isdecimal() and len(number) <= DIGITS_MAX
         return creator == by and (not is_number or int(number) >= self.created)
 
-    def answer_to(self, room: Room, giver: str) -> JournalEntry | None:
+    def entry_for(self, room: Room, sender: str) -> JournalEntry | None:
         """Return the journal entry for an incoming room, or None for a duplicate."""
         if not self.versions.accepts(room.id, room.version):
             return None
-        if self.expecting.get(room.id) == giver:
+        if self.incoming.get(room.id) == sender:
             return Taken(room)
         return Refused(room.id, room.version)
 
-    def apply(self, line: JournalEntry) -> None:
-        match line:
+    def apply(self, entry: JournalEntry) -> None:
+        match entry:
             case Created(room=room):
                 self.created += 1
-                self._keep(room)
+                self._store(room)
             case Changed(id=key, text=text, people=people):
                 self.versions.write(key, self.rooms[key].version)
                 self.rooms[key] = changed(self.rooms[key], text=text, people=people)
             case Giving(id=key, version=version, to=to):
-                self._keep(replace(self.rooms[key], version=version))
-                self.giving[key] = to
+                self._store(replace(self.rooms[key], version=version))
+                self.outgoing[key] = to
             case Given(id=key):
-                self.gone[key] = self.giving.pop(key)
+                self.moved_to[key] = self.outgoing.pop(key)
                 del self.rooms[key]
             case Kept(id=key, version=version):
-                del self.giving[key]
-                self._keep(replace(self.rooms[key], version=version))
-            case Expecting(id=key, giver=giver):
-                self.expecting[key] = giver
+                del self.outgoing[key]
+                self._store(replace(self.rooms[key], version=version))
+            case Expecting(id=key, giver=sender):
+                self.incoming[key] = sender
             case Dropped(id=key):
-                self.expecting.pop(key, None)
+                self.incoming.pop(key, None)
             case Refused(id=key, version=version):
-                self.versions.take(key, version)
-                self.refused[key] = version
+                self.versions.record(key, version)
+                self.rejected[key] = version
             case Taken(room=room):
-                del self.expecting[room.id]
-                self.gone.pop(room.id, None)
-                self._keep(room)
+                del self.incoming[room.id]
+                self.moved_to.pop(room.id, None)
+                self._store(room)
             case _:
-                assert_never(line)
+                assert_never(entry)
 
-    def _keep(self, room: Room) -> None:
-        self.versions.take(room.id, room.version)
+    def _store(self, room: Room) -> None:
+        self.versions.record(room.id, room.version)
         self.rooms[room.id] = room

@@ -6,11 +6,11 @@ from typing import Final, Self
 import aiohttp
 import msgspec
 
-from examples.rooms.messages import Answer, Message
+from examples.rooms.messages import Message, Response
 from examples.rooms.world import PeerUnreachableError
 
 CONNECTIONS_MAX: Final = 64
-_DECODER: Final = msgspec.json.Decoder(Answer)
+_DECODER: Final = msgspec.json.Decoder(Response)
 
 
 class HttpPeers:
@@ -24,14 +24,14 @@ class HttpPeers:
     async def __aexit__(self, *_: object) -> None:
         await self._session.close()
 
-    async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
+    async def request(self, address: str, message: Message, *, timeout_s: float) -> Response:
         body = msgspec.json.encode(message)
         try:
             async with asyncio.timeout(timeout_s):
                 async with self._session.post(f"http://{address}/ask", data=body) as response:
-                    said = await response.read()
+                    payload = await response.read()
                 if response.status != 200:  # noqa: PLR2004
                     raise PeerUnreachableError(f"HTTP {response.status}")
-        except (aiohttp.ClientError, OSError, TimeoutError) as fault:
-            raise PeerUnreachableError(str(fault) or "request timed out") from fault
-        return _DECODER.decode(said)
+        except (aiohttp.ClientError, OSError, TimeoutError) as error:
+            raise PeerUnreachableError(str(error) or "request timed out") from error
+        return _DECODER.decode(payload)

@@ -18,7 +18,7 @@ from examples.rooms.settings import name_of
 from examples.rooms.state import MemberState
 from examples.rooms.switches import FaultSwitches
 from examples.rooms.users import Users
-from examples.rooms.weather import Cut
+from examples.rooms.weather import Link
 from springtide.base.errors import SpringtideError
 
 POLL_S: Final = 0.3
@@ -33,8 +33,8 @@ class MemberStartError(SpringtideError):
 
 
 class MemberProcess:
-    def __init__(self, running: asyncio.subprocess.Process, address: str) -> None:
-        self.running = running
+    def __init__(self, child: asyncio.subprocess.Process, address: str) -> None:
+        self.child = child
         self.address = address
         self.is_frozen = False
         self.switches = FaultSwitches()
@@ -43,16 +43,18 @@ class MemberProcess:
     def signal(self, number: signal.Signals) -> None:
         """Send a signal unless the process has exited."""
         with suppress(ProcessLookupError):
-            self.running.send_signal(number)
+            self.child.send_signal(number)
 
 
 class ProcessManager:
     """Implements `Hosts` and `FaultTarget` with subprocesses."""
 
-    def __init__(self, folder: Path, place: StoreHost, *, pace: float, members_max: int) -> None:
+    def __init__(
+        self, folder: Path, store_host: StoreHost, *, pace: float, members_max: int
+    ) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         self._folder = folder
-        self._place = place
+        self._store_host = store_host
         self._pace = pace
         self._members_max = members_max
         self._session = aiohttp.ClientSession()
@@ -66,24 +68,26 @@ class ProcessManager:
     @property
     def states(self) -> list[MemberState]:
         """Return the states of the members that respond."""
-        found = (self.processes[index].state for index in sorted(self.processes))
-        return [each for each in found if each is not None]
+        states = (self.processes[index].state for index in sorted(self.processes))
+        return [state for state in states if state is not None]
 
-    def doors(self) -> Sequence[str]:
+    def ready_addresses(self) -> Sequence[str]:
         """Return the addresses of Ready members."""
         return [
-            each.address
-            for each in self.processes.values()
-            if each.state is not None and each.state.is_ready
+            process.address
+            for process in self.processes.values()
+            if process.state is not None and process.state.is_ready
         ]
 
     async def watch(self) -> Never:
         """Poll the state of every member until cancelled."""
         while True:
-            await asyncio.gather(*(self._look(each) for each in list(self.processes.values())))
+            await asyncio.gather(
+                *(self._poll(process) for process in list(self.processes.values()))
+            )
             await asyncio.sleep(POLL_S)
 
-    async def _look(self, process: MemberProcess) -> None:
+    async def _poll(self, process: MemberProcess) -> None:
         try:
             async with asyncio.timeout(POLL_TIMEOUT_S):
                 async with self._session.get(f"http://{process.address}/state") as response:
@@ -96,7 +100,7 @@ class ProcessManager:
     def exported(self) -> list[ScalingMetrics]:
         if self._is_prometheus_down:
             return []
-        return [ScalingMetrics(each.expected, each.stateful_index) for each in self.states]
+        return [ScalingMetrics(state.expected, state.stateful_index) for state in self.states]
 
     async def start(self, index: int) -> None:
         """Start a member, unless it is running or starting, and wait until it listens."""
@@ -104,54 +108,54 @@ class ProcessManager:
             return
         self._starting.add(index)
         try:
-            self.processes[index] = await self._started(index)
+            self.processes[index] = await self._spawn(index)
         finally:
             self._starting.discard(index)
 
-    async def _started(self, index: int) -> MemberProcess:
+    async def _spawn(self, index: int) -> MemberProcess:
         log = os.open(self._log(index), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
         try:
-            running = await asyncio.create_subprocess_exec(
+            child = await asyncio.create_subprocess_exec(
                 *await self._command(index), stdout=asyncio.subprocess.PIPE, stderr=log, cwd=ROOT
             )
         finally:
             os.close(log)
-        assert running.stdout is not None
+        assert child.stdout is not None
         try:
             async with asyncio.timeout(START_S_MAX):
-                address = (await running.stdout.readline()).decode().strip()
+                address = (await child.stdout.readline()).decode().strip()
         except BaseException:
             # An orphaned process would keep the journal locked.
-            running.kill()
-            await running.wait()
+            child.kill()
+            await child.wait()
             raise
         if not address:
-            code = await running.wait()
+            code = await child.wait()
             raise MemberStartError(
-                f"Member {index} exited with {code} during start-up: {self._last_words(index)}"
+                f"Member {index} exited with {code} during start-up: {self._last_log_line(index)}"
             )
-        return MemberProcess(running, address)
+        return MemberProcess(child, address)
 
     def _log(self, index: int) -> Path:
         return self._folder / f"{name_of(index)}.log"
 
-    def _last_words(self, index: int) -> str:
-        words = self._log(index).read_text(errors="replace").strip()
-        return words.rpartition("\n")[2] or "no output."
+    def _last_log_line(self, index: int) -> str:
+        text = self._log(index).read_text(errors="replace").strip()
+        return text.rpartition("\n")[2] or "no output."
 
     async def _command(self, index: int) -> list[str]:
         replicas = self.scaler.replicas if self.scaler is not None else index
-        said = {
+        flags = {
             "index": index,
             "disk": self._folder,
-            "store": await self._place.way(name_of(index)),
+            "store": await self._store_host.url_for(name_of(index)),
             "pace": self._pace,
             "members-max": self._members_max,
             "replicas": replicas,
             "grace": GRACE_S,
         }
-        words = [word for name, value in said.items() for word in (f"--{name}", str(value))]
-        return [sys.executable, "-m", "examples.rooms.process", *words]
+        args = [arg for name, value in flags.items() for arg in (f"--{name}", str(value))]
+        return [sys.executable, "-m", "examples.rooms.process", *args]
 
     async def stop(self, index: int) -> None:
         """Send SIGTERM and wait for the member to exit."""
@@ -161,26 +165,26 @@ class ProcessManager:
         process.signal(signal.SIGTERM)
         try:
             async with asyncio.timeout(GRACE_S):
-                await process.running.wait()
+                await process.child.wait()
         except TimeoutError:
             self.forced += 1
             process.signal(signal.SIGKILL)
-            await process.running.wait()
+            await process.child.wait()
         if self.processes.get(index) is process:
             del self.processes[index]
 
     # -- FaultTarget
 
     @property
-    def living(self) -> list[int]:
-        return sorted(index for index, each in self.processes.items() if not each.is_frozen)
+    def active(self) -> list[int]:
+        return sorted(index for index, process in self.processes.items() if not process.is_frozen)
 
     async def kill(self, index: int) -> None:
         process = self.processes.pop(index)
         process.signal(signal.SIGKILL)
-        await process.running.wait()
+        await process.child.wait()
 
-    async def start_again(self, index: int) -> None:
+    async def restart(self, index: int) -> None:
         assert self.scaler is not None
         if index <= self.scaler.replicas and index not in self.processes:
             await self.start(index)
@@ -195,12 +199,12 @@ class ProcessManager:
             process.is_frozen = False
             process.signal(signal.SIGCONT)
 
-    async def cut(self, index: int, what: Cut, *, is_cut: bool) -> None:
+    async def cut(self, index: int, link: Link, *, is_cut: bool) -> None:
         process = self.processes.get(index)
-        if what == "store":
-            self._place.cut(name_of(index), is_cut=is_cut)
+        if link == "store":
+            self._store_host.cut(name_of(index), is_cut=is_cut)
         elif process is not None:
-            if what == "peers":
+            if link == "peers":
                 process.switches.cut_peers = is_cut
             else:
                 process.switches.cut_prometheus = is_cut
@@ -221,34 +225,34 @@ class ProcessManager:
                     await response.read()
 
     async def wipe(self) -> None:
-        await self._place.wipe()
+        await self._store_host.wipe()
 
-    def down(self, what: Literal["store", "prometheus"], *, is_down: bool) -> None:
-        if what == "store":
-            self._place.down(is_down=is_down)
+    def down(self, service: Literal["store", "prometheus"], *, is_down: bool) -> None:
+        if service == "store":
+            self._store_host.down(is_down=is_down)
         else:
             self._is_prometheus_down = is_down
 
-    async def mend(self) -> None:
+    async def clear_faults(self) -> None:
         assert self.scaler is not None
         self.down("store", is_down=False)
         self.down("prometheus", is_down=False)
         for index in range(1, self._members_max + 1):
-            self._place.cut(name_of(index), is_cut=False)
+            self._store_host.cut(name_of(index), is_cut=False)
         for index, process in list(self.processes.items()):
             self.thaw(index)
             process.switches = FaultSwitches()
             await self._switch(process)
         for index in range(1, self.scaler.replicas + 1):
-            await self.start_again(index)
+            await self.restart(index)
 
-    def crowd(self, people: int) -> None:
+    def set_occupancy(self, people: int) -> None:
         assert self.users is not None
-        self.users.crowd(people)
+        self.users.set_occupancy(people)
 
     async def close(self) -> None:
         """Kill all processes and keep their journals."""
         for process in self.processes.values():
             process.signal(signal.SIGKILL)
-            await process.running.wait()
+            await process.child.wait()
         await self._session.close()

@@ -24,27 +24,29 @@ class PeerMetrics:
     """Responds to every query with the total occupancy."""
 
     def __init__(
-        self, peers: Peers, members: Callable[[], tuple[Member, ...]], calendar: WallClock
+        self, peers: Peers, members: Callable[[], tuple[Member, ...]], wall_clock: WallClock
     ) -> None:
         self._peers = peers
         self._members = members
-        self._calendar = calendar
+        self._wall_clock = wall_clock
 
     async def answer(self, text: str) -> QueryResult:
         """Return the series for value, member count and sample age."""
         del text
-        counts = await asyncio.gather(*(self._count(each) for each in self._members()))
-        seen = [each.people for each in counts if each is not None]
-        rows = (("v", sum(seen)), ("n", len(seen)), ("age", AGE_S))
-        return QuerySucceeded(series=tuple(self._row(*each) for each in rows))
+        counts = await asyncio.gather(*(self._count(member) for member in self._members()))
+        values = [count.people for count in counts if count is not None]
+        rows = (("v", sum(values)), ("n", len(values)), ("age", AGE_S))
+        return QuerySucceeded(series=tuple(self._row(*row) for row in rows))
 
     async def _count(self, member: Member) -> Counted | None:
         try:
-            found = await self._peers.ask(member.address, Count(), timeout_s=REQUEST_TIMEOUT_S)
+            response = await self._peers.request(
+                member.address, Count(), timeout_s=REQUEST_TIMEOUT_S
+            )
         except PeerUnreachableError:
             return None
-        return found if isinstance(found, Counted) else None
+        return response if isinstance(response, Counted) else None
 
     def _row(self, name: str, value: int) -> TimeSeries:
-        at_ms = int(self._calendar.unix_s() * 1000)
+        at_ms = int(self._wall_clock.unix_s() * 1000)
         return TimeSeries({"hpa_q": name}, (TimedSample(at_ms, Decimal(value)),))

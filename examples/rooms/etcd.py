@@ -26,8 +26,8 @@ class EtcdServer:
         self._program = program
         self._data = folder / "etcd"
         self._log = folder / "etcd.log"
-        self.port, self._peers = _free(2)
-        self._running: asyncio.subprocess.Process | None = None
+        self.port, self._peer_port = _free_ports(2)
+        self._process: asyncio.subprocess.Process | None = None
         self._wiping: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
@@ -35,32 +35,32 @@ class EtcdServer:
         self._log.parent.mkdir(parents=True, exist_ok=True)
         with self._log.open("ab") as log:
             try:
-                self._running = await asyncio.create_subprocess_exec(
+                self._process = await asyncio.create_subprocess_exec(
                     *self._command(), stdout=log, stderr=log
                 )
-            except OSError as fault:
+            except OSError as error:
                 raise EtcdStartError(
-                    f"{self._program} cannot be started: {fault.strerror}."
-                ) from fault
+                    f"{self._program} cannot be started: {error.strerror}."
+                ) from error
         try:
             async with asyncio.timeout(START_S_MAX), aiohttp.ClientSession() as session:
-                await self._until_well(session)
-        except TimeoutError as fault:
+                await self._wait_until_healthy(session)
+        except TimeoutError as error:
             raise EtcdStartError(
                 f"{self._program} did not become healthy; see {self._log}."
-            ) from fault
+            ) from error
 
     async def stop(self) -> None:
         """Kill etcd without a graceful shutdown."""
-        running, self._running = self._running, None
-        if running is not None and running.returncode is None:
-            running.kill()
-            await running.wait()
+        process, self._process = self._process, None
+        if process is not None and process.returncode is None:
+            process.kill()
+            await process.wait()
 
     async def wipe(self) -> None:
         """Kill etcd, delete its data and restart it."""
         # Finish the restart even if the fault injector is cancelled.
-        self._wiping = asyncio.create_task(self._wiped())
+        self._wiping = asyncio.create_task(self._wipe_and_restart())
         await asyncio.shield(self._wiping)
 
     async def close(self) -> None:
@@ -69,28 +69,28 @@ class EtcdServer:
             await asyncio.wait([self._wiping])
         await self.stop()
 
-    async def _wiped(self) -> None:
+    async def _wipe_and_restart(self) -> None:
         await self.stop()
         await asyncio.to_thread(shutil.rmtree, self._data)
         await self.start()
 
-    async def _until_well(self, session: aiohttp.ClientSession) -> None:
-        is_well = False
-        while not is_well:
+    async def _wait_until_healthy(self, session: aiohttp.ClientSession) -> None:
+        is_healthy = False
+        while not is_healthy:
             await asyncio.sleep(POLL_S)
-            is_well = await self._is_well(session)
+            is_healthy = await self._is_healthy(session)
 
-    async def _is_well(self, session: aiohttp.ClientSession) -> bool:
-        if self._running is None or self._running.returncode is not None:
+    async def _is_healthy(self, session: aiohttp.ClientSession) -> bool:
+        if self._process is None or self._process.returncode is not None:
             raise EtcdStartError(f"{self._program} exited; see {self._log}.")
         try:
-            async with session.get(f"http://{HOST}:{self.port}/health") as answer:
-                return b"true" in await answer.read()
+            async with session.get(f"http://{HOST}:{self.port}/health") as response:
+                return b"true" in await response.read()
         except aiohttp.ClientError:
             return False
 
     def _command(self) -> list[str]:
-        clients, peers = f"http://{HOST}:{self.port}", f"http://{HOST}:{self._peers}"
+        clients, peers = f"http://{HOST}:{self.port}", f"http://{HOST}:{self._peer_port}"
         return [
             self._program,
             f"--data-dir={self._data}",
@@ -103,9 +103,9 @@ class EtcdServer:
         ]
 
 
-def _free(count: int) -> list[int]:
+def _free_ports(count: int) -> list[int]:
     sockets = [socket.create_server((HOST, 0)) for _ in range(count)]
-    found = [int(each.getsockname()[1]) for each in sockets]
-    for each in sockets:
-        each.close()
-    return found
+    ports = [int(sock.getsockname()[1]) for sock in sockets]
+    for sock in sockets:
+        sock.close()
+    return ports

@@ -15,19 +15,19 @@ class DurableRooms:
         self.requests = InFlight()
         self.offering: set[tuple[str, str]] = set()
         """Rooms that are being offered, and to whom."""
-        for line in journal.lines():
-            self.book.apply(line)
+        for entry in journal.entries():
+            self.book.apply(entry)
         self.has_restored = self.book.owned > 0
 
-    def write(self, line: JournalEntry) -> None:
+    def write(self, entry: JournalEntry) -> None:
         """Append an entry to the journal, then apply it."""
-        self._journal.append(line)
-        self.book.apply(line)
-        if isinstance(line, Given | Kept | Taken):
+        self._journal.append(entry)
+        self.book.apply(entry)
+        if isinstance(entry, Given | Kept | Taken):
             self._moved.set()
             self._moved = asyncio.Event()
 
-    async def moved(self, *, timeout_s: float) -> None:
+    async def wait_for_transfer(self, *, timeout_s: float) -> None:
         """Wait until any transfer finishes or the timeout expires."""
         moved = self._moved
         try:

@@ -34,17 +34,17 @@ class FileJournal:
                 f"{path} is locked by another process; stop it first."
             ) from None
 
-    def lines(self) -> list[JournalEntry]:
+    def entries(self) -> list[JournalEntry]:
         """Return all entries. A torn last line was never acknowledged and is truncated."""
         written = self._path.read_bytes()
-        whole, _, torn = written.rpartition(b"\n")
+        complete, _, torn = written.rpartition(b"\n")
         if torn:
             os.truncate(self._path, len(written) - len(torn))
         decoder = msgspec.json.Decoder(JournalEntry)
-        return [decoder.decode(each) for each in whole.splitlines()]
+        return [decoder.decode(line) for line in complete.splitlines()]
 
-    def append(self, line: JournalEntry) -> None:
-        os.write(self._file, self._encoder.encode(line) + b"\n")
+    def append(self, entry: JournalEntry) -> None:
+        os.write(self._file, self._encoder.encode(entry) + b"\n")
 
     def close(self) -> None:
         """Close the file and release the lock."""

@@ -11,19 +11,19 @@ HOST: Final = "127.0.0.1"
 class PausableProxy:
     """Forwards to a local port. Data sent while paused is delivered on resume."""
 
-    def __init__(self, before: int) -> None:
-        self._before = before
+    def __init__(self, upstream_port: int) -> None:
+        self._upstream_port = upstream_port
         self._is_open = asyncio.Event()
         self._is_open.set()
         self._server: asyncio.Server | None = None
-        self._carrying: set[asyncio.Task[None]] = set()
+        self._connections: set[asyncio.Task[None]] = set()
         self.port = 0
 
     async def open(self) -> None:
         self._server = await asyncio.start_server(self._serve, HOST, 0)
         self.port = self._server.sockets[0].getsockname()[1]
 
-    def turn(self, *, is_open: bool) -> None:
+    def set_open(self, *, is_open: bool) -> None:
         """Resume or pause forwarding."""
         (self._is_open.set if is_open else self._is_open.clear)()
 
@@ -31,37 +31,37 @@ class PausableProxy:
         """Stop listening and close all connections."""
         if self._server is not None:
             self._server.close()
-        for each in self._carrying:
-            each.cancel()
-        await asyncio.gather(*self._carrying, return_exceptions=True)
+        for task in self._connections:
+            task.cancel()
+        await asyncio.gather(*self._connections, return_exceptions=True)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
         assert task is not None
-        self._carrying.add(task)
+        self._connections.add(task)
         try:
             with suppress(OSError, asyncio.CancelledError):
                 await self._is_open.wait()
-                await self._joined(reader, writer)
+                await self._relay(reader, writer)
         finally:
-            self._carrying.discard(task)
+            self._connections.discard(task)
             writer.transport.abort()
 
-    async def _joined(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        there, back = await asyncio.open_connection(HOST, self._before)
-        ways = [
-            asyncio.create_task(self._carry(reader, back)),
-            asyncio.create_task(self._carry(there, writer)),
+    async def _relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        upstream_reader, upstream_writer = await asyncio.open_connection(HOST, self._upstream_port)
+        pumps = [
+            asyncio.create_task(self._pump(reader, upstream_writer)),
+            asyncio.create_task(self._pump(upstream_reader, writer)),
         ]
         try:
-            await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait(pumps, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            for each in ways:
-                each.cancel()
-            await asyncio.gather(*ways, return_exceptions=True)
-            back.transport.abort()
+            for pump in pumps:
+                pump.cancel()
+            await asyncio.gather(*pumps, return_exceptions=True)
+            upstream_writer.transport.abort()
 
-    async def _carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Forward data and EOF, blocking while paused."""
         while chunk := await reader.read(CHUNK_BYTES):
             await self._is_open.wait()

@@ -123,42 +123,42 @@ StoreResponse: TypeAlias = Whole | Done | Refused
 
 
 class StoreServer:
-    def __init__(self, site: MemoryBackend) -> None:
-        self.site = site
+    def __init__(self, backend: MemoryBackend) -> None:
+        self.backend = backend
         self.cut: set[str] = set()
         """Names of partitioned members."""
         self._decoder = msgspec.msgpack.Decoder(StoreRequest)
 
     async def serve(self, request: web.Request) -> web.Response:
         """Handle a request; partitioned members get 503."""
-        if self.site.is_down or request.headers.get("member") in self.cut:
+        if self.backend.is_down or request.headers.get("member") in self.cut:
             return web.Response(status=503)
         try:
-            reply = await self._answer(self._decoder.decode(await request.read()))
-        except StoreConflictError as fault:
-            reply = Refused(fault.reason, str(fault))
+            reply = await self._handle(self._decoder.decode(await request.read()))
+        except StoreConflictError as error:
+            reply = Refused(error.reason, str(error))
         return web.Response(body=msgspec.msgpack.encode(reply))
 
-    async def _answer(self, request: StoreRequest) -> StoreResponse:
-        site = self.site
+    async def _handle(self, request: StoreRequest) -> StoreResponse:
+        backend = self.backend
         match request:
             case Poll():
                 return await self._poll(request)
             case Join(member=member):
-                site.enter(member)
+                backend.register(member)
             case Leave(member=member):
-                site.remove(member)
+                backend.remove(member)
             case Acquire(holder=holder, ttl_s=ttl_s):
-                held = site.take(holder, ttl_s=ttl_s)
-                return Done(held.token if held is not None else None)
+                grant = backend.acquire(holder, ttl_s=ttl_s)
+                return Done(grant.token if grant is not None else None)
             case Renew(token=token):
-                site.renew(token)
+                backend.renew(token)
             case Release(token=token):
-                site.release(token)
+                backend.release(token)
             case Put(offer=offer):
-                return Done(site.put(offer))
+                return Done(backend.put(offer))
             case Keep(index=index, record=record):
-                site.record(index, record)
+                backend.record(index, record)
             case Forget(index=index, boot=boot):
                 self._forget(index, boot)
             case _:
@@ -166,21 +166,21 @@ class StoreServer:
         return Done()
 
     def _forget(self, index: int, boot: str) -> None:
-        kept = self.site.records.get(index)
-        if kept is not None and kept.boot == boot:
-            self.site.record(index, None)
+        record = self.backend.records.get(index)
+        if record is not None and record.boot == boot:
+            self.backend.record(index, None)
 
     async def _poll(self, request: Poll) -> Whole:
-        site = self.site
+        backend = self.backend
         if request.member is not None:
-            site.enter(request.member)
-        if (site.revision, site.wipes) == (request.revision, request.wipes):
-            await site.changed(timeout_s=POLL_S_MAX)
+            backend.register(request.member)
+        if (backend.revision, backend.wipes) == (request.revision, request.wipes):
+            await backend.wait_for_change(timeout_s=POLL_S_MAX)
         return Whole(
-            status=site.status,
-            members=site.members,
-            records=dict(site.records),
-            lock=site.lock,
-            revision=site.revision,
-            wipes=site.wipes,
+            status=backend.status,
+            members=backend.members,
+            records=dict(backend.records),
+            lock=backend.lock,
+            revision=backend.revision,
+            wipes=backend.wipes,
         )

@@ -8,7 +8,7 @@ from typing import Final
 
 from examples.rooms.answering import RequestHandler
 from examples.rooms.holding import DurableRooms
-from examples.rooms.messages import Answer, Count, Counted, Message
+from examples.rooms.messages import Count, Counted, Message, Response
 from examples.rooms.moving import RoomMigrator
 from examples.rooms.world import Dependencies, PeerUnreachableError
 from springtide.replicas import Identity, ReplicaController
@@ -28,25 +28,25 @@ EMPTY_S: Final = 0.2
 class RoomsMember:
     """A running member. The server calls `answer` for each request."""
 
-    def __init__(self, identity: Identity, settings: ReplicaSettings, world: Dependencies) -> None:
-        self._world = world
-        self.holding = DurableRooms(world.journal)
+    def __init__(self, identity: Identity, settings: ReplicaSettings, deps: Dependencies) -> None:
+        self._deps = deps
+        self.storage = DurableRooms(deps.journal)
         self.controller = ReplicaController(
             settings,
             identity,
-            store=world.store,
-            clock=world.clock,
-            calendar=world.calendar,
-            log=world.log,
-            metrics=world.metrics,
-            drawn_permille=world.drawn_permille,
+            store=deps.store,
+            clock=deps.clock,
+            calendar=deps.wall_clock,
+            log=deps.log,
+            metrics=deps.metrics,
+            drawn_permille=deps.drawn_permille,
         )
         self.draining = Draining(
-            owned=lambda: self.holding.book.owned, in_flight=self.holding.requests
+            owned=lambda: self.storage.book.owned, in_flight=self.storage.requests
         )
-        self._reaching = PeerCheck(identity.name, self._is_there, timeout_s=PING_S_MAX)
-        self._answering = RequestHandler(self.controller, self.holding, world.peers)
-        self.moving = RoomMigrator(self.controller, self.holding, world.peers, world.clock)
+        self._peer_check = PeerCheck(identity.name, self._is_reachable, timeout_s=PING_S_MAX)
+        self._handler = RequestHandler(self.controller, self.storage, deps.peers)
+        self.migrator = RoomMigrator(self.controller, self.storage, deps.peers, deps.clock)
         self.tasks: list[asyncio.Task[None]] = []
         """Background tasks; they run until cancelled."""
 
@@ -55,27 +55,27 @@ class RoomsMember:
         controller = self.controller
         controller.set_ready_check(self._is_ready)
         controller.set_stateful_check(self.draining.holds_state)
-        controller.subscribe("target_changed", self.moving.wake)
-        controller.subscribe("round", self.moving.wake)
+        controller.subscribe("target_changed", self.migrator.wake)
+        controller.subscribe("round", self.migrator.wake)
         await controller.start()
         self.tasks = [
-            asyncio.create_task(self.moving.run(), name="rooms-moving"),
+            asyncio.create_task(self.migrator.run(), name="rooms-moving"),
             asyncio.create_task(self._recover(), name="rooms-recovering"),
         ]
 
-    async def answer(self, message: Message) -> Answer:
+    async def answer(self, message: Message) -> Response:
         """Handle a request from a user or a peer."""
-        return await self._answering.answer(message)
+        return await self._handler.answer(message)
 
     async def leave(self, *, timeout_s: float | None = None) -> bool:
         """Drain and stop; return whether all rooms were handed over."""
-        self.moving.wake()
+        self.migrator.wake()
         was_drained = False
         try:
             async with asyncio.timeout(timeout_s):
                 was_drained = await drain(self.controller)
                 while self.draining.holds_state():
-                    await self.holding.moved(timeout_s=EMPTY_S)
+                    await self.storage.wait_for_transfer(timeout_s=EMPTY_S)
         except TimeoutError:
             pass
         await self.close()
@@ -91,22 +91,22 @@ class RoomsMember:
 
     async def _is_ready(self) -> bool:
         """Return whether peers are reachable. The journal is already loaded at this point."""
-        return await self._reaching.check(self.controller.snapshot().members)
+        return await self._peer_check.check(self.controller.snapshot().members)
 
-    async def _is_there(self, other: OtherMember) -> bool:
+    async def _is_reachable(self, peer: OtherMember) -> bool:
         try:
-            found = await self._world.peers.ask(other.address, Count(), timeout_s=PING_S_MAX)
+            response = await self._deps.peers.request(peer.address, Count(), timeout_s=PING_S_MAX)
         except PeerUnreachableError:
             return False
-        return isinstance(found, Counted)
+        return isinstance(response, Counted)
 
     async def _recover(self) -> None:
         """Take over the previous boot's protection record, or declare that no state is left."""
-        if self.holding.has_restored:
+        if self.storage.has_restored:
             await self.controller.declare_recovered(holds_state=True)
         while True:
             controller = self.controller
-            is_out = not controller.is_target() and not controller.is_ready()
-            if is_out and not self.draining.holds_state():
+            is_inactive = not controller.is_target() and not controller.is_ready()
+            if is_inactive and not self.draining.holds_state():
                 await controller.declare_recovered(holds_state=False)
             await asyncio.sleep(RECOVERY_S)

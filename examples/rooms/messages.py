@@ -110,6 +110,6 @@ class Counted(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     rooms: int
 
 
-FromUser: TypeAlias = Open | Say | Look
-Message: TypeAlias = FromUser | Offer | Give | Means | Where | Count
-Answer: TypeAlias = Shown | NotFound | Later | Yes | No | Never | Counted
+UserRequest: TypeAlias = Open | Say | Look
+Message: TypeAlias = UserRequest | Offer | Give | Means | Where | Count
+Response: TypeAlias = Shown | NotFound | Later | Yes | No | Never | Counted

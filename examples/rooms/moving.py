@@ -5,7 +5,7 @@ from typing import Final, Never
 
 from examples.rooms.book import Dropped, Given, Giving, Kept
 from examples.rooms.holding import DurableRooms
-from examples.rooms.messages import Answer, Give, Means, Message, No, Offer, Yes
+from examples.rooms.messages import Give, Means, Message, No, Offer, Response, Yes
 from examples.rooms.placing import owner
 from examples.rooms.world import Peers, PeerUnreachableError
 from springtide.base.clock import Clock
@@ -18,20 +18,20 @@ REQUEST_TIMEOUT_S: Final = 1.0
 CONCURRENCY_MAX: Final = 8
 RECHECK_S: Final = 3.0
 """Delay before checking whether an expected transfer is still intended."""
-PROMISE_S_MAX: Final = 120.0
+INCOMING_S_MAX: Final = 120.0
 """Expiry of an expected transfer whose sender has disappeared."""
 
 
 class RoomMigrator:
     def __init__(
-        self, controller: ReplicaController, holding: DurableRooms, peers: Peers, clock: Clock
+        self, controller: ReplicaController, storage: DurableRooms, peers: Peers, clock: Clock
     ) -> None:
         self._controller = controller
-        self._holding = holding
+        self._storage = storage
         self._peers = peers
         self._clock = clock
         self._woken = asyncio.Event()
-        self._promised_s: dict[str, float] = {}
+        self._incoming_since_s: dict[str, float] = {}
         self.moved = 0
 
     def wake(self, *_: object) -> None:
@@ -41,7 +41,7 @@ class RoomMigrator:
     async def run(self) -> Never:
         """Scan and migrate until cancelled."""
         while True:
-            await self.turn()
+            await self.scan()
             try:
                 async with asyncio.timeout(INTERVAL_S):
                     await self._woken.wait()
@@ -49,85 +49,89 @@ class RoomMigrator:
                 pass
             self._woken.clear()
 
-    async def turn(self) -> None:
+    async def scan(self) -> None:
         """Scan all rooms once."""
-        turns = asyncio.Semaphore(CONCURRENCY_MAX)
+        slots = asyncio.Semaphore(CONCURRENCY_MAX)
 
-        async def one(room: str) -> None:
-            async with turns:
-                await self._settle(room)
+        async def migrate(room: str) -> None:
+            async with slots:
+                await self._migrate(room)
 
-        book = self._holding.book
+        book = self._storage.book
         if book.rooms:
-            wanted = [room for room in book.rooms if room in book.giving or self._goal(room)]
-            await asyncio.gather(*(one(room) for room in wanted))
-        await self._doubt()
+            misplaced = [
+                room for room in book.rooms if room in book.outgoing or self._destination(room)
+            ]
+            await asyncio.gather(*(migrate(room) for room in misplaced))
+        await self._check_incoming()
 
-    def _goal(self, room: str) -> Member | None:
+    def _destination(self, room: str) -> Member | None:
         is_target = self._controller.is_target()
         return owner(room, self._controller.snapshot(), is_target=is_target)
 
-    async def _settle(self, room: str) -> None:
+    async def _migrate(self, room: str) -> None:
         """Resume the room's transfer, or start one if the room is misplaced."""
-        book = self._holding.book
-        if room in book.giving:
-            return await self._give(room)
-        goal = self._goal(room)
-        if goal is None or room not in book.rooms:
+        book = self._storage.book
+        if room in book.outgoing:
+            return await self._transfer(room)
+        destination = self._destination(room)
+        if destination is None or room not in book.rooms:
             return None
-        self._holding.offering.add((room, goal.name))
+        self._storage.offering.add((room, destination.name))
         try:
-            answer = await self._ask(goal, Offer(room=room, giver=self._name))
-            if isinstance(answer, Yes) and book.accepts_writes(room):
+            response = await self._send(destination, Offer(room=room, giver=self._name))
+            if isinstance(response, Yes) and book.accepts_writes(room):
                 version = book.rooms[room].version + 1
-                self._holding.write(Giving(room, version, goal.name))
-                await self._give(room)
+                self._storage.write(Giving(room, version, destination.name))
+                await self._transfer(room)
         finally:
-            self._holding.offering.discard((room, goal.name))
+            self._storage.offering.discard((room, destination.name))
 
-    async def _give(self, room: str) -> None:
-        book = self._holding.book
-        to = self._member(book.giving[room])
-        if to is None:
+    async def _transfer(self, room: str) -> None:
+        book = self._storage.book
+        receiver = self._member(book.outgoing[room])
+        if receiver is None:
             return
         sent = book.rooms[room]
-        answer = await self._ask(to, Give(room=sent, giver=self._name))
-        if book.giving.get(room) != to.name or book.rooms[room].version != sent.version:
+        response = await self._send(receiver, Give(room=sent, giver=self._name))
+        if book.outgoing.get(room) != receiver.name or book.rooms[room].version != sent.version:
             return
-        if isinstance(answer, Yes):
-            self._holding.write(Given(room))
+        if isinstance(response, Yes):
+            self._storage.write(Given(room))
             self.moved += 1
-        elif isinstance(answer, No):
-            self._holding.write(Kept(room, sent.version + 1))
+        elif isinstance(response, No):
+            self._storage.write(Kept(room, sent.version + 1))
 
-    async def _doubt(self) -> None:
+    async def _check_incoming(self) -> None:
         """Check overdue incoming transfers with their senders."""
-        book, now_s = self._holding.book, self._clock.monotonic_s()
-        self._promised_s = {each: self._promised_s.get(each, now_s) for each in book.expecting}
-        for room, giver in list(book.expecting.items()):
-            if now_s - self._promised_s[room] < RECHECK_S:
+        book, now_s = self._storage.book, self._clock.monotonic_s()
+        self._incoming_since_s = {
+            room: self._incoming_since_s.get(room, now_s) for room in book.incoming
+        }
+        for room, sender in list(book.incoming.items()):
+            if now_s - self._incoming_since_s[room] < RECHECK_S:
                 continue
-            if await self._is_off(room, giver) and book.expecting.get(room) == giver:
-                self._holding.write(Dropped(room))
+            if await self._is_cancelled(room, sender) and book.incoming.get(room) == sender:
+                self._storage.write(Dropped(room))
 
-    async def _is_off(self, room: str, giver: str) -> bool:
-        member = self._member(giver)
+    async def _is_cancelled(self, room: str, sender: str) -> bool:
+        member = self._member(sender)
         if member is None:
-            waited_s = self._clock.monotonic_s() - self._promised_s[room]
-            return waited_s > PROMISE_S_MAX
-        answer = await self._ask(member, Means(room=room, to=self._name))
-        return isinstance(answer, No)
+            waited_s = self._clock.monotonic_s() - self._incoming_since_s[room]
+            return waited_s > INCOMING_S_MAX
+        response = await self._send(member, Means(room=room, to=self._name))
+        return isinstance(response, No)
 
     def _member(self, name: str) -> Member | None:
         members = self._controller.snapshot().members
-        return next((each for each in members if each.name == name), None)
+        return next((member for member in members if member.name == name), None)
 
     @property
     def _name(self) -> str:
         return self._controller.snapshot().name
 
-    async def _ask(self, member: Member, message: Message) -> Answer | None:
+    async def _send(self, member: Member, message: Message) -> Response | None:
         try:
-            return await self._peers.ask(member.address, message, timeout_s=REQUEST_TIMEOUT_S)
+            return await self._peers.request(member.address, message, timeout_s=REQUEST_TIMEOUT_S)
         except PeerUnreachableError:
             return None

@@ -20,7 +20,7 @@ HOST: Final = "127.0.0.1"
 class StoreHost(Protocol):
     """A running store that can be made to fail."""
 
-    async def way(self, member: str) -> str:
+    async def url_for(self, member: str) -> str:
         """Return the store's URL for a member."""
         ...
 
@@ -40,22 +40,22 @@ class StoreHost(Protocol):
 class MemoryHost:
     """An in-memory store served by this process."""
 
-    def __init__(self, meeting: StoreServer, url: str) -> None:
-        self._meeting = meeting
+    def __init__(self, server: StoreServer, url: str) -> None:
+        self._server = server
         self._url = url
 
-    async def way(self, member: str) -> str:
+    async def url_for(self, member: str) -> str:
         del member
         return self._url
 
     def cut(self, member: str, *, is_cut: bool) -> None:
-        (self._meeting.cut.add if is_cut else self._meeting.cut.discard)(member)
+        (self._server.cut.add if is_cut else self._server.cut.discard)(member)
 
     def down(self, *, is_down: bool) -> None:
-        self._meeting.site.is_down = is_down
+        self._server.backend.is_down = is_down
 
     async def wipe(self) -> None:
-        self._meeting.site.wipe()
+        self._server.backend.wipe()
 
 
 class EtcdHost:
@@ -63,49 +63,49 @@ class EtcdHost:
 
     def __init__(self, server: EtcdServer) -> None:
         self._server = server
-        self._lines: dict[str, PausableProxy] = {}
+        self._proxies: dict[str, PausableProxy] = {}
         self._is_down = False
         self._cut: set[str] = set()
 
-    async def way(self, member: str) -> str:
-        if member not in self._lines:
-            self._lines[member] = PausableProxy(self._server.port)
-            await self._lines[member].open()
-            self._turn()
-        return f"{ETCD}http://{HOST}:{self._lines[member].port}"
+    async def url_for(self, member: str) -> str:
+        if member not in self._proxies:
+            self._proxies[member] = PausableProxy(self._server.port)
+            await self._proxies[member].open()
+            self._update_proxies()
+        return f"{ETCD}http://{HOST}:{self._proxies[member].port}"
 
     def cut(self, member: str, *, is_cut: bool) -> None:
         (self._cut.add if is_cut else self._cut.discard)(member)
-        self._turn()
+        self._update_proxies()
 
     def down(self, *, is_down: bool) -> None:
         self._is_down = is_down
-        self._turn()
+        self._update_proxies()
 
     async def wipe(self) -> None:
         await self._server.wipe()
 
     async def close(self) -> None:
         """Close all proxies."""
-        for each in self._lines.values():
-            await each.close()
+        for proxy in self._proxies.values():
+            await proxy.close()
 
-    def _turn(self) -> None:
-        for member, each in self._lines.items():
-            each.turn(is_open=not self._is_down and member not in self._cut)
+    def _update_proxies(self) -> None:
+        for member, proxy in self._proxies.items():
+            proxy.set_open(is_open=not self._is_down and member not in self._cut)
 
 
 @asynccontextmanager
 async def in_memory(clock: Clock) -> AsyncIterator[StoreHost]:
     """Serve an in-memory store."""
-    meeting = StoreServer(MemoryBackend(clock, member_ttl_s=MEMBER_TTL_S))
+    server = StoreServer(MemoryBackend(clock, member_ttl_s=MEMBER_TTL_S))
     application = web.Application()
-    application.add_routes([web.post("/store", meeting.serve)])
+    application.add_routes([web.post("/store", server.serve)])
     runner = web.AppRunner(application, access_log=None, shutdown_timeout=1.0)
     await runner.setup()
     try:
         await web.TCPSite(runner, HOST, 0).start()
-        yield MemoryHost(meeting, f"http://{HOST}:{runner.addresses[0][1]}/store")
+        yield MemoryHost(server, f"http://{HOST}:{runner.addresses[0][1]}/store")
     finally:
         await runner.cleanup()
 
@@ -114,10 +114,10 @@ async def in_memory(clock: Clock) -> AsyncIterator[StoreHost]:
 async def in_etcd(program: str, folder: Path) -> AsyncIterator[StoreHost]:
     """Run a local etcd."""
     server = EtcdServer(program, folder)
-    place = EtcdHost(server)
+    host = EtcdHost(server)
     try:
         await server.start()
-        yield place
+        yield host
     finally:
-        await place.close()
+        await host.close()
         await server.close()

@@ -13,8 +13,8 @@ def target_count(snapshot: Snapshot) -> int:
     if status is None:
         return max(
             (
-                each
-                for each, member in members_by_index(snapshot.members).items()
+                index
+                for index, member in members_by_index(snapshot.members).items()
                 if member.is_target
             ),
             default=0,
@@ -30,15 +30,15 @@ def owner(room: str, snapshot: Snapshot, *, is_target: bool) -> Member | None:
     count = target_count(snapshot)
     if count < 1:
         return None
-    there = {
-        index: each
-        for index, each in members_by_index(snapshot.members).items()
-        if each.is_target and each.is_ready and not each.is_stopping and index <= count
+    candidates = {
+        index: member
+        for index, member in members_by_index(snapshot.members).items()
+        if member.is_target and member.is_ready and not member.is_stopping and index <= count
     }
     if is_target and snapshot.index is not None and snapshot.index <= count:
-        found = owner_of(room, count)
-        return there.get(found) if found != snapshot.index else None
-    there.pop(snapshot.index or 0, None)
-    if not there:
+        owner_index = owner_of(room, count)
+        return candidates.get(owner_index) if owner_index != snapshot.index else None
+    candidates.pop(snapshot.index or 0, None)
+    if not candidates:
         return None
-    return there[owner_of(room, count, absent=set(range(1, count + 1)) - set(there))]
+    return candidates[owner_of(room, count, absent=set(range(1, count + 1)) - set(candidates))]

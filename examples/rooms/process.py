@@ -26,7 +26,7 @@ from examples.rooms.calling import HttpPeers
 from examples.rooms.crowded import PeerMetrics
 from examples.rooms.journal import FileJournal
 from examples.rooms.member import RoomsMember
-from examples.rooms.messages import Answer, Later, Look, Message, NotFound, Open, Say, Shown
+from examples.rooms.messages import Later, Look, Message, NotFound, Open, Response, Say, Shown
 from examples.rooms.remote import RemoteStore
 from examples.rooms.settings import ETCD, MEMBER_TTL_S, name_of, settings
 from examples.rooms.state import MemberState, state_of
@@ -53,18 +53,18 @@ class MemberServer:
 
     def __init__(self, switches: FaultSwitches) -> None:
         self._switches = switches
-        self._asked: msgspec.json.Decoder[Message] = msgspec.json.Decoder(Message)
+        self._decoder: msgspec.json.Decoder[Message] = msgspec.json.Decoder(Message)
         self.member: RoomsMember | None = None
-        self.page: Callable[[], bytes] = bytes
+        self.render: Callable[[], bytes] = bytes
 
     def application(self) -> web.Application:
         application = web.Application()
         application.add_routes(
             [
-                web.post("/ask", self._ask),
+                web.post("/ask", self._peer_request),
                 web.post("/rooms", self._open),
-                web.post("/rooms/{room}", self._say),
-                web.get("/rooms/{room}", self._look),
+                web.post("/rooms/{room}", self._post),
+                web.get("/rooms/{room}", self._get),
                 web.get("/metrics", self._metrics),
                 web.get("/state", self._state),
                 web.post("/switches", self._switch),
@@ -72,123 +72,127 @@ class MemberServer:
         )
         return application
 
-    async def _ask(self, request: web.Request) -> web.Response:
+    async def _peer_request(self, request: web.Request) -> web.Response:
         if self.member is None or self._switches.cut_peers:
             return web.Response(status=503)
-        answer = await self.member.answer(self._asked.decode(await request.read()))
-        return web.Response(body=msgspec.json.encode(answer), content_type="application/json")
+        response = await self.member.answer(self._decoder.decode(await request.read()))
+        return web.Response(body=msgspec.json.encode(response), content_type="application/json")
 
     async def _open(self, request: web.Request) -> web.Response:
-        asked = await _read(request, Open)
-        return await self._user(request, asked)
+        message = await _read(request, Open)
+        return await self._user_request(request, message)
 
-    async def _say(self, request: web.Request) -> web.Response:
-        asked = await _read(request, Say, room=request.match_info["room"])
-        return await self._user(request, asked)
+    async def _post(self, request: web.Request) -> web.Response:
+        message = await _read(request, Say, room=request.match_info["room"])
+        return await self._user_request(request, message)
 
-    async def _look(self, request: web.Request) -> web.Response:
-        return await self._user(request, Look(room=request.match_info["room"]))
+    async def _get(self, request: web.Request) -> web.Response:
+        return await self._user_request(request, Look(room=request.match_info["room"]))
 
-    async def _user(self, request: web.Request, asked: Open | Say | Look) -> web.Response:
+    async def _user_request(self, request: web.Request, message: Open | Say | Look) -> web.Response:
         if self.member is None:
             return web.Response(status=503)
         hops = hops_of(request.headers.get(HOPS_HEADER))
-        answer = await self.member.answer(msgspec.structs.replace(asked, hops=hops))
+        response = await self.member.answer(msgspec.structs.replace(message, hops=hops))
         return web.Response(
-            body=msgspec.json.encode(answer),
+            body=msgspec.json.encode(response),
             content_type="application/json",
-            status=_CODES[type(answer)],
-            headers=_retry(answer),
+            status=_CODES[type(response)],
+            headers=_retry(response),
         )
 
     async def _metrics(self, _request: web.Request) -> web.Response:
-        return web.Response(body=self.page(), content_type="text/plain")
+        return web.Response(body=self.render(), content_type="text/plain")
 
     async def _state(self, _request: web.Request) -> web.Response:
         if self.member is None:
             return web.Response(status=503)
-        found: MemberState = state_of(self.member)
-        return web.Response(body=msgspec.json.encode(found), content_type="application/json")
+        state: MemberState = state_of(self.member)
+        return web.Response(body=msgspec.json.encode(state), content_type="application/json")
 
     async def _switch(self, request: web.Request) -> web.Response:
-        wanted = msgspec.json.decode(await request.read(), type=FaultSwitches)
-        self._switches.cut_peers = wanted.cut_peers
-        self._switches.cut_prometheus = wanted.cut_prometheus
-        self._switches.clock_offset_s = wanted.clock_offset_s
+        switches = msgspec.json.decode(await request.read(), type=FaultSwitches)
+        self._switches.cut_peers = switches.cut_peers
+        self._switches.cut_prometheus = switches.cut_prometheus
+        self._switches.clock_offset_s = switches.clock_offset_s
         return web.Response()
 
 
-async def _read(request: web.Request, kind: type[T], **known: str) -> T:
+async def _read(request: web.Request, kind: type[T], **fields: str) -> T:
     """Decode a user request, or respond with 400 and the validation error."""
     try:
         body = msgspec.json.decode(await request.read() or b"{}", type=dict[str, object])
-        return msgspec.convert({**body, **known, "type": kind.__name__}, kind)
+        return msgspec.convert({**body, **fields, "type": kind.__name__}, kind)
     except msgspec.MsgspecError as error:
         raise web.HTTPBadRequest(text=f"{error}\n") from error
 
 
-def _retry(answer: Answer) -> dict[str, str]:
-    return {"Retry-After": str(answer.retry_after_s)} if isinstance(answer, Later) else {}
+def _retry(response: Response) -> dict[str, str]:
+    return {"Retry-After": str(response.retry_after_s)} if isinstance(response, Later) else {}
 
 
-async def serve(asked: argparse.Namespace) -> None:
+async def serve(args: argparse.Namespace) -> None:
     """Serve until SIGTERM."""
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
     async with AsyncExitStack() as stack:
         switches = FaultSwitches()
-        served = MemberServer(switches)
-        runner = web.AppRunner(served.application(), access_log=None, shutdown_timeout=1.0)
+        server = MemberServer(switches)
+        runner = web.AppRunner(server.application(), access_log=None, shutdown_timeout=1.0)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
-        await web.TCPSite(runner, HOST, asked.port).start()
+        await web.TCPSite(runner, HOST, args.port).start()
         address = f"{HOST}:{runner.addresses[0][1]}"
-        served.member = await _member(asked, address, switches, served, stack)
+        server.member = await _member(args, address, switches, server, stack)
         print(address, flush=True)  # noqa: T201 - whoever started it waits for this line
         await stop.wait()
-        await served.member.leave(timeout_s=asked.grace)
+        await server.member.leave(timeout_s=args.grace)
 
 
 async def _member(
-    asked: argparse.Namespace,
+    args: argparse.Namespace,
     address: str,
     switches: FaultSwitches,
-    served: MemberServer,
+    server: MemberServer,
     stack: AsyncExitStack,
 ) -> RoomsMember:
-    name = name_of(asked.index)
-    clock, found = MachineClock(), settings(asked.pace, members_max=asked.members_max)
-    calendar = SkewedClock(MachineWallClock(), switches)
+    name = name_of(args.index)
+    clock, config = MachineClock(), settings(args.pace, members_max=args.members_max)
+    wall_clock = SkewedClock(MachineWallClock(), switches)
     peers = SwitchedPeers(await stack.enter_async_context(HttpPeers()), switches)
     session = await stack.enter_async_context(aiohttp.ClientSession())
     holder: list[RoomsMember] = []
-    crowded = PeerMetrics(
+    metrics = PeerMetrics(
         peers, lambda: holder[0].controller.snapshot().members, MachineWallClock()
     )
     store: Store
-    if asked.store.startswith(ETCD):
-        access = EtcdConfig(endpoints=(asked.store.removeprefix(ETCD),), pace=PACE)
-        store = EtcdStore(access, found.workload, rng=SeededRng(asked.index))
+    if args.store.startswith(ETCD):
+        etcd = EtcdConfig(endpoints=(args.store.removeprefix(ETCD),), pace=PACE)
+        store = EtcdStore(etcd, config.workload, rng=SeededRng(args.index))
         await stack.enter_async_context(store)
     else:
-        store = RemoteStore(session, asked.store, name, clock=clock, replicas=asked.replicas)
-    world = Dependencies(
+        store = RemoteStore(session, args.store, name, clock=clock, replicas=args.replicas)
+    deps = Dependencies(
         store=store,
         clock=clock,
-        calendar=calendar,
-        log=JsonLogger(calendar),
-        journal=FileJournal(Path(asked.disk) / f"{name}.jsonl"),
+        wall_clock=wall_clock,
+        log=JsonLogger(wall_clock),
+        journal=FileJournal(Path(args.disk) / f"{name}.jsonl"),
         peers=peers,
-        metrics=SwitchedMetrics(crowded, switches),
+        metrics=SwitchedMetrics(metrics, switches),
     )
-    identity = Identity(name=name, index=asked.index, service="rooms", address=address)
-    member = RoomsMember(identity, found, world)
+    identity = Identity(name=name, index=args.index, service="rooms", address=address)
+    member = RoomsMember(identity, config, deps)
     holder.append(member)
-    exported = MemberExporter(
-        member.controller.snapshot, found, observers=Observers(clock), load=None, calendar=calendar
+    exporter = MemberExporter(
+        member.controller.snapshot,
+        config,
+        observers=Observers(clock),
+        load=None,
+        calendar=wall_clock,
     )
-    registry = registry_of(exported)
-    served.page = lambda: render_metrics(registry)
+    registry = registry_of(exporter)
+    server.render = lambda: render_metrics(registry)
     await member.start()
     return member
 

@@ -67,47 +67,47 @@ class RemoteStore:
         while True:
             try:
                 poll = Poll(member=self._member, revision=revision, wipes=wipes)
-                found = await self._ask(poll)
-                assert isinstance(found, Whole)
-                revision, wipes = found.revision, found.wipes
-                notifier.tell(found, now_s=self._clock.monotonic_s())
+                response = await self._send(poll)
+                assert isinstance(response, Whole)
+                revision, wipes = response.revision, response.wipes
+                notifier.emit_changes(response, now_s=self._clock.monotonic_s())
                 await asyncio.sleep(GATHER_S)
-            except StoreFault as fault:
-                notifier.away(str(fault))
+            except StoreFault as error:
+                notifier.report_outage(str(error))
                 await asyncio.sleep(PAUSE_S)
 
     async def join(self, member: Member) -> None:
         self._member = member
-        await self._ask(Join(member))
+        await self._send(Join(member))
 
     async def leave(self) -> None:
         member, self._member = self._member, None
         if member is not None:
-            await self._ask(Leave(member))
+            await self._send(Leave(member))
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
         token = await self._number(Acquire(holder, ttl_ms / 1000))
         return None if token is None else LockGrant(token)
 
     async def renew(self, token: int) -> None:
-        await self._ask(Renew(token))
+        await self._send(Renew(token))
 
     async def release(self, token: int) -> None:
-        await self._ask(Release(token))
+        await self._send(Release(token))
 
     async def put_status(self, offer: StatusWrite) -> int:
         return await self._number(Put(offer)) or 0
 
     async def read_status(self) -> StatusRead | StatusDamaged:
-        found = await self._ask(Poll(member=None, revision=-1, wipes=-1))
-        assert isinstance(found, Whole)
-        return found.status
+        response = await self._send(Poll(member=None, revision=-1, wipes=-1))
+        assert isinstance(response, Whole)
+        return response.status
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
-        await self._ask(Keep(index, record))
+        await self._send(Keep(index, record))
 
     async def delete_record(self, index: int, boot: str) -> None:
-        await self._ask(Forget(index, boot))
+        await self._send(Forget(index, boot))
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
         """Unsupported: the example has no application values."""
@@ -133,23 +133,23 @@ class RemoteStore:
         return self._replicas
 
     async def _number(self, request: StoreRequest) -> int | None:
-        found = await self._ask(request)
-        assert isinstance(found, Done)
-        return found.number
+        response = await self._send(request)
+        assert isinstance(response, Done)
+        return response.number
 
-    async def _ask(self, request: StoreRequest) -> StoreResponse:
+    async def _send(self, request: StoreRequest) -> StoreResponse:
         body = msgspec.msgpack.encode(request)
         try:
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 async with self._session.post(
                     self._url, data=body, headers={"member": self._name}
                 ) as response:
-                    said = await response.read()
-        except (aiohttp.ClientError, OSError, TimeoutError) as fault:
-            raise StoreUnreachableError(str(fault) or "The store request timed out.") from fault
+                    payload = await response.read()
+        except (aiohttp.ClientError, OSError, TimeoutError) as error:
+            raise StoreUnreachableError(str(error) or "The store request timed out.") from error
         if response.status != 200:  # noqa: PLR2004
             raise StoreUnreachableError(f"The store returned HTTP {response.status}.")
-        reply = _DECODER.decode(said)
+        reply = _DECODER.decode(payload)
         if isinstance(reply, Refused):
             raise StoreConflictError(reply.reason, reply.why)
         return reply

@@ -4,7 +4,7 @@ from typing import Final
 
 import msgspec
 
-SAID_MAX: Final = 20
+MESSAGES_MAX: Final = 20
 """Number of recent messages kept per room."""
 
 
@@ -19,10 +19,10 @@ class Room(msgspec.Struct, frozen=True, kw_only=True):
 
 def changed(room: Room, *, text: str, people: int | None) -> Room:
     """Return the next version of a room, with a new message or occupancy."""
-    said = (*room.said, text)[-SAID_MAX:] if text else room.said
+    messages = (*room.said, text)[-MESSAGES_MAX:] if text else room.said
     return Room(
         id=room.id,
         version=room.version + 1,
         people=room.people if people is None else people,
-        said=said,
+        said=messages,
     )

@@ -44,7 +44,7 @@ class Scaler:
         self._hosts = hosts
         self._clock = clock
         self._down_window_s = down_window_s
-        self._wishes: deque[tuple[float, int]] = deque(maxlen=HISTORY_MAX)
+        self._recommendations: deque[tuple[float, int]] = deque(maxlen=HISTORY_MAX)
         self.replicas = replicas
 
     async def run(self) -> Never:
@@ -53,26 +53,26 @@ class Scaler:
             await self._hosts.start(index)
         while True:
             await asyncio.sleep(POLL_S)
-            await self._scale(self._wanted())
+            await self._scale(self._desired_replicas())
 
-    def _wanted(self) -> int:
+    def _desired_replicas(self) -> int:
         exported = self._hosts.exported()
-        expected = [each.expected for each in exported if each.expected is not None]
+        expected = [member.expected for member in exported if member.expected is not None]
         if not expected:
-            self._wishes.append((self._clock.monotonic_s(), self.replicas))
+            self._recommendations.append((self._clock.monotonic_s(), self.replicas))
             return self.replicas
-        wish = max(*expected, *(each.stateful_index or 0 for each in exported))
+        desired = max(*expected, *(member.stateful_index or 0 for member in exported))
         now_s = self._clock.monotonic_s()
-        self._wishes.append((now_s, wish))
-        while self._wishes[0][0] < now_s - self._down_window_s:
-            self._wishes.popleft()
-        return max(wish, min(self.replicas, max(each for _, each in self._wishes)))
+        self._recommendations.append((now_s, desired))
+        while self._recommendations[0][0] < now_s - self._down_window_s:
+            self._recommendations.popleft()
+        return max(desired, min(self.replicas, max(count for _, count in self._recommendations)))
 
-    async def _scale(self, wanted: int) -> None:
-        if wanted > self.replicas:
-            begun, self.replicas = self.replicas + 1, wanted
-            for index in range(begun, wanted + 1):
+    async def _scale(self, desired: int) -> None:
+        if desired > self.replicas:
+            first, self.replicas = self.replicas + 1, desired
+            for index in range(first, desired + 1):
                 await self._hosts.start(index)
-        elif wanted < self.replicas:
+        elif desired < self.replicas:
             last, self.replicas = self.replicas, self.replicas - 1
             await self._hosts.stop(last)

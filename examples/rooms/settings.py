@@ -12,9 +12,9 @@ from springtide.replicas.model.settings import (
 )
 from springtide.replicas.model.workload import WorkloadIdentity
 
-PEOPLE_EACH: Final = 100
+PEOPLE_PER_MEMBER: Final = 100
 """Scale-up threshold per member."""
-PEOPLE_FEW: Final = 80
+PEOPLE_PER_MEMBER_LOW: Final = 80
 """Scale-down threshold per member."""
 MEMBER_TTL_S: Final = 3.0
 """A member expires after this long without a heartbeat."""
@@ -35,8 +35,8 @@ def settings(pace: float = 1.0, *, members_max: int = 12) -> ReplicaSettings:
     people = MetricPolicy(
         name="people",
         aggregation=Aggregation(operator=AggregationOperator.SUM),
-        up_per_replica=PEOPLE_EACH,
-        down_per_replica=PEOPLE_FEW,
+        up_per_replica=PEOPLE_PER_MEMBER,
+        down_per_replica=PEOPLE_PER_MEMBER_LOW,
     )
     return ReplicaSettings(
         workload=WorkloadIdentity(name="rooms", kind="StatefulSet", api_version="apps/v1"),

@@ -19,9 +19,9 @@ from examples.rooms.checking import ConsistencyChecker
 from examples.rooms.crew import ProcessManager
 from examples.rooms.places import in_etcd, in_memory
 from examples.rooms.scaler import Scaler
-from examples.rooms.settings import PEOPLE_EACH, down_window_s
+from examples.rooms.settings import PEOPLE_PER_MEMBER, down_window_s
 from examples.rooms.state import MemberState
-from examples.rooms.timeline import headline, line, verdict
+from examples.rooms.timeline import format_row, header, verdict
 from examples.rooms.users import Users
 from examples.rooms.weather import FaultInjector
 from springtide.edge.machine import MachineClock
@@ -29,7 +29,7 @@ from springtide.edge.machine import MachineClock
 MEMBERS_FIRST: Final = 3
 READY_S_MAX: Final = 60.0
 SETTLE_S_MAX: Final = 120.0
-LINE_S: Final = 1.0
+ROW_INTERVAL_S: Final = 1.0
 POLL_S: Final = 0.2
 READY_MEMBERS_MIN: Final = 2
 WAVES: Final = 4
@@ -50,121 +50,136 @@ class DemoOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DemoResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a run. `is_in_peace` means that no faults were injected."""
+    """The result of a run."""
 
     checker: ConsistencyChecker
     is_settled: bool
     moved: int
-    is_in_peace: bool
-    most: int
-    least: int
+    is_fault_free: bool
+    members_max: int
+    members_min: int
 
     @property
-    def is_well(self) -> bool:
+    def is_ok(self) -> bool:
         """Return whether the run was consistent and settled. Requests may fail only under faults."""
-        is_answered = not self.is_in_peace or self.checker.tally.failed == 0
-        return not self.checker.wrongs and self.is_settled and is_answered
+        is_served = not self.is_fault_free or self.checker.counts.failed == 0
+        return not self.checker.violations and self.is_settled and is_served
 
 
-async def run_demo(plan: DemoOptions, say: Callable[[str], None]) -> DemoResult:
-    """Run the demo and pass progress lines to `say`."""
-    with tempfile.TemporaryDirectory(prefix="rooms-") as made:
-        folder = Path(plan.folder or made)
-        async with _crew(plan, folder) as (crew, users):
-            outcome = await _run_phases(plan, crew, users, say)
-    for words in verdict(outcome.checker, moved=outcome.moved, is_settled=outcome.is_settled):
-        say(words)
+async def run_demo(options: DemoOptions, write: Callable[[str], None]) -> DemoResult:
+    """Run the demo and pass progress lines to `write`."""
+    with tempfile.TemporaryDirectory(prefix="rooms-") as temporary:
+        folder = Path(options.folder or temporary)
+        async with _deployment(options, folder) as (manager, users):
+            outcome = await _run_phases(options, manager, users, write)
+    for text in verdict(outcome.checker, moved=outcome.moved, is_settled=outcome.is_settled):
+        write(text)
     return outcome
 
 
 @asynccontextmanager
-async def _crew(plan: DemoOptions, folder: Path) -> AsyncIterator[tuple[ProcessManager, Users]]:
+async def _deployment(
+    options: DemoOptions, folder: Path
+) -> AsyncIterator[tuple[ProcessManager, Users]]:
     clock = MachineClock()
-    meeting = in_etcd(plan.etcd, folder) if plan.etcd else in_memory(clock)
-    async with meeting as place, HttpPeers() as peers:
-        crew = ProcessManager(folder, place, pace=plan.pace, members_max=plan.members)
-        first = min(MEMBERS_FIRST, plan.members)
-        crew.scaler = Scaler(crew, clock, replicas=first, down_window_s=down_window_s(plan.pace))
-        rng = Random(plan.seed)  # noqa: S311 - it is to be repeated
-        users = Users(peers, crew.doors, clock=clock, rng=rng, think_s=0.3)
-        crew.users = users
+    hosting = in_etcd(options.etcd, folder) if options.etcd else in_memory(clock)
+    async with hosting as store_host, HttpPeers() as peers:
+        manager = ProcessManager(folder, store_host, pace=options.pace, members_max=options.members)
+        first = min(MEMBERS_FIRST, options.members)
+        manager.scaler = Scaler(
+            manager, clock, replicas=first, down_window_s=down_window_s(options.pace)
+        )
+        rng = Random(options.seed)  # noqa: S311 - it is to be repeated
+        users = Users(peers, manager.ready_addresses, clock=clock, rng=rng, think_s=0.3)
+        manager.users = users
         try:
-            yield crew, users
+            yield manager, users
         finally:
-            await crew.close()
+            await manager.close()
 
 
 async def _run_phases(
-    plan: DemoOptions, crew: ProcessManager, users: Users, say: Callable[[str], None]
+    options: DemoOptions, manager: ProcessManager, users: Users, write: Callable[[str], None]
 ) -> DemoResult:
-    assert crew.scaler is not None
-    seen: list[int] = []
-    begun_s = MachineClock().monotonic_s()
+    assert manager.scaler is not None
+    sizes: list[int] = []
+    started_s = MachineClock().monotonic_s()
 
-    def tell(words: str) -> None:
-        say(f"{MachineClock().monotonic_s() - begun_s:6.1f} s  {words}")
+    def log(text: str) -> None:
+        write(f"{MachineClock().monotonic_s() - started_s:6.1f} s  {text}")
 
     async with asyncio.TaskGroup() as group:
-        going: list[asyncio.Task[Any]] = [
-            group.create_task(crew.watch()),
-            group.create_task(crew.scaler.run()),
+        background: list[asyncio.Task[Any]] = [
+            group.create_task(manager.watch()),
+            group.create_task(manager.scaler.run()),
         ]
-        await _until(lambda: len(crew.doors()) >= READY_MEMBERS_MIN, timeout_s=READY_S_MAX)
-        await users.open(plan.rooms, people=crew.scaler.replicas * PEOPLE_EACH * 9 // 10)
-        for index, process in sorted(crew.processes.items()):
-            say(f"Member {index} listens on http://{process.address}.")
-        say(headline(plan.members))
-        going.append(group.create_task(_timeline(crew, users.checker, tell, seen)))
-        talking = [group.create_task(users.talk()) for _ in range(plan.users)]
-        await _inject_faults(plan, crew, tell)
-        is_settled = await _until(lambda: _is_settled(crew.states, crew), timeout_s=SETTLE_S_MAX)
-        for task in talking:
+        await _until(
+            lambda: len(manager.ready_addresses()) >= READY_MEMBERS_MIN, timeout_s=READY_S_MAX
+        )
+        await users.open(
+            options.rooms, people=manager.scaler.replicas * PEOPLE_PER_MEMBER * 9 // 10
+        )
+        for index, process in sorted(manager.processes.items()):
+            write(f"Member {index} listens on http://{process.address}.")
+        write(header(options.members))
+        background.append(group.create_task(_timeline(manager, users.checker, log, sizes)))
+        clients = [group.create_task(users.simulate()) for _ in range(options.users)]
+        await _inject_faults(options, manager, log)
+        is_settled = await _until(
+            lambda: _is_settled(manager.states, manager), timeout_s=SETTLE_S_MAX
+        )
+        for task in clients:
             task.cancel()
-        await users.all_there()
-        for task in going:
+        await users.check_all_rooms()
+        for task in background:
             task.cancel()
     return DemoResult(
         checker=users.checker,
         is_settled=is_settled,
-        moved=sum(each.moved for each in crew.states),
-        is_in_peace=not plan.faults,
-        most=max(seen, default=0),
-        least=min(seen, default=0),
+        moved=sum(state.moved for state in manager.states),
+        is_fault_free=not options.faults,
+        members_max=max(sizes, default=0),
+        members_min=min(sizes, default=0),
     )
 
 
 async def _inject_faults(
-    plan: DemoOptions, crew: ProcessManager, tell: Callable[[str], None]
+    options: DemoOptions, manager: ProcessManager, log: Callable[[str], None]
 ) -> None:
     """Vary the load and inject faults for the configured duration."""
     async with asyncio.TaskGroup() as group:
-        waves = group.create_task(_waves(plan, crew, tell))
-        rng = Random(plan.seed + 1)  # noqa: S311 - it is to be repeated
-        weather = FaultInjector(crew, rng, faults=plan.faults, pace=max(plan.pace, 0.2), tell=tell)
-        broken = group.create_task(weather.run()) if plan.faults else None
-        await asyncio.sleep(plan.seconds)
+        waves = group.create_task(_waves(options, manager, log))
+        rng = Random(options.seed + 1)  # noqa: S311 - it is to be repeated
+        injector = FaultInjector(
+            manager, rng, faults=options.faults, pace=max(options.pace, 0.2), log=log
+        )
+        injecting = group.create_task(injector.run()) if options.faults else None
+        await asyncio.sleep(options.seconds)
         waves.cancel()
-        if broken is not None:
-            broken.cancel()
-    await weather.calm()
+        if injecting is not None:
+            injecting.cancel()
+    await injector.clear_faults()
 
 
-async def _waves(plan: DemoOptions, crew: ProcessManager, tell: Callable[[str], None]) -> None:
-    sizes = (plan.members, max(2, plan.members // 3)) * (WAVES // 2)
+async def _waves(options: DemoOptions, manager: ProcessManager, log: Callable[[str], None]) -> None:
+    sizes = (options.members, max(2, options.members // 3)) * (WAVES // 2)
     for members in sizes:
-        people = members * PEOPLE_EACH * 95 // 100
-        tell(f"{people} people now, which needs {members} members.")
-        crew.crowd(people)
-        await asyncio.sleep(plan.seconds / WAVES)
+        people = members * PEOPLE_PER_MEMBER * 95 // 100
+        log(f"{people} people now, which needs {members} members.")
+        manager.set_occupancy(people)
+        await asyncio.sleep(options.seconds / WAVES)
 
 
 async def _timeline(
-    crew: ProcessManager, checker: ConsistencyChecker, tell: Callable[[str], None], seen: list[int]
+    manager: ProcessManager,
+    checker: ConsistencyChecker,
+    log: Callable[[str], None],
+    sizes: list[int],
 ) -> Never:
     while True:
-        seen.append(len(crew.processes))
-        tell(line(crew.states, checker))
-        await asyncio.sleep(LINE_S)
+        sizes.append(len(manager.processes))
+        log(format_row(manager.states, checker))
+        await asyncio.sleep(ROW_INTERVAL_S)
 
 
 async def _until(condition: Callable[[], bool], *, timeout_s: float) -> bool:
@@ -176,14 +191,14 @@ async def _until(condition: Callable[[], bool], *, timeout_s: float) -> bool:
     return False
 
 
-def _is_settled(states: list[MemberState], crew: ProcessManager) -> bool:
-    assert crew.scaler is not None
-    assert crew.users is not None
-    if not states or len(states) != crew.scaler.replicas:
+def _is_settled(states: list[MemberState], manager: ProcessManager) -> bool:
+    assert manager.scaler is not None
+    assert manager.users is not None
+    if not states or len(states) != manager.scaler.replicas:
         return False
-    expects = {(each.generation, each.expect, each.current) for each in states}
-    rooms = [room for each in states for room in each.rooms]
-    is_one = len(expects) == 1 and all(
-        each.expect == each.current == len(states) for each in states
+    expects = {(state.generation, state.expect, state.current) for state in states}
+    rooms = [room for state in states for room in state.rooms]
+    is_agreed = len(expects) == 1 and all(
+        state.expect == state.current == len(states) for state in states
     )
-    return is_one and len(rooms) == len(set(rooms)) == len(crew.users.checker.rooms)
+    return is_agreed and len(rooms) == len(set(rooms)) == len(manager.users.checker.rooms)

@@ -25,25 +25,25 @@ class MemberState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def state_of(member: RoomsMember) -> MemberState:
-    shown, book, status = (
+    snapshot, book, status = (
         member.controller.snapshot(),
-        member.holding.book,
+        member.storage.book,
         member.controller.snapshot().status,
     )
     return MemberState(
-        index=shown.index or 0,
-        name=shown.name,
+        index=snapshot.index or 0,
+        name=snapshot.name,
         is_target=member.controller.is_target(),
         is_ready=member.controller.is_ready(),
         is_leader=member.controller.is_leader(),
-        expected=shown.expected,
-        stateful_index=shown.stateful_index,
-        phase="" if shown.phase is None else str(shown.phase),
+        expected=snapshot.expected,
+        stateful_index=snapshot.stateful_index,
+        phase="" if snapshot.phase is None else str(snapshot.phase),
         generation=0 if status is None else status.generation,
         current=0 if status is None else status.current,
         expect=0 if status is None else status.expect,
-        rooms=[each for each in book.rooms if book.accepts_writes(each)],
+        rooms=[room for room in book.rooms if book.accepts_writes(room)],
         people=book.people,
         owned=book.owned,
-        moved=member.moving.moved,
+        moved=member.migrator.moved,
     )

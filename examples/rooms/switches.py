@@ -2,7 +2,7 @@
 
 import msgspec
 
-from examples.rooms.messages import Answer, Message
+from examples.rooms.messages import Message, Response
 from examples.rooms.world import Peers, PeerUnreachableError
 from springtide.base.clock import WallClock
 from springtide.replicas import Metrics
@@ -25,10 +25,10 @@ class SwitchedPeers:
         self._peers = peers
         self._switches = switches
 
-    async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
+    async def request(self, address: str, message: Message, *, timeout_s: float) -> Response:
         if self._switches.cut_peers:
             raise PeerUnreachableError("network partition")
-        return await self._peers.ask(address, message, timeout_s=timeout_s)
+        return await self._peers.request(address, message, timeout_s=timeout_s)
 
 
 class SwitchedMetrics:
@@ -47,9 +47,9 @@ class SwitchedMetrics:
 class SkewedClock:
     """A wall clock with an adjustable offset."""
 
-    def __init__(self, calendar: WallClock, switches: FaultSwitches) -> None:
-        self._calendar = calendar
+    def __init__(self, wall_clock: WallClock, switches: FaultSwitches) -> None:
+        self._wall_clock = wall_clock
         self._switches = switches
 
     def unix_s(self) -> float:
-        return self._calendar.unix_s() + self._switches.clock_offset_s
+        return self._wall_clock.unix_s() + self._switches.clock_offset_s

@@ -9,7 +9,7 @@ from random import Random
 from typing import Final, Never
 
 from examples.rooms.checking import ConsistencyChecker
-from examples.rooms.messages import Answer, FromUser, Later, Look, NotFound, Open, Say, Shown
+from examples.rooms.messages import Later, Look, NotFound, Open, Response, Say, Shown, UserRequest
 from examples.rooms.world import Peers, PeerUnreachableError
 from springtide.base.clock import Clock
 
@@ -29,14 +29,14 @@ class Users:
     def __init__(
         self,
         peers: Peers,
-        doors: ReadyAddresses,
+        ready_addresses: ReadyAddresses,
         *,
         clock: Clock,
         rng: Random,
         think_s: float = THINK_S,
     ) -> None:
         self._peers = peers
-        self._doors = doors
+        self._ready_addresses = ready_addresses
         self._clock = clock
         self._rng = rng
         self._think_s = think_s
@@ -47,73 +47,73 @@ class Users:
         """Create rooms with a total occupancy of `people`."""
         self._people = people
         while len(self.checker.rooms) < count:
-            answer = await self.ask(Open(people=people // count))
-            if isinstance(answer, Shown):
-                self.checker.opened(answer.room, answer.by)
+            response = await self.send(Open(people=people // count))
+            if isinstance(response, Shown):
+                self.checker.record_open(response.room, response.by)
 
-    def crowd(self, people: int) -> None:
+    def set_occupancy(self, people: int) -> None:
         """Set the total occupancy."""
         self._people = people
 
-    async def talk(self) -> Never:
+    async def simulate(self) -> Never:
         """Simulate one user until cancelled."""
         while True:
             await asyncio.sleep(self._rng.uniform(0.5, 1.5) * self._think_s)
-            await self.once(self._rng.choice(self.checker.rooms))
+            await self.send_one(self._rng.choice(self.checker.rooms))
 
-    async def once(self, room: str) -> None:
+    async def send_one(self, room: str) -> None:
         """Send one read or write and check the response."""
         since = self.checker.newest(room)
         if self._rng.randrange(10) < READS_IN_TEN:
-            answer = await self.ask(Look(room=room))
-            if isinstance(answer, Shown):
-                self.checker.looked(answer.room, answer.by, since=since)
+            response = await self.send(Look(room=room))
+            if isinstance(response, Shown):
+                self.checker.record_read(response.room, response.by, since=since)
         else:
             people = self._people // max(1, len(self.checker.rooms))
-            answer = await self.ask(Say(room=room, text=f"after {since}", people=people))
-            if isinstance(answer, Shown):
-                self.checker.wrote(answer.room, answer.by, since=since)
-        if isinstance(answer, NotFound):
-            self.checker.lost(room)
+            response = await self.send(Say(room=room, text=f"after {since}", people=people))
+            if isinstance(response, Shown):
+                self.checker.record_write(response.room, response.by, since=since)
+        if isinstance(response, NotFound):
+            self.checker.record_lost(room)
 
-    async def all_there(self) -> None:
+    async def check_all_rooms(self) -> None:
         """Check that every room is still readable."""
         missing: dict[str, str] = {}
         for room in self.checker.rooms:
             since = self.checker.newest(room)
-            answer = await self.ask(Look(room=room))
-            if isinstance(answer, Shown):
-                self.checker.looked(answer.room, answer.by, since=since)
+            response = await self.send(Look(room=room))
+            if isinstance(response, Shown):
+                self.checker.record_read(response.room, response.by, since=since)
             else:
-                missing[room] = str(answer)
-        self.checker.gone(missing)
+                missing[room] = str(response)
+        self.checker.record_unavailable(missing)
 
-    async def ask(self, message: FromUser) -> Answer:
+    async def send(self, message: UserRequest) -> Response:
         """Send a request, retrying until it succeeds or times out."""
-        tally, begun_s = self.checker.tally, self._clock.monotonic_s()
+        counts, started_s = self.checker.counts, self._clock.monotonic_s()
         tries = 0
         while True:
-            answer = await self._try(message)
+            response = await self._try(message)
             tries += 1
-            if not isinstance(answer, Later):
-                tally.asked += 1
-                tally.at_first += tries == 1
-                tally.again += tries > 1
-                return answer
-            if self._clock.monotonic_s() - begun_s > REQUEST_S_MAX:
-                tally.asked += 1
-                tally.failed += 1
-                why = answer.why.split(":")[0]
-                tally.why[why] = tally.why.get(why, 0) + 1
-                return answer
+            if not isinstance(response, Later):
+                counts.sent += 1
+                counts.first_try += tries == 1
+                counts.retried += tries > 1
+                return response
+            if self._clock.monotonic_s() - started_s > REQUEST_S_MAX:
+                counts.sent += 1
+                counts.failed += 1
+                reason = response.why.split(":")[0]
+                counts.reasons[reason] = counts.reasons.get(reason, 0) + 1
+                return response
             await asyncio.sleep(PAUSE_S)
 
-    async def _try(self, message: FromUser) -> Answer:
-        doors = self._doors()
-        if not doors:
+    async def _try(self, message: UserRequest) -> Response:
+        addresses = self._ready_addresses()
+        if not addresses:
             return Later(retry_after_s=1, why="No member is Ready.")
-        door = self._rng.choice(doors)
+        address = self._rng.choice(addresses)
         try:
-            return await self._peers.ask(door, message, timeout_s=TRY_S_MAX)
-        except PeerUnreachableError as fault:
-            return Later(retry_after_s=1, why=f"No response: {fault}")
+            return await self._peers.request(address, message, timeout_s=TRY_S_MAX)
+        except PeerUnreachableError as error:
+            return Later(retry_after_s=1, why=f"No response: {error}")

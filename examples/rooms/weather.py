@@ -8,23 +8,23 @@ from collections.abc import Awaitable, Callable
 from random import Random
 from typing import Final, Literal, Never, Protocol, TypeAlias
 
-from examples.rooms.settings import PEOPLE_EACH
+from examples.rooms.settings import PEOPLE_PER_MEMBER
 
 GAP_S: Final = (4.0, 25.0)
 """Minimum and maximum interval between faults."""
 FAULTS: Final = ("kill", "pause", "partition", "clock", "wipe")
-CROWDS_MAX: Final = 9
+LOAD_MAX: Final = 9
 """Maximum load, in multiples of one member's capacity."""
 OFFSET_S_MAX: Final = 20.0
 
-Cut: TypeAlias = Literal["store", "peers", "prometheus"]
+Link: TypeAlias = Literal["store", "peers", "prometheus"]
 
 
 class FaultTarget(Protocol):
     """A deployment into which faults can be injected."""
 
     @property
-    def living(self) -> list[int]:
+    def active(self) -> list[int]:
         """Return the indexes of running members that are not paused."""
         ...
 
@@ -32,7 +32,7 @@ class FaultTarget(Protocol):
         """Kill a member, as with SIGKILL."""
         ...
 
-    async def start_again(self, index: int) -> None:
+    async def restart(self, index: int) -> None:
         """Restart a member if its index is within the replica count."""
         ...
 
@@ -44,7 +44,7 @@ class FaultTarget(Protocol):
         """Resume a paused member."""
         ...
 
-    async def cut(self, index: int, what: Cut, *, is_cut: bool) -> None:
+    async def cut(self, index: int, link: Link, *, is_cut: bool) -> None:
         """Partition or reconnect a member's current process."""
         ...
 
@@ -56,15 +56,15 @@ class FaultTarget(Protocol):
         """Empty the store."""
         ...
 
-    def down(self, what: Literal["store", "prometheus"], *, is_down: bool) -> None:
+    def down(self, service: Literal["store", "prometheus"], *, is_down: bool) -> None:
         """Start or end an outage."""
         ...
 
-    async def mend(self) -> None:
+    async def clear_faults(self) -> None:
         """Clear all faults and start missing members."""
         ...
 
-    def crowd(self, people: int) -> None:
+    def set_occupancy(self, people: int) -> None:
         """Set the total occupancy."""
         ...
 
@@ -74,71 +74,71 @@ class FaultInjector:
 
     def __init__(
         self,
-        town: FaultTarget,
+        target: FaultTarget,
         rng: Random,
         *,
         faults: tuple[str, ...] = FAULTS,
         pace: float = 1.0,
-        tell: Callable[[str], None] | None = None,
+        log: Callable[[str], None] | None = None,
     ) -> None:
-        self._town = town
+        self._target = target
         self._rng = rng
         self._pace = pace
-        self._tell = tell
-        self._breaks = [each for name in faults for each in INJECTIONS[name]]
-        self._mending: list[asyncio.Task[None]] = []
-        self.story: list[str] = []
+        self._log = log
+        self._injections = [inject for name in faults for inject in INJECTIONS[name]]
+        self._recoveries: list[asyncio.Task[None]] = []
+        self.history: list[str] = []
 
     async def run(self) -> Never:
         """Inject faults until cancelled."""
         while True:
             await asyncio.sleep(self._rng.uniform(*GAP_S) * self._pace)
-            if not self._breaks or self._rng.randrange(4) == 0:
-                self.crowd()
+            if not self._injections or self._rng.randrange(4) == 0:
+                self.change_load()
             else:
-                await self._rng.choice(self._breaks)(self)
+                await self._rng.choice(self._injections)(self)
 
-    async def calm(self) -> None:
+    async def clear_faults(self) -> None:
         """Clear all faults immediately."""
-        mending = list(self._mending)
-        for task in mending:
+        recoveries = list(self._recoveries)
+        for task in recoveries:
             task.cancel()
-        if mending:
-            await asyncio.wait(mending)
-        await self._town.mend()
-        self.tell("all faults cleared")
+        if recoveries:
+            await asyncio.wait(recoveries)
+        await self._target.clear_faults()
+        self.record("all faults cleared")
 
-    def tell(self, words: str) -> None:
+    def record(self, text: str) -> None:
         """Record an event for debugging failed runs."""
-        self.story.append(f"{asyncio.get_running_loop().time():7.1f} s  {words}")
-        if self._tell is not None:
-            self._tell(words)
+        self.history.append(f"{asyncio.get_running_loop().time():7.1f} s  {text}")
+        if self._log is not None:
+            self._log(text)
 
-    def crowd(self) -> None:
+    def change_load(self) -> None:
         """Change the load."""
-        people = self._rng.randrange(PEOPLE_EACH // 2, CROWDS_MAX * PEOPLE_EACH)
-        self.tell(f"{people} people")
-        self._town.crowd(people)
+        people = self._rng.randrange(PEOPLE_PER_MEMBER // 2, LOAD_MAX * PEOPLE_PER_MEMBER)
+        self.record(f"{people} people")
+        self._target.set_occupancy(people)
 
     async def kill(self) -> None:
         """Kill a member and schedule its restart."""
-        index = self._someone()
+        index = self._random_member()
         if index is not None:
-            self.tell(f"kill member {index}")
-            await self._town.kill(index)
+            self.record(f"kill member {index}")
+            await self._target.kill(index)
             seconds = self._seconds(1.0, 12.0)
-            self._later(seconds, lambda: self._town.start_again(index))
+            self._later(seconds, lambda: self._target.restart(index))
 
     async def pause(self) -> None:
-        index, seconds = self._someone(), self._seconds(2.0, 40.0)
+        index, seconds = self._random_member(), self._seconds(2.0, 40.0)
         if index is not None:
-            self.tell(f"pause member {index} for {seconds:.1f} s")
-            self._town.freeze(index)
+            self.record(f"pause member {index} for {seconds:.1f} s")
+            self._target.freeze(index)
 
-            async def mend() -> None:
-                self._town.thaw(index)
+            async def recover() -> None:
+                self._target.thaw(index)
 
-            self._later(seconds, mend)
+            self._later(seconds, recover)
 
     async def cut_store(self) -> None:
         await self._cut("store")
@@ -157,49 +157,49 @@ class FaultInjector:
 
     async def clock(self) -> None:
         """Skew or reset a member's clock."""
-        index = self._someone()
+        index = self._random_member()
         if index is not None:
-            wrong_s = self._rng.uniform(-OFFSET_S_MAX, OFFSET_S_MAX) * self._pace
-            offset_s = self._rng.choice((0.0, wrong_s))
-            self.tell(f"the clock of member {index} is skewed by {offset_s:.1f} s")
-            await self._town.set_clock(index, offset_s)
+            skew_s = self._rng.uniform(-OFFSET_S_MAX, OFFSET_S_MAX) * self._pace
+            offset_s = self._rng.choice((0.0, skew_s))
+            self.record(f"the clock of member {index} is skewed by {offset_s:.1f} s")
+            await self._target.set_clock(index, offset_s)
 
     async def wipe(self) -> None:
-        self.tell("the store is wiped")
-        await self._town.wipe()
+        self.record("the store is wiped")
+        await self._target.wipe()
 
-    async def _cut(self, what: Cut) -> None:
-        index, seconds = self._someone(), self._seconds(5.0, 60.0)
+    async def _cut(self, link: Link) -> None:
+        index, seconds = self._random_member(), self._seconds(5.0, 60.0)
         if index is not None:
-            self.tell(f"member {index} is partitioned from {what} for {seconds:.1f} s")
-            await self._town.cut(index, what, is_cut=True)
-            self._later(seconds, lambda: self._town.cut(index, what, is_cut=False))
+            self.record(f"member {index} is partitioned from {link} for {seconds:.1f} s")
+            await self._target.cut(index, link, is_cut=True)
+            self._later(seconds, lambda: self._target.cut(index, link, is_cut=False))
 
-    def _down(self, what: Literal["store", "prometheus"]) -> None:
+    def _down(self, service: Literal["store", "prometheus"]) -> None:
         seconds = self._seconds(5.0, 60.0)
-        self.tell(f"{what} is down for {seconds:.1f} s")
-        self._town.down(what, is_down=True)
+        self.record(f"{service} is down for {seconds:.1f} s")
+        self._target.down(service, is_down=True)
 
-        async def mend() -> None:
-            self._town.down(what, is_down=False)
+        async def recover() -> None:
+            self._target.down(service, is_down=False)
 
-        self._later(seconds, mend)
+        self._later(seconds, recover)
 
-    def _seconds(self, least: float, most: float) -> float:
-        return self._rng.uniform(least, most) * self._pace
+    def _seconds(self, low: float, high: float) -> float:
+        return self._rng.uniform(low, high) * self._pace
 
-    def _someone(self) -> int | None:
-        living = self._town.living
+    def _random_member(self) -> int | None:
+        living = self._target.active
         return self._rng.choice(living) if living else None
 
-    def _later(self, seconds: float, mend: Callable[[], Awaitable[None]]) -> None:
+    def _later(self, seconds: float, recover: Callable[[], Awaitable[None]]) -> None:
         async def wait() -> None:
             await asyncio.sleep(seconds)
-            await mend()
+            await recover()
 
         task = asyncio.create_task(wait())
-        self._mending.append(task)
-        task.add_done_callback(self._mending.remove)
+        self._recoveries.append(task)
+        task.add_done_callback(self._recoveries.remove)
 
 
 Injection: TypeAlias = Callable[[FaultInjector], Awaitable[None]]

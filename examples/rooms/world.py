@@ -6,7 +6,7 @@ from typing import Protocol
 import msgspec
 
 from examples.rooms.book import JournalEntry
-from examples.rooms.messages import Answer, Message
+from examples.rooms.messages import Message, Response
 from springtide.base.clock import Clock, WallClock
 from springtide.base.errors import SpringtideError
 from springtide.edge.json_log import Log
@@ -21,7 +21,7 @@ class PeerUnreachableError(SpringtideError):
 class Peers(Protocol):
     """A client for other members."""
 
-    async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
+    async def request(self, address: str, message: Message, *, timeout_s: float) -> Response:
         """Return the response, or raise `PeerUnreachableError`."""
         ...
 
@@ -29,11 +29,11 @@ class Peers(Protocol):
 class Journal(Protocol):
     """A member's write-ahead log."""
 
-    def lines(self) -> list[JournalEntry]:
+    def entries(self) -> list[JournalEntry]:
         """Return all entries, oldest first."""
         ...
 
-    def append(self, line: JournalEntry) -> None:
+    def append(self, entry: JournalEntry) -> None:
         """Append an entry; once this returns, it survives a process crash."""
         ...
 
@@ -41,7 +41,7 @@ class Journal(Protocol):
 class Dependencies(msgspec.Struct, frozen=True, kw_only=True):
     store: Store
     clock: Clock
-    calendar: WallClock
+    wall_clock: WallClock
     log: Log
     journal: Journal
     peers: Peers

@@ -56,7 +56,7 @@ class ApiServerBackend(KubernetesBackend):
             namespace=namespace,
             clock=MachineClock(),
             traits=BackendTraits(
-                patience_s=40.0,
+                timeout_s=40.0,
                 member_ttl_s=1.0,
                 lock_ttl_ms=3_000,
                 confirm_s=4.0,
@@ -76,16 +76,16 @@ class ApiServerBackend(KubernetesBackend):
 
 
 @asynccontextmanager
-async def _site(_: Path) -> AsyncIterator[ApiServerBackend]:
+async def _open_backend(_: Path) -> AsyncIterator[ApiServerBackend]:
     plane, namespace = await asyncio.to_thread(SHARED.namespace)
-    access = ConnectionOptions(kubeconfig=plane.kubeconfig("admin"), timeout_s=10.0)
-    async with await connect(access) as connection:
+    options = ConnectionOptions(kubeconfig=plane.kubeconfig("admin"), timeout_s=10.0)
+    async with await connect(options) as connection:
         yield ApiServerBackend(connection, plane, namespace)
 
 
 REAL_KUBERNETES = BackendFactory(
     name="real kubernetes",
-    site=_site,
+    open_backend=_open_backend,
     run=asyncio.run,
     missing="" if PROGRAMS is not None else MISSING,
 )

@@ -12,22 +12,25 @@ from tests.support.harness.etcd_backend import ETCD
 from tests.support.harness.stores import BackendFactory, ScenarioRunner
 
 BACKENDS = (
-    *(pytest.param(each, id=each.name) for each in (MEMORY, KUBERNETES)),
-    *(pytest.param(each, id=each.name, marks=pytest.mark.e2e) for each in (ETCD, REAL_KUBERNETES)),
+    *(pytest.param(factory, id=factory.name) for factory in (MEMORY, KUBERNETES)),
+    *(
+        pytest.param(factory, id=factory.name, marks=pytest.mark.e2e)
+        for factory in (ETCD, REAL_KUBERNETES)
+    ),
 )
 
 
 @pytest.fixture(scope="session", autouse=True)
-def shared() -> Iterator[None]:
+def shared_api_server() -> Iterator[None]:
     """Stop the shared API server."""
     yield
     SHARED.close()
 
 
 @pytest.fixture(params=BACKENDS)
-def play(request: pytest.FixtureRequest, tmp_path: Path) -> ScenarioRunner:
+def run_scenario(request: pytest.FixtureRequest, tmp_path: Path) -> ScenarioRunner:
     """Return a function that runs a scenario on the current backend."""
-    world: BackendFactory = request.param
-    if world.missing:
-        pytest.skip(world.missing)
-    return lambda scene: world.play(scene, tmp_path)
+    factory: BackendFactory = request.param
+    if factory.missing:
+        pytest.skip(factory.missing)
+    return lambda scenario: factory.run_scenario(scenario, tmp_path)

@@ -44,7 +44,7 @@ from tests.support.harness.stores import BackendFactory, BackendTraits
 WORKLOAD: Final = "chat"
 SELECTOR: Final = f"app={WORKLOAD}"
 CREATED: Final = 201
-MARKS: Final = ("hpa_scaling_target", "hpa_scaling_ready")
+ROLE_LABELS: Final = ("hpa_scaling_target", "hpa_scaling_ready")
 
 
 class GatedTransport:
@@ -62,9 +62,9 @@ class GatedTransport:
 
     async def send(self, request: ApiRequest) -> ApiResponse:
         self.check()
-        answer = await self._inner.send(request)
+        response = await self._inner.send(request)
         self.check()
-        return answer
+        return response
 
     def check(self) -> None:
         if self._shut.is_set():
@@ -93,8 +93,8 @@ class _GatedStream:
                 raise ConnectionLostError("The gate was shut.")
             return chunk.result()
         finally:
-            for each in (chunk, shut):
-                each.cancel()
+            for task in (chunk, shut):
+                task.cancel()
             await asyncio.gather(chunk, shut, return_exceptions=True)
 
 
@@ -120,26 +120,26 @@ class KubernetesBackend:
         self._gates.setdefault(name, []).append(gate)
         if name in self._cut:
             gate.shut()
-        pace = KubernetesStoreTiming(
+        timing = KubernetesStoreTiming(
             clock=self._clock,
             calendar=MachineWallClock(),
             rng=SeededRng(len(name)),
             confirm_s=self.traits.confirm_s,
         )
-        return KubernetesStore(self._cluster(gate), self._access(name), pace=pace)
+        return KubernetesStore(self._cluster(gate), self._config(name), pace=timing)
 
     async def kill(self, name: str) -> None:
         await self._admin.delete(pod_ref(self._namespace, name), grace_s=0)
 
     async def cut(self, name: str) -> None:
         self._cut.add(name)
-        for each in self._gates.get(name, []):
-            each.shut()
+        for gate in self._gates.get(name, []):
+            gate.shut()
 
     async def heal(self, name: str) -> None:
         self._cut.discard(name)
-        for each in self._gates.get(name, []):
-            each.open()
+        for gate in self._gates.get(name, []):
+            gate.open()
 
     async def stop(self) -> None:
         for name in self._gates:
@@ -151,45 +151,45 @@ class KubernetesBackend:
 
     async def wipe(self) -> None:
         """Remove everything that members wrote, as when restoring an old backup."""
-        access = self._access("any")
-        lease = ObjectRef(resource=LEASES, namespace=self._namespace, name=access.names.lock)
-        for target in (access.status, access.records, access.values, lease):
+        config = self._config("any")
+        lease = ObjectRef(resource=LEASES, namespace=self._namespace, name=config.names.lock)
+        for target in (config.status, config.records, config.values, lease):
             with suppress(NotFoundError):
                 await self._admin.delete(target)
-        bare = MetadataPatch(labels=dict.fromkeys(MARKS), annotations={ANNOTATION: None})
+        bare = MetadataPatch(labels=dict.fromkeys(ROLE_LABELS), annotations={ANNOTATION: None})
         for name in self._gates:
             with suppress(NotFoundError):
                 await self._admin.patch(pod_ref(self._namespace, name), bare)
 
-    async def damage(self, text: bytes) -> None:
-        target, data = self._access("any").status, {"status": text.decode()}
+    async def corrupt_status(self, text: bytes) -> None:
+        target, data = self._config("any").status, {"status": text.decode()}
         try:
             await self._admin.patch_data(target, data)
         except NotFoundError:
-            made = ConfigMap(namespace=target.namespace, name=target.name, data=data)
-            await self._admin.create_config_map(made)
+            config_map = ConfigMap(namespace=target.namespace, name=target.name, data=data)
+            await self._admin.create_config_map(config_map)
 
-    async def erase(self) -> None:
+    async def delete_status(self) -> None:
         with suppress(NotFoundError):
-            await self._admin.patch_data(self._access("any").status, {"status": None})
+            await self._admin.patch_data(self._config("any").status, {"status": None})
 
     async def writes(self) -> int:
         """Return the highest resource version of the store's objects."""
         kinds = (PODS, CONFIG_MAPS, LEASES)
-        return max([await self._version(each) for each in kinds])
+        return max([await self._version(kind) for kind in kinds])
 
     async def _version(self, resource: ApiResource) -> int:
         path = resource.path("v1", self._namespace)
-        answer = await self._transport.send(ApiRequest(method="GET", path=path))
-        items = msgspec.json.decode(answer.body)["items"] or []
-        return max((int(each["metadata"]["resourceVersion"]) for each in items), default=0)
+        response = await self._transport.send(ApiRequest(method="GET", path=path))
+        items = msgspec.json.decode(response.body)["items"] or []
+        return max((int(item["metadata"]["resourceVersion"]) for item in items), default=0)
 
-    async def _create(self, made: Mapping[str, Any]) -> None:
+    async def _create(self, pod: Mapping[str, Any]) -> None:
         path = PODS.path("v1", self._namespace)
-        answer = await self._transport.send(ApiRequest(method="POST", path=path, body=made))
-        assert answer.status == CREATED, answer.body
+        response = await self._transport.send(ApiRequest(method="POST", path=path, body=pod))
+        assert response.status == CREATED, response.body
 
-    def _access(self, name: str) -> KubernetesStoreConfig:
+    def _config(self, name: str) -> KubernetesStoreConfig:
         return KubernetesStoreConfig(
             namespace=self._namespace,
             pod=name,
@@ -221,7 +221,7 @@ class FakeApiBackend(KubernetesBackend):
             namespace="t",
             clock=LoopClock(),
             traits=BackendTraits(
-                patience_s=120.0,
+                timeout_s=120.0,
                 member_ttl_s=15.0,
                 lock_ttl_ms=15_000,
                 confirm_s=CONFIRM_S,
@@ -230,13 +230,13 @@ class FakeApiBackend(KubernetesBackend):
         )
 
     async def compact(self) -> bool:
-        self._objects.forget()
+        self._objects.compact()
         return True
 
 
 @asynccontextmanager
-async def _site(_: Path) -> AsyncIterator[FakeApiBackend]:
+async def _open_backend(_: Path) -> AsyncIterator[FakeApiBackend]:
     yield FakeApiBackend()
 
 
-KUBERNETES = BackendFactory(name="kubernetes", site=_site, run=run)
+KUBERNETES = BackendFactory(name="kubernetes", open_backend=_open_backend, run=run)

@@ -13,21 +13,21 @@ from tests.support.harness.stores import BackendFactory, BackendTraits
 
 class InMemoryBackend:
     def __init__(self) -> None:
-        self._site = MemoryBackend(LoopClock())
+        self._backend = MemoryBackend(LoopClock())
         self._stores: dict[str, list[MemoryStore]] = {}
         self._cut: set[str] = set()
         self.traits = BackendTraits(
-            patience_s=120.0,
-            member_ttl_s=self._site.member_ttl_s,
+            timeout_s=120.0,
+            member_ttl_s=self._backend.member_ttl_s,
             lock_ttl_ms=15_000,
             confirm_s=CONFIRM_S,
         )
 
     async def store(self, name: str) -> Store:
-        made = MemoryStore(self._site)
-        made.is_cut = name in self._cut
-        self._stores.setdefault(name, []).append(made)
-        return made
+        store = MemoryStore(self._backend)
+        store.is_partitioned = name in self._cut
+        self._stores.setdefault(name, []).append(store)
+        return store
 
     async def kill(self, name: str) -> None:
         """Do nothing: the membership expires."""
@@ -41,39 +41,39 @@ class InMemoryBackend:
         self._set_cut(name)
 
     async def stop(self) -> None:
-        self._site.is_down = True
+        self._backend.is_down = True
 
     async def start(self) -> None:
-        self._site.is_down = False
+        self._backend.is_down = False
 
     async def wipe(self) -> None:
-        self._site.wipe()
+        self._backend.wipe()
 
     async def compact(self) -> bool:
         return False
 
-    async def damage(self, text: bytes) -> None:
+    async def corrupt_status(self, text: bytes) -> None:
         try:
-            found = read_status(text)
-        except MalformedObjectError as fault:
-            self._site.damage(str(fault))
+            status = read_status(text)
+        except MalformedObjectError as error:
+            self._backend.damage(str(error))
         else:
-            self._site.replace(found)
+            self._backend.replace(status)
 
-    async def erase(self) -> None:
-        self._site.replace(None)
+    async def delete_status(self) -> None:
+        self._backend.replace(None)
 
     async def writes(self) -> int:
-        return self._site.revision
+        return self._backend.revision
 
     def _set_cut(self, name: str) -> None:
         for store in self._stores.get(name, []):
-            store.is_cut = name in self._cut
+            store.is_partitioned = name in self._cut
 
 
 @asynccontextmanager
-async def _site(_: Path) -> AsyncIterator[InMemoryBackend]:
+async def _open_backend(_: Path) -> AsyncIterator[InMemoryBackend]:
     yield InMemoryBackend()
 
 
-MEMORY = BackendFactory(name="memory", site=_site, run=run)
+MEMORY = BackendFactory(name="memory", open_backend=_open_backend, run=run)

@@ -84,42 +84,42 @@ POD_LABELS: TypedResource[Labels] = TypedResource(PODS, labels_of)
 POD_RAW: TypedResource[bytes] = TypedResource(PODS, raw)
 
 
-class World(Protocol):
+class Backend(Protocol):
     """A cluster and a second client that creates and protects objects."""
 
     @property
     def cluster(self) -> Cluster: ...
 
-    async def create(self, made: Object) -> None: ...
+    async def create(self, manifest: Object) -> None: ...
 
     async def protect(self, name: str) -> None: ...
 
 
-class Made(msgspec.Struct):
-    """A world over a store."""
+class FakeBackend(msgspec.Struct):
+    """A backend over an in-memory object store."""
 
     cluster: Any
     store: ObjectStore
 
-    async def create(self, made: Object) -> None:
-        group, kind = made["apiVersion"].rpartition("/")[0], made["kind"].lower() + "s"
-        self.store.create((group, kind), "" if kind == "nodes" else NAMESPACE, made)
+    async def create(self, manifest: Object) -> None:
+        group, kind = manifest["apiVersion"].rpartition("/")[0], manifest["kind"].lower() + "s"
+        self.store.create((group, kind), "" if kind == "nodes" else NAMESPACE, manifest)
 
     async def protect(self, name: str) -> None:
         self.store.protected.add(name)
 
 
-class Real(msgspec.Struct):
-    """A world of a real API server."""
+class RealBackend(msgspec.Struct):
+    """A backend on a real API server."""
 
     cluster: Any
     plane: ControlPlane
 
-    async def create(self, made: Object) -> None:
-        kind, version = made["kind"].lower() + "s", made["apiVersion"]
-        place = kind if kind == "nodes" else f"namespaces/{NAMESPACE}/{kind}"
+    async def create(self, manifest: Object) -> None:
+        kind, version = manifest["kind"].lower() + "s", manifest["apiVersion"]
+        path = kind if kind == "nodes" else f"namespaces/{NAMESPACE}/{kind}"
         root = f"/apis/{version}" if "/" in version else f"/api/{version}"
-        await asyncio.to_thread(self.plane.create, f"{root}/{place}", made)
+        await asyncio.to_thread(self.plane.create, f"{root}/{path}", manifest)
 
     async def protect(self, name: str) -> None:
         budget = {
@@ -132,10 +132,10 @@ class Real(msgspec.Struct):
         await asyncio.to_thread(self.plane.create, path, budget)
 
 
-Build: TypeAlias = Callable[[], Any]
+OpenBackend: TypeAlias = Callable[[], Any]
 
 
-def waiting() -> InformerTiming:
+def informer_timing() -> InformerTiming:
     return InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
 
 
@@ -145,50 +145,50 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane | N
     if PROGRAMS is None:
         yield None
         return
-    with control_plane(PROGRAMS, tmp_path_factory.mktemp("control-plane")) as found:
-        found.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
-        yield found
+    with control_plane(PROGRAMS, tmp_path_factory.mktemp("control-plane")) as plane:
+        plane.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
+        yield plane
 
 
 @pytest.fixture(params=["memory", "http", pytest.param("real", marks=pytest.mark.e2e)])
-def build(request: pytest.FixtureRequest, tmp_path: Path) -> Build:
-    """What opens a world of each implementation."""
+def open_backend(request: pytest.FixtureRequest, tmp_path: Path) -> OpenBackend:
+    """Return a context manager that opens each implementation."""
     plane = request.getfixturevalue("plane") if request.param == "real" else None
     if request.param == "real" and plane is None:
         pytest.skip(MISSING)
 
     @asynccontextmanager
-    async def in_memory() -> AsyncIterator[World]:
+    async def in_memory() -> AsyncIterator[Backend]:
         store = ObjectStore()
-        yield Made(MemoryCluster(store), store)
+        yield FakeBackend(MemoryCluster(store), store)
 
     @asynccontextmanager
-    async def over_http() -> AsyncIterator[World]:
+    async def over_http() -> AsyncIterator[Backend]:
         store = ObjectStore()
-        async with serve_api(KubeApi(store, page_objects=2)) as url:
-            access = ConnectionOptions(kubeconfig=kubeconfig(tmp_path / "config", url))
-            async with await connect(access) as connection:
-                yield Made(KubeCluster(connection, waiting=waiting()), store)
+        async with serve_api(KubeApi(store, page_size=2)) as url:
+            options = ConnectionOptions(kubeconfig=kubeconfig(tmp_path / "config", url))
+            async with await connect(options) as connection:
+                yield FakeBackend(KubeCluster(connection, waiting=informer_timing()), store)
 
     @asynccontextmanager
-    async def real() -> AsyncIterator[World]:
+    async def real() -> AsyncIterator[Backend]:
         assert plane is not None
-        access = ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))
-        async with await connect(access) as connection:
-            yield Real(KubeCluster(connection, waiting=waiting()), plane)
+        options = ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))
+        async with await connect(options) as connection:
+            yield RealBackend(KubeCluster(connection, waiting=informer_timing()), plane)
 
-    worlds: dict[str, Build] = {"memory": in_memory, "http": over_http, "real": real}
-    return worlds[request.param]
+    backends: dict[str, OpenBackend] = {"memory": in_memory, "http": over_http, "real": real}
+    return backends[request.param]
 
 
-def played(build: Build, play: Callable[[World], Awaitable[None]]) -> None:
-    """Open a world and run a play in it."""
+def run_scenario(open_backend: OpenBackend, scenario: Callable[[Backend], Awaitable[None]]) -> None:
+    """Open a backend and run a scenario on it."""
 
-    async def whole() -> None:
-        async with build() as world:
-            await play(world)
+    async def main() -> None:
+        async with open_backend() as backend:
+            await scenario(backend)
 
-    asyncio.run(whole())
+    asyncio.run(main())
 
 
 def a_pod(name: str, **metadata: Any) -> Object:
@@ -206,7 +206,7 @@ def a_node(name: str) -> Object:
     return {"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}}
 
 
-class Following:
+class PodInformer:
     """An informer for pod labels."""
 
     def __init__(self) -> None:
@@ -217,58 +217,58 @@ class Following:
 
     async def until_synced(self) -> list[InformerEvent[Labels]]:
         """Return the events up to the end of the initial list."""
-        told: list[InformerEvent[Labels]] = []
+        events: list[InformerEvent[Labels]] = []
         while not isinstance(change := await self._changes.get(), Synced):
-            told.append(change)
-        return told
+            events.append(change)
+        return events
 
     async def next(self) -> InformerEvent[Labels]:
-        """Return the next change that is one."""
+        """Return the next event other than `Synced`."""
         while isinstance(change := await self._changes.get(), Synced):
             pass
         return change
 
 
 @asynccontextmanager
-async def followed(world: World, scope: WatchScope) -> AsyncIterator[Following]:
+async def running_informer(backend: Backend, scope: WatchScope) -> AsyncIterator[PodInformer]:
     """Run a pod informer."""
-    following = Following()
-    task = asyncio.create_task(world.cluster.follow(POD_LABELS, following, scope=scope))
+    informer = PodInformer()
+    task = asyncio.create_task(backend.cluster.follow(POD_LABELS, informer, scope=scope))
     try:
-        yield following
+        yield informer
     finally:
         task.cancel()
         await asyncio.wait([task])
         assert task.cancelled()
 
 
-def test_what_there_is_is_told_and_then_what_changes(build: Build) -> None:
-    async def play(world: World) -> None:
+def test_informer_lists_existing_objects_then_delivers_changes(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
         scope = WatchScope(namespace=NAMESPACE, labels="play=follow")
         marked = {"play": "follow"}
         for name in ("f-1", "f-2", "f-3"):
-            await world.create(a_pod(name, labels=marked))
-        await world.create(a_pod("f-other"))
+            await backend.create(a_pod(name, labels=marked))
+        await backend.create(a_pod("f-other"))
 
-        async with followed(world, scope) as following:
-            listed = await following.until_synced()
-            await world.create(a_pod("f-4", labels=marked))
-            added = await following.next()
-            version = await world.cluster.patch(
+        async with running_informer(backend, scope) as informer:
+            listed = await informer.until_synced()
+            await backend.create(a_pod("f-4", labels=marked))
+            added = await informer.next()
+            version = await backend.cluster.patch(
                 pod_ref(NAMESPACE, "f-4"), MetadataPatch(annotations={"a": "1"})
             )
-            updated = await following.next()
-            await world.cluster.patch(
+            updated = await informer.next()
+            await backend.cluster.patch(
                 pod_ref(NAMESPACE, "f-3"), MetadataPatch(labels={"play": None})
             )
-            unmarked = await following.next()
-            await world.cluster.delete(pod_ref(NAMESPACE, "f-1"), grace_s=0)
+            unmarked = await informer.next()
+            await backend.cluster.delete(pod_ref(NAMESPACE, "f-1"), grace_s=0)
             # A real server first marks what is to be deleted.
-            while not isinstance(deleted := await following.next(), Deleted):
+            while not isinstance(deleted := await informer.next(), Deleted):
                 assert isinstance(deleted, Updated)
 
-        assert [type(each) for each in listed] == [Added] * 3
-        assert [each.key for each in listed if isinstance(each, Added)] == [
+        assert [type(event) for event in listed] == [Added] * 3
+        assert [event.key for event in listed if isinstance(event, Added)] == [
             "t/f-1",
             "t/f-2",
             "t/f-3",
@@ -282,211 +282,211 @@ def test_what_there_is_is_told_and_then_what_changes(build: Build) -> None:
         assert unmarked.key == "t/f-3"
         assert deleted.key == "t/f-1"
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_an_object_that_cannot_be_read_is_told_and_the_others_go_on(build: Build) -> None:
-    async def play(world: World) -> None:
+def test_informer_reports_an_undecodable_object_and_continues(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
         scope = WatchScope(namespace=NAMESPACE, labels="play=skip")
         marked = {"play": "skip"}
-        await world.create(a_pod("s-1", labels={**marked, "unreadable": "yes"}))
-        await world.create(a_pod("s-2", labels=marked))
+        await backend.create(a_pod("s-1", labels={**marked, "unreadable": "yes"}))
+        await backend.create(a_pod("s-2", labels=marked))
 
-        async with followed(world, scope) as following:
-            listed = await following.until_synced()
-            await world.cluster.patch(
+        async with running_informer(backend, scope) as informer:
+            listed = await informer.until_synced()
+            await backend.cluster.patch(
                 pod_ref(NAMESPACE, "s-1"), MetadataPatch(labels={"unreadable": None})
             )
-            readable = await following.next()
+            readable = await informer.next()
 
-        assert [type(each) for each in listed] == [Skipped, Added]
+        assert [type(event) for event in listed] == [Skipped, Added]
         assert isinstance(listed[0], Skipped)
         assert listed[0].key == "t/s-1"
         assert "cannot be read" in listed[0].why
         assert isinstance(readable, Added)
         assert readable.record.name == "s-1"
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_an_object_is_read_as_it_is(build: Build) -> None:
-    async def play(world: World) -> None:
-        await world.create(a_pod("r-1"))
+def test_read_returns_the_object_or_raises_not_found(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
+        await backend.create(a_pod("r-1"))
 
-        found = await world.cluster.read(POD_LABELS, "r-1", namespace=NAMESPACE)
-        bytes_found = await world.cluster.read(POD_RAW, "r-1", namespace=NAMESPACE)
+        pod = await backend.cluster.read(POD_LABELS, "r-1", namespace=NAMESPACE)
+        data = await backend.cluster.read(POD_RAW, "r-1", namespace=NAMESPACE)
 
-        assert found.labels == {"name": "r-1"}
-        assert msgspec.json.decode(bytes_found)["spec"]["containers"][0]["image"] == "image"
+        assert pod.labels == {"name": "r-1"}
+        assert msgspec.json.decode(data)["spec"]["containers"][0]["image"] == "image"
         with pytest.raises(NotFoundError, match="r-0"):
-            await world.cluster.read(POD_LABELS, "r-0", namespace=NAMESPACE)
+            await backend.cluster.read(POD_LABELS, "r-0", namespace=NAMESPACE)
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_a_patch_sets_and_removes_and_leaves_the_rest(build: Build) -> None:
-    async def play(world: World) -> None:
-        await world.create(a_pod("p-1", annotations={"gone": "1", "kept": "1"}))
+def test_patch_sets_and_removes_keys_and_keeps_the_others(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
+        await backend.create(a_pod("p-1", annotations={"gone": "1", "kept": "1"}))
         target = pod_ref(NAMESPACE, "p-1")
 
-        await world.cluster.patch(
+        await backend.cluster.patch(
             target, MetadataPatch(annotations={"gone": None, "new": "ü,:;"}, labels={"l": "1"})
         )
 
-        found = await world.cluster.read(POD_LABELS, "p-1", namespace=NAMESPACE)
-        assert found.annotations == {"kept": "1", "new": "ü,:;"}
-        assert found.labels == {"name": "p-1", "l": "1"}
+        pod = await backend.cluster.read(POD_LABELS, "p-1", namespace=NAMESPACE)
+        assert pod.annotations == {"kept": "1", "new": "ü,:;"}
+        assert pod.labels == {"name": "p-1", "l": "1"}
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_a_patch_of_what_has_changed_or_is_another_is_a_conflict(build: Build) -> None:
-    async def play(world: World) -> None:
-        await world.create(a_node("n-1"))
+def test_patch_with_stale_version_or_wrong_uid_conflicts(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
+        await backend.create(a_node("n-1"))
         change = MetadataPatch(annotations={"lock": "1"})
-        version = await world.cluster.patch(node_ref("n-1"), change)
-        await world.cluster.patch(
+        version = await backend.cluster.patch(node_ref("n-1"), change)
+        await backend.cluster.patch(
             node_ref("n-1", version=version), MetadataPatch(labels={"l": "1"})
         )
 
         with pytest.raises(ConflictError, match="n-1"):
-            await world.cluster.patch(node_ref("n-1", version=version), change)
+            await backend.cluster.patch(node_ref("n-1", version=version), change)
         with pytest.raises(ConflictError, match="n-1"):
-            await world.cluster.patch(node_ref("n-1", uid="another"), change)
+            await backend.cluster.patch(node_ref("n-1", uid="another"), change)
         with pytest.raises(NotFoundError, match="n-0"):
-            await world.cluster.patch(node_ref("n-0"), change)
+            await backend.cluster.patch(node_ref("n-0"), change)
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_a_pod_is_bound_once(build: Build) -> None:
-    async def play(world: World) -> None:
-        await world.create(a_pod("b-1"))
+def test_a_pod_is_bound_once(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
+        await backend.create(a_pod("b-1"))
         target = pod_ref(NAMESPACE, "b-1")
         with pytest.raises(ConflictError, match="b-1"):
-            await world.cluster.bind(pod_ref(NAMESPACE, "b-1", uid="another"), "n-1")
+            await backend.cluster.bind(pod_ref(NAMESPACE, "b-1", uid="another"), "n-1")
 
-        await world.cluster.bind(target, "n-1")
+        await backend.cluster.bind(target, "n-1")
 
-        bound = await world.cluster.read(POD_RAW, "b-1", namespace=NAMESPACE)
+        bound = await backend.cluster.read(POD_RAW, "b-1", namespace=NAMESPACE)
         assert msgspec.json.decode(bound)["spec"]["nodeName"] == "n-1"
         with pytest.raises(ConflictError, match="b-1"):
-            await world.cluster.bind(target, "n-2")
+            await backend.cluster.bind(target, "n-2")
         with pytest.raises(NotFoundError, match="b-0"):
-            await world.cluster.bind(pod_ref(NAMESPACE, "b-0"), "n-1")
+            await backend.cluster.bind(pod_ref(NAMESPACE, "b-0"), "n-1")
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_an_eviction_heeds_budgets(build: Build) -> None:
-    async def play(world: World) -> None:
-        await world.create(a_pod("e-1"))
-        await world.create(a_pod("e-2"))
+def test_eviction_respects_disruption_budgets(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
+        await backend.create(a_pod("e-1"))
+        await backend.create(a_pod("e-2"))
         # A pod that has not started counts for no budget.
-        await world.cluster.bind(pod_ref(NAMESPACE, "e-2"), "n-1")
-        await world.cluster.patch_status(pod_ref(NAMESPACE, "e-2"), {"phase": "Running"})
-        await world.protect("e-2")
+        await backend.cluster.bind(pod_ref(NAMESPACE, "e-2"), "n-1")
+        await backend.cluster.patch_status(pod_ref(NAMESPACE, "e-2"), {"phase": "Running"})
+        await backend.protect("e-2")
 
-        await world.cluster.evict(pod_ref(NAMESPACE, "e-1"))
+        await backend.cluster.evict(pod_ref(NAMESPACE, "e-1"))
 
         with pytest.raises(NotFoundError):
-            await world.cluster.read(POD_LABELS, "e-1", namespace=NAMESPACE)
+            await backend.cluster.read(POD_LABELS, "e-1", namespace=NAMESPACE)
         with pytest.raises(EvictionBlockedError, match="e-2"):
-            await world.cluster.evict(pod_ref(NAMESPACE, "e-2"))
+            await backend.cluster.evict(pod_ref(NAMESPACE, "e-2"))
         with pytest.raises(NotFoundError, match="e-0"):
-            await world.cluster.evict(pod_ref(NAMESPACE, "e-0"))
+            await backend.cluster.evict(pod_ref(NAMESPACE, "e-0"))
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_only_what_is_meant_is_deleted(build: Build) -> None:
-    async def play(world: World) -> None:
-        await world.create(a_pod("d-1"))
+def test_delete_checks_the_uid_precondition(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
+        await backend.create(a_pod("d-1"))
 
         with pytest.raises(ConflictError, match="d-1"):
-            await world.cluster.delete(pod_ref(NAMESPACE, "d-1", uid="another"))
-        await world.cluster.delete(pod_ref(NAMESPACE, "d-1"), grace_s=0)
+            await backend.cluster.delete(pod_ref(NAMESPACE, "d-1", uid="another"))
+        await backend.cluster.delete(pod_ref(NAMESPACE, "d-1"), grace_s=0)
         with pytest.raises(NotFoundError, match="d-1"):
-            await world.cluster.delete(pod_ref(NAMESPACE, "d-1"))
+            await backend.cluster.delete(pod_ref(NAMESPACE, "d-1"))
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_taints_come_and_go_and_those_of_others_stay(build: Build) -> None:
-    theirs = Taint(key="theirs", value="yes", effect="NoExecute")
+def test_taint_and_untaint_keep_other_taints(open_backend: OpenBackend) -> None:
+    foreign = Taint(key="theirs", value="yes", effect="NoExecute")
     before = Taint(key="ours", value="before", effect="NoSchedule")
     after = Taint(key="ours", value="after", effect="NoSchedule")
 
-    async def play(world: World) -> None:
-        await world.cluster.create_node(Node(name="t-1", taints=(theirs,)))
+    async def scenario(backend: Backend) -> None:
+        await backend.cluster.create_node(Node(name="t-1", taints=(foreign,)))
         target = node_ref("t-1")
 
-        await world.cluster.taint(target, before)
-        first = await taints(world, "t-1")
-        await world.cluster.taint(target, after)
-        second = await taints(world, "t-1")
-        await world.cluster.untaint(target, before)
-        kept = await taints(world, "t-1")
-        await world.cluster.untaint(target, after)
-        last = await taints(world, "t-1")
+        await backend.cluster.taint(target, before)
+        first = await taints(backend, "t-1")
+        await backend.cluster.taint(target, after)
+        second = await taints(backend, "t-1")
+        await backend.cluster.untaint(target, before)
+        third = await taints(backend, "t-1")
+        await backend.cluster.untaint(target, after)
+        last = await taints(backend, "t-1")
 
-        assert first == {theirs, before}
-        assert second == kept == {theirs, after}
-        assert last == {theirs}
-        await world.cluster.untaint(target, theirs)
-        assert await taints(world, "t-1") == set()
+        assert first == {foreign, before}
+        assert second == third == {foreign, after}
+        assert last == {foreign}
+        await backend.cluster.untaint(target, foreign)
+        assert await taints(backend, "t-1") == set()
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_a_node_that_is_another_or_has_changed_is_not_tainted(build: Build) -> None:
-    ours = Taint(key="ours", effect="NoSchedule")
+def test_taint_with_stale_version_or_wrong_uid_conflicts(open_backend: OpenBackend) -> None:
+    taint = Taint(key="ours", effect="NoSchedule")
 
-    async def play(world: World) -> None:
-        made = await world.cluster.create_node(Node(name="t-2"))
-        await world.cluster.patch(node_ref("t-2"), MetadataPatch(labels={"l": "1"}))
+    async def scenario(backend: Backend) -> None:
+        created = await backend.cluster.create_node(Node(name="t-2"))
+        await backend.cluster.patch(node_ref("t-2"), MetadataPatch(labels={"l": "1"}))
 
         with pytest.raises(ConflictError, match="t-2"):
-            await world.cluster.taint(made, ours)
+            await backend.cluster.taint(created, taint)
         with pytest.raises(ConflictError, match="t-2"):
-            await world.cluster.taint(node_ref("t-2", uid="another"), ours)
+            await backend.cluster.taint(node_ref("t-2", uid="another"), taint)
         with pytest.raises(NotFoundError, match="t-0"):
-            await world.cluster.taint(node_ref("t-0"), ours)
-        assert await taints(world, "t-2") == set()
-        await world.cluster.taint(node_ref("t-2", uid=made.uid), ours)
-        assert await taints(world, "t-2") == {ours}
+            await backend.cluster.taint(node_ref("t-0"), taint)
+        assert await taints(backend, "t-2") == set()
+        await backend.cluster.taint(node_ref("t-2", uid=created.uid), taint)
+        assert await taints(backend, "t-2") == {taint}
 
-    played(build, play)
-
-
-async def taints(world: World, name: str) -> set[Taint]:
-    """Return the taints of a node, but for those that the API server gives to new ones."""
-    read = msgspec.json.decode(await world.cluster.read(TypedResource(NODES, raw), name))
-    listed = msgspec.convert(read.get("spec", {}).get("taints") or [], tuple[Taint, ...])
-    return {each for each in listed if not each.key.startswith("node.kubernetes.io/")}
+    run_scenario(open_backend, scenario)
 
 
-def test_a_status_is_merged_and_the_rest_stays(build: Build) -> None:
-    async def play(world: World) -> None:
-        made = await world.cluster.create_node(Node(name="s-1", labels={"kept": "yes"}))
+async def taints(backend: Backend, name: str) -> set[Taint]:
+    """Return the taints of a node, except those that the API server adds to new nodes."""
+    node = msgspec.json.decode(await backend.cluster.read(TypedResource(NODES, raw), name))
+    listed = msgspec.convert(node.get("spec", {}).get("taints") or [], tuple[Taint, ...])
+    return {taint for taint in listed if not taint.key.startswith("node.kubernetes.io/")}
 
-        await world.cluster.patch_status(made, {"capacity": {"example.com/card": "2"}})
-        version = await world.cluster.patch_status(node_ref("s-1"), {"capacity": {"cpu": "8"}})
 
-        found = msgspec.json.decode(await world.cluster.read(TypedResource(NODES, raw), "s-1"))
-        assert found["status"]["capacity"] == {"example.com/card": "2", "cpu": "8"}
-        assert found["metadata"]["labels"]["kept"] == "yes"
-        assert found["metadata"]["resourceVersion"] == version
+def test_status_patch_merges_and_keeps_other_fields(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
+        created = await backend.cluster.create_node(Node(name="s-1", labels={"kept": "yes"}))
+
+        await backend.cluster.patch_status(created, {"capacity": {"example.com/card": "2"}})
+        version = await backend.cluster.patch_status(node_ref("s-1"), {"capacity": {"cpu": "8"}})
+
+        node = msgspec.json.decode(await backend.cluster.read(TypedResource(NODES, raw), "s-1"))
+        assert node["status"]["capacity"] == {"example.com/card": "2", "cpu": "8"}
+        assert node["metadata"]["labels"]["kept"] == "yes"
+        assert node["metadata"]["resourceVersion"] == version
         with pytest.raises(ConflictError, match="s-1"):
-            await world.cluster.patch_status(made, {"capacity": {"cpu": "9"}})
+            await backend.cluster.patch_status(created, {"capacity": {"cpu": "9"}})
         with pytest.raises(NotFoundError, match="s-0"):
-            await world.cluster.patch_status(node_ref("s-0"), {})
+            await backend.cluster.patch_status(node_ref("s-0"), {})
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_a_node_is_created_once_as_it_is_described(build: Build) -> None:
-    described = Node(
+def test_create_node_stores_all_fields_and_rejects_duplicates(open_backend: OpenBackend) -> None:
+    node = Node(
         name="c-1",
         labels={"pool": "a"},
         annotations={"note": "ü"},
@@ -498,144 +498,144 @@ def test_a_node_is_created_once_as_it_is_described(build: Build) -> None:
         conditions={"Ready": "True"},
     )
 
-    async def play(world: World) -> None:
-        made = await world.cluster.create_node(described)
+    async def scenario(backend: Backend) -> None:
+        created = await backend.cluster.create_node(node)
 
-        found = decode_node(
-            await world.cluster.read(TypedResource(NODES, raw), "c-1"), DecodeCache()
+        stored = decode_node(
+            await backend.cluster.read(TypedResource(NODES, raw), "c-1"), DecodeCache()
         )
         for field in ("labels", "annotations", "capacity", "allocatable", "provider_id"):
-            assert getattr(found, field) == getattr(described, field)
-        assert (found.uid, found.is_unschedulable) == (made.uid, True)
-        assert found.conditions == described.conditions
-        assert described.taints[0] in found.taints
+            assert getattr(stored, field) == getattr(node, field)
+        assert (stored.uid, stored.is_unschedulable) == (created.uid, True)
+        assert stored.conditions == node.conditions
+        assert node.taints[0] in stored.taints
         with pytest.raises(AlreadyExistsError, match="c-1"):
-            await world.cluster.create_node(described)
+            await backend.cluster.create_node(node)
 
-        await world.cluster.delete(node_ref("c-1", uid=made.uid))
+        await backend.cluster.delete(node_ref("c-1", uid=created.uid))
         with pytest.raises(NotFoundError, match="c-1"):
-            await world.cluster.read(TypedResource(NODES, raw), "c-1")
-        again = await world.cluster.create_node(described)
-        assert again.uid != made.uid
+            await backend.cluster.read(TypedResource(NODES, raw), "c-1")
+        recreated = await backend.cluster.create_node(node)
+        assert recreated.uid != created.uid
         with pytest.raises(ConflictError, match="c-1"):
-            await world.cluster.delete(node_ref("c-1", uid=made.uid))
+            await backend.cluster.delete(node_ref("c-1", uid=created.uid))
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_a_node_that_cannot_be_is_invalid(build: Build) -> None:
-    async def play(world: World) -> None:
+def test_create_node_rejects_an_invalid_name(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
         with pytest.raises(InvalidObjectError, match="No_Name"):
-            await world.cluster.create_node(Node(name="No_Name"))
+            await backend.cluster.create_node(Node(name="No_Name"))
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_an_event_is_created_once_and_counted_on(build: Build) -> None:
-    occurrence = KubeEvent(
+def test_event_is_created_once_and_its_count_updated(open_backend: OpenBackend) -> None:
+    original = KubeEvent(
         name="pod.1",
         namespace=NAMESPACE,
         regarding=ObjectReference(kind="Pod", namespace=NAMESPACE, name="pod", uid="u"),
         reason="FilteringFailed",
         message="1 of 1 nodes lack memory.",
         component="springtide",
-        first="2026-11-30T20:00:00Z",
-        last="2026-11-30T20:00:00Z",
+        first_timestamp="2026-11-30T20:00:00Z",
+        last_timestamp="2026-11-30T20:00:00Z",
         is_warning=True,
     )
-    again = msgspec.structs.replace(occurrence, count=2, last="2026-11-30T20:01:00Z")
+    repeated = msgspec.structs.replace(original, count=2, last_timestamp="2026-11-30T20:01:00Z")
 
-    async def play(world: World) -> None:
-        await world.cluster.record(occurrence)
+    async def scenario(backend: Backend) -> None:
+        await backend.cluster.record(original)
         with pytest.raises(AlreadyExistsError, match=r"pod\.1"):
-            await world.cluster.record(occurrence)
-        await world.cluster.recount(again)
+            await backend.cluster.record(original)
+        await backend.cluster.recount(repeated)
 
-        data = await world.cluster.read(TypedResource(EVENTS, raw), "pod.1", namespace=NAMESPACE)
+        data = await backend.cluster.read(TypedResource(EVENTS, raw), "pod.1", namespace=NAMESPACE)
         event = msgspec.json.decode(data)
         assert (event["count"], event["type"], event["reason"]) == (2, "Warning", "FilteringFailed")
         assert event["involvedObject"]["name"] == "pod"
         assert event["lastTimestamp"] == "2026-11-30T20:01:00Z"
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_a_lease_is_written_by_who_saw_it_last(build: Build) -> None:
+def test_lease_update_requires_the_latest_version(open_backend: OpenBackend) -> None:
     lease = Lease(
         namespace=NAMESPACE, name="office", holder="a", duration_s=15, acquired=WHEN, renewed=WHEN
     )
 
-    async def play(world: World) -> None:
+    async def scenario(backend: Backend) -> None:
         with pytest.raises(NotFoundError, match="office"):
-            await world.cluster.read_lease(NAMESPACE, "office")
-        first = await world.cluster.create_lease(lease)
+            await backend.cluster.read_lease(NAMESPACE, "office")
+        first = await backend.cluster.create_lease(lease)
         with pytest.raises(AlreadyExistsError, match="office"):
-            await world.cluster.create_lease(lease)
-        second = await world.cluster.replace_lease(msgspec.structs.replace(first, renewed=LATER))
+            await backend.cluster.create_lease(lease)
+        second = await backend.cluster.replace_lease(msgspec.structs.replace(first, renewed=LATER))
         with pytest.raises(ConflictError, match="office"):
-            await world.cluster.replace_lease(msgspec.structs.replace(first, holder="b"))
+            await backend.cluster.replace_lease(msgspec.structs.replace(first, holder="b"))
 
-        found = await world.cluster.read_lease(NAMESPACE, "office")
-        assert found == second
-        assert found == msgspec.structs.replace(lease, renewed=LATER, version=second.version)
-        released = msgspec.structs.replace(found, holder="", duration_s=1)
-        assert (await world.cluster.replace_lease(released)).holder == ""
+        stored = await backend.cluster.read_lease(NAMESPACE, "office")
+        assert stored == second
+        assert stored == msgspec.structs.replace(lease, renewed=LATER, version=second.version)
+        released = msgspec.structs.replace(stored, holder="", duration_s=1)
+        assert (await backend.cluster.replace_lease(released)).holder == ""
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_a_lease_is_followed(build: Build) -> None:
+def test_lease_watch_delivers_a_new_lease(open_backend: OpenBackend) -> None:
     lease = Lease(namespace=NAMESPACE, name="followed", holder="a", duration_s=15, renewed=WHEN)
-    seen: asyncio.Queue[InformerEvent[Lease]] = asyncio.Queue(1)
+    events: asyncio.Queue[InformerEvent[Lease]] = asyncio.Queue(1)
 
-    async def play(world: World) -> None:
+    async def scenario(backend: Backend) -> None:
         scope = WatchScope(namespace=NAMESPACE, fields="metadata.name=followed")
-        task = asyncio.create_task(world.cluster.follow(LEASE, seen.put, scope=scope))
-        assert isinstance(await seen.get(), Synced)
+        task = asyncio.create_task(backend.cluster.follow(LEASE, events.put, scope=scope))
+        assert isinstance(await events.get(), Synced)
 
-        first = await world.cluster.create_lease(lease)
-        added = await seen.get()
+        first = await backend.cluster.create_lease(lease)
+        added = await events.get()
 
         assert isinstance(added, Added)
         assert added.record == first
         task.cancel()
         await asyncio.wait([task])
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_texts_are_kept_and_changed_by_who_saw_them_last(build: Build) -> None:
+def test_config_map_patch_requires_the_latest_version(open_backend: OpenBackend) -> None:
     config = ConfigMap(namespace=NAMESPACE, name="texts", data={"a": "1", "b": "2"})
     target = ObjectRef(resource=CONFIG_MAPS, namespace=NAMESPACE, name="texts")
 
-    async def play(world: World) -> None:
+    async def scenario(backend: Backend) -> None:
         with pytest.raises(NotFoundError, match="texts"):
-            await world.cluster.patch_data(target, {"a": "3"})
-        made = await world.cluster.create_config_map(config)
+            await backend.cluster.patch_data(target, {"a": "3"})
+        created = await backend.cluster.create_config_map(config)
         with pytest.raises(AlreadyExistsError, match="texts"):
-            await world.cluster.create_config_map(config)
-        seen = msgspec.structs.replace(target, version=made.version)
-        changed = await world.cluster.patch_data(seen, {"a": None, "c": "ü\n"})
+            await backend.cluster.create_config_map(config)
+        versioned = msgspec.structs.replace(target, version=created.version)
+        changed = await backend.cluster.patch_data(versioned, {"a": None, "c": "ü\n"})
         with pytest.raises(ConflictError, match="texts"):
-            await world.cluster.patch_data(seen, {"a": "4"})
+            await backend.cluster.patch_data(versioned, {"a": "4"})
         with pytest.raises(ConflictError, match="texts"):
-            await world.cluster.patch_data(
+            await backend.cluster.patch_data(
                 msgspec.structs.replace(target, uid="another"), {"a": "4"}
             )
 
-        assert made.data == config.data
+        assert created.data == config.data
         assert changed.data == {"b": "2", "c": "ü\n"}
-        assert (changed.uid, changed.version == made.version) == (made.uid, False)
-        found = await world.cluster.read(CONFIG_MAP, "texts", namespace=NAMESPACE)
-        assert found == changed
+        assert (changed.uid, changed.version == created.version) == (created.uid, False)
+        stored = await backend.cluster.read(CONFIG_MAP, "texts", namespace=NAMESPACE)
+        assert stored == changed
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_a_workload_tells_how_many_pods_it_wants_and_has(build: Build) -> None:
+def test_read_scale_returns_desired_and_current_replicas(open_backend: OpenBackend) -> None:
     labels = {"app": "chat"}
     template = {"metadata": {"labels": labels}, "spec": a_pod("any")["spec"]}
-    made = {
+    manifest = {
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
         "metadata": {"name": "chat"},
@@ -650,27 +650,27 @@ def test_a_workload_tells_how_many_pods_it_wants_and_has(build: Build) -> None:
     target = ObjectRef(resource=STATEFUL_SETS, namespace=NAMESPACE, name="chat")
     starts = TypedResource(STATEFUL_SETS, decode_ordinals_start)
 
-    async def play(world: World) -> None:
+    async def scenario(backend: Backend) -> None:
         with pytest.raises(NotFoundError, match="chat"):
-            await world.cluster.read_scale(target)
-        await world.create(made)
-        await world.cluster.patch_status(target, {"replicas": 3})
+            await backend.cluster.read_scale(target)
+        await backend.create(manifest)
+        await backend.cluster.patch_status(target, {"replicas": 3})
 
-        assert await world.cluster.read_scale(target) == WorkloadScale(wanted=4, current=3)
-        assert await world.cluster.read(starts, "chat", namespace=NAMESPACE) == 5
+        assert await backend.cluster.read_scale(target) == WorkloadScale(desired=4, current=3)
+        assert await backend.cluster.read(starts, "chat", namespace=NAMESPACE) == 5
 
-    played(build, play)
+    run_scenario(open_backend, scenario)
 
 
-def test_kinds_do_not_mix(build: Build) -> None:
-    async def play(world: World) -> None:
-        await world.create(a_node("k-1"))
-        await world.create(a_pod("k-1"))
+def test_objects_of_different_kinds_may_share_a_name(open_backend: OpenBackend) -> None:
+    async def scenario(backend: Backend) -> None:
+        await backend.create(a_node("k-1"))
+        await backend.create(a_pod("k-1"))
 
-        await world.cluster.patch(node_ref("k-1"), MetadataPatch(labels={"of": "node"}))
+        await backend.cluster.patch(node_ref("k-1"), MetadataPatch(labels={"of": "node"}))
 
-        found = await world.cluster.read(TypedResource(NODES, labels_of), "k-1")
-        other = await world.cluster.read(POD_LABELS, "k-1", namespace=NAMESPACE)
-        assert (found.labels.get("of"), other.labels.get("of")) == ("node", None)
+        node = await backend.cluster.read(TypedResource(NODES, labels_of), "k-1")
+        pod = await backend.cluster.read(POD_LABELS, "k-1", namespace=NAMESPACE)
+        assert (node.labels.get("of"), pod.labels.get("of")) == ("node", None)
 
-    played(build, play)
+    run_scenario(open_backend, scenario)

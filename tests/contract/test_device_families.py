@@ -54,7 +54,9 @@ def churn(name):
             yield cluster, pod
             if not cluster.filter(pod).node:
                 cluster.delete(
-                    rng.choice([each.uid for each in cluster.live.holders.all()] or [""])
+                    rng.choice(
+                        [holder.uid for holder in cluster.scheduler.allocations.all()] or [""]
+                    )
                 )
 
 
@@ -62,7 +64,7 @@ def churn(name):
 def test_vectorized_results_equal_exact_placement(name):
     family, rows, outcomes = FAMILIES[name], np.array([0]), set()
     for cluster, pod in churn(name):
-        request, columns = family.ask(pod), cluster.live.ledger.devices[name]
+        request, columns = family.parse_pod_request(pod), cluster.scheduler.ledger.devices[name]
         view, fitting = columns.view(0), 0
         first = family.place(request, view)
         while isinstance(placed := family.place(request, view), Allocation):
@@ -70,13 +72,13 @@ def test_vectorized_results_equal_exact_placement(name):
 
         results, headroom = (
             family.evaluate(request, columns, rows),
-            family.fill(request, columns, rows),
+            family.headroom(request, columns, rows),
         )
 
         assert results.fits[0] or not fitting
         if results.is_exact[0] and not fitting:
             assert not results.fits[0]
-            assert family.refusal(request, results.codes[0]) == first
+            assert family.rejection(request, results.codes[0]) == first
         assert not headroom.is_known[0] or headroom.counts[0] == fitting
         outcomes.add(bool(fitting))
     assert outcomes == {True, False}
@@ -86,16 +88,16 @@ def test_vectorized_results_equal_exact_placement(name):
 def test_allocations_round_trip_never_overcommit_and_are_released(name):
     family = FAMILIES[name]
     for cluster, pod in churn(name):
-        ledger = cluster.live.ledger
+        ledger = cluster.scheduler.ledger
         before = ledger.view(0, name)
 
         if cluster.filter(pod).node:
             after, decoded = ledger.view(0, name), family.decode(cluster.pods[pod.uid])
             assert before != after == before.plus(family.shares(decoded, before.inventory))
-            for device, use in zip(after.inventory.devices, after.uses, strict=True):
-                assert use.slots <= device.slots
-                assert use.memory_mib <= device.memory_mib
-                assert use.cores <= device.cores
+            for device, usage in zip(after.inventory.devices, after.usages, strict=True):
+                assert usage.slots <= device.slots
+                assert usage.memory_mib <= device.memory_mib
+                assert usage.cores <= device.cores
         cluster.delete(pod.uid)
 
         assert ledger.view(0, name) == before
@@ -117,7 +119,7 @@ def test_a_malformed_registration_leaves_other_devices_usable(name):
     node = sample._replace(register=lambda _node: "[null]", capacity=absurd).node("a")
     cluster = cluster_of(replace(node, annotations=node.annotations | nvidia.node("a").annotations))
 
-    assert [cluster.filter(sample.pod("own")).refusals["a"]] == cluster.live.stock.errors("a")
+    assert [cluster.filter(sample.pod("own")).refusals["a"]] == cluster.scheduler.nodes.errors("a")
     assert cluster.filter(nvidia.pod("other")).node == "a"
 
 
@@ -141,7 +143,7 @@ def cli(tmp_path, capsys):
     def call(command, *objects):
         path = tmp_path / "input.yaml"
         path.write_text(
-            "\n---\n".join(each if isinstance(each, str) else json.dumps(each) for each in objects)
+            "\n---\n".join(item if isinstance(item, str) else json.dumps(item) for item in objects)
         )
         run([*command.split(), "-f", str(path)])
         output = capsys.readouterr()
@@ -210,14 +212,14 @@ def test_a_captured_profile_scales_an_empty_group(name, cli):
 
 
 @every_family
-def test_kwok_simulates_a_profile_or_says_that_it_cannot(name, cli):
+def test_kwok_simulates_a_profile_or_rejects_it(name, cli):
     captured = cli("profile capture", SAMPLES[name].node_object("a"), default_device_config())
     (profile,) = decode([InputSource("profile", captured.encode())]).profiles
 
     with suppress(InvalidInputError):
         annotations, _ = encode_registration("b", profile, FAMILIES)
         devices = FAMILIES[name].inventory(Node(name="b", annotations=annotations)).devices
-        assert len({each.id for each in devices if each.is_healthy}) == 8
+        assert len({device.id for device in devices if device.is_healthy}) == 8
 
 
 @every_family
@@ -250,7 +252,7 @@ def test_why_uses_the_rules_and_units_of_the_family(name, size, text, cli):
     ("name", "size", "fitting"),
     [("AMD", {"gpu": 9}, 3), ("AWSNeuron", {"core": 3}, 5), ("kunlun", {"xpu": 3}, 2)],
 )
-def test_without_hami_the_resources_of_stock_plugins_are_only_counted(name, size, fitting, cli):
+def test_without_hami_the_resources_of_vendor_plugins_are_only_counted(name, size, fitting, cli):
     sample = SAMPLES[name]._replace(key="", sizes=[size])
     pods = pending(sample, 6)
     for pod in pods:
@@ -273,7 +275,7 @@ def test_large_nodes_hand_out_every_index_once(name, capacity, size, key):
     patches = [cluster.filter(sample.pod(f"p{index}", size)).patch for index in range(9)]
 
     assert patches.pop() is None
-    indexes = ",".join(each.annotations[key] for each in patches).split(",")
+    indexes = ",".join(patch.annotations[key] for patch in patches).split(",")
     assert sorted(map(int, indexes)) == list(range(16))
 
 
@@ -281,7 +283,9 @@ def test_amd_core_metrics_are_percentages():
     cluster = cluster_of(SAMPLES["AMD"].node("a"))
     cluster.filter(SAMPLES["AMD"].pod("p", {"gpu": 1, "gpucores": 33}))
 
-    lines = asyncio.run(render_device_metrics(cluster.live, cluster.pods)).decode().splitlines()
+    lines = (
+        asyncio.run(render_device_metrics(cluster.scheduler, cluster.pods)).decode().splitlines()
+    )
 
     values = {line.split()[-1] for line in lines if line.startswith("hami") and "_core_" in line}
     assert values == {"0", "33", "100"}

@@ -18,7 +18,7 @@ from tests.support.harness.prometheus import real_prometheus, run_query
 
 MEMBERS: Final = 3
 SUM: Final = Aggregation(operator=AggregationOperator.SUM)
-ASKED: Final = replace(
+WITH_POLICIES: Final = replace(
     SETTINGS,
     built_in=(
         MetricPolicy(name="hpa_rule_cpu", unit="permillage"),
@@ -35,13 +35,13 @@ pytestmark = pytest.mark.e2e
 
 
 def member(index: int) -> ScrapedMember:
-    """Return one member that has used something, at the time that it really is."""
+    """Return a member with some resource usage, on the real wall clock."""
     scraped = ScrapedMember(
-        replace(LEADER, name=f"chat-{index}"), ASKED, calendar=MachineWallClock()
+        replace(LEADER, name=f"chat-{index}"), WITH_POLICIES, wall_clock=MachineWallClock()
     )
-    scraped.hand.passed_s = 10
-    scraped.used.processor, scraped.used.resident = 5.0, 1 << 20
-    scraped.tasks.seen(4)
+    scraped.clock.elapsed_s = 10
+    scraped.usage.processor, scraped.usage.resident = 5.0, 1 << 20
+    scraped.tasks.set_count(4)
     for name, value in (("rooms", 100), ("sent", 7)):
         scraped.observers.add(name, partial(int, value))
     return scraped
@@ -49,14 +49,14 @@ def member(index: int) -> ScrapedMember:
 
 @pytest.fixture(scope="module")
 def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """Where a Prometheus answers that has scraped all members."""
+    """Return the URL of a Prometheus that has scraped all members."""
     program = shutil.which("prometheus")
     if program is None:
         pytest.skip("there is no prometheus on the path")
     folder: Path = tmp_path_factory.mktemp("prometheus")
-    text = "".join(member(index).page() for index in range(MEMBERS))
-    with real_prometheus(program, folder, text) as found:
-        yield found
+    text = "".join(member(index).scrape() for index in range(MEMBERS))
+    with real_prometheus(program, folder, text) as address:
+        yield address
 
 
 @pytest.mark.parametrize(
@@ -69,24 +69,22 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         ("sent", 7 * MEMBERS),
     ],
 )
-def test_the_leader_finds_the_total_the_count_and_the_age(
-    url: str, name: str, total: float
-) -> None:
-    policy = next(each for each in policies(ASKED) if each.name == name)
+def test_leader_query_returns_total_count_and_age(url: str, name: str, total: float) -> None:
+    policy = next(item for item in policies(WITH_POLICIES) if item.name == name)
 
-    found = run_query(url, joint_query(policy, query_config(ASKED)))
+    result = run_query(url, joint_query(policy, query_config(WITH_POLICIES)))
 
-    rows = {each.metric[ROW_LABEL]: float(each.value[1]) for each in found.elements}
+    rows = {row.metric[ROW_LABEL]: float(row.value[1]) for row in result.elements}
     assert rows.keys() == {VALUE_ROW, COUNT_ROW, AGE_ROW}
     assert rows[VALUE_ROW] == total
     assert rows[COUNT_ROW] == MEMBERS
     assert 0 <= rows[AGE_ROW] < 60
 
 
-def test_replicas_and_floor_are_found_by_the_workload(url: str) -> None:
-    matched = '{hpa_target_name="chat",hpa_target_kind="StatefulSet"}'
+def test_replicas_and_floor_can_be_queried_by_workload(url: str) -> None:
+    selector = '{hpa_target_name="chat",hpa_target_kind="StatefulSet"}'
 
-    replicas = run_query(url, f"max(hpa_expect_replicas{matched})").elements
-    floors = run_query(url, f"max(hpa_stateful_index{matched})").elements
+    replicas = run_query(url, f"max(hpa_expect_replicas{selector})").elements
+    floors = run_query(url, f"max(hpa_stateful_index{selector})").elements
 
-    assert [each.value[1] for each in (*replicas, *floors)] == ["5", "1"]
+    assert [row.value[1] for row in (*replicas, *floors)] == ["5", "1"]

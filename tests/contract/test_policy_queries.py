@@ -33,7 +33,7 @@ def url(tmp_path_factory):
     if program is None:
         pytest.skip("there is no prometheus on the path")
     now = MachineWallClock().unix_s()
-    page = [
+    exposition = [
         samples(HEARTBEAT, [now] * 3),
         samples("partial", [90] * 2),
         samples("rooms", [10] * 3, kind="voice"),
@@ -49,35 +49,40 @@ def url(tmp_path_factory):
     ]
     for workload, indexes in (("chat", [1, 2, 3]), ("crashed", [1, 2])):
         pods = {"workload": workload, "member": "instance"}
-        page += [samples("up", [1] * 3, job=job, **pods) for job in ("sidecar", "application")]
-        page += [
+        exposition += [
+            samples("up", [1] * 3, job=job, **pods) for job in ("sidecar", "application")
+        ]
+        exposition += [
             samples(name, indexes, **pods) for name in ("hpa_stateful_index", "hpa_expect_replicas")
         ]
     with real_prometheus(
-        program, tmp_path_factory.mktemp("prometheus"), "".join(page), honor_labels=True
-    ) as found:
-        yield found
+        program, tmp_path_factory.mktemp("prometheus"), "".join(exposition), honor_labels=True
+    ) as address:
+        yield address
 
 
 def verdicts(url, configured, workload="chat"):
     """Return the total or the rejection reason, for scaling up and down."""
-    found = settings(workload={"name": workload, "kind": "", "apiVersion": ""}, policies=configured)
-    (policy,) = policies(found)
+    config = settings(
+        workload={"name": workload, "kind": "", "apiVersion": ""}, policies=configured
+    )
+    (policy,) = policies(config)
 
     async def query():
         async with PrometheusClient(PrometheusConfig(url=url, timeout_s=20.5)) as client:
             return await client.answer(
-                joint_query(policy, replace(query_config(found), namespace="my-staging"))
+                joint_query(policy, replace(query_config(config), namespace="my-staging"))
             )
 
-    answer = asyncio.run(query())
-    judged = validate_result(
+    result = asyncio.run(query())
+    values = validate_result(
         policy,
-        answer,
+        result,
         ValidityContext(now_ms=int(MachineWallClock().unix_s() * 1000), members_expected=3),
     )
     return tuple(
-        each.label if isinstance(each, UnknownValue) else each for each in (judged.up, judged.down)
+        value.label if isinstance(value, UnknownValue) else value
+        for value in (values.up, values.down)
     )
 
 
@@ -116,7 +121,7 @@ def test_fresh_members_justify_a_scale_up_while_one_is_stale(url):
 def test_alerts_ignore_unrelated_targets_and_second_ports(url, scope, expected):
     firing = {
         alert.name.removeprefix("SpringtideReplicas"): [
-            each.metric.get("hpa_target_name") for each in run_query(url, alert.expression).elements
+            row.metric.get("hpa_target_name") for row in run_query(url, alert.expression).elements
         ]
         for alert in alerts(scope)
     }

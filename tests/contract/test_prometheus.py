@@ -28,28 +28,28 @@ from tests.support.harness.adapter import EXPECTED, E
 from tests.support.harness.polling import eventually
 from tests.support.harness.prometheus import real_prometheus, run_query
 
-PAGE: Final = """
+EXPOSITION: Final = """
 hpa_expect_replicas{k8s_namespace_name="game",hpa_target_name="chat",pod="chat-0"} 8
 hpa_expect_replicas{k8s_namespace_name="game",hpa_target_name="chat",pod="chat-1"} 10.5
 hpa_expect_replicas{k8s_namespace_name="game",hpa_target_name="lobby",pod="lobby-0"} NaN
 hpa_expect_replicas{k8s_namespace_name="game",pod="stray-0"} 3
 """
-TWICE: Final = (
+SECOND_NAME: Final = (
     'hpa_expect_replicas_count{k8s_namespace_name="game",hpa_target_name="chat",pod="chat-0"} 8\n'
 )
 
 Start = Callable[[str], str]
-"""Takes what pods export, and returns where Prometheus answers about it."""
+"""Takes what pods export, and returns the URL of a Prometheus that has scraped it."""
 
 
 @contextmanager
-def standin(text: str) -> Iterator[str]:
-    """Run the stand-in with the samples of a page."""
+def fake_prometheus(text: str) -> Iterator[str]:
+    """Run the fake with the samples of an exposition."""
     api = FakePrometheus()
     for line in text.strip().splitlines():
         name, _, rest = line.partition("{")
         labels, _, value = rest.partition("} ")
-        pairs = dict(each.split("=") for each in labels.split(","))
+        pairs = dict(pair.split("=") for pair in labels.split(","))
         bare = {key: quoted.strip('"') for key, quoted in pairs.items()}
         api.put(name, value, age_s=0.0, instance="x", job="pods", **bare)
     with prometheus(api):
@@ -58,78 +58,80 @@ def standin(text: str) -> Iterator[str]:
 
 @pytest.fixture(params=["standin", pytest.param("real", marks=pytest.mark.e2e)])
 def start(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Start]:
-    """What starts one of the two."""
+    """Return a function that starts the fake or the real Prometheus."""
     program = shutil.which("prometheus")
     if request.param == "real" and program is None:
         pytest.skip("there is no prometheus on the path")
     with ExitStack() as stack:
         yield lambda text: stack.enter_context(
-            standin(text)
+            fake_prometheus(text)
             if request.param == "standin"
             else real_prometheus(program or "", tmp_path, text)
         )
 
 
 def table(url: str) -> SampleTable:
-    """Return the table of what is expected."""
+    """Return the sample table of the expected-replicas metric."""
     steps = build_table_from_vector(
         EXPECTED,
         run_query(url, metric_query(EXPECTED)),
         unix_s=MachineWallClock().unix_s(),
-        seen_s=MachineClock().monotonic_s(),
+        fetched_s=MachineClock().monotonic_s(),
     )
     while True:
         try:
             next(steps)
         except StopIteration as done:
-            made: SampleTable = done.value
-            return made
+            result: SampleTable = done.value
+            return result
 
 
-def test_one_query_has_the_samples_of_all_workloads_and_when_they_were_taken(start: Start) -> None:
-    found = table(start(PAGE))
+def test_one_query_returns_samples_and_timestamps_of_all_workloads(start: Start) -> None:
+    result = table(start(EXPOSITION))
 
     values = {
-        place: sorted(each.text for each in samples) for place, samples in found.samples.items()
+        key: sorted(sample.text for sample in samples) for key, samples in result.samples.items()
     }
     assert values == {("game", "chat"): ["10.5", "8"], ("game", "lobby"): ["NaN"]}
-    assert found.names == (E,)
-    ages = [found.unix_s - each.unix_s for samples in found.samples.values() for each in samples]
+    assert result.names == (E,)
+    ages = [
+        result.unix_s - sample.unix_s for samples in result.samples.values() for sample in samples
+    ]
     assert all(-1 <= age <= 30 for age in ages)
-    assert abs(found.unix_s - time.time_ns() / 1e9) < 30
+    assert abs(result.unix_s - time.time_ns() / 1e9) < 30
 
 
-def test_a_metric_by_two_names_is_seen_to_have_both(start: Start) -> None:
-    url = start(PAGE + TWICE)
+def test_metric_exported_under_two_names_reports_both(start: Start) -> None:
+    url = start(EXPOSITION + SECOND_NAME)
 
-    found = eventually(lambda: table(url).names, lambda names: len(names) > 1)
+    metric_names = eventually(lambda: table(url).names, lambda names: len(names) > 1)
 
-    assert found == (E, f"{E}_count")
+    assert metric_names == (E, f"{E}_count")
 
 
-def test_a_query_of_one_workload_has_its_samples_alone(start: Start) -> None:
+def test_workload_query_returns_only_its_samples(start: Start) -> None:
     matchers = (LabelMatcher(label="hpa_target_name", value="chat"),)
 
-    found = run_query(start(PAGE), series_query((E, f"{E}_count"), matchers)).elements
+    rows = run_query(start(EXPOSITION), series_query((E, f"{E}_count"), matchers)).elements
 
-    values = [each.value[1] for each in found if TIMESTAMP_LABEL not in each.metric]
+    values = [row.value[1] for row in rows if TIMESTAMP_LABEL not in row.metric]
     assert sorted(values) == ["10.5", "8"]
-    assert {each.metric["hpa_target_name"] for each in found} == {"chat"}
-    assert len(found) == 4
+    assert {row.metric["hpa_target_name"] for row in rows} == {"chat"}
+    assert len(rows) == 4
 
 
-def test_nothing_is_nothing(start: Start) -> None:
-    url = start(PAGE)
+def test_query_without_matches_returns_an_empty_vector(start: Start) -> None:
+    url = start(EXPOSITION)
 
-    found = run_query(
+    result = run_query(
         url, 'nothing{a!=""} or label_replace(timestamp(nothing{a!=""}), "b", "c", "", "")'
     )
 
-    assert found.elements == []
+    assert result.elements == []
 
 
 @pytest.mark.parametrize(
-    ("reply", "fault", "word"),
+    ("reply", "error_type", "message"),
     [
         (PromReply(status=422, body=b'{"status":"error","errorType":"execution","error":"many"}'), QueryRejectedError, "execution"),
         (PromReply(status=400, body=b'{"status":"error","errorType":"bad_data","error":"x"}'), QueryRejectedError, "bad_data"),
@@ -145,13 +147,15 @@ def test_nothing_is_nothing(start: Start) -> None:
         ),
     ],
 )  # fmt: skip
-def test_what_is_no_answer_is_told(reply: PromReply, fault: type[Exception], word: str) -> None:
+def test_error_and_malformed_responses_raise(
+    reply: PromReply, error_type: type[Exception], message: str
+) -> None:
     api = FakePrometheus()
     api.fails_with = reply
-    with prometheus(api), pytest.raises(fault) as told:
+    with prometheus(api), pytest.raises(error_type) as raised:
         run_query(api.url, "x")
 
-    assert word in str(told.value)
+    assert message in str(raised.value)
 
 
 def test_a_scalar_is_one_value_without_labels() -> None:
@@ -161,11 +165,11 @@ def test_a_scalar_is_one_value_without_labels() -> None:
     )
 
     with prometheus(api):
-        (found,) = run_query(api.url, "3").elements
+        (element,) = run_query(api.url, "3").elements
 
-    assert (found.metric, found.value) == ({}, (1.5, "3"))
+    assert (element.metric, element.value) == ({}, (1.5, "3"))
 
 
-def test_nobody_there_is_told() -> None:
+def test_unreachable_prometheus_raises() -> None:
     with pytest.raises(PrometheusUnreachableError):
         run_query("http://127.0.0.1:9", "x")

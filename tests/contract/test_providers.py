@@ -42,13 +42,13 @@ class Driver:
     """Calls a provider synchronously, and lists before each write as the autoscaler does."""
 
     def __init__(self, loop, cluster, plane, settings, files):
-        self.run, self.warnings, self._plane = loop.done, [], plane
+        self.run, self.warnings, self._plane = loop.run, [], plane
         self._open = lambda: open_provider(settings, cluster, files, self._log)
         self._stack = AsyncExitStack()
         self.restart()
 
-    def _log(self, _event, **facts):
-        self.warnings.append(facts["message"])
+    def _log(self, _event, **fields):
+        self.warnings.append(fields["message"])
 
     def restart(self):
         self.close()
@@ -58,10 +58,10 @@ class Driver:
         self.run(self._stack.aclose())
 
     def nodes(self):
-        found = by_name(self._plane, NODES) if self._plane else {}
+        objects = by_name(self._plane, NODES) if self._plane else {}
         return {
-            key: decode_node(json.dumps(each).encode(), DecodeCache())
-            for key, each in found.items()
+            key: decode_node(json.dumps(node).encode(), DecodeCache())
+            for key, node in objects.items()
         }
 
     def groups(self):
@@ -79,22 +79,22 @@ class Driver:
         self.run(self.provider.protect(self.nodes(), names))
 
     def running(self):
-        found = self.group().instances
-        return sorted(each.id for each in found if each.state is InstanceState.RUNNING)
+        instances = self.group().instances
+        return sorted(item.id for item in instances if item.state is InstanceState.RUNNING)
 
     def launch(self, count):
         self.call("increase_size", count)
-        eventually(self.running, lambda found: len(found) == count)
+        eventually(self.running, lambda ids: len(ids) == count)
         # A MachinePool cannot scale down until each of its instances has a Machine.
-        eventually(self.group, lambda found: found.group.min_size == 0)
-        return eventually(self.running, lambda found: len(found) == count)
+        eventually(self.group, lambda group: group.group.min_size == 0)
+        return eventually(self.running, lambda ids: len(ids) == count)
 
 
 @pytest.fixture(scope="module")
 def plane(tmp_path_factory):
-    with control_plane(assets() or pytest.skip(MISSING), tmp_path_factory.mktemp("plane")) as found:
-        start_kwok(found)
-        yield found
+    with control_plane(assets() or pytest.skip(MISSING), tmp_path_factory.mktemp("plane")) as plane:
+        start_kwok(plane)
+        yield plane
 
 
 @pytest.fixture(scope="module")
@@ -125,9 +125,9 @@ def connect():
                 loop, cluster = stack.enter_context(BackgroundLoop()), None
             # A dry run starts no background task, which could not outlive one call of the loop.
             settings = ProviderSettings(name=provider, is_dry_run=True, **flags)
-            found = Driver(loop, cluster, plane, settings, decoded(node_groups(*groups)))
-            stack.callback(found.close)
-            return found
+            created = Driver(loop, cluster, plane, settings, decoded(node_groups(*groups)))
+            stack.callback(created.close)
+            return created
 
         yield driver
 
@@ -189,7 +189,7 @@ def driver(request):
 
 
 def providers(*names):
-    cases = [pytest.param(each, marks=() if each == "externalgrpc" else e2e) for each in names]
+    cases = [pytest.param(name, marks=() if name == "externalgrpc" else e2e) for name in names]
     return pytest.mark.parametrize("driver", cases, indirect=True)
 
 
@@ -230,7 +230,9 @@ def test_only_the_named_instance_is_ever_deleted(driver):
     at_minimum = replace(group, group=replace(group.group, min_size=2))
     with pytest.raises(ProviderError, match="needs 2"):
         driver.run(driver.provider.delete_instances(at_minimum, [first]))
-    eventually(driver.group, lambda found: {each.id for each in found.instances} == {first, last})
+    eventually(
+        driver.group, lambda current: {item.id for item in current.instances} == {first, last}
+    )
 
 
 @providers("externalgrpc", "aws", "placeholder")
@@ -262,10 +264,10 @@ def test_aws_reports_a_stock_out_but_not_that_of_an_earlier_request(aws):
     aws.cloud.failures.append("We currently do not have sufficient g5.12xlarge capacity")
 
     failed = aws.group().instances
-    aws.call("delete_instances", [each.id for each in failed])
+    aws.call("delete_instances", [item.id for item in failed])
     aws.call("increase_size", 1)
 
-    assert [each.failure.is_out_of_resources for each in failed] == [True, True]
+    assert [item.failure.is_out_of_resources for item in failed] == [True, True]
     assert (aws.group().target, aws.group().instances) == (1, ())
 
 
@@ -280,11 +282,11 @@ def test_aws_reads_template_tags_and_reports_unusable_groups(connect):
         create_auto_scaling_group("tagged", tags, max_size=5)
         create_auto_scaling_group("broken", {f"{TAG}taint/gpu": "yes"}, max_size=5)
         driver = connect("aws", nodes=("1:9:tagged", "0:1:broken", "0:1:absent"))
-        found = driver.group()
+        tagged = driver.group()
 
-    template = found.group.template
+    template = tagged.group.template
     capacity = {key: str(amount) for key, amount in template.capacity}
-    assert (found.group.min_size, found.group.max_size, found.options.unneeded_s) == (1, 5, 90)
+    assert (tagged.group.min_size, tagged.group.max_size, tagged.options.unneeded_s) == (1, 5, 90)
     assert template.taints == (Taint(key="nvidia.com/gpu", value="present", effect="NoSchedule"),)
     assert (capacity["nvidia.com/gpu"], capacity["ephemeral-storage"]) == ("4", "200Gi")
     for warning, part in zip(driver.warnings, ("absent", "taint/gpu", "0:5"), strict=True):
@@ -300,12 +302,12 @@ def test_grpc_reads_failures_and_the_options_of_new_and_old_servers(externalgrpc
         "NodeGroupTemplateNodeInfo": grpc.StatusCode.UNIMPLEMENTED,
     }
 
-    found = externalgrpc.group()
+    group = externalgrpc.group()
 
     failure = ScaleUpFailure(code="QUOTA", message="no GPUs", is_out_of_resources=True)
-    assert [(each.state, each.failure) for each in found.instances] == [("Creating", failure)]
-    assert found.options == GroupOptions(unneeded_s=90)
-    assert (found.group.is_zero_or_max, found.group.template) == (True, None)
+    assert [(item.state, item.failure) for item in group.instances] == [("Creating", failure)]
+    assert group.options == GroupOptions(unneeded_s=90)
+    assert (group.group.is_zero_or_max, group.group.template) == (True, None)
 
 
 @pytest.mark.parametrize("response", [grpc.StatusCode.UNKNOWN, b"\xff"])
@@ -338,7 +340,7 @@ def test_grpc_reads_a_template_that_kubernetes_serialized(externalgrpc, plane, n
             "allocatable": {"cpu": "7500m", "memory": "1Gi", "pods": "9"},
         },
     }
-    wanted = decode_node(json.dumps(plane.create(NODES, node)).encode(), DecodeCache())
+    expected = decode_node(json.dumps(plane.create(NODES, node)).encode(), DecodeCache())
     headers = {
         "Authorization": "Bearer admin-token",
         "Accept": "application/vnd.kubernetes.protobuf",
@@ -350,7 +352,7 @@ def test_grpc_reads_a_template_that_kubernetes_serialized(externalgrpc, plane, n
     for number in (1, 2):
         externalgrpc.cloud.responses["NodeGroupTemplateNodeInfo"] = field(number, serialized)
         template = externalgrpc.group().group.template
-        assert replace(template, name=name, uid=wanted.uid, created=wanted.created) == wanted
+        assert replace(template, name=name, uid=expected.uid, created=expected.created) == expected
 
 
 @e2e
@@ -364,12 +366,12 @@ def test_cluster_api_ignores_the_mark_of_an_interrupted_deletion(machine_deploym
     machine_deployment.call("delete_instances", [chosen])
 
     assert mark.keys().isdisjoint(annotations(plane, path))
-    eventually(machine_deployment.group, lambda found: [i.id for i in found.instances] == [marked])
+    eventually(machine_deployment.group, lambda group: [i.id for i in group.instances] == [marked])
 
 
 @e2e
 def test_cluster_api_does_not_mix_clusters(connect, capi_plane, name):
-    specs = [create_group(capi_plane, "MachineDeployment", name + each, L4) for each in "ab"]
+    specs = [create_group(capi_plane, "MachineDeployment", name + suffix, L4) for suffix in "ab"]
     merge(capi_plane, f"{CORE}/machinedeployments/{name}b", {"spec": {"clusterName": "other"}})
     assert connect("clusterapi", capi_plane, auto_discovery=specs).group().name.endswith("a")
 
@@ -394,7 +396,7 @@ def test_karpenter_reports_a_stock_out(connect, karpenter_plane, name):
     driver = connect("karpenter", karpenter_plane, node_group(name, labels))
     driver.call("increase_size", 1)
 
-    failed = eventually(lambda: driver.group().instances[0], lambda found: found.failure)
+    failed = eventually(lambda: driver.group().instances[0], lambda instance: instance.failure)
     driver.call("delete_instances", [failed.id])
 
     assert failed.failure.is_out_of_resources
@@ -402,7 +404,7 @@ def test_karpenter_reports_a_stock_out(connect, karpenter_plane, name):
 
 
 @e2e
-def test_karpenter_keeps_claims_that_are_not_ours(karpenter, plane, name):
+def test_karpenter_keeps_claims_that_it_did_not_create(karpenter, plane, name):
     ids = karpenter.launch(1)
     (claim,) = by_name(plane, f"{CLAIMS}?labelSelector=karpenter.sh/nodepool={name}")
     disowned = {"labels": {"springtide.io/capacity-request": None}}
@@ -417,7 +419,7 @@ def add_node(plane, group, suffix, **metadata):
     name = f"{group}-{suffix}"
     metadata |= {"name": name, "labels": L4 | {"test": group, "kubernetes.io/hostname": name}}
     plane.create(NODES, {"metadata": metadata, "spec": {"providerID": f"other://{name}"}})
-    eventually(lambda: plane.ask("GET", f"{NODES}/{name}")["status"].get("conditions"), bool)
+    eventually(lambda: plane.request("GET", f"{NODES}/{name}")["status"].get("conditions"), bool)
     return name
 
 
@@ -427,23 +429,23 @@ def test_placeholders_count_once_and_stay_until_each_has_its_own_node(placeholde
     add_node(plane, name, "old")
     placeholder.call("increase_size", 2)
 
-    for pod, left in zip(by_name(plane, pods), (2, 0), strict=True):
-        node = add_node(plane, name, left)
+    for pod, remaining in zip(by_name(plane, pods), (2, 0), strict=True):
+        node = add_node(plane, name, remaining)
         assert placeholder.group().target == 3
         plane.create(f"{pods}/{pod}/binding", {"metadata": {"name": pod}, "target": {"name": node}})
         placeholder.restart()
         placeholder.protect()
-        assert (placeholder.group().target, len(by_name(plane, pods))) == (3, left)
+        assert (placeholder.group().target, len(by_name(plane, pods))) == (3, remaining)
 
 
 @e2e
 def test_only_our_own_protection_is_removed_after_a_restart(placeholder, plane, name):
     disabled = {"cluster-autoscaler.kubernetes.io/scale-down-disabled": "true"}
-    ours, theirs = add_node(plane, name, "a"), add_node(plane, name, "b", annotations=disabled)
-    placeholder.protect(ours, theirs)
-    assert disabled.items() <= annotations(plane, f"{NODES}/{ours}").items()
+    managed, foreign = add_node(plane, name, "a"), add_node(plane, name, "b", annotations=disabled)
+    placeholder.protect(managed, foreign)
+    assert disabled.items() <= annotations(plane, f"{NODES}/{managed}").items()
 
     placeholder.restart()
     placeholder.protect()
 
-    assert [annotations(plane, f"{NODES}/{each}") for each in (ours, theirs)] == [{}, disabled]
+    assert [annotations(plane, f"{NODES}/{node}") for node in (managed, foreign)] == [{}, disabled]

@@ -12,11 +12,11 @@ import pytest
 
 
 def run_python(program, *arguments):
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", program, *arguments], capture_output=True, text=True, check=False
     )
-    assert done.returncode == 0, done.stderr
-    return done
+    assert result.returncode == 0, result.stderr
+    return result
 
 
 def test_every_released_name_resolves():
@@ -42,11 +42,11 @@ for line in open(sys.argv[1]):
     ],
 )
 def test_an_old_name_is_the_same_object_and_warns_at_the_callers_line(old, new):
-    done = run_python(f"from springtide.{old} as a\nfrom springtide.{new} as b\nprint(a is b)")
+    result = run_python(f"from springtide.{old} as a\nfrom springtide.{new} as b\nprint(a is b)")
 
-    assert done.stdout == "True\n"
-    assert "<string>:1: DeprecationWarning" in done.stderr
-    assert "<string>:2" not in done.stderr
+    assert result.stdout == "True\n"
+    assert "<string>:1: DeprecationWarning" in result.stderr
+    assert "<string>:2" not in result.stderr
 
 
 def test_patching_through_an_old_path_reaches_the_new_module():

@@ -9,11 +9,11 @@ from tests.support.harness.stores import (
     ScenarioRunner,
     StoreBackend,
     acquire_lock,
+    duplicate_events,
     member,
     names,
     overwrite_status,
     record,
-    repeats,
     status,
     watching,
 )
@@ -21,97 +21,97 @@ from tests.support.harness.stores import (
 AT_ONCE_S = 1.0
 
 
-def test_who_follows_is_told_all_that_there_is_and_that_it_is_so(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        async with watching(site, await site.store("chat-0")) as heard:
-            await heard.hears(Confirmed)
+def test_watch_delivers_the_initial_state_and_a_confirmation(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        async with watching(backend, await backend.store("chat-0")) as events:
+            await events.wait_for(Confirmed)
 
-            assert heard.all(StatusRead) == [StatusRead(status=None)]
-            assert heard.all(RecordsRead) == [RecordsRead({})]
-            assert heard.all(LockRead) == [FREE]
-            assert heard.all(MembersRead)
-            assert isinstance(heard.told[0], StatusRead)
+            assert events.all(StatusRead) == [StatusRead(status=None)]
+            assert events.all(RecordsRead) == [RecordsRead({})]
+            assert events.all(LockRead) == [FREE]
+            assert events.all(MembersRead)
+            assert isinstance(events.received[0], StatusRead)
 
-    play(scene)
-
-
-def test_what_was_told_is_confirmed_again_without_being_told_again(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        async with watching(site, await site.store("chat-0")) as heard:
-            await heard.hears(Confirmed)
-            mark = heard.mark
-            await asyncio.sleep(2.5 * site.traits.confirm_s)
-
-            assert {type(each) for each in heard.told[mark:]} == {Confirmed}
-            assert len(heard.told[mark:]) >= 2
-
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_nothing_is_told_twice(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with watching(site, a) as heard, watching(site, b):
+def test_unchanged_state_is_reconfirmed_without_being_resent(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        async with watching(backend, await backend.store("chat-0")) as events:
+            await events.wait_for(Confirmed)
+            mark = events.mark
+            await asyncio.sleep(2.5 * backend.traits.confirm_s)
+
+            assert {type(event) for event in events.received[mark:]} == {Confirmed}
+            assert len(events.received[mark:]) >= 2
+
+    run_scenario(scenario)
+
+
+def test_watch_delivers_no_duplicate_events(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
+        async with watching(backend, a) as events, watching(backend, b):
             await b.join(member("chat-1"))
-            lock = await acquire_lock(site, b)
+            lock = await acquire_lock(backend, b)
             for generation in range(1, 5):
                 await overwrite_status(b, lock.token, status(generation, generation))
             await b.put_record(2, record("chat-1"))
             await b.join(member("chat-1", labels=LABELS))
-            await heard.settles(RecordsRead, lambda read: 2 in read.records)
-            await heard.settles(
-                MembersRead, lambda read: any(each.labels == LABELS for each in read.members)
+            await events.wait_for_latest(RecordsRead, lambda read: 2 in read.records)
+            await events.wait_for_latest(
+                MembersRead, lambda read: any(m.labels == LABELS for m in read.members)
             )
-            await heard.settles(StatusRead, lambda read: read.status == status(4, 4))
+            await events.wait_for_latest(StatusRead, lambda read: read.status == status(4, 4))
 
-            revisions = [each.revision for each in heard.all(StatusRead)]
-            assert repeats(heard) == []
+            revisions = [event.revision for event in events.all(StatusRead)]
+            assert duplicate_events(events) == []
             assert revisions == sorted(revisions)
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_follower_that_is_cancelled_ends_at_once_and_tells_nothing_more(
-    play: ScenarioRunner,
+def test_cancelled_watch_ends_at_once_and_delivers_no_more_events(
+    run_scenario: ScenarioRunner,
 ) -> None:
-    async def scene(site: StoreBackend) -> None:
-        store, other = await site.store("chat-0"), await site.store("chat-1")
-        async with watching(site, store) as heard:
-            await heard.hears(Confirmed)
-            began_s = asyncio.get_running_loop().time()
-        took_s = asyncio.get_running_loop().time() - began_s
-        mark = heard.mark
+    async def scenario(backend: StoreBackend) -> None:
+        store, other = await backend.store("chat-0"), await backend.store("chat-1")
+        async with watching(backend, store) as events:
+            await events.wait_for(Confirmed)
+            started_s = asyncio.get_running_loop().time()
+        took_s = asyncio.get_running_loop().time() - started_s
+        mark = events.mark
         await other.put_record(1, record("chat-1"))
         await asyncio.sleep(AT_ONCE_S)
 
         assert took_s < AT_ONCE_S
-        assert heard.mark == mark
+        assert events.mark == mark
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_member_is_seen_by_others_with_its_labels(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with watching(site, a) as heard, watching(site, b):
+def test_a_member_is_seen_by_others_with_its_labels(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
+        async with watching(backend, a) as events, watching(backend, b):
             await a.join(member("chat-0"))
             await b.join(member("chat-1", labels=LABELS, is_target=True))
-            seen = await heard.settles(
+            event = await events.wait_for_latest(
                 MembersRead, lambda read: names(read) == ["chat-0", "chat-1"]
             )
 
-            assert seen.members[1].labels == LABELS
-            assert seen.members[1].is_target
-            assert not seen.members[1].is_ready
-            assert seen.members[1].is_alive
-            assert seen.members[1].target == "chat"
+            assert event.members[1].labels == LABELS
+            assert event.members[1].is_target
+            assert not event.members[1].is_ready
+            assert event.members[1].is_alive
+            assert event.members[1].target == "chat"
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_all_that_a_member_says_of_itself_is_seen(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        said = member(
+def test_all_member_fields_are_visible_to_peers(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        joined = member(
             "chat-3",
             has_ordinal=True,
             index=4,
@@ -121,107 +121,111 @@ def test_all_that_a_member_says_of_itself_is_seen(play: ScenarioRunner) -> None:
             is_target=True,
             is_ready=True,
         )
-        a, b = await site.store("chat-0"), await site.store("chat-3")
-        async with watching(site, a) as heard, watching(site, b):
-            await b.join(said)
-            seen = await heard.settles(MembersRead, lambda read: "chat-3" in names(read))
+        a, b = await backend.store("chat-0"), await backend.store("chat-3")
+        async with watching(backend, a) as events, watching(backend, b):
+            await b.join(joined)
+            event = await events.wait_for_latest(MembersRead, lambda read: "chat-3" in names(read))
 
-            (there,) = [each for each in seen.members if each.name == "chat-3"]
-            for fact in ("id", "index", "boot", "address", "is_target", "is_ready", "has_ordinal"):
-                assert getattr(there, fact) == getattr(said, fact), fact
+            (observed,) = [m for m in event.members if m.name == "chat-3"]
+            for field in ("id", "index", "boot", "address", "is_target", "is_ready", "has_ordinal"):
+                assert getattr(observed, field) == getattr(joined, field), field
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_labels_that_change_are_seen_and_those_that_do_not_are_not_written_again(
-    play: ScenarioRunner,
+def test_join_writes_only_when_labels_change(
+    run_scenario: ScenarioRunner,
 ) -> None:
     """Covers R-29."""
 
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with watching(site, a) as heard, watching(site, b):
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
+        async with watching(backend, a) as events, watching(backend, b):
             await b.join(member("chat-1"))
-            await heard.settles(MembersRead, lambda read: "chat-1" in names(read))
-            before = await site.writes()
+            await events.wait_for_latest(MembersRead, lambda read: "chat-1" in names(read))
+            before = await backend.writes()
             await b.join(member("chat-1"))
-            between = await site.writes()
+            between = await backend.writes()
             await b.join(member("chat-1", is_ready=True))
-            await heard.settles(
-                MembersRead, lambda read: any(each.is_ready for each in read.members)
+            await events.wait_for_latest(
+                MembersRead, lambda read: any(m.is_ready for m in read.members)
             )
 
             assert between == before
-            assert await site.writes() > between
+            assert await backend.writes() > between
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_member_that_leaves_is_not_seen_any_more(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with watching(site, a) as heard, watching(site, b):
+def test_member_that_leaves_is_no_longer_ready(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
+        async with watching(backend, a) as events, watching(backend, b):
             await b.join(member("chat-1", is_ready=True))
-            await heard.settles(MembersRead, lambda read: any(e.is_ready for e in read.members))
+            await events.wait_for_latest(
+                MembersRead, lambda read: any(e.is_ready for e in read.members)
+            )
             await b.leave()
 
-            await heard.settles(MembersRead, lambda read: not any(e.is_ready for e in read.members))
+            await events.wait_for_latest(
+                MembersRead, lambda read: not any(e.is_ready for e in read.members)
+            )
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_run_of_a_member_that_leaves_late_does_not_take_the_next_one_along(
-    play: ScenarioRunner,
+def test_late_leave_of_an_old_boot_keeps_the_new_boot_registered(
+    run_scenario: ScenarioRunner,
 ) -> None:
-    async def scene(site: StoreBackend) -> None:
-        watcher = await site.store("chat-0")
-        old, new = await site.store("chat-1"), await site.store("chat-1")
-        async with watching(site, watcher) as heard:
-            async with watching(site, old):
+    async def scenario(backend: StoreBackend) -> None:
+        watcher = await backend.store("chat-0")
+        old, new = await backend.store("chat-1"), await backend.store("chat-1")
+        async with watching(backend, watcher) as events:
+            async with watching(backend, old):
                 await old.join(member("chat-1", boot="first"))
-                await heard.settles(MembersRead, lambda read: "chat-1" in names(read))
-            async with watching(site, new):
+                await events.wait_for_latest(MembersRead, lambda read: "chat-1" in names(read))
+            async with watching(backend, new):
                 await new.join(member("chat-1", boot="second"))
-                await heard.settles(
+                await events.wait_for_latest(
                     MembersRead, lambda read: [e.boot for e in read.members if e.id] == ["second"]
                 )
                 await old.leave()
-                await asyncio.sleep(2 * site.traits.member_ttl_s)
+                await asyncio.sleep(2 * backend.traits.member_ttl_s)
 
-                (there,) = [e for e in heard.all(MembersRead)[-1].members if e.id]
-                assert there.boot == "second"
+                (observed,) = [e for e in events.all(MembersRead)[-1].members if e.id]
+                assert observed.boot == "second"
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_member_that_dies_is_gone_while_its_record_stays(play: ScenarioRunner) -> None:
+def test_crashed_member_expires_but_its_record_stays(run_scenario: ScenarioRunner) -> None:
     """F-14: no lease takes the record along."""
 
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with watching(site, a) as heard:
-            async with watching(site, b):
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
+        async with watching(backend, a) as events:
+            async with watching(backend, b):
                 await b.join(member("chat-1", is_ready=True))
                 await b.put_record(2, record("chat-1"))
-                await heard.settles(MembersRead, lambda read: "chat-1" in names(read))
-                await heard.settles(RecordsRead, lambda read: 2 in read.records)
-            await site.kill("chat-1")
-            await heard.settles(MembersRead, lambda read: "chat-1" not in names(read))
+                await events.wait_for_latest(MembersRead, lambda read: "chat-1" in names(read))
+                await events.wait_for_latest(RecordsRead, lambda read: 2 in read.records)
+            await backend.kill("chat-1")
+            await events.wait_for_latest(MembersRead, lambda read: "chat-1" not in names(read))
 
-            assert heard.all(RecordsRead)[-1].records == {2: record("chat-1")}
+            assert events.all(RecordsRead)[-1].records == {2: record("chat-1")}
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_member_lives_as_long_as_it_follows(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with watching(site, a) as heard, watching(site, b):
+def test_member_stays_registered_while_it_watches(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
+        async with watching(backend, a) as events, watching(backend, b):
             await b.join(member("chat-1"))
-            await heard.settles(MembersRead, lambda read: "chat-1" in names(read))
-            mark = heard.mark
-            await asyncio.sleep(2.5 * site.traits.member_ttl_s)
+            await events.wait_for_latest(MembersRead, lambda read: "chat-1" in names(read))
+            mark = events.mark
+            await asyncio.sleep(2.5 * backend.traits.member_ttl_s)
 
-            assert heard.all(MembersRead, since=mark) == []
+            assert events.all(MembersRead, since=mark) == []
 
-    play(scene)
+    run_scenario(scenario)

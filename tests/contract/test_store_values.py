@@ -14,7 +14,7 @@ from springtide.replicas.store import (
     StoreUnreachableError,
     ValuesRead,
 )
-from tests.support.harness.stores import ScenarioRunner, StoreBackend, repeats, watching
+from tests.support.harness.stores import ScenarioRunner, StoreBackend, duplicate_events, watching
 
 ROOMS = ValueFolder(name="rooms")
 SIBLING = ValueFolder(name="rooms2")
@@ -27,110 +27,115 @@ def texts(read: ValuesRead, folder: ValueFolder = ROOMS) -> dict[str, str] | Non
     return read.values.get(folder)
 
 
-def test_nothing_is_told_of_values_that_nobody_looks_at(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
-        async with watching(site, a) as heard:
+def test_unwatched_values_emit_no_events(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
+        async with watching(backend, a) as events:
             await b.put_value(LIMIT, "8")
-            await heard.hears(Confirmed)
+            await events.wait_for(Confirmed)
 
-            assert heard.all(ValuesRead) == []
+            assert events.all(ValuesRead) == []
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_values_are_seen_by_others_with_what_was_there_before(play: ScenarioRunner) -> None:
+def test_watchers_see_existing_and_new_values(run_scenario: ScenarioRunner) -> None:
     """Covers R-51. What is returned is a revision, and later ones are larger."""
 
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
         first = await b.put_value(ValueKey(ROOMS), "whole")
-        async with watching(site, a) as heard:
-            await heard.hears(Confirmed)
+        async with watching(backend, a) as events:
+            await events.wait_for(Confirmed)
             a.look_at({ROOMS})
-            await heard.settles(ValuesRead, lambda read: texts(read) == {"": "whole"})
+            await events.wait_for_latest(ValuesRead, lambda read: texts(read) == {"": "whole"})
             second = await b.put_value(LIMIT, "8 of 10_ä\n")
-            await heard.settles(
+            await events.wait_for_latest(
                 ValuesRead, lambda read: texts(read) == {"": "whole", "eu/limit": "8 of 10_ä\n"}
             )
 
             assert 0 < first < second
-            assert repeats(heard) == []
+            assert duplicate_events(events) == []
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_value_that_is_deleted_is_not_there_any_more(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
+def test_deleted_value_disappears_from_its_folder(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
         a.look_at({ROOMS})
-        async with watching(site, a) as heard:
+        async with watching(backend, a) as events:
             await b.put_value(LIMIT, "8")
-            await heard.settles(ValuesRead, lambda read: texts(read) == {"eu/limit": "8"})
+            await events.wait_for_latest(ValuesRead, lambda read: texts(read) == {"eu/limit": "8"})
             await b.put_value(LIMIT, "")
-            await heard.settles(ValuesRead, lambda read: texts(read) == {})
+            await events.wait_for_latest(ValuesRead, lambda read: texts(read) == {})
             await b.put_value(LIMIT, "")
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_folders_with_longer_names_and_other_domains_are_others(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        store = await site.store("chat-0")
+def test_folders_with_a_common_prefix_or_another_domain_are_separate(
+    run_scenario: ScenarioRunner,
+) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        store = await backend.store("chat-0")
         other = ValueFolder(name="rooms", domain="matches")
         store.look_at({ROOMS, SIBLING, other})
-        async with watching(site, store) as heard:
+        async with watching(backend, store) as events:
             for number, folder in enumerate((ROOMS, SIBLING, other)):
                 await store.put_value(ValueKey(folder, "a"), str(number))
             # Each folder has its own watch, so they can arrive in any order.
-            told = await heard.settles(
-                ValuesRead, lambda read: all(texts(read, each) for each in (ROOMS, SIBLING, other))
+            latest = await events.wait_for_latest(
+                ValuesRead,
+                lambda read: all(texts(read, folder) for folder in (ROOMS, SIBLING, other)),
             )
 
-            assert [texts(told, each) for each in (ROOMS, SIBLING, other)] == [
+            assert [texts(latest, folder) for folder in (ROOMS, SIBLING, other)] == [
                 {"a": "0"},
                 {"a": "1"},
                 {"a": "2"},
             ]
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_what_is_looked_at_may_become_something_else(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        store = await site.store("chat-0")
+def test_watched_folders_can_change_during_a_watch(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        store = await backend.store("chat-0")
         await store.put_value(LIMIT, "8")
         await store.put_value(ValueKey(SIBLING), "2")
-        async with watching(site, store) as heard:
-            for folders, whole in (
+        async with watching(backend, store) as events:
+            for folders, expected in (
                 ({ROOMS}, {ROOMS: {"eu/limit": "8"}}),
                 ({ROOMS, SIBLING}, {ROOMS: {"eu/limit": "8"}, SIBLING: {"": "2"}}),
                 ({SIBLING}, {SIBLING: {"": "2"}}),
             ):
                 store.look_at(folders)
-                await heard.settles(ValuesRead, ValuesRead(whole).__eq__)
-            mark = heard.mark
-            await heard.hears(Confirmed, since=mark)
+                await events.wait_for_latest(ValuesRead, ValuesRead(expected).__eq__)
+            mark = events.mark
+            await events.wait_for(Confirmed, since=mark)
 
-            assert heard.all(StoreUnavailable) == []
+            assert events.all(StoreUnavailable) == []
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_values_of_all_workloads_lie_elsewhere(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        if not site.traits.has_leases:
+def test_shared_values_are_separate_from_workload_values(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        if not backend.traits.has_leases:
             pytest.skip("not applicable: a ConfigMap of values belongs to one workload")
-        store = await site.store("chat-0")
+        store = await backend.store("chat-0")
         shared = ValueFolder(name="regions", has_target=False)
         store.look_at({shared, ValueFolder(name="regions")})
-        async with watching(site, store) as heard:
+        async with watching(backend, store) as events:
             await store.put_value(ValueKey(shared), "all")
-            told = await heard.settles(ValuesRead, lambda read: bool(texts(read, shared)))
+            latest = await events.wait_for_latest(
+                ValuesRead, lambda read: bool(texts(read, shared))
+            )
 
-            assert told.values == {shared: {"": "all"}, ValueFolder(name="regions"): {}}
+            assert latest.values == {shared: {"": "all"}, ValueFolder(name="regions"): {}}
 
-    play(scene)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize(
@@ -142,23 +147,23 @@ def test_values_of_all_workloads_lie_elsewhere(play: ScenarioRunner) -> None:
         (ValueKey(ValueFolder(name="a/b")), "8"),
     ],
 )
-def test_what_is_too_long_or_has_no_name_is_not_written(
-    play: ScenarioRunner, key: ValueKey, text: str
+def test_oversized_value_or_invalid_key_is_not_written(
+    run_scenario: ScenarioRunner, key: ValueKey, text: str
 ) -> None:
-    async def scene(site: StoreBackend) -> None:
-        store = await site.store("chat-0")
-        before = await site.writes()
+    async def scenario(backend: StoreBackend) -> None:
+        store = await backend.store("chat-0")
+        before = await backend.writes()
 
         with pytest.raises(StoreLimitError):
             await store.put_value(key, text)
-        assert await site.writes() == before
+        assert await backend.writes() == before
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_folder_takes_so_many_values_and_no_more(play: ScenarioRunner) -> None:
-    async def scene(site: StoreBackend) -> None:
-        store = await site.store("chat-0")
+def test_full_folder_rejects_new_keys_until_one_is_deleted(run_scenario: ScenarioRunner) -> None:
+    async def scenario(backend: StoreBackend) -> None:
+        store = await backend.store("chat-0")
         for number in range(VALUES_MAX):
             await store.put_value(ValueKey(ROOMS, str(number)), "1")
 
@@ -168,87 +173,89 @@ def test_a_folder_takes_so_many_values_and_no_more(play: ScenarioRunner) -> None
         await store.put_value(ValueKey(ROOMS, "1"), "")
         await store.put_value(ValueKey(ROOMS, "more"), "1")
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_value_is_told_as_it_grows_and_never_goes_back(play: ScenarioRunner) -> None:
+def test_value_updates_are_delivered_in_order(run_scenario: ScenarioRunner) -> None:
     """Covers R-52."""
 
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
         a.look_at({ROOMS})
-        async with watching(site, a) as heard:
+        async with watching(backend, a) as events:
             revisions = [await b.put_value(LIMIT, str(number)) for number in range(1, 10)]
-            await heard.settles(ValuesRead, lambda read: texts(read) == {"eu/limit": "9"})
+            await events.wait_for_latest(ValuesRead, lambda read: texts(read) == {"eu/limit": "9"})
 
-            seen = [int((texts(each) or {}).get("eu/limit", 0)) for each in heard.all(ValuesRead)]
-            assert seen == sorted(seen)
+            observed = [
+                int((texts(read) or {}).get("eu/limit", 0)) for read in events.all(ValuesRead)
+            ]
+            assert observed == sorted(observed)
             assert revisions == sorted(set(revisions))
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_who_missed_values_that_were_forgotten_meanwhile_reads_all_anew(
-    play: ScenarioRunner,
+def test_watcher_relists_values_after_missed_revisions_are_compacted(
+    run_scenario: ScenarioRunner,
 ) -> None:
     """Covers R-52. F-19."""
 
-    async def scene(site: StoreBackend) -> None:
-        a, b = await site.store("chat-0"), await site.store("chat-1")
+    async def scenario(backend: StoreBackend) -> None:
+        a, b = await backend.store("chat-0"), await backend.store("chat-1")
         a.look_at({ROOMS})
-        async with watching(site, a) as heard:
+        async with watching(backend, a) as events:
             for subkey in ("gone", "kept", "grown"):
                 await b.put_value(ValueKey(ROOMS, subkey), "1")
-            await heard.settles(ValuesRead, lambda read: len(texts(read) or {}) == 3)
-            await site.cut("chat-0")
-            await heard.hears(StoreUnavailable)
-            mark = heard.mark
+            await events.wait_for_latest(ValuesRead, lambda read: len(texts(read) or {}) == 3)
+            await backend.cut("chat-0")
+            await events.wait_for(StoreUnavailable)
+            mark = events.mark
             await b.put_value(ValueKey(ROOMS, "gone"), "")
             for number in range(2, 6):
                 await b.put_value(ValueKey(ROOMS, "grown"), str(number))
-            await site.compact()
-            await site.heal("chat-0")
-            await heard.hears(Confirmed, since=mark)
+            await backend.compact()
+            await backend.heal("chat-0")
+            await events.wait_for(Confirmed, since=mark)
 
-            assert [texts(each) for each in heard.all(ValuesRead, since=mark)] == [
+            assert [texts(read) for read in events.all(ValuesRead, since=mark)] == [
                 {"kept": "1", "grown": "5"}
             ]
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_store_that_lost_everything_tells_values_as_gone(play: ScenarioRunner) -> None:
+def test_wiped_store_reports_values_as_deleted(run_scenario: ScenarioRunner) -> None:
     """F-18."""
 
-    async def scene(site: StoreBackend) -> None:
-        store = await site.store("chat-0")
+    async def scenario(backend: StoreBackend) -> None:
+        store = await backend.store("chat-0")
         store.look_at({ROOMS})
-        async with watching(site, store) as heard:
+        async with watching(backend, store) as events:
             await store.put_value(LIMIT, "8")
-            await heard.settles(ValuesRead, lambda read: texts(read) == {"eu/limit": "8"})
-            await site.wipe()
-            await heard.settles(ValuesRead, lambda read: texts(read) == {})
-            await _written(store, LIMIT, "9")
-            await heard.settles(ValuesRead, lambda read: texts(read) == {"eu/limit": "9"})
+            await events.wait_for_latest(ValuesRead, lambda read: texts(read) == {"eu/limit": "8"})
+            await backend.wipe()
+            await events.wait_for_latest(ValuesRead, lambda read: texts(read) == {})
+            await _put_with_retries(store, LIMIT, "9")
+            await events.wait_for_latest(ValuesRead, lambda read: texts(read) == {"eu/limit": "9"})
 
-    play(scene)
+    run_scenario(scenario)
 
 
-def test_a_value_that_does_not_come_through_is_not_called_written(play: ScenarioRunner) -> None:
+def test_put_value_raises_when_the_store_is_unreachable(run_scenario: ScenarioRunner) -> None:
     """Covers R-51."""
 
-    async def scene(site: StoreBackend) -> None:
-        store = await site.store("chat-0")
-        await site.cut("chat-0")
+    async def scenario(backend: StoreBackend) -> None:
+        store = await backend.store("chat-0")
+        await backend.cut("chat-0")
 
         with pytest.raises(StoreUnreachableError):
             await store.put_value(LIMIT, "8")
 
-    play(scene)
+    run_scenario(scenario)
 
 
-async def _written(store: Store, key: ValueKey, text: str) -> None:
-    """Write as soon as the server is there again."""
+async def _put_with_retries(store: Store, key: ValueKey, text: str) -> None:
+    """Write as soon as the server is reachable again."""
     for _ in range(50):
         try:
             await store.put_value(key, text)

@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import MISSING, ControlPlane, all_programs, control_plane
 
-Planes = Callable[[PlaneOptions], ControlPlane]
+PlaneFactory = Callable[[PlaneOptions], ControlPlane]
 
 
 @pytest.fixture(scope="session")
@@ -22,13 +22,13 @@ def programs() -> Path:
 
 
 @pytest.fixture(scope="module")
-def planes(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Planes]:
+def planes(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[PlaneFactory]:
     """Return a factory of control planes that stop with the module."""
     with ExitStack() as stack:
 
-        def plane(setup: PlaneOptions) -> ControlPlane:
+        def plane(options: PlaneOptions) -> ControlPlane:
             folder = tmp_path_factory.mktemp("control-plane")
-            return stack.enter_context(control_plane(programs, folder, setup))
+            return stack.enter_context(control_plane(programs, folder, options))
 
         yield plane
 

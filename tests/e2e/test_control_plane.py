@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.node_fleet import RunningFleet, running_fleet
@@ -16,23 +16,25 @@ from tests.support.harness.polling import eventually
 from tools.controlplane.build import KUBERNETES
 
 NAMES = [f"node-{number:02}" for number in range(50)]
-TAKEN_AFTER_S = 6
+NODE_GRACE_S = 6
 THREADS = 8
 
 pytestmark = pytest.mark.timeout(240)
 
 
 @pytest.fixture(scope="module")
-def plane(planes: Planes) -> ControlPlane:
-    """A whole control plane that is quick to give up on a node."""
-    return planes(PlaneOptions(has_controllers=True, grace_s=TAKEN_AFTER_S))
+def plane(planes: PlaneFactory) -> ControlPlane:
+    """A full control plane with a short node monitor grace period."""
+    return planes(PlaneOptions(has_controllers=True, grace_s=NODE_GRACE_S))
 
 
 @pytest.fixture(scope="module")
 def fleet(plane: ControlPlane) -> Iterator[RunningFleet]:
-    """Fifty nodes of it, ready."""
+    """Fifty ready nodes."""
     with running_fleet(plane, [FakeNode(name=name) for name in NAMES]) as running:
-        eventually(lambda: readiness(plane), lambda found: found == dict.fromkeys(NAMES, "True"))
+        eventually(
+            lambda: readiness(plane), lambda by_node: by_node == dict.fromkeys(NAMES, "True")
+        )
         yield running
 
 
@@ -40,20 +42,20 @@ def fleet(plane: ControlPlane) -> Iterator[RunningFleet]:
 def nodes(plane: ControlPlane, fleet: RunningFleet) -> Iterator[RunningFleet]:
     """The nodes, which have no pods afterwards."""
     yield fleet
-    plane.ask("DELETE", PODS, {"gracePeriodSeconds": 0})
-    eventually(lambda: phases(plane), lambda found: not found)
+    plane.request("DELETE", PODS, {"gracePeriodSeconds": 0})
+    eventually(lambda: phases(plane), lambda by_pod: not by_pod)
 
 
 def create(plane: ControlPlane, *pods: dict[str, object]) -> None:
     with ThreadPoolExecutor(THREADS) as threads:
-        for _ in threads.map(lambda each: plane.create(PODS, each), pods):
+        for _ in threads.map(lambda pod: plane.create(PODS, pod), pods):
             pass
 
 
-def test_every_program_is_ready_and_of_the_version_that_is_meant(plane: ControlPlane) -> None:
-    found = plane.ask("GET", "/version")
+def test_all_components_start_with_the_pinned_version(plane: ControlPlane) -> None:
+    version = plane.request("GET", "/version")
 
-    assert found["gitVersion"] == f"v{KUBERNETES}"
+    assert version["gitVersion"] == f"v{KUBERNETES}"
     assert len(plane.processes.names) == 4
 
 
@@ -64,71 +66,73 @@ def test_fifty_nodes_are_ready(plane: ControlPlane, nodes: RunningFleet) -> None
 def test_two_hundred_pods_are_bound_and_run(plane: ControlPlane, nodes: RunningFleet) -> None:
     create(plane, *(a_pod(f"p-{number:03}") for number in range(200)))
 
-    found = eventually(
-        lambda: phases(plane), lambda found: set(found.values()) == {"Running"}, limit_s=90
+    by_pod = eventually(
+        lambda: phases(plane), lambda by_pod: set(by_pod.values()) == {"Running"}, timeout_s=90
     )
 
-    assert len(found) == 200
+    assert len(by_pod) == 200
 
 
-def test_pods_end_as_they_are_told_to(plane: ControlPlane, nodes: RunningFleet) -> None:
-    well = a_pod("well", annotations={RUN_S: "0.2"}, restartPolicy="Never")
-    badly = a_pod("badly", annotations={RUN_S: "0", EXIT_CODE: "3"}, restartPolicy="Never")
-    create(plane, well, badly, a_pod("on", restartPolicy="Never"))
+def test_pods_terminate_as_their_annotations_specify(
+    plane: ControlPlane, nodes: RunningFleet
+) -> None:
+    succeeding = a_pod("well", annotations={RUN_S: "0.2"}, restartPolicy="Never")
+    failing = a_pod("badly", annotations={RUN_S: "0", EXIT_CODE: "3"}, restartPolicy="Never")
+    create(plane, succeeding, failing, a_pod("on", restartPolicy="Never"))
 
-    found = eventually(
+    by_pod = eventually(
         lambda: phases(plane),
-        lambda found: sorted(found.values()) == ["Failed", "Running", "Succeeded"],
+        lambda by_pod: sorted(by_pod.values()) == ["Failed", "Running", "Succeeded"],
     )
 
-    assert found == {"well": "Succeeded", "badly": "Failed", "on": "Running"}
-    status = plane.ask("GET", f"{PODS}/badly")["status"]
+    assert by_pod == {"well": "Succeeded", "badly": "Failed", "on": "Running"}
+    status = plane.request("GET", f"{PODS}/badly")["status"]
     assert status["containerStatuses"][0]["state"]["terminated"]["exitCode"] == 3
 
 
-def test_a_pod_that_is_deleted_goes_when_its_kubelet_lets_it(
+def test_kubelet_removes_a_deleted_pod_before_its_grace_period_ends(
     plane: ControlPlane, nodes: RunningFleet
 ) -> None:
     create(plane, a_pod("going"))
-    eventually(lambda: phases(plane), lambda found: found == {"going": "Running"})
+    eventually(lambda: phases(plane), lambda by_pod: by_pod == {"going": "Running"})
 
-    plane.ask("DELETE", f"{PODS}/going", {"gracePeriodSeconds": 30})
+    plane.request("DELETE", f"{PODS}/going", {"gracePeriodSeconds": 30})
 
-    assert eventually(lambda: phases(plane), lambda found: not found, limit_s=15) == {}
-
-
-def test_a_silent_node_is_given_up_and_taken_back(plane: ControlPlane, nodes: RunningFleet) -> None:
-    nodes.order("node-07", NodeBehavior(is_silent=True))
-
-    given_up = eventually(lambda: readiness(plane), lambda found: found["node-07"] != "True")
-    nodes.order("node-07", HEALTHY)
-    taken_back = eventually(lambda: readiness(plane), lambda found: found["node-07"] == "True")
-
-    assert given_up["node-07"] == "Unknown"
-    assert [name for name, is_ready in given_up.items() if is_ready != "True"] == ["node-07"]
-    assert set(taken_back) == set(NAMES)
+    assert eventually(lambda: phases(plane), lambda by_pod: not by_pod, timeout_s=15) == {}
 
 
-def test_a_deleted_node_comes_back(plane: ControlPlane, nodes: RunningFleet) -> None:
-    plane.ask("DELETE", f"{NODES}/node-09")
-    eventually(lambda: readiness(plane), lambda found: "node-09" not in found)
+def test_silent_node_becomes_unknown_and_recovers(plane: ControlPlane, nodes: RunningFleet) -> None:
+    nodes.set_behavior("node-07", NodeBehavior(is_silent=True))
+
+    during = eventually(lambda: readiness(plane), lambda by_node: by_node["node-07"] != "True")
+    nodes.set_behavior("node-07", HEALTHY)
+    after = eventually(lambda: readiness(plane), lambda by_node: by_node["node-07"] == "True")
+
+    assert during["node-07"] == "Unknown"
+    assert [name for name, is_ready in during.items() if is_ready != "True"] == ["node-07"]
+    assert set(after) == set(NAMES)
+
+
+def test_deleted_node_can_register_again(plane: ControlPlane, nodes: RunningFleet) -> None:
+    plane.request("DELETE", f"{NODES}/node-09")
+    eventually(lambda: readiness(plane), lambda by_node: "node-09" not in by_node)
 
     nodes.join("node-09")
 
-    found = eventually(lambda: readiness(plane), lambda found: found.get("node-09") == "True")
-    assert set(found) == set(NAMES)
+    by_node = eventually(lambda: readiness(plane), lambda by_node: by_node.get("node-09") == "True")
+    assert set(by_node) == set(NAMES)
 
 
 def test_nodes_and_pods_outlive_a_restart_of_the_api_server(
     plane: ControlPlane, nodes: RunningFleet
 ) -> None:
     create(plane, a_pod("before"))
-    eventually(lambda: phases(plane), lambda found: found == {"before": "Running"})
+    eventually(lambda: phases(plane), lambda by_pod: by_pod == {"before": "Running"})
 
     plane.stop("kube-apiserver")
     plane.start("kube-apiserver")
     create(plane, a_pod("after"))
 
-    found = eventually(lambda: phases(plane), lambda found: found.get("after") == "Running")
-    assert found == {"before": "Running", "after": "Running"}
-    eventually(lambda: set(readiness(plane).values()), lambda found: found == {"True"})
+    by_pod = eventually(lambda: phases(plane), lambda by_pod: by_pod.get("after") == "Running")
+    assert by_pod == {"before": "Running", "after": "Running"}
+    eventually(lambda: set(readiness(plane).values()), lambda statuses: statuses == {"True"})

@@ -24,25 +24,29 @@ BLOCK = re.compile(
     re.MULTILINE | re.DOTALL,
 )
 
-SHOWING = [path for path in DOCUMENTS if path.exists() and BLOCK.search(path.read_text("utf-8"))]
+DOCUMENTS_WITH_OUTPUT = [
+    path for path in DOCUMENTS if path.exists() and BLOCK.search(path.read_text("utf-8"))
+]
 
 
-@pytest.mark.parametrize("path", SHOWING, ids=lambda path: str(path.relative_to(ROOT)))
-def test_a_document_shows_what_the_program_prints(
+@pytest.mark.parametrize(
+    "path", DOCUMENTS_WITH_OUTPUT, ids=lambda path: str(path.relative_to(ROOT))
+)
+def test_documented_output_matches_the_program(
     path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     text = path.read_text(encoding="utf-8")
 
-    def printed(block: re.Match[str]) -> str:
+    def regenerate(block: re.Match[str]) -> str:
         with contextlib.chdir(ROOT):
             run(shlex.split(block["command"])[1:])
-        answer = capsys.readouterr().out
-        if without_timings(answer) == without_timings(block["shown"]):
+        output = capsys.readouterr().out
+        if without_timings(output) == without_timings(block["shown"]):
             return block[0]
         start = block.start("shown") - block.start()
-        return f"{block[0][:start]}{answer}```"
+        return f"{block[0][:start]}{output}```"
 
-    expected = BLOCK.sub(printed, text)
+    expected = BLOCK.sub(regenerate, text)
 
     if is_regenerating():
         path.write_text(expected, encoding="utf-8")

@@ -25,9 +25,7 @@ SUFFIXES: Final = {
 
 
 @pytest.mark.parametrize("output", SUFFIXES)
-def test_every_format_prints_its_recorded_answer(
-    output: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_every_format_matches_golden(output: str, capsys: pytest.CaptureFixture[str]) -> None:
     code = run(["headroom", str(EXAMPLES / "warm-group"), "-o", output])
 
     printed = capsys.readouterr()
@@ -37,9 +35,7 @@ def test_every_format_prints_its_recorded_answer(
 
 
 @pytest.mark.parametrize("example", ["card-memory", "cold-zero", "gang", "scheduler-profiles"])
-def test_other_examples_print_their_recorded_answer(
-    example: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_other_examples_match_golden(example: str, capsys: pytest.CaptureFixture[str]) -> None:
     run(["headroom", str(EXAMPLES / example)])
 
     printed = capsys.readouterr()
@@ -47,24 +43,24 @@ def test_other_examples_print_their_recorded_answer(
 
 
 @pytest.mark.parametrize("width", [80, 160])
-def test_a_terminal_shows_the_recorded_answer_with_its_chart(width: int) -> None:
-    question = HeadroomArgs(
+def test_table_with_chart_matches_golden(width: int) -> None:
+    args = HeadroomArgs(
         paths=(str(EXAMPLES / "warm-group"),),
-        asks_max=10,
+        shapes_max=10,
         node_policy="binpack",
         device_policy="spread",
     )
 
-    report, _ = build_report(question)
+    report, _ = build_report(args)
 
     chart = headroom_chart.render(report, width=width)
-    times = HeadroomTimings(reading_s=0.0, answering_s=0.0)
+    times = HeadroomTimings(reading_s=0.0, evaluating_s=0.0)
     text = click.unstyle(render(report, times, HeadroomStyle(width=width), chart=chart))
     assert_golden(GOLDEN / f"warm-group.{width}.txt", f"{text}\n")
     assert max(map(len, text.splitlines())) <= width
 
 
-def test_the_drawing_is_the_recorded_one(tmp_path: Path) -> None:
+def test_svg_chart_matches_golden(tmp_path: Path) -> None:
     path = tmp_path / "chart.svg"
 
     run(["headroom", str(EXAMPLES / "warm-group"), "-o", "name", "--svg", str(path)])

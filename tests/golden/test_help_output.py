@@ -13,13 +13,13 @@ GOLDEN = Path(__file__).resolve().parent / "help"
 
 
 @pytest.mark.parametrize("name", sorted({*springtide.commands, *leaves()}))
-def test_every_command_prints_its_recorded_help(name: str) -> None:
+def test_command_help_matches_golden(name: str) -> None:
     command: click.Command = springtide
     context = root()
-    for word in name.split():
+    for subcommand in name.split():
         assert isinstance(command, click.Group)
-        command = command.commands[word]
-        context = click.Context(command, info_name=word, parent=context)
+        command = command.commands[subcommand]
+        context = click.Context(command, info_name=subcommand, parent=context)
 
     with context:
         help_text = command.get_help(context)
@@ -27,7 +27,7 @@ def test_every_command_prints_its_recorded_help(name: str) -> None:
     assert_golden(GOLDEN / f"{name.replace(' ', '-')}.txt", f"{help_text}\n")
 
 
-def test_the_program_prints_its_recorded_help() -> None:
+def test_root_help_matches_golden() -> None:
     with root() as outer:
         help_text = springtide.get_help(outer)
 

@@ -43,7 +43,7 @@ CASES: dict[str, tuple[Json, list[str]]] = {
 
 
 @pytest.mark.parametrize(("name", "case"), CASES.items(), ids=CASES)
-def test_objects_are_printed_as_recorded(
+def test_manifests_match_golden(
     name: str, case: tuple[Json, list[str]], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     fields, options = case
@@ -57,7 +57,7 @@ def test_objects_are_printed_as_recorded(
     assert_golden(GOLDEN / name, capsys.readouterr().out)
 
 
-def test_the_rules_of_all_workloads_are_as_recorded() -> None:
+def test_deployed_alert_rules_match_the_generated_ones() -> None:
     text = formats.as_documents((rule_file(AlertScope()),), "yaml")
 
     assert_golden(RULES, f"{HEADER}{text}\n")

@@ -39,25 +39,27 @@ ROWS = [
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row.pods}-{row.policy}")
-def test_every_placement_and_every_printed_figure_is_the_published_one(row: Row) -> None:
+def test_placements_and_metrics_match_the_published_results(row: Row) -> None:
     workload = openb_recorded(row.pods)
     replay = TraceReplay(workload, PUBLISHED[row.policy], rng=SplitMix64(42, RandomStream.POLICY))
 
     placed = [replay.place() for _ in range(len(workload.arrivals))]
 
     assert placed == recorded_placements(workload, row)
-    assert_figures(replay.run(), row)
+    assert_metrics(replay.run(), row)
 
 
 def recorded_placements(workload: TraceWorkload, row: Row) -> list[TraceAssignment]:
     rows = {node.name: index for index, node in enumerate(workload.nodes)}
     return [
-        TraceAssignment(-1, ()) if each is None else TraceAssignment(rows[each.node], each.gpus)
-        for each in openb_placements(row.pods, row.policy.replace("-", "_"))
+        TraceAssignment(-1, ())
+        if placement is None
+        else TraceAssignment(rows[placement.node], placement.gpus)
+        for placement in openb_placements(row.pods, row.policy.replace("-", "_"))
     ]
 
 
-def assert_figures(run: TraceRun, row: Row) -> None:
+def assert_metrics(run: TraceRun, row: Row) -> None:
     idle_milli = run.capacity.gpu_milli - run.used_milli[-1]
     allocation = allocation_pct(run)[[90, 95, 100, 110, 120, 130]]
     assert tuple(allocation.round(2).tolist()) == row.allocation_pct

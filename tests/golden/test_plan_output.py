@@ -18,7 +18,7 @@ from tests.support.fakes.clock import FixedClock
 
 GOLDEN = Path(__file__).resolve().parent / "plan"
 TIMES = table.CommandTimings(reading_s=0, planning_s=0)
-# Where the answer is no; every other example ends with 0.
+# Examples with unsatisfied pods exit with 1, all others with 0.
 UNSATISFIED = {
     "warm-group",
     "aks-template-too-large",
@@ -38,7 +38,7 @@ SUFFIXES = {
 
 @pytest.mark.parametrize("output", ["table", "json"])
 @pytest.mark.parametrize("example", FOLDERS)
-def test_every_example_prints_its_recorded_answer(
+def test_every_example_matches_golden(
     example: str, output: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     code = run(["plan", str(FOLDERS[example]), "-o", output])
@@ -50,9 +50,7 @@ def test_every_example_prints_its_recorded_answer(
 
 
 @pytest.mark.parametrize("output", ["wide", "yaml", "name"])
-def test_the_other_formats_print_their_recorded_answer(
-    output: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_other_formats_match_golden(output: str, capsys: pytest.CaptureFixture[str]) -> None:
     run(["plan", str(FOLDERS["warm-group"]), "-o", output])
 
     printed = capsys.readouterr()
@@ -61,9 +59,9 @@ def test_the_other_formats_print_their_recorded_answer(
 
 @pytest.mark.parametrize("width", [80, 160])
 @pytest.mark.parametrize("example", FOLDERS)
-def test_every_example_is_planned_for_in_its_recorded_words(example: str, width: int) -> None:
-    found = decode(read((str(FOLDERS[example]),), BytesIO()))
-    report = plan(found, PlanRequest(), clock=FixedClock(), rng=SeededRng(0))
+def test_table_at_fixed_width_matches_golden(example: str, width: int) -> None:
+    decoded = decode(read((str(FOLDERS[example]),), BytesIO()))
+    report = plan(decoded, PlanRequest(), clock=FixedClock(), rng=SeededRng(0))
 
     printed = click.unstyle(table.render(report, TIMES, table.TableStyle(width=width)))
     assert_golden(GOLDEN / f"{example}.{width}.txt", f"{printed}\n")

@@ -25,19 +25,19 @@ def portable(text: str) -> str:
 
 @pytest.mark.parametrize("output", SUFFIXES)
 @pytest.mark.parametrize(("command", "code"), [("check", 1), ("list", 0)])
-def test_every_format_prints_its_recorded_answer(
+def test_every_format_matches_golden(
     command: str, code: int, output: str, capsys: Captured
 ) -> None:
-    ended = run(["profile", command, EXAMPLE, "-o", output])
+    exit_code = run(["profile", command, EXAMPLE, "-o", output])
 
     printed = capsys.readouterr()
     assert_golden(GOLDEN / f"{command}.{SUFFIXES[output]}", portable(printed.out))
     assert printed.err == ""
-    assert ended == code
+    assert exit_code == code
 
 
 @pytest.mark.parametrize("output", ["yaml", "json"])
-def test_profiles_are_captured_in_the_recorded_words(output: str, capsys: Captured) -> None:
+def test_capture_matches_golden(output: str, capsys: Captured) -> None:
     code = run(["profile", "capture", WARM, "-o", output])
 
     printed = capsys.readouterr()

@@ -25,9 +25,7 @@ POLICIES: Final = ("--policy", "binpack/binpack", "--against", "spread/spread")
 
 
 @pytest.mark.parametrize("output", SUFFIXES)
-def test_every_format_prints_its_recorded_answer(
-    output: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_every_format_matches_golden(output: str, capsys: pytest.CaptureFixture[str]) -> None:
     code = run(["replay", str(EXAMPLES / "spread-out"), *POLICIES, "-o", output])
 
     printed = capsys.readouterr()
@@ -37,9 +35,7 @@ def test_every_format_prints_its_recorded_answer(
 
 
 @pytest.mark.parametrize("example", ["card-memory", "gang", "npu-modules", "warm-group"])
-def test_other_examples_print_their_recorded_answer(
-    example: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_other_examples_match_golden(example: str, capsys: pytest.CaptureFixture[str]) -> None:
     run(["replay", str(EXAMPLES / example), *POLICIES])
 
     printed = capsys.readouterr()
@@ -54,12 +50,12 @@ def test_other_examples_print_their_recorded_answer(
         ("warm-group", "fragmentation/fragmentation", "spread/topology-aware"),
     ],
 )
-def test_a_terminal_shows_the_recorded_answer(
+def test_table_at_fixed_width_matches_golden(
     example: str, policy: str, against: str, width: int
 ) -> None:
-    question = ReplayArgs(paths=(str(EXAMPLES / example),), policy=policy, against=against)
+    args = ReplayArgs(paths=(str(EXAMPLES / example),), policy=policy, against=against)
 
-    report, _ = build_report(question)
+    report, _ = build_report(args)
 
     times = ReplayTimings(reading_s=0.0, replaying_s=0.0)
     text = click.unstyle(render(report, times, ReplayStyle(width=width)))

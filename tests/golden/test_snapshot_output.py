@@ -14,7 +14,7 @@ GOLDEN = Path(__file__).resolve().parent / "snapshot"
 
 
 @pytest.mark.parametrize(("name", "key"), [("card-memory", None), ("card-memory.other", b"key")])
-def test_a_snapshot_is_written_as_recorded(name: str, key: bytes | None) -> None:
+def test_snapshot_matches_golden(name: str, key: bytes | None) -> None:
     sources = files.read([str(EXAMPLE)], stdin=io.BytesIO())
 
     snapshot = run(sources, SnapshotOptions(key=key))

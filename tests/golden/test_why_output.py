@@ -23,39 +23,37 @@ TIMES = CommandTimings(reading_s=0, planning_s=0)
 def table(
     example: str, *, width: int, pods: tuple[str, ...] = (), has_all_nodes: bool = False
 ) -> str:
-    """Return the answer about an example as a terminal of a width shows it, but for colours."""
-    found = decode(read((str(FOLDERS[example]),), BytesIO()))
+    """Render the table of an example at a terminal width, without colours."""
+    decoded = decode(read((str(FOLDERS[example]),), BytesIO()))
     request = WhyRequest(names=PodSelection(pods=pods), tells_all_nodes=has_all_nodes)
-    report = run(found, request, clock=FixedClock())
+    report = run(decoded, request, clock=FixedClock())
     return click.unstyle(why_table.render(report, TIMES, TableStyle(width=width))) + "\n"
 
 
 @pytest.mark.parametrize("width", [80, 160])
 @pytest.mark.parametrize("example", FOLDERS)
-def test_every_example_is_explained_in_its_recorded_words(example: str, width: int) -> None:
+def test_every_example_matches_golden(example: str, width: int) -> None:
     printed = table(example, width=width)
 
     assert_golden(GOLDEN / f"{example}.{width}.txt", printed)
 
 
 @pytest.mark.parametrize("width", [80, 160])
-def test_every_node_and_device_is_told_in_its_recorded_words(width: int) -> None:
+def test_all_nodes_table_matches_golden(width: int) -> None:
     printed = table("warm-group", width=width, pods=("team-b/big-0",), has_all_nodes=True)
 
     assert_golden(GOLDEN / f"all-nodes.{width}.txt", printed)
 
 
 @pytest.mark.parametrize("output", ["wide", "json", "yaml", "name"])
-def test_the_other_formats_print_their_recorded_answer(
-    output: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_other_formats_match_golden(output: str, capsys: pytest.CaptureFixture[str]) -> None:
     main.run(["why", "-f", str(WARM), "-o", output])
 
     printed = capsys.readouterr()
     assert_golden(GOLDEN / f"warm-group.{output}", without_timings(printed.out))
 
 
-def test_every_device_is_in_the_recorded_json(capsys: pytest.CaptureFixture[str]) -> None:
+def test_all_nodes_json_matches_golden(capsys: pytest.CaptureFixture[str]) -> None:
     main.run(["why", "team-a/train-0", "-f", str(WARM), "--all-nodes", "-o", "json"])
 
     assert_golden(GOLDEN / "all-nodes.json", without_timings(capsys.readouterr().out))

@@ -11,6 +11,6 @@ LIMIT_S: Final = 300
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Set the timeout on tests that do not have their own."""
-    for each in items:
-        if HERE in each.path.parents and each.get_closest_marker("timeout") is None:
-            each.add_marker(pytest.mark.timeout(LIMIT_S))
+    for item in items:
+        if HERE in item.path.parents and item.get_closest_marker("timeout") is None:
+            item.add_marker(pytest.mark.timeout(LIMIT_S))

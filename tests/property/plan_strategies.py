@@ -45,29 +45,33 @@ def ledgers(draw: st.DrawFn) -> Ledger:
     kinds = draw(st.lists(st.integers(0, len(NODES) - 1), max_size=5))
     for index, kind in enumerate(kinds):
         row = ledger.add_node(NODES[kind], inventories_of(kind), name=f"old-{index}")
-        held = draw(holdings(row, kind))
-        if held.uid not in ledger.holdings:
-            ledger.hold(held)
+        holding = draw(holdings(row, kind))
+        if holding.uid not in ledger.holdings:
+            ledger.hold(holding)
     return ledger
 
 
 @st.composite
 def groups(draw: st.DrawFn) -> list[SizedGroup]:
     """Draw groups with room for a few nodes."""
-    found = []
-    for index, given_template in enumerate(draw(st.lists(st.sampled_from(TEMPLATES), max_size=4))):
+    sized_groups = []
+    for index, base in enumerate(draw(st.lists(st.sampled_from(TEMPLATES), max_size=4))):
         group = NodeGroup(
             name=f"g{index}",
             min_size=draw(st.integers(0, 3)),
             max_size=draw(st.integers(3, 5)),
             is_zero_or_max=draw(st.sampled_from([False, False, False, True])),
         )
-        of = given_template
-        if isinstance(of, NodeTemplate):
-            of = replace(of, group=group, node=replace(of.node, name=f"template-{group.name}"))
+        group_template = base
+        if isinstance(group_template, NodeTemplate):
+            group_template = replace(
+                group_template,
+                group=group,
+                node=replace(group_template.node, name=f"template-{group.name}"),
+            )
         size = draw(st.integers(0, group.max_size))
-        found.append(SizedGroup(group=group, size=size, template=of))
-    return found
+        sized_groups.append(SizedGroup(group=group, size=size, template=group_template))
+    return sized_groups
 
 
 SCALE_UP_OPTIONS = st.builds(

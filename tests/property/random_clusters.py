@@ -63,12 +63,12 @@ class RandomCluster:
         self.nodes = [self.another_node() for _ in range(nodes)]
         self.storage = _storage(self._rng, self.nodes)
         self.pending = [_kind(self._rng, f"kind-{index}") for index in range(KINDS)]
-        self.pending.append(_only_one())
+        self.pending.append(_sole_claim_pod())
         present, self.absent = self.pending[:PRESENT], self.pending[PRESENT:]
         """Some kinds have no running pod, to exercise the first-pod rules."""
         self.running = [
-            replace(self.replica(self._rng.choice(present)), node_name=each.name)
-            for each in self._rng.choices(self.nodes, k=running)
+            replace(self.replica(self._rng.choice(present)), node_name=node.name)
+            for node in self._rng.choices(self.nodes, k=running)
         ]
         for index in self._rng.sample(range(running), running // 50):
             self.running[index] = replace(self.running[index], is_terminating=True)
@@ -84,7 +84,7 @@ class RandomCluster:
 
     def unrejected(self) -> Iterator[Pod]:
         """Yield the pending pods whose volume claims pass PreFilter."""
-        return (each for each in self.pending if volumes.rejection(each, self.storage) is None)
+        return (pod for pod in self.pending if volumes.rejection(pod, self.storage) is None)
 
 
 def random_cluster(seed: int, *, nodes: int, running: int) -> RandomCluster:
@@ -135,7 +135,7 @@ def _kind(rng: random.Random, name: str) -> Pod:
     return Pod(namespace=namespace, name=name, uid=name, spec=spec, labels=labels)
 
 
-def _only_one() -> Pod:
+def _sole_claim_pod() -> Pod:
     """Return a pod that goes anywhere, if no other pod uses its claim."""
     spec = PodSpec(volumes=(ClaimVolume(SOLE),), tolerations=(Toleration(operator="Exists"),))
     return Pod(namespace="default", name=SOLE, uid=SOLE, spec=spec)
@@ -149,7 +149,9 @@ def _node_terms(rng: random.Random) -> tuple[NodeSelectorTerm, ...]:
         NodeSelectorRequirement(key="rack", operator="Exists"),
     )
     count = rng.choice((1, 1, 2))
-    terms = [NodeSelectorTerm(expressions=(each,)) for each in rng.sample(expressions, count)]
+    terms = [
+        NodeSelectorTerm(expressions=(expression,)) for expression in rng.sample(expressions, count)
+    ]
     if rng.random() < 0.3:
         name = f"node-{rng.randrange(1, 100):04d}"
         field = NodeSelectorRequirement(key="metadata.name", operator="In", values=(name,))
@@ -253,9 +255,12 @@ def _storage(rng: random.Random, nodes: Sequence[Node]) -> StorageObjects:
     claims.append(
         replace(_claim(rng, "default", 0), name=SOLE, access_modes=(READ_WRITE_ONCE_POD,))
     )
-    limits = {name: CsiNode(name, ((DRIVER, rng.choice((1, 3, None))),)) for name in _some(nodes)}
+    limits = {
+        name: CsiNode(name, ((DRIVER, rng.choice((1, 3, None))),))
+        for name in _every_third_name(nodes)
+    }
     return StorageObjects(
-        claims={each.key: each for each in claims},
+        claims={claim.key: claim for claim in claims},
         volumes=bound | free,
         classes={
             "late": StorageClass(
@@ -270,7 +275,7 @@ def _storage(rng: random.Random, nodes: Sequence[Node]) -> StorageObjects:
     )
 
 
-def _some(nodes: Sequence[Node]) -> Iterator[str]:
+def _every_third_name(nodes: Sequence[Node]) -> Iterator[str]:
     return (node.name for node in nodes[::3])
 
 

@@ -39,7 +39,7 @@ from tests.support.harness.adapter import (
 
 EXAMPLES = 20
 SECONDS_MAX = 10.0
-CHECKED = [
+CHECKS = [
     status_code_conformance,
     content_type_conformance,
     response_schema_conformance,
@@ -48,42 +48,40 @@ CHECKED = [
 """503 is expected: it makes an HPA hold its replica count."""
 
 
-class Served:
-    """An adapter that runs in a thread, and how it is called."""
+class AdapterThread:
+    """An adapter that runs in a thread, with the files that its clients need."""
 
     def __init__(self, folder: Path) -> None:
         self.url = ""
         self.front = folder / "front.pem"
         self.authority_file = folder / "serving-ca.pem"
         self._folder = folder
-        self._authority = FakeAuthApi()
-        self._authority.scale("chat", replicas=1, running=1)
+        self._auth_api = FakeAuthApi()
+        self._auth_api.scale("chat", replicas=1, running=1)
         self._loop = asyncio.new_event_loop()
         self._ready, self._end = threading.Event(), asyncio.Event()
-        self.standing: RunningAdapter | None = None
+        self.running: RunningAdapter | None = None
 
     def run(self, api: FakePrometheus) -> None:
-        """Run it until it is ended."""
         self._loop.run_until_complete(self._run(api))
         self._loop.close()
 
     async def _run(self, api: FakePrometheus) -> None:
         async with running_adapter(
-            self._folder, self._authority, api, serves_custom_metrics=True
-        ) as found:
-            pair = self._authority.front_ca.issue_cert("front.test", common_name=FRONT)
+            self._folder, self._auth_api, api, serves_custom_metrics=True
+        ) as running:
+            pair = self._auth_api.front_ca.issue_cert("front.test", common_name=FRONT)
             pair.private_key_and_cert_chain_pem.write_to_path(str(self.front))
-            found.pki.serving_ca.cert_pem.write_to_path(str(self.authority_file))
-            self.standing, self.url = found, f"https://localhost:{found.calls.port}"
+            running.pki.serving_ca.cert_pem.write_to_path(str(self.authority_file))
+            self.running, self.url = running, f"https://localhost:{running.calls.port}"
             self._ready.set()
             await self._end.wait()
 
     def wait(self) -> None:
-        """Wait until it answers."""
+        """Wait until the adapter is serving."""
         assert self._ready.wait(SECONDS_MAX)
 
-    def end(self) -> None:
-        """End it."""
+    def stop(self) -> None:
         self._loop.call_soon_threadsafe(self._end.set)
 
     def session(self, *, is_front: bool) -> requests.Session:
@@ -97,44 +95,43 @@ class Served:
             session.headers["X-Remote-User"] = "hpa"
         return session
 
-    def answers(self) -> bool:
-        """Return whether it still does."""
+    def is_responsive(self) -> bool:
         with self.session(is_front=True) as session:
-            answer = session.get(f"{self.url}{value_path(E)}", timeout=SECONDS_MAX)
-            return answer.status_code == 200
+            response = session.get(f"{self.url}{value_path(E)}", timeout=SECONDS_MAX)
+            return response.status_code == 200
 
 
 @pytest.fixture(scope="module")
-def adapter(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
+def adapter(tmp_path_factory: pytest.TempPathFactory) -> Iterator[AdapterThread]:
     """One adapter for all calls: what one of them breaks, the next ones show."""
-    found = Served(tmp_path_factory.mktemp("adapter"))
+    server = AdapterThread(tmp_path_factory.mktemp("adapter"))
     with prometheus() as api:
         api.put_member(E, 2, member="chat-0", age_s=-3600)
         api.put_member(S, 1, member="chat-0", age_s=-3600)
-        thread = threading.Thread(target=found.run, args=(api,))
+        thread = threading.Thread(target=server.run, args=(api,))
         thread.start()
         try:
-            found.wait()
-            yield found
+            server.wait()
+            yield server
         finally:
-            found.end()
+            server.stop()
             thread.join(SECONDS_MAX)
 
 
-WAYS = [
-    pytest.param(each, mode, is_front, id=f"{each.path}-{mode.value}-{is_front}")
-    for each in (*EXTERNAL_ENDPOINTS, *CUSTOM_ENDPOINTS, HEALTHZ, READYZ)
+CASES = [
+    pytest.param(endpoint, mode, is_front, id=f"{endpoint.path}-{mode.value}-{is_front}")
+    for endpoint in (*EXTERNAL_ENDPOINTS, *CUSTOM_ENDPOINTS, HEALTHZ, READYZ)
     for mode in GenerationMode
-    # Where nothing is taken, there is nothing to break.
-    if mode is GenerationMode.POSITIVE or each.parameters
+    # An endpoint without parameters has no invalid requests.
+    if mode is GenerationMode.POSITIVE or endpoint.parameters
     for is_front in (True, False)
 ]
 
 
-@pytest.mark.parametrize(("endpoint", "mode", "is_front"), WAYS)
+@pytest.mark.parametrize(("endpoint", "mode", "is_front"), CASES)
 @pytest.mark.e2e
-def test_an_endpoint_answers_as_the_document_says(
-    endpoint: Endpoint, mode: GenerationMode, adapter: Served, *, is_front: bool
+def test_responses_conform_to_the_openapi_document(
+    endpoint: Endpoint, mode: GenerationMode, adapter: AdapterThread, *, is_front: bool
 ) -> None:
     operation = schemathesis.openapi.from_dict(openapi())[endpoint.path][endpoint.method]
 
@@ -149,11 +146,11 @@ def test_an_endpoint_answers_as_the_document_says(
                 timeout=SECONDS_MAX,
                 verify=session.verify,
             )
-            case.validate_response(response, checks=CHECKED)
+            case.validate_response(response, checks=CHECKS)
             assert is_front or endpoint.is_public or response.status_code in {401, 404, 405}
 
         call()
 
-    assert adapter.answers()
-    assert adapter.standing is not None
-    assert not adapter.standing.log.of("bug")
+    assert adapter.is_responsive()
+    assert adapter.running is not None
+    assert not adapter.running.log.of("bug")

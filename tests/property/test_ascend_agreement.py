@@ -17,18 +17,18 @@ from springtide.vendors.ascend.config import DEFAULT_CHIPS
 from springtide.vendors.ascend.request import needs_pairs
 from tests.support.reference import ascend as reference
 
-CHIPS = {chip.word: chip for chip in DEFAULT_CHIPS}
-WORDS = ("Ascend910B4", "Ascend910C", "Ascend310P")
+CHIPS = {chip.common_word: chip for chip in DEFAULT_CHIPS}
+CHIP_NAMES = ("Ascend910B4", "Ascend910C", "Ascend310P")
 POLICIES = ("spread", "binpack", "mutex", "binpack,mutex")
-Made = tuple[Inventory, list[DeviceShare]]
+NodeDevices = tuple[Inventory, list[DeviceShare]]
 
 ids = st.none() | st.lists(st.sampled_from("abcdef"), min_size=1, max_size=3).map(tuple)
 
 
 @st.composite
-def requests(draw: st.DrawFn, word: str) -> ChipRequest:
+def requests(draw: st.DrawFn, chip_name: str) -> ChipRequest:
     return ChipRequest(
-        chip=CHIPS[word],
+        chip=CHIPS[chip_name],
         count=draw(st.sampled_from([1, 1, 2, 2, 3, 4])),
         memory_mib=draw(st.sampled_from([0, 8192, 16384, 32768])),
         cores=draw(st.sampled_from([0, 0, 10, 50, 100, 120])),
@@ -39,18 +39,18 @@ def requests(draw: st.DrawFn, word: str) -> ChipRequest:
 
 @st.composite
 def containers(draw: st.DrawFn) -> ChipRequests | None:
-    words = draw(st.lists(st.sampled_from(WORDS), max_size=2, unique=True))
-    return tuple(draw(requests(word)) for word in words) or None
+    chip_names = draw(st.lists(st.sampled_from(CHIP_NAMES), max_size=2, unique=True))
+    return tuple(draw(requests(chip_name)) for chip_name in chip_names) or None
 
 
 @st.composite
-def asks(draw: st.DrawFn) -> AscendPodRequest:
-    wanted = draw(st.lists(containers(), min_size=1, max_size=3).filter(any))
-    init_count = draw(st.integers(0, len(wanted)))
+def pod_requests(draw: st.DrawFn) -> AscendPodRequest:
+    per_container = draw(st.lists(containers(), min_size=1, max_size=3).filter(any))
+    init_count = draw(st.integers(0, len(per_container)))
     return AscendPodRequest(
-        requests=tuple(wanted),
+        requests=tuple(per_container),
         init_count=init_count,
-        sidecars=tuple(at for at in range(init_count) if wanted[at] and draw(st.booleans())),
+        sidecars=tuple(at for at in range(init_count) if per_container[at] and draw(st.booleans())),
         node_policy=draw(st.sampled_from(["binpack", "spread"])),
         device_policy=draw(st.sampled_from(POLICIES)),
         weights=draw(st.sampled_from([ScoreWeights(), ScoreWeights(memory=3)])),
@@ -60,8 +60,10 @@ def asks(draw: st.DrawFn) -> AscendPodRequest:
 
 
 @st.composite
-def nodes(draw: st.DrawFn) -> Made:
-    words = draw(st.lists(st.sampled_from([*WORDS, "Ascend910B4-1"]), min_size=1, max_size=2))
+def nodes(draw: st.DrawFn) -> NodeDevices:
+    chip_names = draw(
+        st.lists(st.sampled_from([*CHIP_NAMES, "Ascend910B4-1"]), min_size=1, max_size=2)
+    )
     count = draw(st.integers(1, 6))
     has_networks = draw(st.booleans())
     networks = st.sampled_from([0, 1] if has_networks else [None, 0])
@@ -74,7 +76,7 @@ def nodes(draw: st.DrawFn) -> Made:
             slots=draw(st.sampled_from([1, 4, 4, 7])),
             memory_mib=draw(st.sampled_from([32768, 65536])),
             cores=draw(st.sampled_from([0, 20, 100])),
-            type=draw(st.sampled_from(words)),
+            type=draw(st.sampled_from(chip_names)),
             numa=draw(st.integers(0, 1)),
             mode=mode,
             network=draw(networks),
@@ -82,8 +84,8 @@ def nodes(draw: st.DrawFn) -> Made:
         )
         for position in range(count)
     )
-    held = [draw(shares(position)) for position in range(count) if draw(st.booleans())]
-    return Inventory("Ascend", devices), held
+    used = [draw(shares(position)) for position in range(count) if draw(st.booleans())]
+    return Inventory("Ascend", devices), used
 
 
 @st.composite
@@ -96,120 +98,128 @@ def shares(draw: st.DrawFn, position: int) -> DeviceShare:
     )
 
 
-def columns_of(made: list[Made]) -> DeviceColumns:
-    columns = DeviceColumns("Ascend", len(made))
-    for row, (inventory, held) in enumerate(made):
+def columns_of(drawn_nodes: list[NodeDevices]) -> DeviceColumns:
+    columns = DeviceColumns("Ascend", len(drawn_nodes))
+    for row, (inventory, used) in enumerate(drawn_nodes):
         columns.set_row(row, inventory)
-        columns.take(row, held)
+        columns.add_usage(row, used)
     return columns
 
 
-@given(st.lists(nodes(), min_size=1, max_size=4), asks())
-def test_vector_and_exact_verdicts_agree(made: list[Made], ask: AscendPodRequest) -> None:
-    columns = columns_of(made)
+@given(st.lists(nodes(), min_size=1, max_size=4), pod_requests())
+def test_vector_and_exact_verdicts_agree(
+    drawn_nodes: list[NodeDevices], pod_request: AscendPodRequest
+) -> None:
+    columns = columns_of(drawn_nodes)
 
-    verdicts = FAMILY.evaluate(ask, columns, np.arange(len(made)))
+    verdicts = FAMILY.evaluate(pod_request, columns, np.arange(len(drawn_nodes)))
 
-    for row in range(len(made)):
+    for row in range(len(drawn_nodes)):
         view = columns.view(row)
         assert view is not None
-        answer = FAMILY.place(ask, view)
-        if isinstance(answer, Allocation):
+        result = FAMILY.place(pod_request, view)
+        if isinstance(result, Allocation):
             assert verdicts.fits[row]
         elif verdicts.is_exact[row]:
             assert not verdicts.fits[row]
-            assert FAMILY.refusal(ask, verdicts.codes[row]) == answer
+            assert FAMILY.rejection(pod_request, verdicts.codes[row]) == result
 
 
-def scores(ask: AscendPodRequest, columns: DeviceColumns, rows: list[int]) -> list[float]:
+def scores(pod_request: AscendPodRequest, columns: DeviceColumns, rows: list[int]) -> list[float]:
     loads = columns.load.take(rows)
-    found: list[float] = FAMILY.scores(ask, columns, np.array(rows), loads=loads).tolist()
-    return found
+    values: list[float] = FAMILY.scores(pod_request, columns, np.array(rows), loads=loads).tolist()
+    return values
 
 
-@given(nodes(), asks())
-def test_a_row_is_judged_alike_alone_and_among_others(made: Made, ask: AscendPodRequest) -> None:
-    columns = columns_of([made, made, made])
+@given(nodes(), pod_requests())
+def test_row_verdict_is_independent_of_the_other_rows(
+    node: NodeDevices, pod_request: AscendPodRequest
+) -> None:
+    columns = columns_of([node, node, node])
 
-    alone = FAMILY.evaluate(ask, columns, np.array([1]))
-    among = FAMILY.evaluate(ask, columns, np.arange(3))
+    alone = FAMILY.evaluate(pod_request, columns, np.array([1]))
+    among = FAMILY.evaluate(pod_request, columns, np.arange(3))
 
     assert alone.codes[0].tolist() == among.codes[1].tolist()
     assert (alone.fits[0], alone.is_exact[0]) == (among.fits[1], among.is_exact[1])
-    assert scores(ask, columns, [1]) == scores(ask, columns, [0, 1, 2])[1:2]
+    assert scores(pod_request, columns, [1]) == scores(pod_request, columns, [0, 1, 2])[1:2]
 
 
-@given(nodes(), asks())
-def test_placements_equal_a_naive_reference(made: Made, ask: AscendPodRequest) -> None:
-    view = columns_of([made]).view(0)
+@given(nodes(), pod_requests())
+def test_placements_equal_a_naive_reference(
+    node: NodeDevices, pod_request: AscendPodRequest
+) -> None:
+    view = columns_of([node]).view(0)
     assert view is not None
 
-    expected = reference.verdict(ask, view)
+    expected = reference.verdict(pod_request, view)
 
-    answer = FAMILY.place(ask, view)
-    if isinstance(answer, Rejection):
-        assert answer.text == expected
+    result = FAMILY.place(pod_request, view)
+    if isinstance(result, Rejection):
+        assert result.text == expected
         return
-    given_to = [
+    granted = [
         [(grant.device_id, grant.memory_mib, grant.cores) for grant in container]
-        for container in answer.containers
+        for container in result.containers
     ]
-    assert given_to == expected
+    assert granted == expected
 
 
-@given(nodes(), asks())
-def test_a_placement_takes_no_more_than_is_there(made: Made, ask: AscendPodRequest) -> None:
-    view = columns_of([made]).view(0)
+@given(nodes(), pod_requests())
+def test_placement_never_overcommits(node: NodeDevices, pod_request: AscendPodRequest) -> None:
+    view = columns_of([node]).view(0)
     assert view is not None
-    answer = FAMILY.place(ask, view)
+    result = FAMILY.place(pod_request, view)
 
-    if isinstance(answer, Rejection):
-        assert answer.reasons
+    if isinstance(result, Rejection):
+        assert result.reasons
         return
-    after = view.plus(FAMILY.shares(answer, view.inventory))
-    for device, before, use in zip(view.inventory.devices, view.uses, after.uses, strict=True):
+    after = view.plus(FAMILY.shares(result, view.inventory))
+    for device, before, use in zip(view.inventory.devices, view.usages, after.usages, strict=True):
         assert use.memory_mib <= max(device.memory_mib, before.memory_mib)
         assert use.slots <= max(device.slots, before.slots)
 
 
-@given(nodes(), asks())
-def test_chips_that_form_modules_are_given_in_whole_modules(
-    made: Made, ask: AscendPodRequest
+@given(nodes(), pod_requests())
+def test_chips_that_form_modules_are_allocated_in_whole_modules(
+    node: NodeDevices, pod_request: AscendPodRequest
 ) -> None:
-    view = columns_of([made]).view(0)
+    view = columns_of([node]).view(0)
     assert view is not None
     index_of = {device.id: device.index for device in view.inventory.devices}
-    answer = FAMILY.place(ask, view)
+    result = FAMILY.place(pod_request, view)
 
-    if not isinstance(answer, Allocation):
+    if not isinstance(result, Allocation):
         return
-    for wanted, grants in zip(ask.requests, answer.containers, strict=True):
-        for request in wanted or ():
+    for chip_requests, grants in zip(pod_request.requests, result.containers, strict=True):
+        for request in chip_requests or ():
             own = [
-                index_of[each.device_id] // 2 for each in grants if each.type == request.chip.word
+                index_of[grant.device_id] // 2
+                for grant in grants
+                if grant.type == request.chip.common_word
             ]
             assert len(own) == request.count
-            if needs_pairs(ask, request):
+            if needs_pairs(pod_request, request):
                 assert all(own.count(module) == 2 for module in own)
 
 
 @settings(max_examples=300)
-@given(nodes(), asks())
-def test_columns_are_filled_as_by_one_pod_after_the_other(
-    made: Made, ask: AscendPodRequest
+@given(nodes(), pod_requests())
+def test_headroom_equals_placing_pods_one_by_one(
+    node: NodeDevices, pod_request: AscendPodRequest
 ) -> None:
-    columns = columns_of([made])
+    columns = columns_of([node])
     view = columns.view(0)
     assert view is not None
 
-    filling = FAMILY.fill(ask, columns, np.array([0]))
+    headroom = FAMILY.headroom(pod_request, columns, np.array([0]))
 
-    fits = FAMILY.evaluate(ask, columns, np.array([0])).fits[0]
-    if not (fits and filling.is_known[0]):
+    fits = FAMILY.evaluate(pod_request, columns, np.array([0])).fits[0]
+    if not (fits and headroom.is_known[0]):
         return
-    taken = 0
-    while isinstance(answer := FAMILY.place(ask, view), Allocation):
-        view = view.plus(FAMILY.shares(answer, view.inventory))
-        taken += 1
-    assert filling.counts.tolist() == [taken]
-    assert filling.after.view(0) == view
+    placed = 0
+    while isinstance(result := FAMILY.place(pod_request, view), Allocation):
+        view = view.plus(FAMILY.shares(result, view.inventory))
+        placed += 1
+    assert headroom.counts.tolist() == [placed]
+    assert headroom.after.view(0) == view

@@ -30,7 +30,7 @@ APPS = st.sampled_from(["a", "b"])
 KEYS = st.sampled_from(["zone", HOSTNAME_LABEL])
 SELECTORS = st.builds(lambda app: label_selector({"app": app}), APPS)
 TERMS = st.builds(AffinityTerm, topology_key=KEYS, selector=SELECTORS)
-OWN = st.just(InterPodConstraints()) | st.builds(
+PENDING_CONSTRAINTS = st.just(InterPodConstraints()) | st.builds(
     InterPodConstraints,
     affinity=st.lists(TERMS, max_size=1).map(tuple),
     anti_affinity=st.lists(TERMS, max_size=1).map(tuple),
@@ -56,7 +56,7 @@ BUDGETS = st.builds(
     name=st.sampled_from(["x", "y"]),
     selector=st.none() | st.just(label_selector({})) | SELECTORS | SELECTORS,
     allowed=st.sampled_from([0, 0, 1]),
-    going=st.frozensets(st.sampled_from(["p0", "p1"]), max_size=1),
+    disrupted_pods=st.frozensets(st.sampled_from(["p0", "p1"]), max_size=1),
 )
 
 
@@ -84,18 +84,18 @@ def pods(draw: st.DrawFn, name: str, neighbours: st.SearchStrategy[InterPodConst
 def clusters(draw: st.DrawFn) -> reference.AttemptInput:
     """Draw a few full nodes."""
     nodes = [_node(draw, name) for name in NAMES[: draw(st.integers(1, 3))]]
-    places = st.sampled_from(nodes).map(lambda node: node.name)
-    alone = st.just(InterPodConstraints())
+    node_names = st.sampled_from(nodes).map(lambda node: node.name)
+    unconstrained = st.just(InterPodConstraints())
     running = [
         replace(
-            draw(pods(f"p{index}", alone)),
-            node_name=draw(places),
+            draw(pods(f"p{index}", unconstrained)),
+            node_name=draw(node_names),
             is_preempted=draw(st.sampled_from([False, False, False, True])),
         )
         for index in range(draw(st.integers(2, 9)))
     ]
     nominated = [
-        replace(draw(pods(f"w{index}", alone)), nominated_node=draw(places))
+        replace(draw(pods(f"w{index}", unconstrained)), nominated_node=draw(node_names))
         for index in range(draw(st.integers(0, 2)))
     ]
     budgets = draw(st.lists(BUDGETS, max_size=2, unique_by=lambda budget: budget.key))
@@ -115,14 +115,14 @@ def _node(draw: st.DrawFn, name: str) -> Node:
 
 @st.composite
 def pending(draw: st.DrawFn) -> Pod:
-    """Draw the pod that waits."""
-    pod = draw(pods("pending", OWN))
-    asked = Container(name="more", requests=resources({"cpu": draw(st.integers(0, 2))}))
+    """Draw the pending pod."""
+    pod = draw(pods("pending", PENDING_CONSTRAINTS))
+    extra = Container(name="more", requests=resources({"cpu": draw(st.integers(0, 2))}))
     return replace(
         pod,
         spec=replace(
             pod.spec,
-            containers=(*pod.spec.containers, asked),
+            containers=(*pod.spec.containers, extra),
             priority=draw(st.sampled_from([0, 100, 1000, 1000])),
             may_preempt=draw(st.sampled_from([True] * 7 + [False])),
         ),
@@ -130,53 +130,59 @@ def pending(draw: st.DrawFn) -> Pod:
     )
 
 
-def made(pod: Pod, cluster: reference.AttemptInput) -> tuple[SchedulingAttempt, Ledger]:
-    """Return our attempt, and the ledger that it was made on."""
+def run_attempt(pod: Pod, cluster: reference.AttemptInput) -> tuple[SchedulingAttempt, Ledger]:
+    """Return the scheduling attempt and its ledger."""
     ledger = Ledger()
     for node in cluster.nodes:
         ledger.add_node(node)
-    for each in cluster.running:
-        row = ledger.rows[each.node_name]
-        ledger.hold(bound_holding(each, row, presence=to_indexed_pod(each)))
-    setting = AttemptContext(
+    for bound in cluster.running:
+        row = ledger.rows[bound.node_name]
+        ledger.hold(bound_holding(bound, row, indexed_pod=to_indexed_pod(bound)))
+    context = AttemptContext(
         overlay=Overlay(ledger),
         framework=Framework(cluster.config),
         nominations=NominatedPods(_nominees(cluster.nominated, ledger)),
         evictable=EvictablePods(
-            residents=PodsByNode((ledger.rows[each.node_name], each) for each in cluster.running),
+            residents=PodsByNode(
+                (ledger.rows[bound.node_name], bound) for bound in cluster.running
+            ),
             budgets=tuple(cluster.budgets),
         ),
     )
-    return try_schedule(pod, build_pod_info(pod, with_identity=True), setting), ledger
+    return try_schedule(pod, build_pod_info(pod, with_identity=True), context), ledger
 
 
-def _nominees(waiting: Sequence[Pod], ledger: Ledger) -> list[NominatedPod]:
+def _nominees(nominated: Sequence[Pod], ledger: Ledger) -> list[NominatedPod]:
     return [
         NominatedPod(
-            each,
-            bound_holding(each, ledger.rows[each.nominated_node], presence=to_indexed_pod(each)),
+            pod,
+            bound_holding(pod, ledger.rows[pod.nominated_node], indexed_pod=to_indexed_pod(pod)),
         )
-        for each in waiting
+        for pod in nominated
     ]
 
 
 @settings(max_examples=150)
 @given(clusters(), pending())
-def test_an_attempt_says_what_the_plain_one_says(cluster: reference.AttemptInput, pod: Pod) -> None:
+def test_attempt_matches_the_reference(cluster: reference.AttemptInput, pod: Pod) -> None:
     expected = reference.statuses(pod, cluster)
 
-    ours, ledger = made(pod, cluster)
+    attempt, ledger = run_attempt(pod, cluster)
 
-    said: dict[str, reference.Status | None] = dict.fromkeys(expected)
-    for refusal, rows in ours.refusals():
+    actual: dict[str, reference.Status | None] = dict.fromkeys(expected)
+    for rejection, rows in attempt.rejections():
         for row in rows.tolist():
-            said[ours.names[row]] = (refusal.rule, refusal.is_unresolvable, refusal.reasons)
-    assert said == expected
+            actual[attempt.names[row]] = (
+                rejection.rule,
+                rejection.is_unresolvable,
+                rejection.reasons,
+            )
+    assert actual == expected
     ledger.check()
     if None not in expected.values():
         text, chosen = reference.preemption(pod, cluster)
-        assert ours.post_filter is not None
-        assert ours.post_filter.message == f"preemption: {text}"
-        victims = ours.post_filter.preempted and ours.post_filter.preempted.victims
+        assert attempt.post_filter is not None
+        assert attempt.post_filter.message == f"preemption: {text}"
+        victims = attempt.post_filter.preempted and attempt.post_filter.preempted.victims
         assert (victims.pods if victims else None) == (tuple(chosen.victims) if chosen else None)
         event("victims" if chosen else "none")

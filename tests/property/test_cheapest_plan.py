@@ -43,17 +43,17 @@ def fits(node, pods):
 def optimum(types, shapes, demand, nodes_max):
     fillings = [
         (index, counts)
-        for counts in product(*(range(each + 1) for each in demand))
+        for counts in product(*(range(count + 1) for count in demand))
         for index, node in enumerate(types)
         if any(counts)
         and fits(node, [s for s, n in zip(shapes, counts, strict=True) for _ in range(n)])
     ]
 
     @cache
-    def cheapest(left, used):
-        prices = [inf if any(left) else 0]
+    def cheapest(remaining, used):
+        prices = [inf if any(remaining) else 0]
         for index, counts in fillings:
-            rest = tuple(a - b for a, b in zip(left, counts, strict=True))
+            rest = tuple(a - b for a, b in zip(remaining, counts, strict=True))
             if (
                 min(rest) >= 0
                 and used.count(index) < types[index].max_size
@@ -104,6 +104,6 @@ def test_the_plan_is_feasible_and_the_bound_is_valid(seed):
             placed = [count + indices.count(index) for index, count in enumerate(placed)]
     best, price = optimum(types, shapes, placed, nodes_max), report.get("price", 0)
     assert sum(group["sizeAfter"] for group in report["groups"]) <= nodes_max
-    assert sum(placed) >= greedy["pending"] - sum(len(each["pods"]) for each in greedy["stuck"])
+    assert sum(placed) >= greedy["pending"] - sum(len(entry["pods"]) for entry in greedy["stuck"])
     assert report["optimization"]["lowerBound"] - 1e-5 <= best <= price <= greedy.get("price", 0)
     assert price <= 1.05 * best or not greedy["isSatisfied"]

@@ -51,13 +51,13 @@ NODES, RUNNING = 300, 3000
 class Twin:
     """One cluster twice: as an overlay with its tables, and as plain lists with their history."""
 
-    def __init__(self, drawn: RandomCluster) -> None:
-        self.storage = drawn.storage
-        self.overlay = Overlay(ledger_of(drawn.nodes, drawn.running))
-        self.tables = ClassTables(self.overlay.ledger, Framework(CONFIG, drawn.storage), {})
+    def __init__(self, cluster: RandomCluster) -> None:
+        self.storage = cluster.storage
+        self.overlay = Overlay(ledger_of(cluster.nodes, cluster.running))
+        self.tables = ClassTables(self.overlay.ledger, Framework(CONFIG, cluster.storage), {})
         self.classify = PodClassifier({}, keys=KEYS).classify
         self._states: list[tuple[list[Node], dict[str, Pod]]] = [
-            (list(drawn.nodes), {each.uid: each for each in drawn.running})
+            (list(cluster.nodes), {pod.uid: pod for pod in cluster.running})
         ]
 
     @property
@@ -95,17 +95,17 @@ class Twin:
     def place(self, pod: Pod) -> None:
         """Place the pod on the first feasible node, if any."""
         pod_class = self.classify(pod)
-        found = self.tables.first_fit(pod_class, self.tables.candidates(pod_class))
-        if found is not None and pod.uid not in self.running:
-            self.overlay.hold(holding_of(pod.uid, pod_class, found))
-            self.running[pod.uid] = replace(pod, node_name=self.nodes[found.row].name)
+        placement = self.tables.first_fit(pod_class, self.tables.candidates(pod_class))
+        if placement is not None and pod.uid not in self.running:
+            self.overlay.hold(holding_of(pod.uid, pod_class, placement))
+            self.running[pod.uid] = replace(pod, node_name=self.nodes[placement.row].name)
 
     def release(self, uid: str) -> None:
         if uid in self.running:
             self.overlay.release(uid)
             del self.running[uid]
 
-    def told(self, pod: Pod) -> dict[str, reference.Status | None]:
+    def statuses(self, pod: Pod) -> dict[str, reference.Status | None]:
         """Return each node's status from the class tables."""
         pod_class = self.classify(pod)
         codes = self.tables.table(pod_class).code
@@ -121,17 +121,17 @@ class Twin:
             pod, self.nodes, running, CONFIG, namespaces=NAMESPACES, storage=self.storage
         )
 
-    def told_of_all(self, drawn: RandomCluster) -> list[dict[str, reference.Status | None]]:
+    def all_statuses(self, cluster: RandomCluster) -> list[dict[str, reference.Status | None]]:
         """Return the class tables' statuses for every kind of pod."""
-        return [self.told(pod) for pod in drawn.pending]
+        return [self.statuses(pod) for pod in cluster.pending]
 
-    def expected_of_all(self, drawn: RandomCluster) -> list[dict[str, reference.Status | None]]:
+    def all_expected(self, cluster: RandomCluster) -> list[dict[str, reference.Status | None]]:
         """Return the reference's statuses for every kind of pod."""
-        return [self.expected(pod) for pod in drawn.pending]
+        return [self.expected(pod) for pod in cluster.pending]
 
     def _status(self, pod_class: PodClass, row: int) -> reference.Status:
-        refusal = self.tables.refusal(pod_class, row)
-        return refusal.rule, refusal.is_unresolvable, refusal.reasons
+        rejection = self.tables.rejection(pod_class, row)
+        return rejection.rule, rejection.is_unresolvable, rejection.reasons
 
 
 def ledger_of(nodes: Sequence[Node], running: Sequence[Pod]) -> Ledger:
@@ -139,9 +139,9 @@ def ledger_of(nodes: Sequence[Node], running: Sequence[Pod]) -> Ledger:
     ledger.namespaces = NAMESPACES
     for node in nodes:
         ledger.add_node(node)
-    rows = [(each, ledger.rows[each.node_name]) for each in running]
+    rows = [(pod, ledger.rows[pod.node_name]) for pod in running]
     ledger.hold_all(
-        [bound_holding(pod, row, presence=to_indexed_pod(pod, KEYS)) for pod, row in rows]
+        [bound_holding(pod, row, indexed_pod=to_indexed_pod(pod, KEYS)) for pod, row in rows]
     )
     return ledger
 
@@ -149,10 +149,9 @@ def ledger_of(nodes: Sequence[Node], running: Sequence[Pod]) -> Ledger:
 STEPS = ("fork", "revert", "commit", "add", "like", "place", "place", "place", "release")
 
 
-def happen(
-    twin: Twin, drawn: RandomCluster, rng: random.Random, steps: Sequence[str] = STEPS
+def apply_random_step(
+    twin: Twin, cluster: RandomCluster, rng: random.Random, steps: Sequence[str] = STEPS
 ) -> None:
-    """Apply one change to the cluster."""
     match rng.choice(steps):
         case "fork":
             twin.fork()
@@ -161,80 +160,87 @@ def happen(
         case "commit":
             twin.commit()
         case "add":
-            twin.add(drawn.another_node())
+            twin.add(cluster.another_node())
         case "like":
-            twin.add_like(rng.choice(drawn.nodes), f"new-{len(twin.nodes)}")
+            twin.add_like(rng.choice(cluster.nodes), f"new-{len(twin.nodes)}")
         case "place":
-            pod = rng.choice(rng.choice((drawn.pending, drawn.absent)))
+            pod = rng.choice(rng.choice((cluster.pending, cluster.absent)))
             for _ in range(rng.randint(1, 10)):
-                twin.place(drawn.replica(pod))
+                twin.place(cluster.replica(pod))
         case _:
             for uid in rng.sample(sorted(twin.running), 20):
                 twin.release(uid)
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_tables_say_after_every_step_what_the_plain_rules_say(seed: int) -> None:
-    drawn, rng = random_cluster(seed, nodes=NODES, running=RUNNING), random.Random(seed)
-    twin = Twin(drawn)
-    asked = rng.sample(drawn.pending, 6)
+def test_tables_match_the_reference_after_every_step(seed: int) -> None:
+    cluster, rng = random_cluster(seed, nodes=NODES, running=RUNNING), random.Random(seed)
+    twin = Twin(cluster)
+    tracked = rng.sample(cluster.pending, 6)
 
     for _ in range(8):
-        happen(twin, drawn, rng)
-        for pod in (rng.choice(asked), rng.choice(drawn.pending)):
-            assert twin.told(pod) == twin.expected(pod), pod.name
+        apply_random_step(twin, cluster, rng)
+        for pod in (rng.choice(tracked), rng.choice(cluster.pending)):
+            assert twin.statuses(pod) == twin.expected(pod), pod.name
 
     twin.overlay.ledger.check()
 
 
-def test_every_class_is_followed_through_forks_and_reverts() -> None:
-    drawn, rng = random_cluster(9, nodes=120, running=600), random.Random(9)
-    twin = Twin(drawn)
-    before = twin.told_of_all(drawn)
+def test_every_class_stays_correct_through_forks_and_reverts() -> None:
+    cluster, rng = random_cluster(9, nodes=120, running=600), random.Random(9)
+    twin = Twin(cluster)
+    before = twin.all_statuses(cluster)
     twin.fork()
-    for pod in drawn.absent:
-        twin.place(drawn.replica(pod))
-    placed, plain = twin.told_of_all(drawn), twin.expected_of_all(drawn)
+    for pod in cluster.absent:
+        twin.place(cluster.replica(pod))
+    placed, expected = twin.all_statuses(cluster), twin.all_expected(cluster)
     twin.fork()
     for _ in range(30):
-        happen(twin, drawn, rng, ("place", "release", "add", "like", "fork", "commit"))
-    later, plain_later = twin.told_of_all(drawn), twin.expected_of_all(drawn)
+        apply_random_step(twin, cluster, rng, ("place", "release", "add", "like", "fork", "commit"))
+    later, expected_later = twin.all_statuses(cluster), twin.all_expected(cluster)
 
     while twin.overlay.depth:
         twin.revert()
 
-    assert placed == plain
+    assert placed == expected
     assert placed != before
-    assert later == plain_later
-    assert twin.told_of_all(drawn) == before
+    assert later == expected_later
+    assert twin.all_statuses(cluster) == before
 
 
 @pytest.mark.parametrize("seed", range(10, 13))
-def test_each_rule_alone_says_what_the_plain_one_says(seed: int) -> None:
-    drawn = random_cluster(seed, nodes=NODES, running=RUNNING)
-    ledger = ledger_of(drawn.nodes, drawn.running)
-    rules = {rule.name: rule for rule in Framework(CONFIG, drawn.storage).rules}
+def test_every_plugin_alone_matches_the_reference(seed: int) -> None:
+    cluster = random_cluster(seed, nodes=NODES, running=RUNNING)
+    ledger = ledger_of(cluster.nodes, cluster.running)
+    plugins = {plugin.name: plugin for plugin in Framework(CONFIG, cluster.storage).plugins}
 
-    for pod in drawn.unrejected():
-        expected = reference.alone(
-            pod, drawn.nodes, drawn.running, CONFIG, namespaces=NAMESPACES, storage=drawn.storage
+    for pod in cluster.unrejected():
+        expected = reference.statuses_by_plugin(
+            pod,
+            cluster.nodes,
+            cluster.running,
+            CONFIG,
+            namespaces=NAMESPACES,
+            storage=cluster.storage,
         )
-        ours = {name: list(said(rules[name], pod, ledger)) for name in RULES}
+        actual = {name: list(plugin_statuses(plugins[name], pod, ledger)) for name in RULES}
 
-        assert ours == expected
+        assert actual == expected
 
 
-def said(rule: FilterPlugin, pod: Pod, ledger: Ledger) -> Iterator[reference.Status | None]:
+def plugin_statuses(
+    plugin: FilterPlugin, pod: Pod, ledger: Ledger
+) -> Iterator[reference.Status | None]:
     """Yield one plugin's status per row."""
-    prepared = rule.prepare(build_pod_info(pod, with_identity=True), ledger)
+    prepared = plugin.prepare(build_pod_info(pod, with_identity=True), ledger)
     if isinstance(prepared, PreFilterSkip):
         yield from [None] * ledger.count
         return
     assert isinstance(prepared, PreFilterSuccess)
     outcome = prepared.check.evaluate(ledger, select_rows(np.arange(ledger.count)))
     for row in range(ledger.count):
-        if outcome is None or not outcome.refused[row]:
+        if outcome is None or not outcome.rejected[row]:
             yield None
         else:
             bits = 1 if outcome.detail is None else int(outcome.detail[row])
-            yield rule.name, bool(outcome.unresolvable[row]), prepared.check.reasons(bits)
+            yield plugin.name, bool(outcome.unresolvable[row]), prepared.check.reasons(bits)

@@ -23,7 +23,7 @@ from tests.support.builders.records import card, pod
 from tests.support.harness.device_scheduler import LOST, SchedulerCluster, gpu_node, stored
 
 NODES = ("n1", "n2", "n3")
-FAULTS = st.sampled_from([PatchNode, PatchPod, CreateBinding, ReadNode])
+FAILING_COMMANDS = st.sampled_from([PatchNode, PatchPod, CreateBinding, ReadNode])
 FAILURES = st.sampled_from(
     [
         CommandFailed(fault=FailureKind.OTHER, message="apiserver 500"),
@@ -61,19 +61,19 @@ class LiveCluster(RuleBasedStateMachine):
         for name, count in zip(NODES, counts, strict=True):
             self.cluster.add(node_of(name, count))
 
-    def uids(self, *, waiting: bool | None = None) -> list[str]:
-        """Return the pods that have not ended, those that wait or those that do not."""
+    def uids(self, *, pending: bool | None = None) -> list[str]:
+        """Return the unfinished pods, optionally only pending or only bound ones."""
         return sorted(
             uid
-            for uid, each in self.cluster.pods.items()
-            if not each.is_finished and (waiting is None or waiting is not bool(each.node_name))
+            for uid, candidate in self.cluster.pods.items()
+            if not candidate.is_finished
+            and (pending is None or pending is not bool(candidate.node_name))
         )
 
-    def drawn(self, data: st.DataObject, *, waiting: bool | None = None) -> Pod:
-        """Draw one of these pods."""
-        return self.cluster.pods[data.draw(st.sampled_from(self.uids(waiting=waiting)))]
+    def draw_pod(self, data: st.DataObject, *, pending: bool | None = None) -> Pod:
+        return self.cluster.pods[data.draw(st.sampled_from(self.uids(pending=pending)))]
 
-    # What happens
+    # Rules
 
     @rule(
         gpu=st.integers(1, 2),
@@ -85,31 +85,31 @@ class LiveCluster(RuleBasedStateMachine):
     def schedule(
         self, gpu: int, memory: int, names: list[str], *, is_lost: bool, is_member: bool
     ) -> None:
-        """A new pod comes and is filtered; the patch may be lost."""
+        """Filter a new pod; the patch may be lost."""
         self.number += 1
-        wanted = stored(pod(f"p{self.number}", gpu=gpu, gpumem=memory))
-        wanted = replace(wanted, gang_links=GANG if is_member else ())
-        self.cluster.filter(wanted, names, is_lost=is_lost)
+        new_pod = stored(pod(f"p{self.number}", gpu=gpu, gpumem=memory))
+        new_pod = replace(new_pod, gang_links=GANG if is_member else ())
+        self.cluster.filter(new_pod, names, is_lost=is_lost)
 
-    @precondition(lambda self: self.uids(waiting=True))
+    @precondition(lambda self: self.uids(pending=True))
     @rule(data=st.data(), is_lost=st.booleans())
     def schedule_again(self, data: st.DataObject, *, is_lost: bool) -> None:
-        """A pod that waits is filtered again."""
+        """Filter a pending pod again."""
         names = data.draw(st.lists(st.sampled_from(NODES), unique=True))
-        self.cluster.filter(self.drawn(data, waiting=True), names, is_lost=is_lost)
+        self.cluster.filter(self.draw_pod(data, pending=True), names, is_lost=is_lost)
 
-    @precondition(lambda self: self.uids(waiting=True))
-    @rule(data=st.data(), faults=st.lists(st.tuples(FAULTS, FAILURES), max_size=3))
+    @precondition(lambda self: self.uids(pending=True))
+    @rule(data=st.data(), faults=st.lists(st.tuples(FAILING_COMMANDS, FAILURES), max_size=3))
     def bind(self, data: st.DataObject, faults: list[tuple[type, CommandFailed]]) -> None:
-        """A pod that waits is bound, mostly to its node; steps may fail."""
-        wanted = self.drawn(data, waiting=True)
-        reserved = self.cluster.live.tracking.reservations.get(wanted.uid)
+        """Bind a pending pod, mostly to its reserved node; steps may fail."""
+        pending_pod = self.draw_pod(data, pending=True)
+        reserved = self.cluster.scheduler.pods.reservations.get(pending_pod.uid)
         own = NODES[0] if reserved is None else reserved.node
         for kind, failure in faults:
-            self.cluster.bind_faults.setdefault(kind, []).append(failure)
+            self.cluster.bind_failures.setdefault(kind, []).append(failure)
         node = data.draw(st.sampled_from([own, own, own, *NODES]))
-        self.cluster.bind(wanted.uid, node)
-        self.cluster.bind_faults.clear()
+        self.cluster.bind(pending_pod.uid, node)
+        self.cluster.bind_failures.clear()
 
     @rule(name=st.sampled_from(NODES))
     def allocate(self, name: str) -> None:
@@ -117,19 +117,19 @@ class LiveCluster(RuleBasedStateMachine):
         if name in self.cluster.nodes:
             self.cluster.allocate(name)
 
-    @precondition(lambda self: self.uids(waiting=False))
+    @precondition(lambda self: self.uids(pending=False))
     @rule(data=st.data(), phase=st.sampled_from(["Succeeded", "Failed"]))
     def end(self, data: st.DataObject, phase: str) -> None:
         """A pod ends."""
-        self.cluster.change(self.drawn(data, waiting=False).uid, phase=phase)
+        self.cluster.update_pod(self.draw_pod(data, pending=False).uid, phase=phase)
 
     @precondition(lambda self: self.uids())
     @rule(data=st.data())
     def delete(self, data: st.DataObject) -> None:
         """A pod is deleted, terminating first or not."""
-        uid = self.drawn(data).uid
+        uid = self.draw_pod(data).uid
         if data.draw(st.booleans()):
-            self.cluster.change(uid, is_terminating=True)
+            self.cluster.update_pod(uid, is_terminating=True)
         else:
             self.cluster.delete(uid)
 
@@ -138,24 +138,23 @@ class LiveCluster(RuleBasedStateMachine):
         """A node registers other cards, or comes back."""
         before = self.cluster.nodes.get(name)
         fresh = node_of(name, cards)
-        notes = {} if before is None else dict(before.annotations)
-        self.cluster.add(replace(fresh, annotations={**notes, **fresh.annotations}))
+        annotations = {} if before is None else dict(before.annotations)
+        self.cluster.add(replace(fresh, annotations={**annotations, **fresh.annotations}))
 
     @rule(name=st.sampled_from(NODES))
     def remove_node(self, name: str) -> None:
-        """A node goes."""
         if name in self.cluster.nodes:
             self.cluster.remove_node(name)
 
     @rule(limit=st.sampled_from([None, 0, 700, 5000]))
     def limit(self, limit: int | None) -> None:
-        """A quota comes, changes or goes."""
+        """Create, change or delete a quota."""
         if limit is None:
-            self.cluster.live.quota_gone("default", "q")
+            self.cluster.scheduler.delete_quota("default", "q")
             return
         limits = ((GPUMEM, parse(str(limit))),)
         quota = NamespaceQuota(namespace="default", name="q", limits=limits)
-        self.cluster.live.quota_seen(quota)
+        self.cluster.scheduler.update_quota(quota)
 
     @rule(seconds=st.sampled_from([1, 29, 61, 130]))
     def wait(self, seconds: int) -> None:
@@ -163,78 +162,77 @@ class LiveCluster(RuleBasedStateMachine):
         self.cluster.wait(seconds)
 
     @rule(data=st.data())
-    def tell_again(self, data: st.DataObject) -> None:
-        """Informers list everything again."""
+    def relist(self, data: st.DataObject) -> None:
         for name in self.cluster.nodes:
-            self.cluster.perform(self.cluster.tell_node(name))
+            self.cluster.execute_all(self.cluster.notify_node(name))
         for uid in data.draw(st.permutations(sorted(self.cluster.pods))):
-            self.cluster.tell_pod(uid)
+            self.cluster.notify_pod(uid)
 
     @rule()
     def restart(self) -> None:
         """Restart the scheduler from the stored objects."""
-        self.cluster.live = self.rebuilt()
+        self.cluster.scheduler = self.rebuilt()
 
     def rebuilt(self) -> DeviceScheduler:
         """Return a new scheduler built from the stored objects and quotas."""
         fresh = self.cluster.rebuilt()
-        fresh.restrict(self.cluster.live.ledger.quotas.limits)
+        fresh.set_quota_limits(self.cluster.scheduler.ledger.quotas.limits)
         return fresh
 
-    def told(self) -> DeviceScheduler:
-        """Return a rebuilt scheduler that also has the unwritten reservations."""
-        fresh, live = self.rebuilt(), self.cluster.live
-        for uid, reserved in live.tracking.reservations.items():
-            held = live.holders.get(uid)
-            if reserved.is_unwritten and held is not None:
-                fresh.holders.release(uid)
-                fresh.holders.hold(held)
+    def rebuilt_with_reservations(self) -> DeviceScheduler:
+        fresh, live = self.rebuilt(), self.cluster.scheduler
+        for uid, reserved in live.pods.reservations.items():
+            allocation = live.allocations.get(uid)
+            if reserved.is_unwritten and allocation is not None:
+                fresh.allocations.release(uid)
+                fresh.allocations.hold(allocation)
         return fresh
 
-    # What holds
+    # Invariants
 
     @invariant()
     def columns_agree_with_holdings(self) -> None:
         """Nothing drifts."""
-        self.cluster.live.ledger.check()
+        self.cluster.scheduler.ledger.check()
 
     @invariant()
-    def nothing_is_given_twice(self) -> None:
-        """No card has more in use than it has."""
-        assert self.cluster.live.ledger.overcommitted() == []
+    def no_card_is_overcommitted(self) -> None:
+        assert self.cluster.scheduler.ledger.overcommitted() == []
 
     @invariant()
     def only_pods_hold_devices(self) -> None:
-        """What has ended or is gone holds nothing."""
-        holders = {each.uid for each in self.cluster.live.holders.all()}
+        """Finished and deleted pods hold no devices."""
+        holders = {allocation.uid for allocation in self.cluster.scheduler.allocations.all()}
         assert holders <= set(self.uids())
 
     @invariant()
     def tables_follow_every_change(self) -> None:
         """Refreshed tables equal new ones."""
-        assert decided(self.cluster.live) == decided(self.told())
+        assert probe_decision(self.cluster.scheduler) == probe_decision(
+            self.rebuilt_with_reservations()
+        )
 
     @invariant()
-    def a_process_that_starts_anew_holds_the_same(self) -> None:
+    def restart_restores_the_allocations(self) -> None:
         """Stored objects restore all state except reservations deferred to the bind."""
-        assert held(self.cluster.live) == held(self.told())
+        assert usage(self.cluster.scheduler) == usage(self.rebuilt_with_reservations())
 
 
-def decided(live: DeviceScheduler) -> object:
+def probe_decision(live: DeviceScheduler) -> object:
     """Return which node some pod would get, or why none would take it."""
     pod_class = live.class_of(stored(pod("probe", gpu=1, gpumem=300)))
-    found = live.choosing.best(pod_class, NODES)
-    if found is None:
-        return live.choosing.refusals(pod_class, NODES)
-    return live.ledger.names[found.row], found.shares
+    placement = live.picker.best(pod_class, NODES)
+    if placement is None:
+        return live.picker.rejections(pod_class, NODES)
+    return live.ledger.names[placement.row], placement.shares
 
 
-def held(live: DeviceScheduler) -> dict[str, object]:
+def usage(live: DeviceScheduler) -> dict[str, object]:
     """Return what every pod holds, by the names of nodes."""
     ledger = live.ledger
     by_pod = {
-        uid: (ledger.names[each.row], each.shares, each.charges)
-        for uid, each in ledger.holdings.items()
+        uid: (ledger.names[holding.row], holding.shares, holding.charges)
+        for uid, holding in ledger.holdings.items()
     }
     return {"holdings": by_pod, "quotas": ledger.quotas.counts()}
 

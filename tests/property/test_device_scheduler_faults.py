@@ -59,23 +59,26 @@ class FaultyCluster(SchedulerCluster):
         return self.rng.random() < self.fault_rate
 
     def deliver(self, channel: str, event: Callable[..., Commands]) -> None:
-        self.channels[channel].append(lambda: self.perform(event(now_s=self.now_s)))
+        self.channels[channel].append(lambda: self.execute_all(event(now_s=self.now_s)))
 
-    def tell_pod(self, uid: str) -> None:
+    def notify_pod(self, uid: str) -> None:
         self.deliver(
-            "pods", partial(self.live.pod_seen, self.pods[uid], version=self.pod_version(uid))
+            "pods",
+            partial(self.scheduler.update_pod, self.pods[uid], version=self.pod_version(uid)),
         )
 
-    def tell_node(self, name: str) -> Commands:
+    def notify_node(self, name: str) -> Commands:
         version = str(self.versions[name])
-        self.deliver("nodes", partial(self.live.node_seen, self.nodes[name], version=version))
+        self.deliver(
+            "nodes", partial(self.scheduler.update_node, self.nodes[name], version=version)
+        )
         return ()
 
     def delete(self, uid: str) -> None:
         del self.pods[uid]
-        self.deliver("pods", partial(self.live.pod_gone, uid))
+        self.deliver("pods", partial(self.scheduler.delete_pod, uid))
 
-    def perform(self, commands: Commands) -> None:
+    def execute_all(self, commands: Commands) -> None:
         for command in commands:
             if isinstance(command, AnswerBind):
                 self.binding.remove(command.uid)
@@ -85,18 +88,18 @@ class FaultyCluster(SchedulerCluster):
 
     def send(self, command: Command, key: str) -> None:
         if self.is_unlucky():
-            self.faults[type(command)] = [server_error(self.rng.choice([LOST, "500"]))]
-        versions, outcome = dict(self.versions), self.outcome(command)
+            self.failures[type(command)] = [server_error(self.rng.choice([LOST, "500"]))]
+        versions, outcome = dict(self.versions), self.execute(command)
         assert outcome is not None
         for name, _ in self.versions.items() - versions.items():
-            self.tell_node(name)
+            self.notify_node(name)
         if key:
-            self.deliver(f"for {key}", partial(self.live.outcome, key, outcome))
+            self.deliver(f"for {key}", partial(self.scheduler.outcome, key, outcome))
 
-    def _is_written(self, patch: PatchPod) -> bool:
+    def _try_patch(self, patch: PatchPod) -> bool:
         while self.channels[patch.uid]:
             self.channels[patch.uid].popleft()()
-        return super()._is_written(patch)
+        return super()._try_patch(patch)
 
     def advance(self, steps: int) -> None:
         for _ in range(steps):
@@ -116,10 +119,10 @@ class FaultyCluster(SchedulerCluster):
         is_stale = current is None or current.node_name or self.is_unlucky()
         sent = self.requests[uid][0] if is_stale else self.pods[uid]
         self.rejected.pop(uid, None)
-        result = self.live.filter(sent, NODES, now_s=self.now_s)
-        self.perform((*result.commands, *result.events))
-        if result.patch and (self.is_unlucky() or not self._is_written(result.patch)):
-            self.perform(self.live.take_back(uid))
+        result = self.scheduler.filter(sent, NODES, now_s=self.now_s)
+        self.execute_all((*result.commands, *result.events))
+        if result.patch and (self.is_unlucky() or not self._try_patch(result.patch)):
+            self.execute_all(self.scheduler.roll_back(uid))
         elif result.refusals:
             self.rejected[uid] = (current or sent).annotations.get(RETRY_AT)
         elif not result.error and not self.is_unlucky():
@@ -129,25 +132,29 @@ class FaultyCluster(SchedulerCluster):
 
     def run_peers(self) -> None:
         """Let kube-scheduler, the kubelets and the device plugins act once."""
-        for uid, each in list(self.pods.items()):
-            lock = self.nodes[each.node_name].annotations.get(NODE_LOCK) if each.node_name else ""
-            if each.is_terminating:
+        for uid, current in list(self.pods.items()):
+            lock = (
+                self.nodes[current.node_name].annotations.get(NODE_LOCK)
+                if current.node_name
+                else ""
+            )
+            if current.is_terminating:
                 self.delete(uid)
-            elif each.node_name and each.phase == "Pending":
-                assert str(lock).endswith(f",{each.name}"), "the plugin would serve another pod"
-                self.allocate(each.node_name)
-            elif not each.node_name and uid not in self.binding:
-                is_asleep = self.rejected.get(uid, "awake") == each.annotations.get(RETRY_AT)
+            elif current.node_name and current.phase == "Pending":
+                assert str(lock).endswith(f",{current.name}"), "the plugin would serve another pod"
+                self.allocate(current.node_name)
+            elif not current.node_name and uid not in self.binding:
+                is_asleep = self.rejected.get(uid, "awake") == current.annotations.get(RETRY_AT)
                 if not is_asleep:
                     self.schedule(uid)
 
     def allocated(self, priority: int = 0) -> Counter[str]:
         """Return the memory per node that bound pods of at least this priority use."""
         used: Counter[str] = Counter()
-        for uid, each in self.pods.items():
-            if each.node_name and each.spec.priority >= priority:
-                assert each.annotations.get(NODE) == each.node_name
-                used[each.node_name] += self.requests[uid][1]
+        for uid, current in self.pods.items():
+            if current.node_name and current.spec.priority >= priority:
+                assert current.annotations.get(NODE) == current.node_name
+                used[current.node_name] += self.requests[uid][1]
         assert max(used.values(), default=0) <= MEMORY
         return used
 
@@ -176,14 +183,14 @@ def test_scheduling_converges_once_faults_stop(mode: str, seed: int) -> None:
         cluster.run_peers()
         cluster.wait(10)
 
-    live = cluster.live
+    live = cluster.scheduler
     live.ledger.check()
-    bound = {uid for uid, each in cluster.pods.items() if each.node_name}
+    bound = {uid for uid, current in cluster.pods.items() if current.node_name}
     assert not cluster.binding
-    assert not live.tracking.reservations
+    assert not live.pods.reservations
     assert not live.nominations.by_uid
-    assert {each.uid for each in live.holders.all()} == bound
-    assert live.tracking.waiting.keys() == cluster.pods.keys() - bound
-    for uid, each in live.tracking.waiting.items():
-        used = cluster.allocated(each.spec.priority if cluster.settings.evicts else 0)
+    assert {allocation.uid for allocation in live.allocations.all()} == bound
+    assert live.pods.pending.keys() == cluster.pods.keys() - bound
+    for uid, current in live.pods.pending.items():
+        used = cluster.allocated(current.spec.priority if cluster.settings.evicts else 0)
         assert all(used[name] + cluster.requests[uid][1] > MEMORY for name in NODES), uid

@@ -17,7 +17,7 @@ VERSIONS = st.builds(
     st.tuples(NUMBERS, NUMBERS, NUMBERS),
     st.lists(st.one_of(NUMBERS, NAMES), max_size=4).map(tuple),
 )
-# Few different ones, so that equal beginnings are met.
+# Few distinct values, so that versions often share a prefix.
 CLOSE = st.builds(
     SemanticVersion,
     st.tuples(*[st.integers(0, 1)] * 3),
@@ -42,7 +42,7 @@ def rank(version: SemanticVersion) -> tuple[object, ...]:
 
 
 @given(VERSIONS)
-def test_a_version_is_read_as_it_was_written(version: SemanticVersion) -> None:
+def test_version_text_round_trips(version: SemanticVersion) -> None:
     again = parse(version.text)
 
     assert again == version
@@ -56,7 +56,7 @@ def test_a_build_part_changes_nothing(version: SemanticVersion, build: str) -> N
 
 
 @given(st.one_of(st.tuples(CLOSE, CLOSE), st.tuples(VERSIONS, VERSIONS)))
-def test_the_bytes_of_versions_have_their_order(
+def test_encoded_versions_preserve_order(
     pair: tuple[SemanticVersion, SemanticVersion],
 ) -> None:
     left, right = map(encoding.encode_semver, pair)
@@ -66,11 +66,11 @@ def test_the_bytes_of_versions_have_their_order(
 
 
 @given(st.integers(), st.integers())
-def test_the_bytes_of_numbers_have_their_order(left: int, right: int) -> None:
-    written = encoding.encode_number(left), encoding.encode_number(right)
+def test_encoded_numbers_preserve_order(left: int, right: int) -> None:
+    encoded = encoding.encode_number(left), encoding.encode_number(right)
 
-    assert (written[0] < written[1]) == (left < right)
-    assert tuple(map(encoding.decode_number, written)) == (left, right)
+    assert (encoded[0] < encoded[1]) == (left < right)
+    assert tuple(map(encoding.decode_number, encoded)) == (left, right)
 
 
 @given(QUANTITIES, QUANTITIES)
@@ -78,10 +78,10 @@ def test_quantities_are_compared_by_value_however_they_are_written(
     left: Quantity, right: Quantity
 ) -> None:
     device = DeviceProperties(driver="a.com", capacity={"a.com/left": left, "a.com/right": right})
-    wanted = compare_quantities(left, right)
+    expected = compare_quantities(left, right)
 
     in_python = compare(encode_quantity(left), encode_quantity(right))
-    in_library = SELECTORS.matches(ORDER.format(wanted - 1), device)
+    in_library = SELECTORS.matches(ORDER.format(expected - 1), device)
 
-    assert in_python == wanted
+    assert in_python == expected
     assert in_library

@@ -32,7 +32,7 @@ from tests.support.builders.dra import (
 from tests.support.reference.dra import UnsatisfiableError, first_solution
 
 SLICES = 4
-FAULT = "fault"
+ERROR = "fault"
 Names = list[tuple[int, str, str]]
 """Of each device: its claim's index, its request and its own name."""
 
@@ -56,29 +56,34 @@ CONSTRAINTS = st.builds(
 )
 
 
-def named(name: str, asked: ClaimDeviceRequest) -> ClaimDeviceRequest:
+def renamed(name: str, original: ClaimDeviceRequest) -> ClaimDeviceRequest:
     return ClaimDeviceRequest(
-        **{**{key: getattr(asked, key) for key in asked.__struct_fields__}, "name": name}
+        **{**{key: getattr(original, key) for key in original.__struct_fields__}, "name": name}
     )
 
 
 @st.composite
 def claims(draw: st.DrawFn) -> ClaimContent:
     """Draw a claim with up to two requests, the second of which may have alternatives."""
-    asked: list[ClaimDeviceRequest | FirstAvailableRequest] = [named("r0", draw(REQUESTS))]
+    requests: list[ClaimDeviceRequest | FirstAvailableRequest] = [renamed("r0", draw(REQUESTS))]
     if draw(st.booleans()):
-        forms = draw(st.lists(REQUESTS, min_size=1, max_size=2))
-        asked.append(first_of(*(named(f"s{i}", each) for i, each in enumerate(forms)), name="r1"))
-    return content(*asked, constraints=draw(st.lists(CONSTRAINTS, max_size=2)))
+        alternatives = draw(st.lists(REQUESTS, min_size=1, max_size=2))
+        requests.append(
+            first_of(
+                *(renamed(f"s{i}", alternative) for i, alternative in enumerate(alternatives)),
+                name="r1",
+            )
+        )
+    return content(*requests, constraints=draw(st.lists(CONSTRAINTS, max_size=2)))
 
 
-def made(drawn: list[tuple[int, int, int]]) -> list[SliceDevice]:
+def build_devices(drawn: list[tuple[int, int, int]]) -> list[SliceDevice]:
     """Return devices, each with its NUMA node, its model and how many slices it takes."""
     return [
         dra_device(
             f"d{index}",
             {"numa": numa, "model": model},
-            takes={"slices": str(takes)} if takes else None,
+            consumes={"slices": str(takes)} if takes else None,
         )
         for index, (numa, model, takes) in enumerate(drawn)
     ]
@@ -87,83 +92,88 @@ def made(drawn: list[tuple[int, int, int]]) -> list[SliceDevice]:
 @settings(max_examples=400)
 @given(
     drawn=DEVICES,
-    asked=st.lists(claims(), min_size=1, max_size=2),
+    contents=st.lists(claims(), min_size=1, max_size=2),
     used=st.frozensets(st.sampled_from(["d0", "d1", "d2"]), max_size=2),
 )
-def test_the_search_finds_what_trying_everything_finds_first(
-    drawn: list[tuple[int, int, int]], asked: list[ClaimContent], used: frozenset[str]
+def test_search_finds_the_first_solution_of_brute_force(
+    drawn: list[tuple[int, int, int]], contents: list[ClaimContent], used: frozenset[str]
 ) -> None:
-    devices = made(drawn)
-    used &= {each.name for each in devices}
+    devices = build_devices(drawn)
+    used &= {device.name for device in devices}
 
-    expected = tried(asked, devices, used)
-    ours = searched(asked, devices, used)
+    expected = brute_force(contents, devices, used)
+    actual = search(contents, devices, used)
 
-    assert ours == expected
+    assert actual == expected
 
 
-def tried(
-    asked: list[ClaimContent], devices: list[SliceDevice], used: frozenset[str]
+def brute_force(
+    contents: list[ClaimContent], devices: list[SliceDevice], used: frozenset[str]
 ) -> Names | str | None:
-    """Return what trying everything finds first."""
     try:
-        found = first_solution(asked, devices, used, {"slices": SLICES})
+        solution = first_solution(contents, devices, used, {"slices": SLICES})
     except UnsatisfiableError:
-        return FAULT
-    if found is None:
+        return ERROR
+    if solution is None:
         return None
-    return [(index, name, device.name) for index, name, _, device in found]
+    return [(index, name, device.name) for index, name, _, device in solution]
 
 
-def searched(
-    asked: list[ClaimContent], devices: list[SliceDevice], used: frozenset[str]
+def search(
+    contents: list[ClaimContent], devices: list[SliceDevice], used: frozenset[str]
 ) -> Names | str | None:
-    """Return what the search finds."""
-    wanted = [prepare_claim("x", each, {"gpu": dra.CLASS}) for each in asked]
+    prepared = [prepare_claim("x", item, {"gpu": dra.CLASS}) for item in contents]
     pools = pools_of([resource_slice(*devices, shared={"slices": str(SLICES)})])
-    views = [each for pool in pools if (each := pool_view(pool, Node(name="a"))) is not None]
+    views = [view for pool in pools if (view := pool_view(pool, Node(name="a"))) is not None]
     usage = ClaimUsage([dra.claim_allocation(*used)])
     try:
-        found = DeviceSearch(wanted, views, usage.of, SelectorCache(AttributeSelectors())).find()
+        solution = DeviceSearch(
+            prepared, views, usage.for_pool, SelectorCache(AttributeSelectors())
+        ).find()
     except ClaimAllocationError:
-        return FAULT
-    if found is None:
+        return ERROR
+    if solution is None:
         return None
     return [
-        (index, each.wanted.name, each.candidate.device.name)
-        for index, claim in enumerate(found)
-        for each in claim
+        (index, pick.alternative.name, pick.candidate.device.name)
+        for index, claim in enumerate(solution)
+        for pick in claim
     ]
 
 
 @settings(max_examples=100)
 @given(
     nodes=st.lists(DEVICES, min_size=1, max_size=3),
-    asked=claims(),
-    taken=st.lists(st.tuples(st.integers(0, 2), st.integers(0, 2)), max_size=4, unique=True),
+    claim_content=claims(),
+    allocated=st.lists(st.tuples(st.integers(0, 2), st.integers(0, 2)), max_size=4, unique=True),
 )
-def test_a_node_answers_alike_with_and_without_what_others_said(
-    nodes: list[list[tuple[int, int, int]]], asked: ClaimContent, taken: list[tuple[int, int]]
+def test_shared_and_fresh_allocators_give_the_same_result(
+    nodes: list[list[tuple[int, int, int]]],
+    claim_content: ClaimContent,
+    allocated: list[tuple[int, int]],
 ) -> None:
     slices = [
-        resource_slice(*made(drawn), node=f"n{index}", shared={"slices": str(SLICES)})
+        resource_slice(*build_devices(drawn), node=f"n{index}", shared={"slices": str(SLICES)})
         for index, drawn in enumerate(nodes)
     ]
     placed = ClaimUsage(
-        dra.claim_allocation(f"d{device}", pool=f"n{node}") for node, device in taken
+        dra.claim_allocation(f"d{device}", pool=f"n{node}") for node, device in allocated
     )
-    one = ClaimAllocator(objects(*slices), AttributeSelectors())
+    reused = ClaimAllocator(objects(*slices), AttributeSelectors())
 
     for index in range(len(nodes)):
-        alone = ClaimAllocator(objects(*slices), AttributeSelectors())
-        answers = [
-            allocator.judge(
-                (allocator.wanted(asked, text="x"),), (asked,), extended=frozenset(), spec=PodSpec()
-            ).answer(
-                allocator.supply.offer(Node(name=f"n{index}"), f"n{index}"),
+        fresh = ClaimAllocator(objects(*slices), AttributeSelectors())
+        results = [
+            allocator.evaluator(
+                (allocator.prepare(claim_content, label="x"),),
+                (claim_content,),
+                extended=frozenset(),
+                spec=PodSpec(),
+            ).evaluate(
+                allocator.pool_index.for_node(Node(name=f"n{index}"), f"n{index}"),
                 allocator.usage(placed),
             )
-            for allocator in (one, alone)
+            for allocator in (reused, fresh)
         ]
 
-        assert answers[0] == answers[1]
+        assert results[0] == results[1]

@@ -28,7 +28,7 @@ from tests.support.builders.dra import (
 from tests.support.builders.records import node
 
 NODES = ("a", "b", "c")
-OWN = [resource_slice(dra_device("d0"), dra_device("d1"), node=name) for name in NODES]
+LOCAL_SLICES = [resource_slice(dra_device("d0"), dra_device("d1"), node=name) for name in NODES]
 NET = resource_slice(
     dra_device("n0"), dra_device("n1"), pool="net", scope=NodeScope(is_everywhere=True)
 )
@@ -51,30 +51,30 @@ STEPS = st.lists(
 
 @settings(max_examples=60)
 @given(steps=STEPS, has_net=st.booleans())
-def test_tables_say_what_fresh_rules_say(
+def test_tables_match_a_fresh_evaluation(
     steps: list[tuple[int, int, bool]], *, has_net: bool
 ) -> None:
-    found = objects(*OWN, *([NET] if has_net else []), *TEMPLATES, claim("shared"))
+    dra_objects = objects(*LOCAL_SLICES, *([NET] if has_net else []), *TEMPLATES, claim("shared"))
     overlay = Overlay(Ledger())
     for name in NODES:
         overlay.add_node(node(name))
     ledger = overlay.ledger
-    tables = ClassTables(ledger, Framework(devices=found, selectors=AttributeSelectors()), {})
-    classifier = PodClassifier({}, devices=found)
+    tables = ClassTables(ledger, Framework(devices=dra_objects, selectors=AttributeSelectors()), {})
+    classifier = PodClassifier({}, devices=dra_objects)
     overlay.fork()
 
-    for number, (which, row, releases) in enumerate(steps):
+    for number, (pod_index, row, releases) in enumerate(steps):
         if releases and ledger.holdings:
             overlay.release(next(iter(ledger.holdings)))
-        pod = replace(PODS[which], uid=f"pod-{number}")
+        pod = replace(PODS[pod_index], uid=f"pod-{number}")
         pod_class = classifier.classify(pod)
         placement = tables.place(pod_class, row)
         if isinstance(placement, Placement):
             overlay.hold(holding_of(pod.uid, pod_class, placement))
         ledger.check()
 
-        assert fits(tables, classifier) == fresh(
-            ledger, classifier, Framework(devices=found, selectors=AttributeSelectors())
+        assert fits(tables, classifier) == fresh_fits(
+            ledger, classifier, Framework(devices=dra_objects, selectors=AttributeSelectors())
         )
 
     overlay.revert()
@@ -84,15 +84,15 @@ def fits(tables: ClassTables, classifier: PodClassifier) -> list[list[bool]]:
     """Return for each pod on which rows it fits, by its table."""
     count = tables.ledger.count
     classes = map(classifier.classify, PODS)
-    return [(tables.table(each).code[:count] == FITS).tolist() for each in classes]
+    return [(tables.table(pod_class).code[:count] == FITS).tolist() for pod_class in classes]
 
 
-def fresh(ledger: Ledger, classifier: PodClassifier, framework: Framework) -> list[list[bool]]:
-    """Return for each pod on which rows it fits, by rules that have seen nothing before."""
+def fresh_fits(ledger: Ledger, classifier: PodClassifier, framework: Framework) -> list[list[bool]]:
+    """Return for each pod on which rows it fits, by a framework without caches."""
 
-    def judged(pod: Pod) -> list[bool]:
-        prepared = framework.prepare(classifier.classify(pod).framework, ledger)
+    def evaluate(pod: Pod) -> list[bool]:
+        prepared = framework.prepare(classifier.classify(pod).info, ledger)
         verdicts = framework.evaluate(prepared, ledger, np.arange(ledger.count))
         return [code == PASSES for code in verdicts.rule.tolist()]
 
-    return [judged(pod) for pod in PODS]
+    return [evaluate(pod) for pod in PODS]

@@ -11,7 +11,7 @@ from springtide.engine.scaledown import ScaleDownOptions, consolidation
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.scale_down import scale_down_input
 from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node
-from tests.support.builders.scale_down import decoded, running
+from tests.support.builders.scale_down import decoded, running_pod
 
 HOST, ZONE = "kubernetes.io/hostname", "zone"
 GPUS, CPUS = 8, 32
@@ -45,8 +45,8 @@ def fits(app, node, placed, nodes):
 
     here = [other for other, at in placed if at == node]
     if (
-        app.gpus + sum(each.gpus for each in here) > GPUS
-        or app.cpus + sum(each.cpus for each in here) > CPUS
+        app.gpus + sum(other.gpus for other in here) > GPUS
+        or app.cpus + sum(other.cpus for other in here) > CPUS
     ):
         return False
     if any(
@@ -118,7 +118,7 @@ def removed_nodes(nodes, pods):
             node_groups(a={}),
             *(plain_node(name, {GPU: GPUS}, labels) for name, labels in nodes.items()),
             *(
-                running(
+                running_pod(
                     f"pod-{index}",
                     node,
                     {GPU: app.gpus, "cpu": app.cpus},

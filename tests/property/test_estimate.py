@@ -14,7 +14,7 @@ from springtide.model.pod import Pod
 from tests.support.builders.records import card, cards, mig_card, node, pod, replicas, term
 from tests.support.harness.estimator import in_batches, run_estimate, template
 
-# True of every node: it makes the pod's rules look at names without refusing anyone.
+# Matches every node, but makes the pod's filters depend on node names.
 ANYWHERE = term("kubernetes.io/hostname", "NotIn", "nobody")
 
 NODES: st.SearchStrategy[Node] = st.builds(
@@ -50,101 +50,111 @@ PODS: st.SearchStrategy[Pod] = st.one_of(
 
 
 @st.composite
-def situations(draw: st.DrawFn) -> tuple[NodeTemplate, list[tuple[Pod, ...]]]:
+def scenarios(draw: st.DrawFn) -> tuple[NodeTemplate, list[tuple[Pod, ...]]]:
     """Draw a template, perhaps with pods of its own, and batches for its nodes."""
     own = [
-        replace(each, name=f"own-{index}", uid=f"own-{index}")
-        for index, each in enumerate(draw(st.lists(PODS, max_size=2)))
-        if not each.spec.containers[0].limits
+        replace(drawn, name=f"own-{index}", uid=f"own-{index}")
+        for index, drawn in enumerate(draw(st.lists(PODS, max_size=2)))
+        if not drawn.spec.containers[0].limits
     ]
-    items = [
-        replicas(draw(st.integers(1, 15)), replace(each, name=f"p{index}", uid=f"p{index}"))
-        for index, each in enumerate(draw(st.lists(PODS, min_size=1, max_size=5)))
+    batches = [
+        replicas(draw(st.integers(1, 15)), replace(drawn, name=f"p{index}", uid=f"p{index}"))
+        for index, drawn in enumerate(draw(st.lists(PODS, min_size=1, max_size=5)))
     ]
-    return template(draw(NODES), pods=own, devices=draw(DEVICES)), items
+    return template(draw(NODES), pods=own, devices=draw(DEVICES)), batches
 
 
-def told_apart(items: Sequence[Sequence[Pod]]) -> list[tuple[Pod, ...]]:
-    """Return the same pods with a rule that reads node names and refuses none."""
+def with_name_affinity(batches: Sequence[Sequence[Pod]]) -> list[tuple[Pod, ...]]:
+    """Return the same pods with an affinity term that reads node names and rejects none."""
     return [
         tuple(
-            replace(each, spec=replace(each.spec, required_node_terms=(ANYWHERE,))) for each in pods
+            replace(member, spec=replace(member.spec, required_node_terms=(ANYWHERE,)))
+            for member in pods
         )
-        for pods in items
+        for pods in batches
     ]
 
 
-def names(answer: NodeEstimate) -> tuple[object, ...]:
-    """Return all of an answer that does not show the pods' specs."""
+def names(estimate: NodeEstimate) -> tuple[object, ...]:
+    """Return the parts of an estimate that do not depend on the pods' specs."""
     return (
-        [(each.name, [pod.name for pod in each.pods]) for each in answer.nodes],
-        [each.name for each in answer.placed],
-        [each.name for each in answer.left],
-        answer.devices,
-        answer.is_limited,
+        [(new_node.name, [pod.name for pod in new_node.pods]) for new_node in estimate.nodes],
+        [member.name for member in estimate.placed],
+        [member.name for member in estimate.unplaced],
+        estimate.devices,
+        estimate.is_limited,
     )
 
 
 @settings(max_examples=150)
-@given(situations(), st.integers(0, 6), st.integers(0, 3), st.integers(0, 3))
+@given(scenarios(), st.integers(0, 6), st.integers(0, 3), st.integers(0, 3))
 def test_packing_equals_placing_one_by_one(
-    situation: tuple[NodeTemplate, list[tuple[Pod, ...]]],
+    scenario: tuple[NodeTemplate, list[tuple[Pod, ...]]],
     nodes_max: int,
     existing: int,
     settled: int,
 ) -> None:
-    asked, items = situation
+    node_template, batches = scenario
 
-    packed = run_estimate(asked, items, nodes_max=nodes_max, existing=existing, settled=settled)
+    packed = run_estimate(
+        node_template, batches, nodes_max=nodes_max, existing=existing, settled=settled
+    )
     stepped = run_estimate(
-        asked, told_apart(items), nodes_max=nodes_max, existing=existing, settled=settled
+        node_template,
+        with_name_affinity(batches),
+        nodes_max=nodes_max,
+        existing=existing,
+        settled=settled,
     )
 
     assert names(packed) == names(stepped)
 
 
 @settings(max_examples=60)
-@given(situation=situations(), nodes_max=st.integers(0, 6), fastpath=st.booleans())
-def test_every_pod_is_either_placed_once_or_left(
-    situation: tuple[NodeTemplate, list[tuple[Pod, ...]]], nodes_max: int, *, fastpath: bool
+@given(scenario=scenarios(), nodes_max=st.integers(0, 6), fastpath=st.booleans())
+def test_every_pod_is_either_placed_once_or_unplaced(
+    scenario: tuple[NodeTemplate, list[tuple[Pod, ...]]], nodes_max: int, *, fastpath: bool
 ) -> None:
-    asked, items = situation
+    node_template, batches = scenario
 
-    answer = run_estimate(asked, items, nodes_max=nodes_max, fastpath=fastpath)
+    estimate = run_estimate(node_template, batches, nodes_max=nodes_max, fastpath=fastpath)
 
-    everyone = sorted(each.uid for pods in items for each in pods)
-    assert sorted(each.uid for each in (*answer.placed, *answer.left)) == everyone
-    on_nodes = [each.uid for item in answer.nodes for each in item.pods]
-    assert sorted(on_nodes) == sorted(each.uid for each in answer.placed)
-    assert all(item.pods for item in answer.nodes)
-    assert not nodes_max or answer.node_count <= nodes_max
+    uids = sorted(member.uid for pods in batches for member in pods)
+    assert sorted(member.uid for member in (*estimate.placed, *estimate.unplaced)) == uids
+    on_nodes = [member.uid for item in estimate.nodes for member in item.pods]
+    assert sorted(on_nodes) == sorted(member.uid for member in estimate.placed)
+    assert all(item.pods for item in estimate.nodes)
+    assert not nodes_max or estimate.node_count <= nodes_max
 
 
 @settings(max_examples=60)
-@given(situation=situations(), fastpath=st.booleans())
-def test_the_same_question_gets_the_same_answer(
-    situation: tuple[NodeTemplate, list[tuple[Pod, ...]]], *, fastpath: bool
+@given(scenario=scenarios(), fastpath=st.booleans())
+def test_estimate_is_deterministic(
+    scenario: tuple[NodeTemplate, list[tuple[Pod, ...]]], *, fastpath: bool
 ) -> None:
-    asked, items = situation
+    node_template, batches = scenario
 
-    assert run_estimate(asked, items, fastpath=fastpath) == run_estimate(
-        asked, items, fastpath=fastpath
+    assert run_estimate(node_template, batches, fastpath=fastpath) == run_estimate(
+        node_template, batches, fastpath=fastpath
     )
 
 
 @settings(max_examples=60)
-@given(situations(), st.randoms(use_true_random=False))
+@given(scenarios(), st.randoms(use_true_random=False))
 def test_mixing_the_replicas_of_workloads_changes_no_count(
-    situation: tuple[NodeTemplate, list[tuple[Pod, ...]]], chance: Random
+    scenario: tuple[NodeTemplate, list[tuple[Pod, ...]]], rng: Random
 ) -> None:
-    asked, items = situation
-    ordered = in_batches([each for pods in items for each in pods])
+    node_template, batches = scenario
+    ordered = in_batches([member for pods in batches for member in pods])
     # Each batch keeps its place, which is decided by its first pod; everything else is mixed.
-    firsts, others = [pods[0] for pods in ordered], [each for pods in ordered for each in pods[1:]]
-    chance.shuffle(others)
+    firsts, others = (
+        [pods[0] for pods in ordered],
+        [member for pods in ordered for member in pods[1:]],
+    )
+    rng.shuffle(others)
 
-    mixed = run_estimate(asked, in_batches([*firsts, *others]))
-    plain = run_estimate(asked, ordered)
+    mixed = run_estimate(node_template, in_batches([*firsts, *others]))
+    plain = run_estimate(node_template, ordered)
 
     assert mixed.node_count == plain.node_count
     assert len(mixed.placed) == len(plain.placed)

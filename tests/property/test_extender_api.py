@@ -31,9 +31,9 @@ from tests.support.harness.extender import (
 
 EXAMPLES = 50
 FEW_EXAMPLES = 5
-"""Of questions that a process of its own is started for."""
+"""For /v1/why, which starts a process for each request."""
 SECONDS_MAX = 10.0
-CHECKED = [
+CHECKS = [
     not_a_server_error,
     status_code_conformance,
     content_type_conformance,
@@ -41,10 +41,10 @@ CHECKED = [
     response_schema_conformance,
     unsupported_method,
 ]
-"""That wrong bodies get another status is none of them: kube-scheduler reads nothing but a 200."""
+"""Invalid bodies need not get an error status: kube-scheduler reads only 200 responses."""
 
 
-class Served:
+class ExtenderThread:
     """An extender that runs in a thread, and calls to it."""
 
     def __init__(self) -> None:
@@ -53,86 +53,87 @@ class Served:
         self.url = ""
         self._loop = asyncio.new_event_loop()
         self._ready, self._end = threading.Event(), asyncio.Event()
-        self._standing: RunningExtender | None = None
+        self._running: RunningExtender | None = None
 
     def run(self) -> None:
-        """Run it until it is ended."""
         self._loop.run_until_complete(self._run())
         self._loop.close()
 
     async def _run(self) -> None:
-        async with running_extender(FailingCluster(self.world.store)) as standing:
-            self._standing = standing
-            self.url = f"http://{standing.calls.host}:{standing.calls.port}"
+        async with running_extender(FailingCluster(self.world.store)) as running:
+            self._running = running
+            self.url = f"http://{running.calls.host}:{running.calls.port}"
             self._ready.set()
             await self._end.wait()
 
     def wait(self) -> None:
-        """Wait until it answers."""
+        """Wait until the extender is serving."""
         assert self._ready.wait(SECONDS_MAX)
 
-    def end(self) -> None:
-        """End it."""
+    def stop(self) -> None:
         self._loop.call_soon_threadsafe(self._end.set)
 
     def places_a_pod(self) -> bool:
-        """Return whether a pod gets the node that is there, and let it go again."""
+        """Return whether a pod is placed on the only node, and delete the pod again."""
         placing = asyncio.run_coroutine_threadsafe(self._place(), self._loop)
         return placing.result(SECONDS_MAX)
 
     async def _place(self) -> bool:
-        answer = await self.standing.filter(self.world.add_pod("train", gpu=1), "a")
+        result = await self.running.filter(self.world.add_pod("train", gpu=1), "a")
         self.world.store.delete(("", "pods"), "team", "train", {})
-        self.standing.live.ledger.check()
-        return bool(answer["NodeNames"] == ["a"])
+        self.running.scheduler.ledger.check()
+        return bool(result["NodeNames"] == ["a"])
 
     @property
-    def standing(self) -> RunningExtender:
-        """Return what runs."""
-        assert self._standing is not None
-        return self._standing
+    def running(self) -> RunningExtender:
+        assert self._running is not None
+        return self._running
 
 
 @contextmanager
-def served() -> Iterator[Served]:
-    extender = Served()
+def extender_thread() -> Iterator[ExtenderThread]:
+    extender = ExtenderThread()
     thread = threading.Thread(target=extender.run)
     thread.start()
     try:
         extender.wait()
         yield extender
     finally:
-        extender.end()
+        extender.stop()
         thread.join(SECONDS_MAX)
 
 
 @pytest.fixture(scope="module")
-def extender() -> Iterator[Served]:
+def extender() -> Iterator[ExtenderThread]:
     """One extender for all calls: what one of them breaks, the next ones show."""
-    with served() as found:
-        yield found
+    with extender_thread() as server:
+        yield server
 
 
-def test_every_endpoint_is_in_the_document_that_is_served(extender: Served) -> None:
+def test_served_openapi_document_lists_every_endpoint(extender: ExtenderThread) -> None:
     document = requests.get(f"{extender.url}/openapi.json", timeout=SECONDS_MAX).json()
 
-    told = {(method.upper(), path) for path, each in document["paths"].items() for method in each}
-    assert told == {(each.method, each.path) for each in ENDPOINTS}
+    documented = {
+        (method.upper(), path)
+        for path, operations in document["paths"].items()
+        for method in operations
+    }
+    assert documented == {(endpoint.method, endpoint.path) for endpoint in ENDPOINTS}
 
 
-WAYS = [
-    pytest.param(each, mode, id=f"{each.path}-{mode.value}")
-    for each in ENDPOINTS
+CASES = [
+    pytest.param(endpoint, mode, id=f"{endpoint.path}-{mode.value}")
+    for endpoint in ENDPOINTS
     for mode in GenerationMode
-    # Where nothing is taken, there is nothing to break.
-    if mode is GenerationMode.POSITIVE or each.body or each.parameters
+    # An endpoint without a body or parameters has no invalid requests.
+    if mode is GenerationMode.POSITIVE or endpoint.body or endpoint.parameters
 ]
 
 
-@pytest.mark.parametrize(("endpoint", "mode"), WAYS)
+@pytest.mark.parametrize(("endpoint", "mode"), CASES)
 @pytest.mark.e2e
-def test_an_endpoint_answers_as_the_document_says(
-    endpoint: Endpoint, mode: GenerationMode, extender: Served
+def test_responses_conform_to_the_openapi_document(
+    endpoint: Endpoint, mode: GenerationMode, extender: ExtenderThread
 ) -> None:
     document = requests.get(f"{extender.url}/openapi.json", timeout=SECONDS_MAX).json()
     operation = schemathesis.openapi.from_dict(document)[endpoint.path][endpoint.method]
@@ -143,9 +144,9 @@ def test_an_endpoint_answers_as_the_document_says(
         @given(operation.as_strategy(generation_mode=mode))
         def call(case: schemathesis.Case[Any]) -> None:
             response = case.call(base_url=extender.url, session=session, timeout=SECONDS_MAX)
-            case.validate_response(response, checks=CHECKED)
+            case.validate_response(response, checks=CHECKS)
 
         call()
 
     assert extender.places_a_pod()
-    assert not extender.standing.log.of("bug")
+    assert not extender.running.log.of("bug")

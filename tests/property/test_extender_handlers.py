@@ -45,20 +45,20 @@ ODD = st.one_of(
 )
 
 
-def spoilt(draw: st.DrawFn, value: Any) -> Any:
+def corrupt(draw: st.DrawFn, value: Any) -> Any:
     """Replace something in a value by something odd."""
     if isinstance(value, dict) and value and draw(st.booleans()):
         key = draw(st.sampled_from(sorted(value)))
-        return {**value, key: spoilt(draw, value[key])}
+        return {**value, key: corrupt(draw, value[key])}
     if isinstance(value, list) and value and draw(st.booleans()):
-        return [spoilt(draw, value[0]), *value[1:]]
+        return [corrupt(draw, value[0]), *value[1:]]
     return draw(ODD)
 
 
 @st.composite
 def bodies(draw: st.DrawFn) -> bytes:
     """Return bodies that were right once: with odd values, cut off, or with other bytes in them."""
-    data = bytearray(msgspec.json.encode(spoilt(draw, draw(st.sampled_from(BODIES)))))
+    data = bytearray(msgspec.json.encode(corrupt(draw, draw(st.sampled_from(BODIES)))))
     for _ in range(draw(st.integers(0, 2))):
         if data:
             data[draw(st.integers(0, len(data) - 1))] = draw(st.integers(0, 255))
@@ -89,7 +89,9 @@ async def post(application: HttpApplication, path: str, body: bytes) -> tuple[in
 
 @settings(max_examples=40)
 @given(st.lists(st.tuples(st.sampled_from(PATHS), bodies()), min_size=1, max_size=4))
-def test_every_body_is_answered_and_harms_nobody(calls: list[tuple[str, bytes]]) -> None:
+def test_arbitrary_bodies_get_200_and_do_not_affect_later_requests(
+    calls: list[tuple[str, bytes]],
+) -> None:
     log = CapturedLog()
 
     async def work() -> None:
@@ -102,24 +104,24 @@ def test_every_body_is_answered_and_harms_nobody(calls: list[tuple[str, bytes]])
             times=ExtenderClocks(MachineClock(), MachineWallClock()),
             log=log,
         )
-        scheduling = process.scheduling
-        scheduling.lead(is_leading=True)
-        scheduling.ready.set()
+        driver = process.driver
+        driver.set_leading(is_leading=True)
+        driver.ready.set()
         node = msgspec.json.encode(node_object("a", [card()]))
-        scheduling.live.node_seen(decode_node(node, DecodeCache()), now_s=0.0)
+        driver.scheduler.update_node(decode_node(node, DecodeCache()), now_s=0.0)
         application = HttpApplication(
-            RouteTable(process.surface.calls()),
+            RouteTable(process.handlers.routes()),
             budget=BodyBudget(1 << 20),
             tell_bug=lambda path, bug: log("bug", where=path, message=repr(bug)),
         )
-        async with process.performer:
+        async with process.writer:
             for path, body in calls:
                 status, _ = await post(application, path, body)
                 assert status == 200
             after = await post(application, "/filter", msgspec.json.encode(BODIES[0]))
 
         assert after[1]["NodeNames"] == ["a"]
-        scheduling.live.ledger.check()
+        driver.scheduler.ledger.check()
 
     asyncio.run(work())
     assert not log.of("bug"), log.of("bug")

@@ -11,7 +11,7 @@ from springtide.model.pod import Owner
 from springtide.wire.documents import DecodedInput
 from tests.support.builders.records import card, node, pod
 from tests.support.fakes.clock import FixedClock
-from tests.support.harness.explain import running
+from tests.support.harness.explain import running_pod
 
 CAPACITY = (8, 12)
 """GPUs and CPUs of a node."""
@@ -71,7 +71,9 @@ def shared(nodes, sizes, hosts):
             for name in nodes
         ],
         [
-            running(name, hosts[name], card=hosts[name] if gib else "", gpumem=gib * 1024, cpu=cpus)
+            running_pod(
+                name, hosts[name], card=hosts[name] if gib else "", gpumem=gib * 1024, cpu=cpus
+            )
             if name in hosts
             else pod(name, gpu=1, gpumem=gib * 1024, cpu=cpus)
             for name, (gib, cpus) in sizes.items()
@@ -80,7 +82,7 @@ def shared(nodes, sizes, hosts):
 
 
 def advised_moves(nodes, pods, movable):
-    owned = tuple(replace(each, owner=OWNER if each.name in movable else None) for each in pods)
+    owned = tuple(replace(item, owner=OWNER if item.name in movable else None) for item in pods)
     report = run(DecodedInput(nodes=tuple(nodes), pods=owned), WhyRequest(), clock=FixedClock())
     return next((change for change in report.pods[0].changes if change.moves), None)
 

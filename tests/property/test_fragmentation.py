@@ -28,7 +28,7 @@ FAMILIES: Mapping[str, DeviceFamily] = {
     "NVIDIA": Nvidia(node_policy=NAME, device_policy=NAME),
     "Ascend": Ascend(node_policy=NAME, device_policy=NAME),
 }
-MANAGED = frozenset(name for each in FAMILIES.values() for name in each.resource_names())
+MANAGED = frozenset(name for family in FAMILIES.values() for name in family.resource_names())
 CHIP = replace(card("n", memory=65536, cores=20, slots=4, model="Ascend910B3"), mode="")
 CHIPS = Inventory("Ascend", tuple(replace(CHIP, id=f"n{index}", index=index) for index in range(4)))
 SMALL = Inventory("NVIDIA", tuple(card(f"s{index}", memory=10_000, slots=3) for index in range(2)))
@@ -48,12 +48,12 @@ NODES: Sequence[tuple[int, str, dict[str, Inventory]]] = (
     (12, "32Gi", {"NVIDIA": SMALL, "Ascend": CHIPS}),
     (64, "64Gi", {}),
 )
-ALIKE = 8
+OBSERVATIONS = 8
 """Observations per placed pod, so that shapes form early."""
 H100 = {"nvidia.com/use-gputype": "H100"}
 CLASSES: Sequence[PodClass] = [
-    PodClassifier(FAMILIES).classify(each)
-    for each in (
+    PodClassifier(FAMILIES).classify(sample)
+    for sample in (
         pod(cpu=2),
         pod(gpu=1, gpumem=3000),
         pod(cpu=1, memory="1Gi", gpu=1, gpumem=3333, gpucores=30),
@@ -75,69 +75,81 @@ STEPS = st.lists(
 )
 
 
-def started() -> Overlay:
+def new_overlay() -> Overlay:
     overlay = Overlay(Ledger())
     for number, (cpu, memory, inventories) in enumerate((*NODES, *NODES)):
         overlay.add_node(node(f"n{number}", cpu=cpu, memory=memory), inventories)
     return overlay
 
 
-def tables_by(policy: FragmentationPolicy, ledger: Ledger) -> ClassTables:
+def tables_for(policy: FragmentationPolicy, ledger: Ledger) -> ClassTables:
     framework = Framework(FrameworkConfig(ignored_resources=MANAGED))
     return ClassTables(
-        ledger, framework, FAMILIES, policies=PolicyTable({NAME: policy}, by_default=NAME)
+        ledger, framework, FAMILIES, policies=PolicyTable({NAME: policy}, default=NAME)
     )
 
 
 def scores(tables: ClassTables, pod_class: PodClass) -> dict[int, float]:
     rows = tables.candidates(pod_class).tolist()
-    return {row: float(tables.table(pod_class).rank[row]) for row in rows}
+    return {row: float(tables.table(pod_class).score[row]) for row in rows}
 
 
 @settings(max_examples=25)
-@given(steps=STEPS, looked_at=st.lists(st.integers(0, len(CLASSES) - 1), min_size=2, max_size=4))
-def test_tables_score_and_rank_as_defined_after_any_changes(
-    steps: list[tuple[str, int]], looked_at: list[int]
+@given(steps=STEPS, checked=st.lists(st.integers(0, len(CLASSES) - 1), min_size=2, max_size=4))
+def test_tables_match_the_reference_after_any_changes(
+    steps: list[tuple[str, int]], checked: list[int]
 ) -> None:
-    overlay, policy = started(), FragmentationPolicy(FAMILIES)
-    ledger, seen = overlay.ledger, list[PodClass]()
-    tables = tables_by(policy, ledger)
+    overlay, policy = new_overlay(), FragmentationPolicy(FAMILIES)
+    ledger, observed = overlay.ledger, list[PodClass]()
+    tables = tables_for(policy, ledger)
 
-    for number, (step, which) in enumerate(steps):
+    for number, (step, choice) in enumerate(steps):
         perform(
-            step, which, overlay=overlay, tables=tables, policy=policy, seen=seen, uid=f"{number}"
+            step,
+            choice,
+            overlay=overlay,
+            tables=tables,
+            policy=policy,
+            observed=observed,
+            uid=f"{number}",
         )
         if number % 7 == 0:
-            tables.candidates(CLASSES[looked_at[0]])
+            tables.candidates(CLASSES[checked[0]])
 
-    defined = ReferencePolicy(FAMILIES, shapes_of(seen))
-    defined.weights, defined.portion = cache(defined.weights), cache(defined.portion)
-    defined.milli = cache(defined.milli)
-    afresh = FragmentationPolicy(FAMILIES)
-    for each in seen:
-        afresh.see(each)
-    for pod_class in (CLASSES[index] for index in looked_at):
-        found = scores(tables, pod_class)
-        fresh = scores(tables_by(afresh, ledger), pod_class)
+    reference = ReferencePolicy(FAMILIES, shapes_of(observed))
+    reference.weights, reference.portion = cache(reference.weights), cache(reference.portion)
+    reference.milli = cache(reference.milli)
+    fresh_policy = FragmentationPolicy(FAMILIES)
+    for observed_class in observed:
+        fresh_policy.see(observed_class)
+    for pod_class in (CLASSES[index] for index in checked):
+        actual = scores(tables, pod_class)
+        fresh = scores(tables_for(fresh_policy, ledger), pod_class)
         # Tables that have placed before know of rows that only seemed to fit.
-        assert found == {row: fresh[row] for row in found}
-        assert found == {row: defined.score(pod_class, ledger, row) for row in found}
-        for ask in pod_class.asks:
-            for row in found:
-                view = ledger.view(row, ask.family)
+        assert actual == {row: fresh[row] for row in actual}
+        assert actual == {row: reference.score(pod_class, ledger, row) for row in actual}
+        for request in pod_class.device_requests:
+            for row in actual:
+                view = ledger.view(row, request.family)
                 assert view is not None
-                assert policy.ranks(ask, view) == defined.ranks(ask, view)
+                assert policy.ranks(request, view) == reference.ranks(request, view)
 
 
 def test_single_rows_score_like_many_rows() -> None:
-    overlay, policy = started(), FragmentationPolicy(FAMILIES)
+    overlay, policy = new_overlay(), FragmentationPolicy(FAMILIES)
     ledger = overlay.ledger
-    tables = tables_by(policy, ledger)
+    tables = tables_for(policy, ledger)
     add_nodes(overlay, "", *NODES[0])
     for number in range(3 * len(CLASSES)):
-        which = number % len(CLASSES)
+        choice = number % len(CLASSES)
         perform(
-            "come", which, overlay=overlay, tables=tables, policy=policy, seen=[], uid="u" * number
+            "come",
+            choice,
+            overlay=overlay,
+            tables=tables,
+            policy=policy,
+            observed=[],
+            uid="u" * number,
         )
     rows = np.arange(ledger.count)
 
@@ -155,33 +167,33 @@ def add_nodes(overlay, uid, cpu, memory, inventories):
 
 def perform(
     step: str,
-    which: int,
+    choice: int,
     *,
     overlay: Overlay,
     tables: ClassTables,
     policy: FragmentationPolicy,
-    seen: list[PodClass],
+    observed: list[PodClass],
     uid: str,
 ) -> None:
     """Add or remove a pod, add nodes, make a card unknown, or roll back to a mark."""
-    ledger, pod_class = overlay.ledger, CLASSES[which]
+    ledger, pod_class = overlay.ledger, CLASSES[choice]
     match step:
         case "come":
-            for _ in range(ALIKE):
+            for _ in range(OBSERVATIONS):
                 policy.see(pod_class)
-                seen.append(pod_class)
+                observed.append(pod_class)
             rows = tables.candidates(pod_class)
             if len(rows):
                 placed = tables.place(pod_class, int(rows[len(uid) % len(rows)]))
                 if isinstance(placed, Placement):
                     overlay.hold(holding_of(uid, pod_class, placed))
         case "leave" if ledger.holdings:
-            overlay.release(sorted(ledger.holdings)[which % len(ledger.holdings)])
+            overlay.release(sorted(ledger.holdings)[choice % len(ledger.holdings)])
         case "break":
             share = DeviceShare(position=0, slots=0, is_opaque=True)
-            overlay.hold(Holding(uid=uid, row=which, shares=(("NVIDIA", (share,)),)))
+            overlay.hold(Holding(uid=uid, row=choice, shares=(("NVIDIA", (share,)),)))
         case "add":
-            add_nodes(overlay, uid, *NODES[which % len(NODES)])
+            add_nodes(overlay, uid, *NODES[choice % len(NODES)])
         case "fork":
             overlay.fork()
         case "revert" if overlay.depth:

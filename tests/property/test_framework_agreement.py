@@ -26,8 +26,8 @@ from springtide.model.pod import Container, HostPort, Pod, PodSpec
 from springtide.model.resources import Resources
 from tests.support.reference import framework as reference
 
-FEW = 25
-"""Examples of the laws that follow where the first one holds."""
+FEW_EXAMPLES = 25
+"""Enough for the properties that follow from agreement with the reference."""
 NAMES = [f"n{index}" for index in range(5)]
 RESOURCES = [
     "cpu",
@@ -105,7 +105,9 @@ SPECS = st.builds(
     overhead=st.just(()) | RESOURCE_LISTS,
     requests=st.just(()) | RESOURCE_LISTS,
     node_selector=st.just(())
-    | st.dictionaries(LABEL_KEYS, LABEL_VALUES, max_size=1).map(lambda each: tuple(each.items())),
+    | st.dictionaries(LABEL_KEYS, LABEL_VALUES, max_size=1).map(
+        lambda labels: tuple(labels.items())
+    ),
     required_node_terms=st.none() | TERM_LISTS,
     tolerations=st.lists(TOLERATIONS, max_size=3).map(tuple),
 )
@@ -150,13 +152,13 @@ def ledger_of(nodes: Sequence[Node], running: Sequence[Pod]) -> Ledger:
     ledger = Ledger()
     for node in nodes:
         ledger.add_node(node)
-    for each in running:
+    for bound in running:
         ledger.hold(
             Holding(
-                uid=each.uid,
-                row=ledger.rows[each.node_name],
-                amounts=((PODS, 1), *held_requests(each).items()),
-                ports=pod_host_ports(each.spec),
+                uid=bound.uid,
+                row=ledger.rows[bound.node_name],
+                amounts=((PODS, 1), *held_requests(bound).items()),
+                ports=pod_host_ports(bound.spec),
             )
         )
     return ledger
@@ -166,7 +168,7 @@ def statuses(
     framework: Framework, prepared: PreFilterState, verdicts: FilterResults
 ) -> list[reference.Status | None]:
     """Return the status of each row."""
-    found: list[reference.Status | None] = []
+    results: list[reference.Status | None] = []
     for code, bits, is_final in zip(
         verdicts.rule.tolist(),
         verdicts.detail.tolist(),
@@ -174,15 +176,15 @@ def statuses(
         strict=True,
     ):
         if code == PASSES:
-            found.append(None)
+            results.append(None)
         else:
-            refusal = framework.refusal(prepared, code, bits, is_final)
-            found.append((refusal.rule, refusal.is_unresolvable, refusal.reasons))
-    return found
+            rejection = framework.rejection(prepared, code, bits, is_final)
+            results.append((rejection.rule, rejection.is_unresolvable, rejection.reasons))
+    return results
 
 
 @given(clusters(), PENDING, CONFIGS)
-def test_columns_agree_with_one_node_at_a_time(
+def test_vectorized_filters_match_the_reference(
     cluster: tuple[list[Node], list[Pod]], pending: Pod, config: FrameworkConfig
 ) -> None:
     nodes, running = cluster
@@ -192,15 +194,15 @@ def test_columns_agree_with_one_node_at_a_time(
     prepared = framework.prepare(build_pod_info(pending), ledger)
     verdicts = framework.evaluate(prepared, ledger, np.arange(ledger.count))
 
-    ours = dict(zip(ledger.names, statuses(framework, prepared, verdicts), strict=True))
+    actual = dict(zip(ledger.names, statuses(framework, prepared, verdicts), strict=True))
     for rule in {status[0] if status else "passes" for status in expected.values()}:
         event(rule or "outside")
-    assert ours == expected
+    assert actual == expected
 
 
-@settings(max_examples=FEW)
+@settings(max_examples=FEW_EXAMPLES)
 @given(clusters(), PENDING, CONFIGS, st.data())
-def test_some_rows_are_told_what_all_rows_are_told(
+def test_subset_of_rows_gets_the_same_statuses_as_all_rows(
     cluster: tuple[list[Node], list[Pod]],
     pending: Pod,
     config: FrameworkConfig,
@@ -217,9 +219,9 @@ def test_some_rows_are_told_what_all_rows_are_told(
     assert of_some == [of_all[row] for row in some]
 
 
-@settings(max_examples=FEW)
+@settings(max_examples=FEW_EXAMPLES)
 @given(clusters(), PENDING, CONFIGS, SPECS, st.data())
-def test_judging_usage_anew_is_enough_after_a_placement(
+def test_reevaluating_usage_is_enough_after_a_placement(
     cluster: tuple[list[Node], list[Pod]],
     pending: Pod,
     config: FrameworkConfig,
@@ -235,20 +237,20 @@ def test_judging_usage_anew_is_enough_after_a_placement(
     amounts = ((PODS, 1), *held_requests(pod(placed)).items())
     ledger.hold(Holding(uid="placed", row=row, amounts=amounts, ports=pod_host_ports(placed)))
 
-    open_rows = rows[~framework.is_settled(before.rule)]
-    anew = framework.evaluate_usage(prepared, ledger, open_rows)
+    open_rows = rows[~framework.is_permanent(before.rule)]
+    reevaluated = framework.evaluate_usage(prepared, ledger, open_rows)
 
     after = framework.evaluate(prepared, ledger, rows)
-    assert statuses(framework, prepared, anew) == [
-        statuses(framework, prepared, after)[each] for each in open_rows
+    assert statuses(framework, prepared, reevaluated) == [
+        statuses(framework, prepared, after)[index] for index in open_rows
     ]
-    settled = framework.is_settled(before.rule)
-    assert (after.rule[settled] == before.rule[settled]).all()
+    is_permanent = framework.is_permanent(before.rule)
+    assert (after.rule[is_permanent] == before.rule[is_permanent]).all()
 
 
-@settings(max_examples=FEW)
+@settings(max_examples=FEW_EXAMPLES)
 @given(clusters(), PENDING, CONFIGS, clusters())
-def test_a_prepared_ask_judges_nodes_that_came_later(
+def test_prefilter_state_is_valid_for_nodes_added_later(
     cluster: tuple[list[Node], list[Pod]],
     pending: Pod,
     config: FrameworkConfig,
@@ -261,8 +263,8 @@ def test_a_prepared_ask_judges_nodes_that_came_later(
         ledger.add_node(node, name=f"later-{node.name}")
     rows = np.arange(ledger.count)
 
-    ours = statuses(framework, prepared, framework.evaluate(prepared, ledger, rows))
+    actual = statuses(framework, prepared, framework.evaluate(prepared, ledger, rows))
 
     fresh = Framework(config)
     again = fresh.prepare(build_pod_info(pending), ledger)
-    assert ours == statuses(fresh, again, fresh.evaluate(again, ledger, rows))
+    assert actual == statuses(fresh, again, fresh.evaluate(again, ledger, rows))

@@ -64,9 +64,9 @@ def test_every_domain_is_tried(seed, key, has_leader, tmp_path, capsys):
     code = run(["plan", str(tmp_path), "-o", "json"])
 
     report = json.loads(capsys.readouterr().out)
-    grown = {each["name"] for each in report["groups"] if each["sizeAfter"] > 1}
+    scaled_up = {group["name"] for group in report["groups"] if group["sizeAfter"] > 1}
     assert code == (size > max(later))
     assert report["gangs"][0]["running"] == min(size, max(later))
-    assert bool(grown) == (max(now) < size <= max(later))
-    assert len(grown | {each["node"] for each in report["fitting"]}) == 1 - code
+    assert bool(scaled_up) == (max(now) < size <= max(later))
+    assert len(scaled_up | {fit["node"] for fit in report["fitting"]}) == 1 - code
     assert run(["why", "-f", str(tmp_path), "ml/ring-" + str(size - 1)]) == (size > max(now))

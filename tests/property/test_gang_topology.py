@@ -68,15 +68,15 @@ def reschedule(kind, seed):
     rng = random.Random(seed)
     while True:
         cluster, size, annotations, rules = instance(kind, rng)
-        cluster.remember(" ".join(rng.choices(list(cluster.nodes), k=size)))
+        cluster.restore_ranks(" ".join(rng.choices(list(cluster.nodes), k=size)))
         if previous := placed(cluster, size, annotations, rules):
             break
         assert most_returns(cluster.nodes, [""] * size, (), rules) < 0
     running = rng.sample(range(size), rng.choice([0, 0, 1, 3]))
     for rank in set(range(size)).difference(running):
         del cluster.pods[f"job-{rank}"]
-    kept = {previous[rank] for rank in running}
-    free = [node for node in cluster.nodes if node in kept or rng.random() > 0.2]
+    occupied = {previous[rank] for rank in running}
+    free = [node for node in cluster.nodes if node in occupied or rng.random() > 0.2]
     cluster.cordon(*(cluster.nodes.keys() - free))
 
     nodes = placed(cluster, size, annotations, rules)
@@ -93,9 +93,9 @@ def reschedule(kind, seed):
 def test_every_feasible_job_is_placed_and_the_most_ranks_return(kind, count):
     results = [reschedule(kind, seed) for seed in range(count)]
 
-    ours, most = map(sum, zip(*results, strict=True))
-    print(f"{kind}: {ours} of at most {most} ranks return")  # noqa: T201
-    assert ours == most > 0
+    returned, most = map(sum, zip(*results, strict=True))
+    print(f"{kind}: {returned} of at most {most} ranks return")  # noqa: T201
+    assert returned == most > 0
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -126,6 +126,6 @@ def test_neither_input_order_nor_a_disabled_cache_changes_a_placement(kind):
         plain, size, annotations, _ = instance(kind, random.Random(seed))
         other, *_ = instance(kind, random.Random(seed), prefer_previous_node=False)
         other.nodes = dict(reversed(other.nodes.items()))
-        other.remember(" ".join(other.nodes))
+        other.restore_ranks(" ".join(other.nodes))
 
         assert other.place(size, annotations) == plain.place(size, annotations)

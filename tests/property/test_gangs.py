@@ -34,7 +34,7 @@ def gang_cases(draw: st.DrawFn) -> tuple[list[Pod], list[Gang]]:
         for index in range(draw(st.integers(0, 6)))
     ]
     gangs = [draw(gang(f"g{index}")) for index in range(draw(st.integers(1, 4)))]
-    pods = [*ordinary, *(each for one in gangs for each in one.pods)]
+    pods = [*ordinary, *(pod for drawn in gangs for pod in drawn.pods)]
     return draw(st.permutations(pods)), gangs
 
 
@@ -45,10 +45,10 @@ def gang(draw: st.DrawFn, name: str) -> Gang:
     kinds = draw(st.lists(st.sampled_from([first, first, other]), min_size=1, max_size=6))
     members = tuple(
         GangMember(
-            replace(each, name=f"{name}-{index}", uid=f"{name}-{index}"),
+            replace(pod, name=f"{name}-{index}", uid=f"{name}-{index}"),
             draw(st.sampled_from(TASKS)),
         )
-        for index, each in enumerate(kinds)
+        for index, pod in enumerate(kinds)
     )
     minimum = draw(st.integers(1, len(members) + 1))
     tasks = draw(st.sampled_from([(), (), (GangTask(name="a", minimum=1),)]))
@@ -58,150 +58,151 @@ def gang(draw: st.DrawFn, name: str) -> Gang:
         name=name,
         minimum=minimum,
         tasks=tasks,
-        standing=draw(st.integers(0, 1)),
-        waiting=members,
+        scheduled_count=draw(st.integers(0, 1)),
+        pending=members,
     )
 
 
-def planned(
+def run_plan(
     ledger: Ledger,
-    given_groups: Sequence[SizedGroup],
+    sized_groups: Sequence[SizedGroup],
     pending: Sequence[Pod],
     gangs: Sequence[Gang],
-    manner: ScaleUpOptions | None = None,
+    options: ScaleUpOptions | None = None,
 ) -> ScaleUpPlan:
-    """Return the plan."""
     return plan(
         PlanInput(
             tables=tables_of(ledger),
             classifier=PodClassifier(
-                FAMILIES, keys=referenced_label_keys(each.spec for each in pending)
+                FAMILIES, keys=referenced_label_keys(pod.spec for pod in pending)
             ),
             pending=pending,
             gangs=gangs,
-            groups=given_groups,
+            groups=sized_groups,
             clock=ManualClock(),
             bounds=ScaleUpLimits(nodes_per_step_max=3),
-            manner=manner or ScaleUpOptions(),
+            options=options or ScaleUpOptions(),
         ),
         (LeastWasteExpander(),),
     )
 
 
-def running(answer: ScaleUpPlan) -> set[str]:
+def placed_uids(result: ScaleUpPlan) -> set[str]:
     """Return the uids of all pods that have a place under the plan."""
-    new = (each.uid for step in answer.steps for node in step.nodes for each in node.pods)
-    return {*(each.uid for each, _ in answer.fitting), *new}
+    new = (pod.uid for step in result.steps for node in step.nodes for pod in node.pods)
+    return {*(pod.uid for pod, _ in result.on_existing), *new}
 
 
 @settings(max_examples=150)
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_a_gang_is_never_planned_in_part(
     ledger: Ledger,
-    given_groups: list[SizedGroup],
+    sized_groups: list[SizedGroup],
     case: tuple[list[Pod], list[Gang]],
-    manner: ScaleUpOptions,
+    options: ScaleUpOptions,
 ) -> None:
     pending, gangs = case
     before = content(ledger)
 
-    answer = planned(ledger, given_groups, pending, gangs, manner)
+    result = run_plan(ledger, sized_groups, pending, gangs, options)
 
     ledger.check()
     assert content(ledger) == before
-    there = running(answer)
-    for gang, told in zip(gangs, answer.gangs, strict=True):
-        mine = [member for member in gang.waiting if member.pod.uid in there]
-        assert told.gang == gang
-        if told.is_met:
-            assert gang.standing + len(mine) == told.tally.running >= gang.minimum
-            counts = Counter(member.task for member in mine)
+    placed = placed_uids(result)
+    for gang, outcome in zip(gangs, result.gangs, strict=True):
+        members = [member for member in gang.pending if member.pod.uid in placed]
+        assert outcome.gang == gang
+        if outcome.is_met:
+            assert gang.scheduled_count + len(members) == outcome.tally.running >= gang.minimum
+            counts = Counter(member.task for member in members)
             assert all(counts[task.name] >= task.minimum for task in gang.tasks)
         else:
-            assert not mine
-            assert told.tally.missing
+            assert not members
+            assert outcome.tally.missing
 
 
 @settings(max_examples=80)
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_every_pod_is_accounted_for(
     ledger: Ledger,
-    given_groups: list[SizedGroup],
+    sized_groups: list[SizedGroup],
     case: tuple[list[Pod], list[Gang]],
-    manner: ScaleUpOptions,
+    options: ScaleUpOptions,
 ) -> None:
     pending, gangs = case
 
-    answer = planned(ledger, given_groups, pending, gangs, manner)
+    result = run_plan(ledger, sized_groups, pending, gangs, options)
 
-    everyone = [*running(answer)]
-    everyone += [each.uid for stuck in answer.stuck for each in stuck.pods]
-    everyone += [each.uid for told in answer.gangs if not told.is_met for each in told.gang.pods]
-    assert Counter(everyone) == Counter(each.uid for each in pending)
+    uids = [*placed_uids(result)]
+    uids += [pod.uid for stuck in result.unschedulable for pod in stuck.pods]
+    uids += [pod.uid for outcome in result.gangs if not outcome.is_met for pod in outcome.gang.pods]
+    assert Counter(uids) == Counter(pod.uid for pod in pending)
 
 
-def without_gangs(answer: ScaleUpPlan) -> ScaleUpPlan:
-    return replace(answer, gangs=())
+def without_gangs(result: ScaleUpPlan) -> ScaleUpPlan:
+    return replace(result, gangs=())
 
 
 @settings(max_examples=80)
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_gangs_that_all_fit_change_nothing(
     ledger: Ledger,
-    given_groups: list[SizedGroup],
+    sized_groups: list[SizedGroup],
     case: tuple[list[Pod], list[Gang]],
-    manner: ScaleUpOptions,
+    options: ScaleUpOptions,
 ) -> None:
     pending, gangs = case
-    alone = planned(ledger, given_groups, pending, (), manner)
-    there = running(alone)
+    alone = run_plan(ledger, sized_groups, pending, (), options)
+    placed = placed_uids(alone)
     # Of every gang, what fits is made its minimum.
-    modest = [
-        replace(each, minimum=max(1, sum(pod.uid in there for pod in each.pods)), tasks=())
-        for each in gangs
+    satisfiable = [
+        replace(gang, minimum=max(1, sum(pod.uid in placed for pod in gang.pods)), tasks=())
+        for gang in gangs
     ]
-    fitting = [each for each in modest if any(pod.uid in there for pod in each.pods)]
+    fitting = [gang for gang in satisfiable if any(pod.uid in placed for pod in gang.pods)]
 
-    answer = planned(ledger, given_groups, pending, fitting, manner)
+    result = run_plan(ledger, sized_groups, pending, fitting, options)
 
-    assert all(each.is_met for each in answer.gangs)
-    assert without_gangs(answer) == alone
+    assert all(outcome.is_met for outcome in result.gangs)
+    assert without_gangs(result) == alone
 
 
 @settings(max_examples=80)
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
-def test_a_gang_that_cannot_fit_is_as_if_it_were_not_there(
+def test_gang_that_cannot_fit_does_not_affect_the_plan(
     ledger: Ledger,
-    given_groups: list[SizedGroup],
+    sized_groups: list[SizedGroup],
     case: tuple[list[Pod], list[Gang]],
-    manner: ScaleUpOptions,
+    options: ScaleUpOptions,
 ) -> None:
     pending, gangs = case
-    hopeless = [replace(each, minimum=99) for each in gangs]
-    members = {pod.uid for each in gangs for pod in each.pods}
-    others = [each for each in pending if each.uid not in members]
+    unsatisfiable = [replace(gang, minimum=99) for gang in gangs]
+    members = {pod.uid for gang in gangs for pod in gang.pods}
+    others = [pod for pod in pending if pod.uid not in members]
 
-    answer = planned(ledger, given_groups, pending, hopeless, manner)
+    result = run_plan(ledger, sized_groups, pending, unsatisfiable, options)
 
-    assert not any(each.is_met for each in answer.gangs)
-    alone = planned(ledger, given_groups, others, (), manner)
-    assert (answer.fitting, answer.steps, answer.sizes) == (alone.fitting, alone.steps, alone.sizes)
+    assert not any(outcome.is_met for outcome in result.gangs)
+    alone = run_plan(ledger, sized_groups, others, (), options)
+    assert (result.on_existing, result.steps, result.sizes) == (
+        alone.on_existing,
+        alone.steps,
+        alone.sizes,
+    )
 
 
 @settings(max_examples=60)
 @given(ledgers(), gang("g"))
-def test_a_shortfall_leaves_nothing_behind(ledger: Ledger, gang: Gang) -> None:
+def test_shortfall_leaves_the_ledger_unchanged(ledger: Ledger, gang: Gang) -> None:
     before = content(ledger)
     overlay = Overlay(ledger)
-    classifier = PodClassifier(
-        FAMILIES, keys=referenced_label_keys(each.spec for each in gang.pods)
-    )
-    ground = ExistingNodes(tables_of(ledger), overlay, classifier)
+    classifier = PodClassifier(FAMILIES, keys=referenced_label_keys(pod.spec for pod in gang.pods))
+    nodes = ExistingNodes(tables_of(ledger), overlay, classifier)
 
-    found = shortfall(gang, ground)
+    result = shortfall(gang, nodes)
 
     assert content(ledger) == before
     assert overlay.depth == 0
-    assert found.tally.running == gang.standing + len(gang.waiting) - len(found.left)
+    assert result.tally.running == gang.scheduled_count + len(gang.pending) - len(result.unplaced)
     if not gang.tasks:
-        assert found.tally.missing == max(0, gang.minimum - found.tally.running)
+        assert result.tally.missing == max(0, gang.minimum - result.tally.running)

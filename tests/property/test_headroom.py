@@ -34,16 +34,16 @@ CARDS = st.builds(
 )
 
 
-def named(devices: Sequence[Device]) -> tuple[Device, ...]:
-    """Return the cards under ids of their own, and in their places."""
+def with_unique_ids(devices: Sequence[Device]) -> tuple[Device, ...]:
+    """Return the cards with unique IDs and consecutive indexes."""
     return tuple(
-        replace(each, id=f"GPU-{index}", index=index) for index, each in enumerate(devices)
+        replace(device, id=f"GPU-{index}", index=index) for index, device in enumerate(devices)
     )
 
 
 DEVICES = st.one_of(
     st.just(()),
-    st.lists(CARDS, min_size=1, max_size=4).map(named),
+    st.lists(CARDS, min_size=1, max_size=4).map(with_unique_ids),
     st.sampled_from(
         [cards(4), (mig_card(),), (mig_card(), card("GPU-1")), (card("GPU-0"), card("GPU-0"))]
     ),
@@ -78,13 +78,13 @@ ON_CARDS = st.builds(
 )
 
 
-def in_two_containers(one: Pod, other: Pod) -> Pod:
+def in_two_containers(first: Pod, second: Pod) -> Pod:
     """Return a pod with the containers of both."""
     containers = tuple(
-        replace(each, name=f"c{index}")
-        for index, each in enumerate((*one.spec.containers, *other.spec.containers))
+        replace(container, name=f"c{index}")
+        for index, container in enumerate((*first.spec.containers, *second.spec.containers))
     )
-    return replace(one, spec=replace(one.spec, containers=containers))
+    return replace(first, spec=replace(first.spec, containers=containers))
 
 
 PODS = st.one_of(
@@ -95,19 +95,19 @@ RUNNING = st.lists(st.tuples(PODS, st.integers(0, 3)), max_size=5)
 
 @settings(max_examples=300)
 @given(
-    nodes=st.lists(st.tuples(NODES, DEVICES), min_size=1, max_size=4), running=RUNNING, asked=PODS
+    nodes=st.lists(st.tuples(NODES, DEVICES), min_size=1, max_size=4), running=RUNNING, probe=PODS
 )
 def test_headroom_equals_placing_one_by_one(
-    nodes: list[tuple[Node, Sequence[Device]]], running: list[tuple[Pod, int]], asked: Pod
+    nodes: list[tuple[Node, Sequence[Device]]], running: list[tuple[Pod, int]], probe: Pod
 ) -> None:
     ledger = ledger_of(nodes, running)
     before = content(ledger)
 
-    answer = headroom_of(asked, ledger)
+    result = headroom_of(probe, ledger)
 
-    assert counts_and_rejections(answer) == one_by_one(asked, tables_of(ledger))
+    assert counts_and_rejections(result) == one_by_one(probe, tables_of(ledger))
     assert content(ledger) == before
-    assert not answer.is_cut
+    assert not result.is_cut
 
 
 POLICIES = st.sampled_from(["spread", "binpack", "mutex", "topology-aware", "numa"])
@@ -134,7 +134,7 @@ FLEETS = st.lists(
     st.tuples(
         st.just(WIDE),
         st.one_of(
-            st.lists(CARDS, min_size=2, max_size=5).map(named),
+            st.lists(CARDS, min_size=2, max_size=5).map(with_unique_ids),
             st.sampled_from([cards(3), cards(3)[::-1]]),
             st.lists(st.sampled_from([card("GPU-0"), card("GPU-1")]), min_size=2, max_size=4),
             st.just((mig_card(), card("GPU-1"), card("GPU-2"))),
@@ -149,13 +149,13 @@ FLEETS = st.lists(
 @given(
     nodes=FLEETS,
     running=st.lists(st.tuples(GREEDY, st.integers(0, 2)), max_size=6),
-    asked=st.one_of(GREEDY, GREEDY, st.builds(in_two_containers, GREEDY, GREEDY)),
+    probe=st.one_of(GREEDY, GREEDY, st.builds(in_two_containers, GREEDY, GREEDY)),
 )
-def test_devices_are_filled_as_by_one_after_the_other(
-    nodes: list[tuple[Node, Sequence[Device]]], running: list[tuple[Pod, int]], asked: Pod
+def test_device_headroom_equals_placing_one_by_one(
+    nodes: list[tuple[Node, Sequence[Device]]], running: list[tuple[Pod, int]], probe: Pod
 ) -> None:
     ledger = ledger_of(nodes, running)
 
-    answer = headroom_of(asked, ledger)
+    result = headroom_of(probe, ledger)
 
-    assert counts_and_rejections(answer) == one_by_one(asked, tables_of(ledger))
+    assert counts_and_rejections(result) == one_by_one(probe, tables_of(ledger))

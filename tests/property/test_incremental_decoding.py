@@ -45,13 +45,13 @@ def read(data: bytes, *, step_bytes: int) -> FilterArguments | str:
         try:
             next(steps)
         except StopIteration as done:
-            found: FilterArguments = done.value
-            return found
-        except MalformedArgumentsError as fault:
-            return str(fault)
+            arguments: FilterArguments = done.value
+            return arguments
+        except MalformedArgumentsError as error:
+            return str(error)
 
 
-def same(data: bytes) -> None:
+def assert_same_result(data: bytes) -> None:
     at_once, in_steps = read(data, step_bytes=1 << 30), read(data, step_bytes=0)
     if isinstance(at_once, str) or isinstance(in_steps, str):
         assert in_steps == at_once
@@ -61,33 +61,33 @@ def same(data: bytes) -> None:
         at_once.names,
         at_once.has_nodes,
     )
-    assert [bytes(each) for each in in_steps.objects or ()] == [
-        bytes(each) for each in at_once.objects or ()
+    assert [bytes(raw) for raw in in_steps.objects or ()] == [
+        bytes(raw) for raw in at_once.objects or ()
     ]
     assert (in_steps.objects is None) == (at_once.objects is None)
 
 
 @given(MEMBERS, st.sampled_from([None, 1]), st.sampled_from(["", " ", "x", "{}", "\n]"]))
-def test_every_object_is_read_alike(
-    members: list[tuple[str, Any]], indent: int | None, behind: str
+def test_objects_decode_the_same_both_ways(
+    members: list[tuple[str, Any]], indent: int | None, suffix: str
 ) -> None:
-    same((text(members, indent) + behind).encode())
+    assert_same_result((text(members, indent) + suffix).encode())
 
 
 @given(MEMBERS, st.integers(0, 200))
-def test_every_beginning_of_an_object_is_read_alike(
+def test_truncated_objects_decode_the_same_both_ways(
     members: list[tuple[str, Any]], size: int
 ) -> None:
-    same(text(members, None).encode()[:size])
+    assert_same_result(text(members, None).encode()[:size])
 
 
 @given(st.binary(max_size=40))
-def test_bytes_that_are_nothing_are_read_alike(data: bytes) -> None:
-    same(data)
+def test_arbitrary_bytes_decode_the_same_both_ways(data: bytes) -> None:
+    assert_same_result(data)
 
 
-def test_whole_nodes_are_gone_through_step_by_step() -> None:
-    items = [{"metadata": {"name": f"n{each}"}, "status": "x" * 1000} for each in range(50)]
+def test_full_node_objects_are_decoded_in_several_steps() -> None:
+    items = [{"metadata": {"name": f"n{index}"}, "status": "x" * 1000} for index in range(50)]
     pod = {"metadata": {"name": "p", "namespace": "n", "uid": "u"}, "spec": {}}
     body = json.dumps({"Pod": pod, "Nodes": {"metadata": {}, "items": items}, "NodeNames": None})
 

@@ -51,7 +51,7 @@ FAULTS: Final = (
     status(ApiStatusError(500, "InternalError", "no leader")),
     status(ApiStatusError(429, "TooManyRequests", "busy"), retry_after="7"),
     status(ApiStatusError(403, "Forbidden", "not yours")),
-    ApiReply(cuts=True),
+    ApiReply(aborts=True),
     ApiReply(hangs=True),
     ApiReply(status=200, body=b"<html>"),
 )
@@ -80,9 +80,9 @@ class Server:
 
     def __init__(self) -> None:
         self.store = ObjectStore()
-        self.api = KubeApi(self.store, page_objects=2)
+        self.api = KubeApi(self.store, page_size=2)
         self.history: list[ObjectChange] = []
-        self.store.heard.append(self.history.append)
+        self.store.listeners.append(self.history.append)
 
     def put(self, name: str, label: str) -> None:
         """Create an object or change it."""
@@ -101,23 +101,23 @@ class Server:
     def repeat(self, back: int) -> None:
         """Redeliver an old event."""
         if self.history:
-            self.api.repeat(self.history[-1 - back % len(self.history)])
+            self.api.send_duplicate(self.history[-1 - back % len(self.history)])
 
     def as_of(self, version: int, labels: str) -> dict[str, Object]:
-        """Return what there was."""
-        found: dict[str, Object] = {}
+        """Return the matching objects at this resource version."""
+        objects: dict[str, Object] = {}
         for entry in self.history:
             if entry.version <= version:
-                each = entry.after or entry.before
-                assert each is not None
-                key = f"t/{each['metadata']['name']}"
-                found.pop(key, None)
+                item = entry.after or entry.before
+                assert item is not None
+                key = f"t/{item['metadata']['name']}"
+                objects.pop(key, None)
                 if entry.after is not None and matches(labels, "", entry.after):
-                    found[key] = entry.after
-        return found
+                    objects[key] = entry.after
+        return objects
 
 
-class Applied:
+class InformerView:
     """Applies informer events and checks their consistency."""
 
     def __init__(self, server: Server, labels: str) -> None:
@@ -157,8 +157,8 @@ class Applied:
         """Assert that the view is the server's of this version."""
         expected = self._server.as_of(version, self._labels)
         assert set(self.view) <= set(expected)
-        for key, each in expected.items():
-            metadata = each["metadata"]
+        for key, item in expected.items():
+            metadata = item["metadata"]
             if "bad" not in metadata["labels"]:
                 assert self.view[key] == (metadata["uid"], metadata["resourceVersion"])
             elif key in self.view:
@@ -186,20 +186,20 @@ REPEATS = st.builds(
     lambda back: named(f"repeat_{back}", lambda server: server.repeat(back)), st.integers(0, 9)
 )
 FAILS = st.builds(
-    lambda fault: named(
-        f"fail_{fault.status}", lambda server: server.api.scripted.append((PATH, fault))
+    lambda reply: named(
+        f"fail_{reply.status}", lambda server: server.api.scripted.append((PATH, reply))
     ),
     st.sampled_from(FAULTS),
 )
 ORDERS = st.sampled_from(
     [
-        named("end", lambda server: server.api.order("end")),
-        named("cut", lambda server: server.api.order("cut")),
-        named("silence", lambda server: server.api.order("silence")),
+        named("end", lambda server: server.api.fail_watches("end")),
+        named("cut", lambda server: server.api.fail_watches("cut")),
+        named("silence", lambda server: server.api.fail_watches("silence")),
         named("bookmark", lambda server: server.api.bookmark()),
-        named("forget", lambda server: server.store.forget()),
+        named("forget", lambda server: server.store.compact()),
         named("expire", lambda server: server.api.expire_pages()),
-        named("gone", lambda server: setattr(server.api, "tells_gone_in_watch", True)),
+        named("gone", lambda server: setattr(server.api, "reports_gone_in_stream", True)),
     ]
 )
 STEPS = st.lists(
@@ -211,29 +211,29 @@ STEPS = st.lists(
 )
 
 
-async def told(
+async def run_scenario(
     server: Server, steps: Sequence[tuple[float, Step]], *, scope: WatchScope, pace_s: float
-) -> Applied:
+) -> InformerView:
     """Run the scenario and return the events after it has settled."""
     inbox: asyncio.Queue[InformerEvent[tuple[str, str]]] = asyncio.Queue(2)
-    waiting = InformerTiming(clock=LoopClock(), rng=SeededRng(1), pause=asyncio.sleep)
-    cluster = KubeCluster(DirectTransport(server.api, latency_s=0.3), waiting=waiting)
-    following = asyncio.create_task(
+    timing = InformerTiming(clock=LoopClock(), rng=SeededRng(1), pause=asyncio.sleep)
+    cluster = KubeCluster(DirectTransport(server.api, latency_s=0.3), waiting=timing)
+    watch = asyncio.create_task(
         cluster.follow(TypedResource(PODS, versions), inbox.put, scope=scope)
     )
-    applied = Applied(server, scope.labels)
+    applied = InformerView(server, scope.labels)
 
     async def apply() -> None:
         while True:
             applied.apply(await inbox.get())
             await asyncio.sleep(pace_s)
 
-    applying = asyncio.create_task(apply())
+    consumer = asyncio.create_task(apply())
     for wait_s, step in steps:
         await asyncio.sleep(wait_s)
         step(server)
-    await asyncio.wait([following, applying], timeout=LONG_S, return_when=asyncio.FIRST_COMPLETED)
-    for task in (following, applying):
+    await asyncio.wait([watch, consumer], timeout=LONG_S, return_when=asyncio.FIRST_COMPLETED)
+    for task in (watch, consumer):
         task.cancel()
         with pytest.raises(asyncio.CancelledError):
             await task
@@ -245,12 +245,12 @@ async def told(
     st.sampled_from((ALL_OBJECTS, WatchScope(labels="good=yes"))),
     st.sampled_from((0.0, 0.2)),
 )
-def test_the_view_follows_the_server_through_everything(
+def test_view_converges_to_the_server_despite_failures(
     steps: list[tuple[float, Step]], scope: WatchScope, pace_s: float
 ) -> None:
     server = Server()
 
-    applied = run(told(server, steps, scope=scope, pace_s=pace_s))
+    applied = run(run_scenario(server, steps, scope=scope, pace_s=pace_s))
 
     assert applied.synced == server.store.version
     applied.check(server.store.version)

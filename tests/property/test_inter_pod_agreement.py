@@ -114,7 +114,7 @@ def clusters(draw: st.DrawFn) -> tuple[list[Node], list[Pod]]:
 
 
 def _named(node: Node, name: str) -> Node:
-    labels = {key: name if key == HOSTNAME_LABEL else each for key, each in node.labels.items()}
+    labels = {key: name if key == HOSTNAME_LABEL else value for key, value in node.labels.items()}
     return Node(name=name, labels=labels, taints=node.taints, allocatable=node.allocatable)
 
 
@@ -135,19 +135,19 @@ def ledger_of(nodes: list[Node], running: list[Pod]) -> Ledger:
     ledger.namespaces = NAMESPACES
     for node in nodes:
         ledger.add_node(node)
-    for each in running:
-        ledger.hold(_holding(each, ledger))
+    for pod in running:
+        ledger.hold(_holding(pod, ledger))
     return ledger
 
 
 def _holding(pod: Pod, ledger: Ledger) -> Holding:
     row = ledger.rows[pod.node_name]
-    return Holding(uid=pod.uid, row=row, amounts=(("pods", 1),), presence=to_indexed_pod(pod))
+    return Holding(uid=pod.uid, row=row, amounts=(("pods", 1),), indexed_pod=to_indexed_pod(pod))
 
 
 @settings(max_examples=300)
 @given(clusters(), PODS)
-def test_columns_agree_with_one_node_at_a_time(
+def test_vectorized_filters_match_the_reference(
     cluster: tuple[list[Node], list[Pod]], pending: Pod
 ) -> None:
     nodes, running = cluster
@@ -164,21 +164,21 @@ def test_columns_agree_with_one_node_at_a_time(
         verdicts.unresolvable.tolist(),
         strict=True,
     ):
-        refusal = None if code == PASSES else framework.refusal(prepared, code, bits, is_final)
-        event("passes" if refusal is None else refusal.text)
-        assert _status(refusal) == expected[node.name]
+        rejection = None if code == PASSES else framework.rejection(prepared, code, bits, is_final)
+        event("passes" if rejection is None else rejection.text)
+        assert _status(rejection) == expected[node.name]
     ledger.check()
 
 
 @settings(max_examples=150)
 @given(clusters(), st.lists(PODS, min_size=1, max_size=3), st.data())
-def test_tables_follow_pods_that_come_and_go(
+def test_tables_match_the_reference_after_holds_forks_and_reverts(
     cluster: tuple[list[Node], list[Pod]], pending: list[Pod], data: st.DataObject
 ) -> None:
     nodes, running = cluster
     overlay = Overlay(ledger_of(nodes, running))
     tables = ClassTables(overlay.ledger, Framework(), {})
-    specs = [each.spec for each in (*pending, *running)]
+    specs = [pod.spec for pod in (*pending, *running)]
     classifier = PodClassifier({}, keys=referenced_label_keys(specs) or frozenset())
     placed: list[list[Pod]] = [[]]
 
@@ -198,28 +198,30 @@ def test_tables_follow_pods_that_come_and_go(
             case _:
                 number = sum(map(len, placed))
                 pod = data.draw(PODS)
-                here = _on(pod, data.draw(st.sampled_from(nodes)).name, f"new-{number}")
-                if here.uid not in overlay.ledger.holdings:
-                    overlay.hold(_holding(here, overlay.ledger))
-                    placed[-1].append(here)
+                bound = _on(pod, data.draw(st.sampled_from(nodes)).name, f"new-{number}")
+                if bound.uid not in overlay.ledger.holdings:
+                    overlay.hold(_holding(bound, overlay.ledger))
+                    placed[-1].append(bound)
 
-    for each in pending:
-        pod_class = classifier.classify(each)
+    for pending_pod in pending:
+        pod_class = classifier.classify(pending_pod)
         pods = [*running, *placed[-1]]
         if referenced_label_keys(pod.spec for pod in pods) != referenced_label_keys(
             pod.spec for pod in running
         ):
             # What was placed reads labels that the classes may lack.
-            pod_class = PodClassifier({}, keys=frozenset({"app", "tier"})).classify(each)
-        expected = reference.verdicts(each, nodes, pods, FrameworkConfig(), namespaces=NAMESPACES)
+            pod_class = PodClassifier({}, keys=frozenset({"app", "tier"})).classify(pending_pod)
+        expected = reference.verdicts(
+            pending_pod, nodes, pods, FrameworkConfig(), namespaces=NAMESPACES
+        )
         for row, node in enumerate(nodes):
-            answer = tables.place(pod_class, row)
-            refusal = answer if isinstance(answer, Rejection) else None
-            assert _status(refusal) == expected[node.name]
+            result = tables.place(pod_class, row)
+            rejection = result if isinstance(result, Rejection) else None
+            assert _status(rejection) == expected[node.name]
     overlay.ledger.check()
 
 
-def _status(refusal: Rejection | None) -> reference.Status | None:
-    if refusal is None:
+def _status(rejection: Rejection | None) -> reference.Status | None:
+    if rejection is None:
         return None
-    return refusal.rule, refusal.is_unresolvable, refusal.reasons
+    return rejection.rule, rejection.is_unresolvable, rejection.reasons

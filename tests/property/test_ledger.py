@@ -11,7 +11,9 @@ from tests.support.builders.ledgers import NODES, content, holdings_on, inventor
 HOLDINGS = st.lists(st.integers(0, 5), min_size=1, max_size=12).flatmap(
     lambda kinds: st.tuples(
         st.just(kinds),
-        st.lists(holdings_on(kinds), min_size=1, max_size=12, unique_by=lambda each: each.uid),
+        st.lists(
+            holdings_on(kinds), min_size=1, max_size=12, unique_by=lambda holding: holding.uid
+        ),
     )
 )
 
@@ -26,10 +28,10 @@ def ledger_of(kinds: list[int]) -> Ledger:
 @settings(max_examples=50)
 @given(HOLDINGS)
 def test_releasing_undoes_holding(drawn: tuple[list[int], list[Holding]]) -> None:
-    kinds, (*held, last) = drawn
+    kinds, (*usages, last) = drawn
     ledger = ledger_of(kinds)
-    for each in held:
-        ledger.hold(each)
+    for holding in usages:
+        ledger.hold(holding)
     before = content(ledger)
 
     ledger.hold(last)
@@ -41,34 +43,34 @@ def test_releasing_undoes_holding(drawn: tuple[list[int], list[Holding]]) -> Non
 
 @settings(max_examples=50)
 @given(HOLDINGS, st.randoms(use_true_random=False))
-def test_the_order_of_holding_leaves_no_trace(
-    drawn: tuple[list[int], list[Holding]], chance: Random
+def test_order_of_holdings_does_not_matter(
+    drawn: tuple[list[int], list[Holding]], rng: Random
 ) -> None:
-    kinds, held = drawn
-    one, other = ledger_of(kinds), ledger_of(kinds)
-    shuffled = list(held)
-    chance.shuffle(shuffled)
+    kinds, usages = drawn
+    first, second = ledger_of(kinds), ledger_of(kinds)
+    shuffled = list(usages)
+    rng.shuffle(shuffled)
 
-    for each in held:
-        one.hold(each)
-    for each in shuffled:
-        other.hold(each)
+    for holding in usages:
+        first.hold(holding)
+    for holding in shuffled:
+        second.hold(holding)
 
-    assert content(one) == content(other)
+    assert content(first) == content(second)
 
 
 @settings(max_examples=50)
 @given(HOLDINGS)
-def test_a_ledger_that_lost_every_holding_is_as_new(
+def test_releasing_every_holding_restores_an_empty_ledger(
     drawn: tuple[list[int], list[Holding]],
 ) -> None:
-    kinds, held = drawn
+    kinds, usages = drawn
     ledger = ledger_of(kinds)
-    for each in held:
-        ledger.hold(each)
+    for holding in usages:
+        ledger.hold(holding)
 
-    for each in held:
-        ledger.release(each.uid)
+    for holding in usages:
+        ledger.release(holding.uid)
 
     ledger.check()
     assert content(ledger) == content(ledger_of(kinds))

@@ -15,9 +15,11 @@ POOLS = ("cpu", "plain", "sliced", "hami", "old-hami", "broken", "stale")
 def registration(pool, name):
     ids = [f"GPU-{name}-{index}" for index in range(2)]
     if pool == "old-hami":
-        return "".join(f"{each},10,16000,100,NVIDIA-Tesla T4,0,true:" for each in ids)
+        return "".join(f"{device_id},10,16000,100,NVIDIA-Tesla T4,0,true:" for device_id in ids)
     card = {"count": 10, "devmem": 24000, "devcore": 100, "type": "NVIDIA-A10", "health": True}
-    text = json.dumps([{"id": each, "index": index, **card} for index, each in enumerate(ids)])
+    text = json.dumps(
+        [{"id": device_id, "index": index, **card} for index, device_id in enumerate(ids)]
+    )
     return text[:-9] if pool == "broken" else text
 
 
@@ -67,14 +69,14 @@ def pod(name, limits, **spec):
 def running_pod(rng, host):
     name, pool = host["metadata"]["name"], host["metadata"]["labels"]["pool"]
     limits = {"cpu": rng.choice("126")} | ({} if pool == "cpu" else {GPU: "1"})
-    made = pod(f"on-{name}", limits, nodeName=name)
+    item = pod(f"on-{name}", limits, nodeName=name)
     if REGISTER in host["metadata"]["annotations"] and rng.random() < 0.8:
         allocation = rng.choice([f"GPU-{name}-0,NVIDIA,12000,0:;"] * 5 + ["unreadable,"])
-        made["metadata"]["annotations"] = {
+        item["metadata"]["annotations"] = {
             "hami.io/vgpu-node": name,
             "hami.io/vgpu-devices-allocated": allocation,
         }
-    return made
+    return item
 
 
 def pending_pod(rng, name):
@@ -93,7 +95,7 @@ def pending_pod(rng, name):
 def cluster(rng):
     """Return the nodes with their running pods, and the pending pods."""
     nodes = [node(rng, f"n{index}") for index in range(rng.randint(1, 8))]
-    running = [running_pod(rng, each) for each in nodes if rng.random() < 0.6]
+    running = [running_pod(rng, host) for host in nodes if rng.random() < 0.6]
     return nodes + running, [pending_pod(rng, f"p{index}") for index in range(rng.randint(1, 6))]
 
 
@@ -134,15 +136,15 @@ def test_the_commands_agree_on_whether_a_pod_fits(seeds, cli):
     outcomes = set()
     for seed in seeds:
         existing, pending = cluster(random.Random(seed))
-        for each in pending[:3]:
-            items = [*existing, each]
+        for candidate in pending[:3]:
+            items = [*existing, candidate]
 
             # No scheduler has reported on these pods, which leaves some results incomplete.
             code, why = cli("why", items, "-o", "json", "--allow-incomplete")
             _, plan = cli("plan", items, "-o", "json")
             _, headroom = cli("headroom", items, "-o", "json")
 
-            (request,) = (ask for ask in headroom["asks"] if ask["waiting"])
+            (request,) = (row for row in headroom["asks"] if row["waiting"])
             (fits,) = (entry["fits"] for entry in why["pods"])
             assert fits == (code == 0) == bool(plan["fitting"]), seed
             assert fits == (request["more"] > 0), seed

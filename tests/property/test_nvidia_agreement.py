@@ -51,7 +51,7 @@ ALLOWANCES = st.builds(
 
 
 @st.composite
-def asks(draw: st.DrawFn) -> NvidiaPodRequest:
+def pod_requests(draw: st.DrawFn) -> NvidiaPodRequest:
     containers = draw(st.lists(st.none() | requests, min_size=1, max_size=4).filter(any))
     ids = st.none() | st.lists(st.sampled_from("abcdef"), min_size=1, max_size=3).map(tuple)
     init_count = draw(st.integers(0, len(containers)))
@@ -108,98 +108,98 @@ def shares(draw: st.DrawFn, position: int) -> DeviceShare:
 def nodes(draw: st.DrawFn) -> tuple[Inventory, list[DeviceShare]]:
     count = draw(st.integers(1, 6))
     registered = tuple(draw(devices(index)) for index in range(count))
-    held = [draw(shares(position)) for position in range(count) if draw(st.booleans())]
-    return Inventory("NVIDIA", registered), held
+    used = [draw(shares(position)) for position in range(count) if draw(st.booleans())]
+    return Inventory("NVIDIA", registered), used
 
 
-def columns_of(made: list[tuple[Inventory, list[DeviceShare]]]) -> DeviceColumns:
-    columns = DeviceColumns("NVIDIA", len(made))
-    for row, (inventory, held) in enumerate(made):
+def columns_of(drawn_nodes: list[tuple[Inventory, list[DeviceShare]]]) -> DeviceColumns:
+    columns = DeviceColumns("NVIDIA", len(drawn_nodes))
+    for row, (inventory, used) in enumerate(drawn_nodes):
         columns.set_row(row, inventory)
-        columns.take(row, held)
+        columns.add_usage(row, used)
     return columns
 
 
-@given(st.lists(nodes(), min_size=1, max_size=4), asks())
+@given(st.lists(nodes(), min_size=1, max_size=4), pod_requests())
 def test_vector_and_exact_verdicts_agree(
-    made: list[tuple[Inventory, list[DeviceShare]]], ask: NvidiaPodRequest
+    drawn_nodes: list[tuple[Inventory, list[DeviceShare]]], pod_request: NvidiaPodRequest
 ) -> None:
-    columns = columns_of(made)
+    columns = columns_of(drawn_nodes)
 
-    verdicts = FAMILY.evaluate(ask, columns, np.arange(len(made)))
+    verdicts = FAMILY.evaluate(pod_request, columns, np.arange(len(drawn_nodes)))
 
-    for row in range(len(made)):
+    for row in range(len(drawn_nodes)):
         view = columns.view(row)
         assert view is not None
-        answer = FAMILY.place(ask, view)
-        if isinstance(answer, Allocation):
+        result = FAMILY.place(pod_request, view)
+        if isinstance(result, Allocation):
             assert verdicts.fits[row]
         elif verdicts.is_exact[row]:
             assert not verdicts.fits[row]
-            assert FAMILY.refusal(ask, verdicts.codes[row]) == answer
+            assert FAMILY.rejection(pod_request, verdicts.codes[row]) == result
 
 
-@given(nodes(), asks())
-def test_a_row_is_judged_alike_alone_and_among_others(
-    made: tuple[Inventory, list[DeviceShare]], ask: NvidiaPodRequest
+@given(nodes(), pod_requests())
+def test_row_verdict_is_independent_of_the_other_rows(
+    node: tuple[Inventory, list[DeviceShare]], pod_request: NvidiaPodRequest
 ) -> None:
-    columns = columns_of([made, made, made])
+    columns = columns_of([node, node, node])
 
-    alone = FAMILY.evaluate(ask, columns, np.array([1]))
-    among = FAMILY.evaluate(ask, columns, np.arange(3))
+    alone = FAMILY.evaluate(pod_request, columns, np.array([1]))
+    among = FAMILY.evaluate(pod_request, columns, np.arange(3))
 
     assert alone.codes[0].tolist() == among.codes[1].tolist()
     assert (alone.fits[0], alone.is_exact[0]) == (among.fits[1], among.is_exact[1])
 
 
-@given(st.lists(nodes(), min_size=1, max_size=4), asks())
+@given(st.lists(nodes(), min_size=1, max_size=4), pod_requests())
 def test_columns_and_placements_equal_a_naive_reference(
-    made: list[tuple[Inventory, list[DeviceShare]]], ask: NvidiaPodRequest
+    drawn_nodes: list[tuple[Inventory, list[DeviceShare]]], pod_request: NvidiaPodRequest
 ) -> None:
-    assume("topology-aware" not in ask.device_policy)
-    columns = columns_of(made)
+    assume("topology-aware" not in pod_request.device_policy)
+    columns = columns_of(drawn_nodes)
 
-    verdicts = FAMILY.evaluate(ask, columns, np.arange(len(made)))
+    verdicts = FAMILY.evaluate(pod_request, columns, np.arange(len(drawn_nodes)))
 
-    for row in range(len(made)):
+    for row in range(len(drawn_nodes)):
         view = columns.view(row)
         assert view is not None
-        expected = reference.verdict(ask, view)
-        answer = FAMILY.place(ask, view)
-        if isinstance(answer, Rejection):
-            assert answer.text == expected
+        expected = reference.verdict(pod_request, view)
+        result = FAMILY.place(pod_request, view)
+        if isinstance(result, Rejection):
+            assert result.text == expected
         else:
-            given_to = [
+            granted = [
                 [(grant.device_id, grant.memory_mib, grant.cores) for grant in container]
-                for container in answer.containers
+                for container in result.containers
             ]
-            assert given_to == expected
+            assert granted == expected
             assert verdicts.fits[row]
         if verdicts.is_exact[row] and not verdicts.fits[row]:
-            assert FAMILY.refusal(ask, verdicts.codes[row]).text == expected
+            assert FAMILY.rejection(pod_request, verdicts.codes[row]).text == expected
 
 
 def spare(view: DeviceView) -> list[tuple[int, int]]:
     """Return free MiB and slots by card; what is overcommitted already counts as none."""
     return [
         (max(device.memory_mib - use.memory_mib, 0), max(device.slots - use.slots, 0))
-        for device, use in zip(view.inventory.devices, view.uses, strict=True)
+        for device, use in zip(view.inventory.devices, view.usages, strict=True)
     ]
 
 
-@given(nodes(), asks())
-def test_a_placement_takes_no_more_than_is_there(
-    made: tuple[Inventory, list[DeviceShare]], ask: NvidiaPodRequest
+@given(nodes(), pod_requests())
+def test_placement_never_overcommits(
+    node: tuple[Inventory, list[DeviceShare]], pod_request: NvidiaPodRequest
 ) -> None:
-    view = columns_of([made]).view(0)
+    view = columns_of([node]).view(0)
     assert view is not None
-    answer = FAMILY.place(ask, view)
+    result = FAMILY.place(pod_request, view)
 
-    if isinstance(answer, Rejection):
-        assert answer.reasons
+    if isinstance(result, Rejection):
+        assert result.reasons
         return
     free = spare(view)
-    for share in FAMILY.shares(answer, view.inventory):
+    for share in FAMILY.shares(result, view.inventory):
         if view.inventory.devices[share.position].mode == "mig":
             continue  # A request for several instances is checked against slots only once.
         memory_mib, slots = free[share.position]
@@ -207,32 +207,32 @@ def test_a_placement_takes_no_more_than_is_there(
         assert share.slots <= slots
 
 
-@given(nodes(), asks())
-def test_every_container_gets_as_many_cards_as_it_asks_for(
-    made: tuple[Inventory, list[DeviceShare]], ask: NvidiaPodRequest
+@given(nodes(), pod_requests())
+def test_every_container_gets_as_many_cards_as_it_requests(
+    node: tuple[Inventory, list[DeviceShare]], pod_request: NvidiaPodRequest
 ) -> None:
-    view = columns_of([made]).view(0)
+    view = columns_of([node]).view(0)
     assert view is not None
-    answer = FAMILY.place(ask, view)
+    result = FAMILY.place(pod_request, view)
 
-    if isinstance(answer, Allocation):
-        counts = [len(grants) for grants in answer.containers]
-        assert counts == [request.count if request else 0 for request in ask.requests]
+    if isinstance(result, Allocation):
+        counts = [len(grants) for grants in result.containers]
+        assert counts == [request.count if request else 0 for request in pod_request.requests]
 
 
-@given(nodes(), asks())
+@given(nodes(), pod_requests())
 def test_mig_instances_of_app_containers_never_overlap(
-    made: tuple[Inventory, list[DeviceShare]], ask: NvidiaPodRequest
+    node: tuple[Inventory, list[DeviceShare]], pod_request: NvidiaPodRequest
 ) -> None:
-    inventory, _ = made
+    inventory, _ = node
     view = columns_of([(inventory, [])]).view(0)
     assert view is not None
-    answer = FAMILY.place(structs.replace(ask, init_count=0), view)
+    result = FAMILY.place(structs.replace(pod_request, init_count=0), view)
 
-    if isinstance(answer, Allocation):
+    if isinstance(result, Allocation):
         placed = [
             (grant.device_id, grant.mig_placement)
-            for grants in answer.containers
+            for grants in result.containers
             for grant in grants
             if grant.mig_placement is not None
         ]

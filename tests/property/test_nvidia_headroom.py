@@ -23,7 +23,7 @@ CARDS = st.builds(
 USES = st.tuples(
     st.integers(0, 2), st.sampled_from([0, 0, 1000, 3000]), st.sampled_from([0, 0, 10, 50])
 )
-NOTES = st.fixed_dictionaries(
+ANNOTATIONS = st.fixed_dictionaries(
     {
         "hami.io/gpu-scheduler-policy": st.sampled_from(
             ["spread", "binpack", "mutex", "spread,numa"]
@@ -43,7 +43,7 @@ def columns_of(devices: list[Device], uses: list[tuple[int, int, int]]) -> Devic
         replace(device, id=f"GPU-{index}", index=index) for index, device in enumerate(devices)
     )
     columns.set_row(0, Inventory("NVIDIA", named))
-    columns.take(
+    columns.add_usage(
         0,
         [
             DeviceShare(position=position, slots=slots, memory_mib=memory, cores=min(cores, 100))
@@ -53,13 +53,13 @@ def columns_of(devices: list[Device], uses: list[tuple[int, int, int]]) -> Devic
     return columns
 
 
-def one_by_one(ask: NvidiaPodRequest, view: DeviceView) -> tuple[int, DeviceView]:
+def one_by_one(request: NvidiaPodRequest, view: DeviceView) -> tuple[int, DeviceView]:
     """Return how many pods the cards take, and their use thereafter."""
-    taken = 0
-    while isinstance(answer := NVIDIA.place(ask, view), Allocation):
-        view = view.plus(NVIDIA.shares(answer, view.inventory))
-        taken += 1
-    return taken, view
+    placed = 0
+    while isinstance(result := NVIDIA.place(request, view), Allocation):
+        view = view.plus(NVIDIA.shares(result, view.inventory))
+        placed += 1
+    return placed, view
 
 
 @settings(max_examples=500)
@@ -69,26 +69,28 @@ def one_by_one(ask: NvidiaPodRequest, view: DeviceView) -> tuple[int, DeviceView
     count=st.integers(1, 3),
     memory=st.sampled_from([1000, 2000, 3000]),
     cores=st.sampled_from([0, 0, 10, 30]),
-    notes=NOTES,
+    annotations=ANNOTATIONS,
 )
-def test_columns_are_filled_card_by_card_as_by_one_pod_after_the_other(
+def test_headroom_uses_the_same_cards_as_placing_one_by_one(
     *,
     devices: list[Device],
     uses: list[tuple[int, int, int]],
     count: int,
     memory: int,
     cores: int,
-    notes: dict[str, str],
+    annotations: dict[str, str],
 ) -> None:
     columns = columns_of(devices, uses)
-    ask = NVIDIA.ask(pod(gpu=count, gpumem=memory, gpucores=cores, annotations=notes))
+    request = NVIDIA.parse_pod_request(
+        pod(gpu=count, gpumem=memory, gpucores=cores, annotations=annotations)
+    )
     view = columns.view(0)
-    assert isinstance(ask, NvidiaPodRequest)
+    assert isinstance(request, NvidiaPodRequest)
     assert view is not None
 
-    filling = NVIDIA.fill(ask, columns, np.array([0]))
+    headroom = NVIDIA.headroom(request, columns, np.array([0]))
 
-    taken, after = one_by_one(ask, view)
-    if filling.is_known[0]:
-        assert filling.counts.tolist() == [taken]
-        assert filling.after.view(0) == after
+    placed, after = one_by_one(request, view)
+    if headroom.is_known[0]:
+        assert headroom.counts.tolist() == [placed]
+        assert headroom.after.view(0) == after

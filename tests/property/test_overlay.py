@@ -33,7 +33,7 @@ class Overlays(RuleBasedStateMachine):
         self.saved: list[Saved] = []
         self.position = 0
         self.fresh = 0
-        self.known: dict[int, object] = {}
+        self.last_rows: dict[int, object] = {}
 
     @property
     def ledger(self) -> Ledger:
@@ -63,7 +63,7 @@ class Overlays(RuleBasedStateMachine):
         """Reuse an idle row for another node."""
         row = data.draw(st.sampled_from(self.idle_rows()))
         self.fresh += 1
-        self.overlay.renew_node(row, NODES[kind], inventories_of(kind), name=f"new-{self.fresh}")
+        self.overlay.replace_node(row, NODES[kind], inventories_of(kind), name=f"new-{self.fresh}")
         self.kinds[row] = kind
 
     @precondition(lambda self: set(self.idle_rows()) - self.ledger.vacant)
@@ -77,12 +77,12 @@ class Overlays(RuleBasedStateMachine):
 
     def idle_rows(self) -> list[int]:
         """Return the rows on which nothing is held and whose name no other row has."""
-        held = {each.row for each in self.ledger.holdings.values()}
+        occupied = {holding.row for holding in self.ledger.holdings.values()}
         counts = Counter(self.ledger.names)
         return [
             row
             for row, name in enumerate(self.ledger.names)
-            if row not in held and (row in self.ledger.vacant or counts[name] == 1)
+            if row not in occupied and (row in self.ledger.vacant or counts[name] == 1)
         ]
 
     @precondition(lambda self: self.ledger.holdings)
@@ -137,7 +137,7 @@ class Overlays(RuleBasedStateMachine):
         changed = set(self.ledger.changes.since(self.position).tolist())
         self.position = self.ledger.changes.position
         now = by_row(self.ledger)
-        before, self.known = self.known, now
+        before, self.last_rows = self.last_rows, now
         differing = {row for row in now.keys() | before.keys() if now.get(row) != before.get(row)}
 
         assert differing <= changed
@@ -145,11 +145,15 @@ class Overlays(RuleBasedStateMachine):
 
 def by_row(ledger: Ledger) -> dict[int, object]:
     """Return each row's node and pods."""
-    held: dict[int, list[Holding]] = {}
+    by_node: dict[int, list[Holding]] = {}
     for holding in ledger.holdings.values():
-        held.setdefault(holding.row, []).append(holding)
+        by_node.setdefault(holding.row, []).append(holding)
     return {
-        row: (id(node), ledger.names[row], sorted(held.get(row, ()), key=lambda each: each.uid))
+        row: (
+            id(node),
+            ledger.names[row],
+            sorted(by_node.get(row, ()), key=lambda holding: holding.uid),
+        )
         for row, node in enumerate(ledger.nodes)
     }
 

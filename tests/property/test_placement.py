@@ -40,96 +40,102 @@ F = np.float32
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_tables_kept_or_not_and_a_plain_reference_decide_the_same(seed: int) -> None:
-    drawn = Drawn(seed)
-    kept, fresh = drawn.tables(is_kept=True), drawn.tables(is_kept=False)
-    overlay, placed = Overlay(drawn.ledger), 0
+def test_cached_tables_fresh_tables_and_the_reference_agree(seed: int) -> None:
+    cluster = SeededCluster(seed)
+    cached, fresh = cluster.tables(is_incremental=True), cluster.tables(is_incremental=False)
+    overlay, placed = Overlay(cluster.ledger), 0
 
     for number in range(PODS):
-        coming = drawn.pod(number)
-        decision = decided(drawn, kept, coming)
+        pending = cluster.pod(number)
+        decision = decide(cluster, cached, pending)
 
-        assert decided(drawn, fresh, coming) == decision
-        assert decision == drawn.plain_decision(coming)
+        assert decide(cluster, fresh, pending) == decision
+        assert decision == cluster.reference_decision(pending)
         if isinstance(decision, Placement):
             placed += 1
-            drawn.running[coming.uid] = replace(coming, node_name=f"n{decision.row}")
-            overlay.hold(holding_of(coming.uid, drawn.classify(coming), decision))
-        if number % 4 == 3 and drawn.running:
-            gone = drawn.chance.choice(sorted(drawn.running))
-            del drawn.running[gone]
-            overlay.release(gone)
-        drawn.ledger.check()
-        assert [each for each in drawn.ledger.overcommitted() if "nvidia.com" not in each] == []
+            cluster.running[pending.uid] = replace(pending, node_name=f"n{decision.row}")
+            overlay.hold(holding_of(pending.uid, cluster.classify(pending), decision))
+        if number % 4 == 3 and cluster.running:
+            released = cluster.rng.choice(sorted(cluster.running))
+            del cluster.running[released]
+            overlay.release(released)
+        cluster.ledger.check()
+        assert [
+            problem for problem in cluster.ledger.overcommitted() if "nvidia.com" not in problem
+        ] == []
 
     assert PODS // 3 < placed < PODS
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_topology_policies_are_decided_by_the_exact_fit_whatever_is_kept(seed: int) -> None:
-    drawn = Drawn(seed, device_policies=("topology-aware", "topology-aware,binpack"))
-    kept, fresh = drawn.tables(is_kept=True), drawn.tables(is_kept=False)
+def test_topology_policies_match_the_exact_fit_with_and_without_caching(seed: int) -> None:
+    cluster = SeededCluster(seed, device_policies=("topology-aware", "topology-aware,binpack"))
+    cached, fresh = cluster.tables(is_incremental=True), cluster.tables(is_incremental=False)
 
     for number in range(PODS // 2):
-        coming = drawn.pod(number)
-        decision = decided(drawn, kept, coming)
+        pending = cluster.pod(number)
+        decision = decide(cluster, cached, pending)
 
-        assert decided(drawn, fresh, coming) == decision
-        pod_class = drawn.classify(coming)
-        takers = [row for row in range(NODES) if isinstance(fresh.place(pod_class, row), Placement)]
-        for row in takers if pod_class.asks else ():
-            view = drawn.ledger.view(row, NVIDIA.name)
+        assert decide(cluster, fresh, pending) == decision
+        pod_class = cluster.classify(pending)
+        feasible = [
+            row for row in range(NODES) if isinstance(fresh.place(pod_class, row), Placement)
+        ]
+        for row in feasible if pod_class.device_requests else ():
+            view = cluster.ledger.view(row, NVIDIA.name)
             assert view is not None
-            assert isinstance(NVIDIA.place(pod_class.asks[0], view), Allocation)
+            assert isinstance(NVIDIA.place(pod_class.device_requests[0], view), Allocation)
         if isinstance(decision, Placement):
-            assert decision.row in takers
-            drawn.ledger.hold(holding_of(coming.uid, pod_class, decision))
+            assert decision.row in feasible
+            cluster.ledger.hold(holding_of(pending.uid, pod_class, decision))
         else:
-            assert not takers
+            assert not feasible
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_taking_back_what_was_tried_restores_every_byte_and_every_answer(seed: int) -> None:
-    drawn = Drawn(seed)
-    tables, overlay = drawn.tables(is_kept=True), Overlay(drawn.ledger)
-    asking = [drawn.pod(1_000 + number) for number in range(12)]
+def test_revert_restores_the_ledger_and_every_decision(seed: int) -> None:
+    cluster = SeededCluster(seed)
+    tables, overlay = cluster.tables(is_incremental=True), Overlay(cluster.ledger)
+    probes = [cluster.pod(1_000 + number) for number in range(12)]
     for number in range(PODS // 3):
-        drawn.place(drawn.pod(number), tables, overlay)
-    before = content(drawn.ledger)
-    answers = [decided(drawn, tables, each) for each in asking]
+        cluster.place(cluster.pod(number), tables, overlay)
+    before = content(cluster.ledger)
+    decisions = [decide(cluster, tables, probe) for probe in probes]
 
     overlay.fork()
     for number in range(PODS // 3, PODS // 2):
-        drawn.place(drawn.pod(number), tables, overlay)
-    overlay.release(drawn.chance.choice(sorted(drawn.ledger.holdings)))
+        cluster.place(cluster.pod(number), tables, overlay)
+    overlay.release(cluster.rng.choice(sorted(cluster.ledger.holdings)))
     overlay.revert()
 
-    assert content(drawn.ledger) == before
-    assert [decided(drawn, tables, each) for each in asking] == answers
+    assert content(cluster.ledger) == before
+    assert [decide(cluster, tables, probe) for probe in probes] == decisions
 
 
-Refused = dict[str, int]
-"""How many nodes refuse with these words."""
+RejectionCounts = dict[str, int]
+"""The number of nodes per rejection message."""
 
 
-def decided(drawn: "Drawn", tables: ClassTables, coming: Pod) -> Placement | Refused:
-    """Return where a pod goes, or the words of every node."""
-    pod_class = drawn.classify(coming)
-    found = best_fit(pod_class, tables)
-    if found is not None:
-        return found
-    told = tables.histogram(pod_class, below=NODES)
-    words: Refused = {}
-    for refusal, nodes in told:
-        words[refusal.text] = words.get(refusal.text, 0) + nodes
-    return words
+def decide(
+    cluster: "SeededCluster", tables: ClassTables, pending: Pod
+) -> Placement | RejectionCounts:
+    """Return the best placement, or why every node rejects the pod."""
+    pod_class = cluster.classify(pending)
+    placement = best_fit(pod_class, tables)
+    if placement is not None:
+        return placement
+    histogram = tables.histogram(pod_class, below=NODES)
+    counts: RejectionCounts = {}
+    for rejection, nodes in histogram:
+        counts[rejection.text] = counts.get(rejection.text, 0) + nodes
+    return counts
 
 
-class Drawn:
+class SeededCluster:
     """A cluster and its pods, drawn from a seed."""
 
     def __init__(self, seed: int, *, device_policies: tuple[str, ...] = DEVICE_POLICIES) -> None:
-        self.chance = random.Random(seed)
+        self.rng = random.Random(seed)
         self.ledger = Ledger()
         self.running: dict[str, Pod] = {}
         self.classify = PodClassifier(FAMILIES).classify
@@ -139,79 +145,83 @@ class Drawn:
             inventories = {NVIDIA.name: Inventory(NVIDIA.name, cards)} if cards else {}
             self.ledger.add_node(self._node(number), inventories)
 
-    def tables(self, *, is_kept: bool) -> ClassTables:
+    def tables(self, *, is_incremental: bool) -> ClassTables:
         """Return tables over the ledger."""
-        return ClassTables(self.ledger, Framework(CONFIG), FAMILIES, is_kept=is_kept)
+        return ClassTables(self.ledger, Framework(CONFIG), FAMILIES, is_incremental=is_incremental)
 
-    def place(self, coming: Pod, tables: ClassTables, overlay: Overlay) -> None:
+    def place(self, pending: Pod, tables: ClassTables, overlay: Overlay) -> None:
         """Place a pod where it fits best, if anywhere."""
-        pod_class = self.classify(coming)
-        found = best_fit(pod_class, tables)
-        if found is not None:
-            overlay.hold(holding_of(coming.uid, pod_class, found))
+        pod_class = self.classify(pending)
+        placement = best_fit(pod_class, tables)
+        if placement is not None:
+            overlay.hold(holding_of(pending.uid, pod_class, placement))
 
     def pod(self, number: int) -> Pod:
         """Return a random pod, usually with a device request."""
-        chance = self.chance
-        asking = pod(
+        rng = self.rng
+        candidate = pod(
             f"pod-{number}",
-            cpu=f"{chance.choice((250, 500, 2000))}m",
-            gpu=chance.choice((0, 1, 1, 1, 2, 4)),
-            gpumem=chance.choice((0, 2000, 5000, 12000, 30000)),
-            gpucores=chance.choice((0, 0, 10, 30, 100)),
-            annotations=dict(self._notes()),
-            selector={"zone": "a"} if chance.random() < 0.15 else None,
-            tolerations=(Toleration(operator="Exists"),) if chance.random() < 0.2 else (),
+            cpu=f"{rng.choice((250, 500, 2000))}m",
+            gpu=rng.choice((0, 1, 1, 1, 2, 4)),
+            gpumem=rng.choice((0, 2000, 5000, 12000, 30000)),
+            gpucores=rng.choice((0, 0, 10, 30, 100)),
+            annotations=dict(self._annotations()),
+            selector={"zone": "a"} if rng.random() < 0.15 else None,
+            tolerations=(Toleration(operator="Exists"),) if rng.random() < 0.2 else (),
         )
-        if chance.random() < 0.25:
-            asking = self._with_another_container(asking)
-        spec = NVIDIA.admit(asking)
+        if rng.random() < 0.25:
+            candidate = self._with_another_container(candidate)
+        spec = NVIDIA.admit(candidate)
         assert not isinstance(spec, Rejection)
-        return replace(asking, spec=spec)
+        return replace(candidate, spec=spec)
 
-    def plain_decision(self, coming: Pod) -> Placement | Refused:
-        """Return the decision that is made node after node."""
+    def reference_decision(self, pending: Pod) -> Placement | RejectionCounts:
+        """Return the decision of the reference, which evaluates one node at a time."""
         nodes, rows = self.ledger.nodes, range(NODES)
         running = list(self.running.values())
-        verdicts = rules.verdicts(coming, nodes, running, CONFIG)
-        ask = NVIDIA.ask(coming)
-        assert not isinstance(ask, Rejection)
+        verdicts = rules.verdicts(pending, nodes, running, CONFIG)
+        request = NVIDIA.parse_pod_request(pending)
+        assert not isinstance(request, Rejection)
         scores: dict[int, np.float32] = {}
-        words: Refused = {}
+        counts: RejectionCounts = {}
         for row in rows:
             status = verdicts[nodes[row].name]
-            text = self._plain_refusal(ask, row) if status is None else ", ".join(status[2])
+            text = (
+                self._reference_rejection(request, row) if status is None else ", ".join(status[2])
+            )
             if not text:
-                scores[row] = F(0) if ask is None else self._plain_score(ask, row)
+                scores[row] = F(0) if request is None else self._reference_score(request, row)
             else:
-                words[text] = words.get(text, 0) + 1
+                counts[text] = counts.get(text, 0) + 1
         if not scores:
-            return words
+            return counts
         best = max(scores, key=lambda row: (scores[row], -row))
-        return self._plain_placement(coming, ask, best)
+        return self._reference_placement(pending, request, best)
 
-    def _plain_refusal(self, ask: NvidiaPodRequest | None, row: int) -> str:
-        if ask is None:
+    def _reference_rejection(self, request: NvidiaPodRequest | None, row: int) -> str:
+        if request is None:
             return ""
         view = self.ledger.view(row, NVIDIA.name)
         if view is None:
             return "node unregistered"
-        answer = reference.verdict(ask, view)
-        return answer if isinstance(answer, str) else ""
+        verdict = reference.verdict(request, view)
+        return verdict if isinstance(verdict, str) else ""
 
-    def _plain_score(self, ask: NvidiaPodRequest, row: int) -> np.float32:
+    def _reference_score(self, request: NvidiaPodRequest, row: int) -> np.float32:
         view = self.ledger.view(row, NVIDIA.name)
         assert view is not None
-        load = plain_load(view)
-        return -load if ask.node_policy == "spread" else load
+        load = reference_load(view)
+        return -load if request.node_policy == "spread" else load
 
-    def _plain_placement(self, coming: Pod, ask: NvidiaPodRequest | None, row: int) -> Placement:
-        if ask is None:
+    def _reference_placement(
+        self, pending: Pod, request: NvidiaPodRequest | None, row: int
+    ) -> Placement:
+        if request is None:
             return Placement(row=row)
         view = self.ledger.view(row, NVIDIA.name)
         assert view is not None
-        picks = reference.verdict(ask, view)
-        allocation = NVIDIA.place(ask, view)
+        picks = reference.verdict(request, view)
+        allocation = NVIDIA.place(request, view)
         assert isinstance(allocation, Allocation)
         granted = [
             [(grant.device_id, grant.memory_mib, grant.cores) for grant in container]
@@ -224,60 +234,66 @@ class Drawn:
     def _node(self, number: int) -> Node:
         return node(
             f"n{number}",
-            cpu=self.chance.choice((2, 4, 8)),
-            labels={"zone": self.chance.choice("ab")},
-            taints=(Taint(key="reserved"),) if self.chance.random() < 0.1 else (),
+            cpu=self.rng.choice((2, 4, 8)),
+            labels={"zone": self.rng.choice("ab")},
+            taints=(Taint(key="reserved"),) if self.rng.random() < 0.1 else (),
         )
 
     def _cards(self, number: int) -> tuple[Device, ...]:
-        chance = self.chance
-        if chance.random() < 0.1:
+        rng = self.rng
+        if rng.random() < 0.1:
             return ()
-        if chance.random() < 0.15:
+        if rng.random() < 0.15:
             return (mig_card(f"MIG-{number}-0"), mig_card(f"MIG-{number}-1"))
-        model, memory = chance.choice(MODELS)
+        model, memory = rng.choice(MODELS)
         return tuple(
             card(
                 f"GPU-{number}-{position}",
                 memory=memory,
                 model=model,
                 numa=position % 2,
-                slots=chance.choice((2, 10)),
-                is_healthy=chance.random() > 0.05,
+                slots=rng.choice((2, 10)),
+                is_healthy=rng.random() > 0.05,
             )
-            for position in range(chance.choice((1, 2, 4, 8)))
+            for position in range(rng.choice((1, 2, 4, 8)))
         )
 
-    def _notes(self) -> Iterator[tuple[str, str]]:
-        chance = self.chance
-        yield "hami.io/gpu-scheduler-policy", chance.choice(self._device_policies)
-        yield "hami.io/node-scheduler-policy", chance.choice(("binpack", "spread"))
-        if chance.random() < 0.15:
+    def _annotations(self) -> Iterator[tuple[str, str]]:
+        rng = self.rng
+        yield "hami.io/gpu-scheduler-policy", rng.choice(self._device_policies)
+        yield "hami.io/node-scheduler-policy", rng.choice(("binpack", "spread"))
+        if rng.random() < 0.15:
             yield "nvidia.com/numa-bind", "true"
-        if chance.random() < 0.2:
-            yield "nvidia.com/use-gputype", chance.choice(("A10", "A100"))
-        if chance.random() < 0.1:
-            yield "nvidia.com/nouse-gpuuuid", f"GPU-{chance.randrange(NODES)}-0"
-        if chance.random() < 0.1:
+        if rng.random() < 0.2:
+            yield "nvidia.com/use-gputype", rng.choice(("A10", "A100"))
+        if rng.random() < 0.1:
+            yield "nvidia.com/nouse-gpuuuid", f"GPU-{rng.randrange(NODES)}-0"
+        if rng.random() < 0.1:
             yield "hami.io/device-scoring-weights", "slot=1,core=0,memory=3"
 
-    def _with_another_container(self, asking: Pod) -> Pod:
+    def _with_another_container(self, base: Pod) -> Pod:
         amounts = resources({"nvidia.com/gpu": 1, "nvidia.com/gpumem": 1500})
         other = Container(name="other", requests=amounts, limits=amounts)
-        spec = asking.spec
-        if self.chance.random() < 0.5:
-            return replace(asking, spec=replace(spec, init_containers=(other,)))
-        return replace(asking, spec=replace(spec, containers=(*spec.containers, other)))
+        spec = base.spec
+        if self.rng.random() < 0.5:
+            return replace(base, spec=replace(spec, init_containers=(other,)))
+        return replace(base, spec=replace(spec, containers=(*spec.containers, other)))
 
 
-def plain_load(view: DeviceView) -> np.float32:
+def reference_load(view: DeviceView) -> np.float32:
     """Return how loaded a node is, in single precision, operation by operation."""
     pairs = [
-        (sum(use.slots for use in view.uses), sum(each.slots for each in view.inventory.devices)),
-        (sum(use.cores for use in view.uses), sum(each.cores for each in view.inventory.devices)),
         (
-            sum(use.memory_mib for use in view.uses),
-            sum(each.memory_mib for each in view.inventory.devices),
+            sum(use.slots for use in view.usages),
+            sum(device.slots for device in view.inventory.devices),
+        ),
+        (
+            sum(use.cores for use in view.usages),
+            sum(device.cores for device in view.inventory.devices),
+        ),
+        (
+            sum(use.memory_mib for use in view.usages),
+            sum(device.memory_mib for device in view.inventory.devices),
         ),
     ]
     if not all(total for _, total in pairs):

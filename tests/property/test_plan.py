@@ -27,35 +27,34 @@ from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, te
 PENDING = st.lists(PODS, max_size=5).flatmap(
     lambda firsts: st.tuples(*[st.integers(1, 6) for _ in firsts]).map(
         lambda counts: [
-            each
+            replica
             for index, (first, count) in enumerate(zip(firsts, counts, strict=True))
-            for each in replicas(count, replace(first, name=f"p{index}", uid=f"p{index}"))
+            for replica in replicas(count, replace(first, name=f"p{index}", uid=f"p{index}"))
         ]
     )
 )
 
 
-def planned(
+def run_plan(
     ledger: Ledger,
-    given_groups: Sequence[SizedGroup],
+    sized_groups: Sequence[SizedGroup],
     pending: Sequence[Pod],
-    manner: ScaleUpOptions | None = None,
+    options: ScaleUpOptions | None = None,
     *,
     cores_max: int = 0,
 ) -> ScaleUpPlan:
-    """Return the plan."""
     quotas = (CapacityQuota(limits=(("cpu", cores_max),)),) if cores_max else ()
     return plan(
         PlanInput(
             tables=tables_of(ledger),
             classifier=PodClassifier(
-                FAMILIES, keys=referenced_label_keys(each.spec for each in pending)
+                FAMILIES, keys=referenced_label_keys(item.spec for item in pending)
             ),
             pending=pending,
-            groups=given_groups,
+            groups=sized_groups,
             clock=ManualClock(),
             bounds=ScaleUpLimits(nodes_per_step_max=3, quotas=quotas),
-            manner=manner or ScaleUpOptions(),
+            options=options or ScaleUpOptions(),
         ),
         (LeastWasteExpander(),),
     )
@@ -64,11 +63,11 @@ def planned(
 @settings(max_examples=60)
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_a_plan_changes_nothing(
-    ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: ScaleUpOptions
+    ledger: Ledger, sized_groups: list[SizedGroup], pending: list[Pod], options: ScaleUpOptions
 ) -> None:
     before = content(ledger)
 
-    planned(ledger, given_groups, pending, manner)
+    run_plan(ledger, sized_groups, pending, options)
 
     ledger.check()
     assert content(ledger) == before
@@ -77,26 +76,26 @@ def test_a_plan_changes_nothing(
 @settings(max_examples=60)
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_every_pod_and_every_new_node_is_accounted_for(
-    ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: ScaleUpOptions
+    ledger: Ledger, sized_groups: list[SizedGroup], pending: list[Pod], options: ScaleUpOptions
 ) -> None:
-    answer = planned(ledger, given_groups, pending, manner)
+    result = run_plan(ledger, sized_groups, pending, options)
 
-    placed = [each for step in answer.steps for new in step.nodes for each in new.pods]
-    everyone = [*(each for each, _ in answer.fitting), *placed]
-    everyone += [each for stuck in answer.stuck for each in stuck.pods]
-    assert Counter(each.uid for each in everyone) == Counter(each.uid for each in pending)
-    grown: Counter[str] = Counter()
-    for step in answer.steps:
-        grown[step.group.name] += len(step.nodes)
-    for item, (name, before, after) in zip(given_groups, answer.sizes, strict=True):
+    placed = [item for step in result.steps for new in step.nodes for item in new.pods]
+    accounted = [*(item for item, _ in result.on_existing), *placed]
+    accounted += [item for stuck in result.unschedulable for item in stuck.pods]
+    assert Counter(item.uid for item in accounted) == Counter(item.uid for item in pending)
+    added: Counter[str] = Counter()
+    for step in result.steps:
+        added[step.group.name] += len(step.nodes)
+    for item, (name, before, after) in zip(sized_groups, result.sizes, strict=True):
         assert (name, before) == (item.group.name, item.size)
-        assert before + grown[name] <= after <= item.group.max_size
+        assert before + added[name] <= after <= item.group.max_size
         if item.group.is_zero_or_max:
             assert after in {before, item.group.max_size}
-        elif manner.similarity is None:
+        elif options.similarity is None:
             # Only all-or-nothing groups and groups below their minimum get unneeded nodes.
-            assert after == before + grown[name] or after == item.group.min_size
-        if manner.raises_to_minimum and isinstance(item.template, NodeTemplate):
+            assert after == before + added[name] or after == item.group.min_size
+        if options.raises_to_minimum and isinstance(item.template, NodeTemplate):
             assert after >= item.group.min_size
 
 
@@ -104,51 +103,51 @@ def test_every_pod_and_every_new_node_is_accounted_for(
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS, st.integers(1, 60))
 def test_a_plan_stays_within_the_limits_of_the_cluster(
     ledger: Ledger,
-    given_groups: list[SizedGroup],
+    sized_groups: list[SizedGroup],
     pending: list[Pod],
-    manner: ScaleUpOptions,
+    options: ScaleUpOptions,
     cores_max: int,
 ) -> None:
-    templates = {item.group.name: item.template for item in given_groups}
-    cores = sum(counted(each)["cpu"] for each in ledger.nodes)
+    templates = {item.group.name: item.template for item in sized_groups}
+    cores = sum(counted(existing)["cpu"] for existing in ledger.nodes)
 
-    answer = planned(ledger, given_groups, pending, manner, cores_max=cores_max)
+    result = run_plan(ledger, sized_groups, pending, options, cores_max=cores_max)
 
-    grown = 0
-    for step in answer.steps:
-        of = templates[step.group.name]
-        assert isinstance(of, NodeTemplate)
-        grown += (step.size_after - step.size_before) * counted(of.node)["cpu"]
-    assert grown == 0 or cores + grown <= cores_max
+    added = 0
+    for step in result.steps:
+        node_template = templates[step.group.name]
+        assert isinstance(node_template, NodeTemplate)
+        added += (step.size_after - step.size_before) * counted(node_template.node)["cpu"]
+    assert added == 0 or cores + added <= cores_max
 
 
 @settings(max_examples=60)
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
-def test_what_is_planned_for_a_new_node_fits_it(
-    ledger: Ledger, given_groups: list[SizedGroup], pending: list[Pod], manner: ScaleUpOptions
+def test_pods_planned_for_a_new_node_fit_it(
+    ledger: Ledger, sized_groups: list[SizedGroup], pending: list[Pod], options: ScaleUpOptions
 ) -> None:
-    templates = {item.group.name: item.template for item in given_groups}
+    templates = {item.group.name: item.template for item in sized_groups}
 
-    answer = planned(ledger, given_groups, pending, manner)
+    result = run_plan(ledger, sized_groups, pending, options)
 
-    for step in answer.steps:
-        of = templates[step.group.name]
-        assert isinstance(of, NodeTemplate)
+    for step in result.steps:
+        node_template = templates[step.group.name]
+        assert isinstance(node_template, NodeTemplate)
         for new in step.nodes:
             # One after the other, as they were placed.
-            pods = [replace(each, spec=replace(each.spec, priority=0)) for each in new.pods]
-            fitting = planned(alone(of, new.name), (), pods).fitting
-            assert [(each.uid, on) for each, on in fitting] == [
-                (each.uid, new.name) for each in new.pods
+            pods = [replace(item, spec=replace(item.spec, priority=0)) for item in new.pods]
+            fitting = run_plan(single_node_ledger(node_template, new.name), (), pods).on_existing
+            assert [(item.uid, on) for item, on in fitting] == [
+                (item.uid, new.name) for item in new.pods
             ]
 
 
-def alone(of: NodeTemplate, name: str) -> Ledger:
+def single_node_ledger(node_template: NodeTemplate, name: str) -> Ledger:
     """Return a cluster of one new node with the pods that it starts with."""
     ledger = Ledger()
-    row = ledger.add_node(of.node, dict(of.inventories), name=name)
-    for each in of.pods:
-        ledger.hold(bound_holding(each, row))
+    row = ledger.add_node(node_template.node, dict(node_template.inventories), name=name)
+    for item in node_template.pods:
+        ledger.hold(bound_holding(item, row))
     return ledger
 
 
@@ -163,30 +162,30 @@ ZONES = ("a", "b", "c")
     st.integers(1, 2),
     SCALE_UP_OPTIONS,
 )
-def test_pods_are_never_planned_more_unevenly_than_they_say(
-    cores: list[int], grown_zones: list[str], count: int, skew: int, manner: ScaleUpOptions
+def test_plan_never_exceeds_the_max_skew(
+    cores: list[int], group_zones: list[str], count: int, skew: int, options: ScaleUpOptions
 ) -> None:
     # Every zone has a node already, so that no new one appears and makes the others uneven.
     ledger = Ledger()
     for zone, size in zip(ZONES, cores, strict=True):
         ledger.add_node(node(f"old-{zone}", cpu=size, labels={"zone": zone}))
-    growing = [zoned(f"g{index}", zone) for index, zone in enumerate(grown_zones)]
-    asked = pod("p", cpu=1, labels={"app": "a"}, neighbours=spread("zone", skew=skew))
+    sized_groups = [zoned(f"g{index}", zone) for index, zone in enumerate(group_zones)]
+    spread_pod = pod("p", cpu=1, labels={"app": "a"}, neighbours=spread("zone", skew=skew))
 
-    answer = planned(ledger, growing, replicas(count, asked), manner)
+    result = run_plan(ledger, sized_groups, replicas(count, spread_pod), options)
 
-    where = {f"old-{zone}": zone for zone in ZONES}
-    in_zones = Counter(where[on] for _, on in answer.fitting)
-    for step in answer.steps:
-        zone = grown_zones[int(step.group.name[1:])]
-        in_zones[zone] += sum(len(each.pods) for each in step.nodes)
+    zone_of = {f"old-{zone}": zone for zone in ZONES}
+    in_zones = Counter(zone_of[on] for _, on in result.on_existing)
+    for step in result.steps:
+        zone = group_zones[int(step.group.name[1:])]
+        in_zones[zone] += sum(len(new_node.pods) for new_node in step.nodes)
     counts = [in_zones[zone] for zone in ZONES]
     assert max(counts) - min(counts) <= skew
-    assert sum(counts) + sum(len(each.pods) for each in answer.stuck) == count
+    assert sum(counts) + sum(len(stuck.pods) for stuck in result.unschedulable) == count
 
 
 def zoned(name: str, zone: str) -> SizedGroup:
     """Return a group of nodes in one zone."""
     group = NodeGroup(name=name, max_size=3)
-    of = template(node(f"template-{name}", cpu=3, labels={"zone": zone}))
-    return SizedGroup(group=group, size=0, template=replace(of, group=group))
+    node_template = template(node(f"template-{name}", cpu=3, labels={"zone": zone}))
+    return SizedGroup(group=group, size=0, template=replace(node_template, group=group))

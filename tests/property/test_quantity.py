@@ -51,19 +51,19 @@ def rounded_away(number: Fraction) -> int:
 
 @given(TEXTS)
 def test_parsing_is_exact_to_the_nano_and_rounds_away_from_zero(text: str) -> None:
-    found = parse(text)
+    parsed = parse(text)
 
-    assert found.nano == rounded_away(exact(text) * NANO)
+    assert parsed.nano == rounded_away(exact(text) * NANO)
 
 
 @given(TEXTS)
 def test_the_canonical_form_reads_back_to_the_same_value(text: str) -> None:
-    found = parse(text)
+    parsed = parse(text)
 
-    again = parse(found.canonical())
+    again = parse(parsed.canonical())
 
-    assert again.nano == found.nano
-    assert again.canonical() == found.canonical()
+    assert again.nano == parsed.nano
+    assert again.canonical() == parsed.canonical()
 
 
 @given(TEXTS, TEXTS)
@@ -78,20 +78,20 @@ def test_the_order_is_that_of_fractions(left: str, right: str) -> None:
 
 @given(TEXTS)
 def test_value_and_milli_are_the_exact_value_rounded_away_from_zero(text: str) -> None:
-    found = parse(text)
+    parsed = parse(text)
 
-    number = Fraction(found.nano, NANO)
-    assert found.value() == rounded_away(number)
-    assert found.milli() == max(INT64_MIN, min(INT64_MAX, rounded_away(number * 1000)))
+    number = Fraction(parsed.nano, NANO)
+    assert parsed.value() == rounded_away(number)
+    assert parsed.milli() == max(INT64_MIN, min(INT64_MAX, rounded_away(number * 1000)))
 
 
 @given(TEXTS)
 def test_an_integer_is_the_value_itself(text: str) -> None:
-    found = parse(text)
+    parsed = parse(text)
 
-    integer = found.as_int64()
+    integer = parsed.as_int64()
 
-    assert integer is None or integer * NANO == found.nano
+    assert integer is None or integer * NANO == parsed.nano
 
 
 @given(TEXTS, TEXTS)
@@ -114,11 +114,11 @@ def test_the_scale_of_sums_stays_whole(texts: list[str]) -> None:
 
 
 @given(st.one_of(st.text(), ALPHABET))
-def test_any_text_is_read_or_called_malformed(text: str) -> None:
+def test_any_text_parses_or_raises_malformed_quantity(text: str) -> None:
     for read in (parse, from_json_text):
         try:
-            found = read(text)
+            parsed = read(text)
         except MalformedQuantityError:
             event("malformed")
         else:
-            assert found.canonical()
+            assert parsed.canonical()

@@ -26,16 +26,16 @@ from tests.support.harness.quotas import GPUCORES, GPUMEM
 
 NODES = (node("single"), node("wide"), node("mig"))
 DEVICES = ((card(),), cards(5), (mig_card(), card("GPU-1")))
-SPACES = ("a", "b", "free")
+NAMESPACES = ("a", "b", "free")
 LIMITS = st.dictionaries(
-    st.sampled_from(SPACES[:2]),
+    st.sampled_from(NAMESPACES[:2]),
     st.dictionaries(
         st.sampled_from([GPUMEM, GPUCORES]),
         st.sampled_from([0, 60, 100, 5000, 16000, 30000, 70000, 200_000]),
         min_size=1,
     ),
 )
-ASKS = (
+SHAPES = (
     pod(gpu=1, gpumem=5000),
     pod(gpu=1, gpumem=15000, gpucores=30),
     pod(gpu=2, gpumem=3000, gpucores=40),
@@ -43,7 +43,7 @@ ASKS = (
     pod(gpu=3),
     pod(),
 )
-PODS = st.tuples(st.sampled_from(SPACES), st.integers(0, len(ASKS) - 1))
+PODS = st.tuples(st.sampled_from(NAMESPACES), st.integers(0, len(SHAPES) - 1))
 STEPS = st.lists(
     st.sampled_from(["add", "place", "place", "place", "release", "fork", "revert", "look"]),
     min_size=5,
@@ -51,13 +51,13 @@ STEPS = st.lists(
 )
 
 
-def wanted(drawn: tuple[str, int], number: int = 0) -> Pod:
-    namespace, ask = drawn
-    name = f"{namespace}-{ask}-{number}"
-    return replace(ASKS[ask], namespace=namespace, name=name, uid=name)
+def make_pod(drawn: tuple[str, int], number: int = 0) -> Pod:
+    namespace, shape = drawn
+    name = f"{namespace}-{shape}-{number}"
+    return replace(SHAPES[shape], namespace=namespace, name=name, uid=name)
 
 
-class World:
+class QuotaCluster:
     """A ledger with quotas, its overlay and its tables."""
 
     def __init__(self, limits: NamespaceLimits) -> None:
@@ -73,10 +73,12 @@ class World:
         match step:
             case "add":
                 kind = data.draw(st.integers(0, len(NODES) - 1))
-                found = {"NVIDIA": template(NODES[kind], devices=DEVICES[kind]).inventories[0][1]}
-                self.overlay.add_node(NODES[kind], found, name=f"node-{self.ledger.count}")
+                inventories = {
+                    "NVIDIA": template(NODES[kind], devices=DEVICES[kind]).inventories[0][1]
+                }
+                self.overlay.add_node(NODES[kind], inventories, name=f"node-{self.ledger.count}")
             case "place":
-                self.place(wanted(data.draw(PODS), self.placed))
+                self.place(make_pod(data.draw(PODS), self.placed))
             case "release" if self.ledger.holdings:
                 self.overlay.release(data.draw(st.sampled_from(sorted(self.ledger.holdings))))
             case "fork":
@@ -86,17 +88,17 @@ class World:
             case _:
                 pass
 
-    def place(self, who: Pod) -> bool:
-        pod_class = self.classifier.classify(who)
+    def place(self, candidate: Pod) -> bool:
+        pod_class = self.classifier.classify(candidate)
         placement = self.tables.first_fit(pod_class, self.tables.candidates(pod_class).tolist())
         if placement is None:
             return False
         self.placed += 1
-        self.overlay.hold(holding_of(f"{who.uid}-{self.placed}", pod_class, placement))
+        self.overlay.hold(holding_of(f"{candidate.uid}-{self.placed}", pod_class, placement))
         return True
 
     def classes(self) -> list[PodClass]:
-        pods = [wanted((name, ask)) for name in SPACES for ask in range(len(ASKS))]
+        pods = [make_pod((name, shape)) for name in NAMESPACES for shape in range(len(SHAPES))]
         return list(dict.fromkeys(map(self.classifier.classify, pods)))
 
 
@@ -112,39 +114,39 @@ def exceeded(ledger: Ledger) -> list[tuple[str, str]]:
 
 @settings(max_examples=60)
 @given(LIMITS, STEPS, st.data())
-def test_following_what_others_hold_equals_starting_anew(
+def test_incremental_tables_equal_fresh_ones(
     limits: NamespaceLimits, steps: list[str], data: st.DataObject
 ) -> None:
-    world = World(limits)
-    classes = world.classes()
+    cluster = QuotaCluster(limits)
+    classes = cluster.classes()
 
     for step in steps:
-        world.perform(step, data)
+        cluster.perform(step, data)
         if step == "look":
-            table_content(world.tables, data.draw(st.sampled_from(classes)))
-        world.ledger.check()
+            table_content(cluster.tables, data.draw(st.sampled_from(classes)))
+        cluster.ledger.check()
 
     for pod_class in classes:
-        anew = tables_of(world.ledger)
+        fresh = tables_of(cluster.ledger)
         # Candidates are an upper bound until exact placement has run.
-        assert table_content(world.tables, pod_class)[2:] == table_content(anew, pod_class)[2:]
+        assert table_content(cluster.tables, pod_class)[2:] == table_content(fresh, pod_class)[2:]
 
 
 @settings(max_examples=60)
 @given(LIMITS, STEPS, st.data())
-def test_taking_changes_back_takes_their_use_back(
+def test_revert_restores_the_quota_usage(
     limits: NamespaceLimits, steps: list[str], data: st.DataObject
 ) -> None:
-    world = World(limits)
+    cluster = QuotaCluster(limits)
     for step in steps:
-        world.perform(step, data)
-    before = content(world.ledger)
+        cluster.perform(step, data)
+    before = content(cluster.ledger)
 
-    with world.overlay.trial():
+    with cluster.overlay.trial():
         for drawn in data.draw(st.lists(PODS, max_size=5)):
-            world.place(wanted(drawn))
+            cluster.place(make_pod(drawn))
 
-    assert content(world.ledger) == before
+    assert content(cluster.ledger) == before
 
 
 @settings(max_examples=60)
@@ -152,40 +154,43 @@ def test_taking_changes_back_takes_their_use_back(
 def test_no_limit_is_exceeded_by_placing(
     limits: NamespaceLimits, drawn: list[tuple[str, int]]
 ) -> None:
-    world = World(limits)
+    cluster = QuotaCluster(limits)
     # Instances of MIG cards may be larger than what was weighed.
     for kind in (0, 1, 1):
-        found = {"NVIDIA": template(NODES[kind], devices=DEVICES[kind]).inventories[0][1]}
-        world.overlay.add_node(NODES[kind], found, name=f"node-{world.ledger.count}")
+        inventories = {"NVIDIA": template(NODES[kind], devices=DEVICES[kind]).inventories[0][1]}
+        cluster.overlay.add_node(NODES[kind], inventories, name=f"node-{cluster.ledger.count}")
 
-    for number, each in enumerate(drawn):
-        world.place(wanted(each, number))
+    for number, sample in enumerate(drawn):
+        cluster.place(make_pod(sample, number))
 
-        assert not exceeded(world.ledger)
+        assert not exceeded(cluster.ledger)
 
 
 @settings(max_examples=60)
 @given(LIMITS, st.lists(PODS, max_size=20))
-def test_only_what_a_quota_bounds_differs_from_a_cluster_without(
+def test_quota_only_adds_resource_quota_rejections(
     limits: NamespaceLimits, drawn: list[tuple[str, int]]
 ) -> None:
-    bound, free = World(limits), World({})
-    for world in (bound, free):
-        world.overlay.add_node(
+    bound, free = QuotaCluster(limits), QuotaCluster({})
+    for cluster in (bound, free):
+        cluster.overlay.add_node(
             NODES[1], {"NVIDIA": template(NODES[1], devices=DEVICES[1]).inventories[0][1]}
         )
 
-    for number, each in enumerate(drawn):
-        who = wanted(each, number)
-        answers = [world.tables.place(world.classifier.classify(who), 0) for world in (bound, free)]
+    for number, sample in enumerate(drawn):
+        candidate = make_pod(sample, number)
+        results = [
+            cluster.tables.place(cluster.classifier.classify(candidate), 0)
+            for cluster in (bound, free)
+        ]
 
-        if isinstance(answers[0], Placement):
-            assert isinstance(answers[1], Placement)
-        elif isinstance(answers[1], Placement):
-            assert "ResourceQuotaNotFit" in answers[0].text
-        if isinstance(answers[0], Placement):
-            for world in (bound, free):
-                world.place(who)
+        if isinstance(results[0], Placement):
+            assert isinstance(results[1], Placement)
+        elif isinstance(results[1], Placement):
+            assert "ResourceQuotaNotFit" in results[0].text
+        if isinstance(results[0], Placement):
+            for cluster in (bound, free):
+                cluster.place(candidate)
 
 
 def tables_with(limits: NamespaceLimits) -> tuple[ClassTables, Overlay, PodClassifier]:
@@ -198,49 +203,51 @@ def tables_with(limits: NamespaceLimits) -> tuple[ClassTables, Overlay, PodClass
 
 @settings(max_examples=60)
 @given(LIMITS, st.lists(PODS, min_size=1, max_size=12), st.integers(0, 1))
-def test_an_estimate_takes_what_quotas_leave(
+def test_estimate_places_exactly_what_the_quotas_allow(
     limits: NamespaceLimits, drawn: list[tuple[str, int]], kind: int
 ) -> None:
     tables, overlay, classifier = tables_with(limits)
-    pods = [wanted(each, number) for number, each in enumerate(drawn)]
-    found = batch_pods(pods, classifier)
-    asked = template(NODES[kind], devices=DEVICES[kind])
-    start = prepare_estimate(asked, tables, overlay, [each.pod_class for each in found])
-    helped = [each for each in found if start.verdicts[each.pod_class] is None]
+    pods = [make_pod(sample, number) for number, sample in enumerate(drawn)]
+    batches = batch_pods(pods, classifier)
+    node_template = template(NODES[kind], devices=DEVICES[kind])
+    start = prepare_estimate(node_template, tables, overlay, [batch.pod_class for batch in batches])
+    feasible = [batch for batch in batches if start.rejections[batch.pod_class] is None]
 
     with overlay.trial():
-        answer = estimate(helped, start, limiter())
+        result = estimate(feasible, start, limiter())
     with overlay.trial():
         rows = [start.add(f"new-{number}") for number in range(len(pods))]
-        filled = fill_nodes(answer.placed, tables, overlay, classifier, first_row=rows[0])
+        filled = fill_nodes(result.placed, tables, overlay, classifier, first_row=rows[0])
 
-        assert not filled.left
+        assert not filled.unplaced
         assert not exceeded(overlay.ledger)
-        assert not _more(answer.left, tables, rows, classifier)
+        assert not _placeable(result.unplaced, tables, rows, classifier)
 
 
-def _more(
-    left: Sequence[Pod], tables: ClassTables, rows: list[int], classifier: PodClassifier
+def _placeable(
+    unplaced: Sequence[Pod], tables: ClassTables, rows: list[int], classifier: PodClassifier
 ) -> list[str]:
     """Return the pods left over that an empty new node would take all the same."""
     return [
-        who.name
-        for who in left
-        if isinstance(tables.place(classifier.classify(who), rows[-1]), Placement)
+        candidate.name
+        for candidate in unplaced
+        if isinstance(tables.place(classifier.classify(candidate), rows[-1]), Placement)
     ]
 
 
 @settings(max_examples=60)
 @given(LIMITS, STEPS, PODS, st.data())
-def test_room_is_what_placing_one_by_one_finds(
+def test_headroom_equals_placing_one_by_one(
     limits: NamespaceLimits, steps: list[str], drawn: tuple[str, int], data: st.DataObject
 ) -> None:
-    world = World(limits)
+    cluster = QuotaCluster(limits)
     for step in steps:
-        world.perform(step, data)
-    pod_class = world.classifier.classify(wanted(drawn))
+        cluster.perform(step, data)
+    pod_class = cluster.classifier.classify(make_pod(drawn))
 
-    found = compute_headroom(pod_class, world.tables, world.overlay, ExactHeadroom(world.tables))
-    plain = sequential_headroom(pod_class, world.tables, world.overlay)
+    actual = compute_headroom(
+        pod_class, cluster.tables, cluster.overlay, ExactHeadroom(cluster.tables)
+    )
+    expected = sequential_headroom(pod_class, cluster.tables, cluster.overlay)
 
-    assert found.counts.sum() == plain.counts.sum()
+    assert actual.counts.sum() == expected.counts.sum()

@@ -44,10 +44,11 @@ CARDS = st.lists(
 
 
 def _node(index: int, cpu: int, devices: Sequence[Device]) -> Node:
-    own = tuple(
-        replace(each, id=f"GPU-{index}-{place}", index=place) for place, each in enumerate(devices)
+    numbered = tuple(
+        replace(device, id=f"GPU-{index}-{position}", index=position)
+        for position, device in enumerate(devices)
     )
-    return node(f"node-{index}", cpu=cpu, cards=own)
+    return node(f"node-{index}", cpu=cpu, cards=numbered)
 
 
 NODES = st.lists(st.tuples(st.sampled_from([1, 4, 16]), CARDS), min_size=1, max_size=4).map(
@@ -64,18 +65,21 @@ ON_CARDS = st.builds(
 )
 
 
-def _named(pods: Sequence[tuple[Pod, int, int]]) -> list[Pod]:
-    """Return the pods under names of their own, created at a time, some of them on a node."""
+def _name_pods(pods: Sequence[tuple[Pod, int, int]]) -> list[Pod]:
+    """Return the pods with unique names and creation times, some of them bound to a node."""
     return [
         replace(
-            each,
+            template,
             name=f"pod-{number}",
             uid=f"uid-{number}",
-            created=f"2026-11-30T06:00:{at:02}Z" if at else "",
-            node_name=f"node-{on}" if on >= 0 else "",
-            annotations={**each.annotations, **({VGPU_NODE: f"node-{on}"} if on >= 0 else {})},
+            created=f"2026-11-30T06:00:{second:02}Z" if second else "",
+            node_name=f"node-{node_index}" if node_index >= 0 else "",
+            annotations={
+                **template.annotations,
+                **({VGPU_NODE: f"node-{node_index}"} if node_index >= 0 else {}),
+            },
         )
-        for number, (each, at, on) in enumerate(pods)
+        for number, (template, second, node_index) in enumerate(pods)
     ]
 
 
@@ -83,71 +87,75 @@ PODS = st.lists(
     st.tuples(PLAIN | ON_CARDS | ON_CARDS, st.integers(0, 9), st.sampled_from([-1, -1, 0])),
     min_size=1,
     max_size=14,
-).map(_named)
-STAYS = st.lists(st.tuples(st.integers(0, 9), st.none() | st.integers(0, 12)), min_size=14)
+).map(_name_pods)
+LIFETIMES = st.lists(st.tuples(st.integers(0, 9), st.none() | st.integers(0, 12)), min_size=14)
 
 
-def _ledger(nodes: Sequence[Node], known: dict[str, DeviceFamily]) -> Ledger:
+def _ledger(nodes: Sequence[Node], families: dict[str, DeviceFamily]) -> Ledger:
     ledger = Ledger()
-    for each in nodes:
-        found = {name: family.inventory(each) for name, family in known.items()}
+    for member in nodes:
+        inventories = {name: family.inventory(member) for name, family in families.items()}
         ledger.add_node(
-            each, {name: item for name, item in found.items() if isinstance(item, Inventory)}
+            member,
+            {name: item for name, item in inventories.items() if isinstance(item, Inventory)},
         )
     return ledger
 
 
-def _stage(nodes: Sequence[Node], name: str) -> tuple[ClassTables, PodClassifier]:
-    own = parse_policy_pair(name)
-    known = build_families(None, own)
-    ignored = frozenset(name for family in known.values() for name in family.resource_names())
+def _build_tables(nodes: Sequence[Node], name: str) -> tuple[ClassTables, PodClassifier]:
+    policies = parse_policy_pair(name)
+    families = build_families(None, policies)
+    ignored = frozenset(name for family in families.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=ignored))
-    table = policy_table(known, own)
-    return ClassTables(_ledger(nodes, known), framework, known, policies=table), PodClassifier(
-        known
-    )
+    table = policy_table(families, policies)
+    return ClassTables(
+        _ledger(nodes, families), framework, families, policies=table
+    ), PodClassifier(families)
 
 
-def _beyond(ledger: Ledger) -> Iterator[str]:
+def _overcommitted(ledger: Ledger) -> Iterator[str]:
     """Yield what is in use beyond its total, but for resources that devices stand for."""
-    yield from (each for each in ledger.overcommitted() if "/nvidia.com/" not in each)
+    yield from (resource for resource in ledger.overcommitted() if "/nvidia.com/" not in resource)
     for columns in ledger.devices.values():
         if (columns.cores_used > columns.cores_total).any():
             yield f"{columns.family} cores"
 
 
-def _order(stays: Sequence[tuple[int, int | None]], count: int) -> tuple[TimelineEvent, ...]:
-    came = sorted(at for at, _ in stays[:count])
-    return build_timeline(came, [went for _, went in stays[:count]])
+def _timeline(lifetimes: Sequence[tuple[int, int | None]], count: int) -> tuple[TimelineEvent, ...]:
+    arrivals = sorted(at for at, _ in lifetimes[:count])
+    return build_timeline(arrivals, [departure for _, departure in lifetimes[:count]])
 
 
 @settings(max_examples=60, deadline=None)
-@given(nodes=NODES, pods=PODS, stays=STAYS, name=st.sampled_from(NAMES))
-def test_every_placement_stands_in_the_ledger_and_nothing_is_given_twice(
-    nodes: list[Node], pods: list[Pod], stays: list[tuple[int, int | None]], name: str
+@given(nodes=NODES, pods=PODS, lifetimes=LIFETIMES, name=st.sampled_from(NAMES))
+def test_placements_keep_the_ledger_consistent_and_never_overcommit(
+    nodes: list[Node], pods: list[Pod], lifetimes: list[tuple[int, int | None]], name: str
 ) -> None:
-    tables, classifier = _stage(nodes, name)
-    coming = [replace(each, node_name="") for each in pods]
+    tables, classifier = _build_tables(nodes, name)
+    pending = [replace(original, node_name="") for original in pods]
 
-    for answer in replay_pods(coming, _order(stays, len(pods)), classifier, tables):
+    for outcome in replay_pods(pending, _timeline(lifetimes, len(pods)), classifier, tables):
         tables.ledger.check()
-        assert list(_beyond(tables.ledger)) == []
-        if answer.placement is None:
+        assert list(_overcommitted(tables.ledger)) == []
+        if outcome.placement is None:
             fresh = ClassTables(tables.ledger, tables.framework, tables.families)
             rows = range(tables.ledger.count)
-            assert all(isinstance(fresh.place(answer.pod_class, row), Rejection) for row in rows)
+            assert all(isinstance(fresh.place(outcome.pod_class, row), Rejection) for row in rows)
 
 
 @settings(max_examples=40, deadline=None)
 @given(nodes=NODES, pods=PODS, name=st.sampled_from(NAMES))
-def test_the_same_pods_under_the_same_policy_go_the_same_way(
+def test_replay_is_deterministic_for_the_same_pods_and_policy(
     nodes: list[Node], pods: list[Pod], name: str
 ) -> None:
-    coming = [replace(each, node_name="") for each in pods]
+    pending = [replace(original, node_name="") for original in pods]
 
     runs = [
-        [each.placement for each in replay_pods(coming, arrivals_only(len(coming)), *stage[::-1])]
-        for stage in (_stage(nodes, name), _stage(nodes, name))
+        [
+            outcome.placement
+            for outcome in replay_pods(pending, arrivals_only(len(pending)), *setup[::-1])
+        ]
+        for setup in (_build_tables(nodes, name), _build_tables(nodes, name))
     ]
 
     assert runs[0] == runs[1]
@@ -165,12 +173,12 @@ def test_the_order_of_the_input_changes_nothing(
 ) -> None:
     request = ReplayRequest(policy=names[0], against=names[1])
     rng = random.Random(seed)
-    found = DecodedInput(nodes=tuple(nodes), pods=tuple(pods))
+    decoded = DecodedInput(nodes=tuple(nodes), pods=tuple(pods))
     shuffled = DecodedInput(
         nodes=tuple(rng.sample(nodes, len(nodes))), pods=tuple(rng.sample(pods, len(pods)))
     )
 
-    first = run(found, request, clock=FixedClock())
+    first = run(decoded, request, clock=FixedClock())
     second = run(shuffled, request, clock=FixedClock())
 
     assert first == second
@@ -182,18 +190,18 @@ def test_the_order_of_the_input_changes_nothing(
 def test_the_numbers_of_a_report_add_up(
     nodes: list[Node], pods: list[Pod], names: tuple[str, str]
 ) -> None:
-    found = DecodedInput(nodes=tuple(nodes), pods=tuple(pods))
+    decoded = DecodedInput(nodes=tuple(nodes), pods=tuple(pods))
 
-    report = run(found, ReplayRequest(policy=names[0], against=names[1]), clock=FixedClock())
+    report = run(decoded, ReplayRequest(policy=names[0], against=names[1]), clock=FixedClock())
 
     changes = report.changes
     counts = (changes.placed, changes.refused, changes.node, changes.devices)
     assert sum(counts) == len(report.differences)
     first, second = report.runs[:2]
     assert second.placed - first.placed == changes.placed - changes.refused
-    for each in report.runs:
-        assert each.placed + each.refused == report.pods
-        assert sum(reason.pods for reason in each.reasons) == each.refused
-        for family in each.families:
+    for policy_run in report.runs:
+        assert policy_run.placed + policy_run.refused == report.pods
+        assert sum(reason.pods for reason in policy_run.reasons) == policy_run.refused
+        for family in policy_run.families:
             assert 0 <= family.unusable_mib <= family.free_mib <= family.memory_mib
     assert len(first.emptied) - len(second.emptied) == second.nodes_in_use - first.nodes_in_use

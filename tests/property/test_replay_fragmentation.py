@@ -37,12 +37,12 @@ NODES = st.lists(
         for index, (cpu, gpus, model) in enumerate(drawn)
     ]
 )
-ASK = st.tuples(
+REQUEST = st.tuples(
     st.sampled_from([500, 1000, 4000]),
     st.sampled_from([(1, 100), (1, 460), (1, 700), (1, 1000), (2, 1000)]),
     st.sampled_from([(), (), ("T4",), MODELS]),
 )
-PODS = st.lists(ASK, min_size=1, max_size=12).map(
+PODS = st.lists(REQUEST, min_size=1, max_size=12).map(
     lambda drawn: [
         TracePod(
             name=f"p{index:02}",
@@ -59,30 +59,35 @@ PODS = st.lists(ASK, min_size=1, max_size=12).map(
 
 @settings(max_examples=100, deadline=None)
 @given(nodes=NODES, pods=PODS)
-def test_what_is_of_no_use_is_what_the_published_measure_calls_a_fragment(
+def test_unusable_memory_equals_the_published_fragmentation_measure(
     nodes: list[TraceNode], pods: list[TracePod]
 ) -> None:
-    found = as_input(nodes, pods)
-    known = build_families(None, PlacementPolicies())
+    decoded = as_input(nodes, pods)
+    families = build_families(None, PlacementPolicies())
     ledger = Ledger()
-    for each in found.nodes:
-        inventories = {name: family.inventory(each) for name, family in known.items()}
+    for node in decoded.nodes:
+        inventories = {name: family.inventory(node) for name, family in families.items()}
         ledger.add_node(
-            each, {name: own for name, own in inventories.items() if isinstance(own, Inventory)}
+            node,
+            {
+                name: inventory
+                for name, inventory in inventories.items()
+                if isinstance(inventory, Inventory)
+            },
         )
-    ignored = frozenset(name for family in known.values() for name in family.resource_names())
-    tables = ClassTables(ledger, Framework(FrameworkConfig(ignored_resources=ignored)), known)
-    classifier = PodClassifier(known)
-    assert list(replay_pods(found.pods, arrivals_only(len(pods)), classifier, tables))
-    typical = typical_shapes(found.pods, classifier)
+    ignored = frozenset(name for family in families.values() for name in family.resource_names())
+    tables = ClassTables(ledger, Framework(FrameworkConfig(ignored_resources=ignored)), families)
+    classifier = PodClassifier(families)
+    assert list(replay_pods(decoded.pods, arrivals_only(len(pods)), classifier, tables))
+    typical = typical_shapes(decoded.pods, classifier)
 
-    (answer,) = measure_fragmentation(typical, classifier, tables)
+    (fragmentation,) = measure_fragmentation(typical, classifier, tables)
 
-    expected = published(nodes, pods, typical, ledger)
-    assert answer.unusable_mib == pytest.approx(expected)
+    expected = published_measure(nodes, pods, typical, ledger)
+    assert fragmentation.unusable_mib == pytest.approx(expected)
 
 
-def published(
+def published_measure(
     nodes: Sequence[TraceNode],
     pods: Sequence[TracePod],
     typical: Sequence[WeightedShape],
@@ -107,9 +112,9 @@ def published(
     cpu = ledger.resources.index("cpu")
     columns = ledger.devices["NVIDIA"]
     amount = 0.0
-    for row, each in enumerate(nodes):
-        free_milli = each.cpu_milli - int(ledger.resources.used[cpu, row])
-        used = columns.memory_used[row, : each.gpus]
-        gpus = tuple(sorted((columns.memory_total[row, : each.gpus] - used).tolist()))
-        amount += measure.amount(each.model, measure.level(free_milli), gpus)
+    for row, node in enumerate(nodes):
+        free_milli = node.cpu_milli - int(ledger.resources.used[cpu, row])
+        used = columns.memory_used[row, : node.gpus]
+        gpus = tuple(sorted((columns.memory_total[row, : node.gpus] - used).tolist()))
+        amount += measure.amount(node.model, measure.level(free_milli), gpus)
     return amount

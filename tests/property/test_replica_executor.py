@@ -35,14 +35,14 @@ from springtide.replicas.engine.executor import (
 )
 from springtide.replicas.model.execution import InstanceState, MemberInstance, MemberObservation
 
-MOST = 4
+REPLICAS_MAX = 4
 SETTLE_S = 30
 ROUNDS_MAX = 300
-INDEXES = st.integers(1, MOST)
+INDEXES = st.integers(1, REPLICAS_MAX)
 FAULTS = st.sampled_from(["fails", "hangs", "acts and hangs", "acts late", "is blind"])
 COMMANDS_MAX = 100
 RULES = ExecutionRules(
-    least=1, most=MOST, settle_ms=SETTLE_S * 1000, force_after_ms=90_000, grace_ms=30_000
+    least=1, most=REPLICAS_MAX, settle_ms=SETTLE_S * 1000, force_after_ms=90_000, grace_ms=30_000
 )
 
 
@@ -54,24 +54,26 @@ class World:
         self.members: dict[int, InstanceState] = {}
         self.serving: set[int] = set()
         self.late: list[tuple[int, int]] = []
-        self.told = DesiredState()
+        self.desired = DesiredState()
 
     def start(self, index: int) -> None:
-        """Start a member, which must not be there."""
+        """Start a member, which must not exist yet."""
         assert index not in self.members, f"{index} is started twice"
         self.members[index] = InstanceState.STARTING
         self.serving.add(index)
 
-    def may_stop(self, index: int) -> None:
+    def check_stop(self, index: int) -> None:
         """Check that a stop request spares protected members."""
-        wish = self.told
-        assert wish.expect is not None, "it is unknown how many are wanted"
-        assert wish.floor is not None, "it is unknown who must serve"
-        assert wish.ready is not None, "it is unknown who must serve"
-        assert index > wish.floor, f"{index} is protected by the floor"
-        assert index not in wish.ready, f"{index} must serve"
+        desired = self.desired
+        assert desired.expect is not None, "it is unknown how many are wanted"
+        assert desired.floor is not None, "it is unknown who must serve"
+        assert desired.ready is not None, "it is unknown who must serve"
+        assert index > desired.floor, f"{index} is protected by the floor"
+        assert index not in desired.ready, f"{index} must serve"
         assert index not in self.serving, f"{index} has not drained"
-        others = {each for each, state in self.members.items() if state is InstanceState.STOPPING}
+        others = {
+            member for member, state in self.members.items() if state is InstanceState.STOPPING
+        }
         assert not others - {index}, "two stop at a time"
         assert index == max(self.members), f"{index} is not the highest"
 
@@ -83,11 +85,11 @@ class World:
         self.members.pop(index, None)
         self.serving.discard(index)
 
-    def pass_s(self, seconds: int) -> None:
+    def advance(self, seconds: int) -> None:
         """Advance time, completing starts and delayed operations."""
         self.now_s += seconds
         due = [index for at_s, index in self.late if at_s <= self.now_s]
-        self.late = [each for each in self.late if each[0] > self.now_s]
+        self.late = [entry for entry in self.late if entry[0] > self.now_s]
         for index in due:
             self.start(index)
         for index, state in self.members.items():
@@ -103,7 +105,7 @@ class World:
 
 
 class Executors(RuleBasedStateMachine):
-    """One executor in its world; faults strike the next orders."""
+    """One executor and its members; injected faults hit the next actions."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -119,25 +121,25 @@ class Executors(RuleBasedStateMachine):
         is_newer=st.booleans(),
         after_s=st.sampled_from([0, 10]),
     )
-    def want(self, expect: int, unknown: str, is_newer: bool, after_s: int) -> None:  # noqa: FBT001
-        self.world.pass_s(after_s)
+    def set_desired(self, expect: int, unknown: str, is_newer: bool, after_s: int) -> None:  # noqa: FBT001
+        self.world.advance(after_s)
         self.generation += is_newer
         self.expect = expect
-        self.tell_wish(unknown)
+        self.send_desired_state(unknown)
 
     @rule()
-    def want_what_is_outdated(self) -> None:
+    def send_outdated_desired_state(self) -> None:
         before = self.state
-        wish = DesiredState(generation=self.generation - 1, expect=1, floor=0, ready=frozenset())
+        desired = DesiredState(generation=self.generation - 1, expect=1, floor=0, ready=frozenset())
 
-        self.tell(DesiredStateRead(wish=wish, now_ms=self.now_ms, cause="wish"))
+        self.dispatch(DesiredStateRead(wish=desired, now_ms=self.now_ms, cause="wish"))
 
         if before.generation > self.generation - 1:
             assert self.state.wish == before.wish
 
     @rule(index=INDEXES)
     def drain(self, index: int) -> None:
-        self.world.serving -= set(range(max(index, self.expect + 1), MOST + 1))
+        self.world.serving -= set(range(max(index, self.expect + 1), REPLICAS_MAX + 1))
 
     @rule(index=INDEXES)
     def crash(self, index: int) -> None:
@@ -145,8 +147,8 @@ class Executors(RuleBasedStateMachine):
 
     @rule(seconds=st.integers(1, 40))
     def wait(self, seconds: int) -> None:
-        self.world.pass_s(seconds)
-        self.tell(Tick(now_ms=self.now_ms, cause="clock"))
+        self.world.advance(seconds)
+        self.dispatch(Tick(now_ms=self.now_ms, cause="clock"))
 
     @rule(index=INDEXES)
     def exit(self, index: int) -> None:
@@ -154,7 +156,7 @@ class Executors(RuleBasedStateMachine):
             self.world.end(index)
 
     @rule(fault=FAULTS)
-    def strike(self, fault: str) -> None:
+    def inject_fault(self, fault: str) -> None:
         self.faults.append(fault)
 
     @precondition(lambda self: not self.world.late)
@@ -165,13 +167,13 @@ class Executors(RuleBasedStateMachine):
     def teardown(self) -> None:
         self.faults.clear()
         for _ in range(ROUNDS_MAX):
-            self.world.pass_s(10)
+            self.world.advance(10)
             for index, state in list(self.world.members.items()):
                 if index > self.expect:
                     self.world.serving.discard(index)
                 if state is InstanceState.STOPPING:
                     self.world.end(index)
-            self.tell_wish("")
+            self.send_desired_state("")
         assert set(self.world.members) == set(range(1, self.expect + 1)), self.state
         assert self.state.phase is ExecutorPhase.STEADY
 
@@ -179,46 +181,48 @@ class Executors(RuleBasedStateMachine):
     def now_ms(self) -> int:
         return self.world.now_s * 1000
 
-    def tell_wish(self, unknown: str) -> None:
+    def send_desired_state(self, unknown: str) -> None:
         serving = frozenset(self.world.serving)
-        is_sure = unknown != "S"
+        is_floor_known = unknown != "S"
         floor = 0 if unknown == "low S" else max(serving, default=0)
-        self.world.told = DesiredState(
+        self.world.desired = DesiredState(
             generation=self.generation,
             expect=None if unknown == "E" else self.expect,
-            floor=floor if is_sure else None,
-            ready=serving if is_sure else None,
+            floor=floor if is_floor_known else None,
+            ready=serving if is_floor_known else None,
             spoken=len(self.world.members),
         )
-        self.tell(DesiredStateRead(wish=self.world.told, now_ms=self.now_ms, cause="wish"))
+        self.dispatch(DesiredStateRead(wish=self.world.desired, now_ms=self.now_ms, cause="wish"))
 
-    def tell(self, event: Event) -> None:
+    def dispatch(self, event: Event) -> None:
         events = deque([event])
         for _ in range(COMMANDS_MAX):
             if not events:
                 return
             self.state, commands = step(RULES, self.state, events.popleft())
             self.check(commands)
-            events += [found for each in commands if (found := self.perform(each)) is not None]
+            events += [
+                result for command in commands if (result := self.perform(command)) is not None
+            ]
         raise AssertionError("it never comes to rest")
 
     def check(self, commands: Sequence[Command]) -> None:
-        """Hold that no member has two orders at once, and that all is explained."""
-        numbers = [each.index for each in commands if isinstance(each, Start)]
-        assert len(numbers) == len(set(numbers))
-        assert all(each.why.endswith(".") for each in commands)
+        """Check that no member is started twice and that every command has a reason."""
+        indexes = [command.index for command in commands if isinstance(command, Start)]
+        assert len(indexes) == len(set(indexes))
+        assert all(command.why.endswith(".") for command in commands)
         assert self.state.why.endswith(".")
 
     def perform(self, command: Command) -> Event | None:
         match command:
             case Observe():
-                return self.observed()
+                return self.observe()
             case Start() | StopGracefully() | Kill() | ScaleTo():
-                return self.ordered(command)
+                return self.execute(command)
             case _:
                 return None
 
-    def observed(self) -> Event:
+    def observe(self) -> Event:
         now_ms = self.now_ms
         if self.faults and self.faults[0] == "is blind":
             self.faults.popleft()
@@ -228,29 +232,29 @@ class Executors(RuleBasedStateMachine):
             observation=observation, asked_ms=now_ms, now_ms=now_ms, cause="look"
         )
 
-    def ordered(self, order: ExecutorAction) -> Event:
-        assert not isinstance(order, ScaleTo)
-        index, now_ms = order.index, self.now_ms
-        if not isinstance(order, Start):
-            self.world.may_stop(index)
+    def execute(self, action: ExecutorAction) -> Event:
+        assert not isinstance(action, ScaleTo)
+        index, now_ms = action.index, self.now_ms
+        if not isinstance(action, Start):
+            self.world.check_stop(index)
         fault = self.faults.popleft() if self.faults else ""
         match fault:
             case "fails":
                 return ActionFailed(index=index, words="It broke.", now_ms=now_ms, cause="done")
             case "hangs" | "is blind":
                 pass
-            case "acts late" if isinstance(order, Start):
+            case "acts late" if isinstance(action, Start):
                 assert index not in self.world.members
                 self.world.late.append((self.world.now_s + SETTLE_S - 1, index))
             case _:
-                self.act(order)
+                self.act(action)
         if fault:
             return ActionTimedOut(index=index, words="It hung.", now_ms=now_ms, cause="done")
-        done = Started if isinstance(order, Start) else Stopped
+        done = Started if isinstance(action, Start) else Stopped
         return done(index=index, now_ms=now_ms, cause="done")
 
-    def act(self, order: ExecutorAction) -> None:
-        match order:
+    def act(self, action: ExecutorAction) -> None:
+        match action:
             case Start(index=index):
                 self.world.start(index)
             case StopGracefully(index=index):
@@ -258,7 +262,7 @@ class Executors(RuleBasedStateMachine):
             case Kill(index=index):
                 self.world.end(index)
             case _:
-                raise AssertionError(order)
+                raise AssertionError(action)
 
 
 Executors.TestCase.settings = settings(max_examples=150, stateful_step_count=40)

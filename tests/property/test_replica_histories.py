@@ -50,7 +50,9 @@ from springtide.replicas.store.fencing import StatusWrite, StoredStatus, check_f
 MEMBERS = 4
 SECONDS = RoundSchedule(start_delay_ms=3_000, period_ms=3_000, scaling_delay_ms=3_000)
 RULES = LabelRules(schedule=SECONDS, init_wait_ms=2_000)
-COURSE = RoundConfig(schedule=SECONDS, limits=ReplicaLimits(replicas_max=8), cancel_after_ms=2_000)
+ROUND_CONFIG = RoundConfig(
+    schedule=SECONDS, limits=ReplicaLimits(replicas_max=8), cancel_after_ms=2_000
+)
 
 CHECKS = st.sampled_from(list(CheckResult))
 
@@ -94,7 +96,7 @@ def event_of(step: Step, *, now_ms: int, generation: int) -> Event:
         case "lost":
             return StatusLost(cause="store")
         case "stop":
-            return StopRequested(now_ms=now_ms, cause="preStop", is_ahead=True)
+            return StopRequested(now_ms=now_ms, cause="preStop", is_prestop=True)
         case "shutdown":
             return ShutdownPlanned(at_ms=now_ms + 1_000, cause="operator")
         case _:
@@ -104,15 +106,15 @@ def event_of(step: Step, *, now_ms: int, generation: int) -> Event:
 
 
 @given(STEPS, st.integers(1, MEMBERS))
-def test_no_member_that_may_hold_state_stops_serving_and_target_goes_first(
+def test_stateful_member_stays_ready_and_target_changes_before_ready(
     steps: list[Step], index: int
 ) -> None:
     """Covers R-22, R-48 in part."""
     state, now_ms = LabelState(plan=LabelPlan(booted_ms=0, index=index)), 0
 
-    for turn, step in enumerate(steps):
+    for generation, step in enumerate(steps):
         now_ms += step.gap_ms
-        event = event_of(step, now_ms=now_ms, generation=turn)
+        event = event_of(step, now_ms=now_ms, generation=generation)
         before, (state, _) = state, label_step(RULES, state, event)
 
         if before.is_ready and not state.is_ready:
@@ -130,21 +132,24 @@ def test_the_target_is_never_empty_while_the_first_member_lives(
 ) -> None:
     members = {
         index: LabelState(
-            plan=LabelPlan(booted_ms=0, index=index), is_target=True, is_ready=True, protected=index
+            plan=LabelPlan(booted_ms=0, index=index),
+            is_target=True,
+            is_ready=True,
+            protected_index=index,
         )
         for index in range(1, MEMBERS + 1)
     }
     now_ms = 0
 
-    for turn, step in enumerate(steps):
+    for generation, step in enumerate(steps):
         now_ms += step.gap_ms
-        event = event_of(step, now_ms=now_ms, generation=turn)
+        event = event_of(step, now_ms=now_ms, generation=generation)
         is_for_one = step.kind in {"stop", "shutdown"}
-        told = {step.number} - {1} if is_for_one else members.keys()
-        for index in told:
+        recipients = {step.number} - {1} if is_for_one else members.keys()
+        for index in recipients:
             members[index], _ = label_step(RULES, members[index], event)
 
-        assert any(each.is_target for each in members.values())
+        assert any(member.is_target for member in members.values())
 
 
 DECISIONS = st.lists(
@@ -159,19 +164,19 @@ DECISIONS = st.lists(
 
 
 class Fleet:
-    """Two members that both believe to lead, and a store that compares before it takes."""
+    """Two members that both act as leader, and a store with compare-and-swap writes."""
 
     def __init__(self) -> None:
         self.now_ms = 0
         self.revision = 0
         self.writes = 0
         self.status: ScalingStatus | None = None
-        self.lives: list[list[ScalingStatus]] = [[]]
+        self.histories: list[list[ScalingStatus]] = [[]]
         self.leaders = [RoundState(), RoundState()]
         self.pending: list[PutStatus | None] = [None, None]
 
-    def decide(self, at: int, replicas: int, *, is_unknown: bool) -> None:
-        """One member has a number."""
+    def decide(self, member: int, replicas: int, *, is_unknown: bool) -> None:
+        """Deliver a replica decision to one member."""
         event = Decided(
             replicas=replicas,
             observed=4,
@@ -180,41 +185,41 @@ class Fleet:
             cause="test",
             is_down_unknown=is_unknown,
         )
-        self.leaders[at], commands = round_step(COURSE, self.leaders[at], event)
-        puts = [each for each in commands if isinstance(each, PutStatus)]
-        self.pending[at] = puts[0] if puts else self.pending[at]
+        self.leaders[member], commands = round_step(ROUND_CONFIG, self.leaders[member], event)
+        puts = [command for command in commands if isinstance(command, PutStatus)]
+        self.pending[member] = puts[0] if puts else self.pending[member]
 
     def deliver(self, *, is_lost: bool) -> None:
-        """What is on its way to the store arrives, or does not."""
-        for at, put in enumerate(self.pending):
+        """Deliver or lose the pending writes."""
+        for member, put in enumerate(self.pending):
             if put is None:
                 continue
-            is_taken = not is_lost and self._take(put)
+            is_written = not is_lost and self._try_write(put)
             outcome = (
                 Written(revision=self.revision, cause="put")
-                if is_taken
+                if is_written
                 else NotWritten(cause="put")
             )
-            self.leaders[at], commands = round_step(COURSE, self.leaders[at], outcome)
-            self.pending[at] = None
+            self.leaders[member], commands = round_step(ROUND_CONFIG, self.leaders[member], outcome)
+            self.pending[member] = None
             if ReadStatus() in commands:
-                self.read(at)
+                self.read(member)
 
-    def read(self, at: int) -> None:
-        """One member sees what the store holds."""
+    def read(self, member: int) -> None:
+        """Deliver the stored status to one member."""
         event = StatusSeen(
             status=self.status, revision=self.revision, now_ms=self.now_ms, cause="read"
         )
-        self.leaders[at], _ = round_step(COURSE, self.leaders[at], event)
+        self.leaders[member], _ = round_step(ROUND_CONFIG, self.leaders[member], event)
 
     def delete(self) -> None:
         """Delete the status and notify all members; revisions keep increasing."""
         self.revision, self.status = 0, None
-        self.lives.append([])
+        self.histories.append([])
         self.read(0)
         self.read(1)
 
-    def _take(self, put: PutStatus) -> bool:
+    def _try_write(self, put: PutStatus) -> bool:
         stored = StoredStatus(token=1, revision=self.revision, status=self.status)
         if (
             check_fence(stored, StatusWrite(token=1, revision=put.revision, status=put.status))
@@ -223,13 +228,13 @@ class Fleet:
             return False
         self.writes += 1
         self.revision, self.status = self.writes, put.status
-        self.lives[-1].append(put.status)
+        self.histories[-1].append(put.status)
         return True
 
 
 @settings(max_examples=200)
 @given(DECISIONS)
-def test_generations_only_grow_and_each_new_number_has_its_own(
+def test_generation_never_decreases_and_increases_with_each_new_count(
     steps: list[tuple[str, int, bool, int]],
 ) -> None:
     """Covers R-47 in part, R-55 in part."""
@@ -248,55 +253,57 @@ def test_generations_only_grow_and_each_new_number_has_its_own(
             case _:
                 fleet.delete()
 
-    for life in fleet.lives:
-        for before, after in pairwise(life):
+    for history in fleet.histories:
+        for before, after in pairwise(history):
             assert after.generation >= before.generation
             assert after.expect == before.expect or after.generation > before.generation
 
 
 WINDOW_MS = 60_000
-BOOK = DecisionConfig(
+DECISION_CONFIG = DecisionConfig(
     policies=(
         MetricPolicy(name="a", up_per_replica=1, down_per_replica=1),
         MetricPolicy(name="b", down_per_replica=1),
     ),
-    course=RoundConfig(limits=ReplicaLimits(replicas_max=30)),
+    rounds=RoundConfig(limits=ReplicaLimits(replicas_max=30)),
 )
 VERDICTS = st.integers(1, 30) | st.just(UnknownValue(UnknownReason.STALE, "It is old."))
 
 
 @settings(max_examples=200)
 @given(st.lists(st.tuples(VERDICTS, VERDICTS, st.integers(1, 90_000)), max_size=25))
-def test_nobody_shrinks_within_a_window_of_anything_unknown(
-    answers: list[tuple[int | UnknownValue, int | UnknownValue, int]],
+def test_no_scale_down_within_a_window_of_an_unknown_value(
+    samples: list[tuple[int | UnknownValue, int | UnknownValue, int]],
 ) -> None:
     """Covers R-12 in part, R-46 in part."""
     first = ScalingStatus(current=9, expect=9, start_ms=0, end_ms=0, scaling_ms=0, generation=1)
     state = DecisionState(windows=StabilizationWindows(up_ms=0, down_ms=WINDOW_MS))
-    seen = StatusSeen(status=first, revision=1, now_ms=0, cause="watch")
-    state, _ = decision_step(BOOK, state, seen)
+    event = StatusSeen(status=first, revision=1, now_ms=0, cause="watch")
+    state, _ = decision_step(DECISION_CONFIG, state, event)
     now_ms, expect, unknown_ms, revision = 0, 9, -WINDOW_MS, 1
 
-    for a, b, gap_ms in answers:
+    for a, b, gap_ms in samples:
         now_ms += gap_ms
-        judged = {name: _both(each) for name, each in (("a", a), ("b", b))}
+        values = {name: _policy_values(verdict) for name, verdict in (("a", a), ("b", b))}
         due = EvaluationDue(
-            judged=judged, observed=9, now_ms=now_ms, steady_ms=now_ms, cause="pull"
+            values=values, observed=9, now_ms=now_ms, monotonic_ms=now_ms, cause="pull"
         )
-        state, commands = decision_step(BOOK, state, due)
+        state, commands = decision_step(DECISION_CONFIG, state, due)
         if isinstance(a, UnknownValue) or isinstance(b, UnknownValue):
             unknown_ms = now_ms
-        for put in [each for each in commands if isinstance(each, PutStatus)]:
+        for put in [command for command in commands if isinstance(command, PutStatus)]:
             revision += 1
-            state, _ = decision_step(BOOK, state, Written(revision=revision, cause="put"))
+            state, _ = decision_step(
+                DECISION_CONFIG, state, Written(revision=revision, cause="put")
+            )
             if put.status.expect < expect:
                 assert now_ms - unknown_ms >= WINDOW_MS
             expect = put.status.expect
 
 
-def _both(verdict: int | UnknownValue) -> PolicyValues:
-    found = Decimal(verdict) if isinstance(verdict, int) else verdict
-    return PolicyValues(up=found, down=found)
+def _policy_values(verdict: int | UnknownValue) -> PolicyValues:
+    value = Decimal(verdict) if isinstance(verdict, int) else verdict
+    return PolicyValues(up=value, down=value)
 
 
 @given(
@@ -320,8 +327,8 @@ def test_only_a_drain_lowers_the_floor(steps: list[tuple[str, int]]) -> None:
             holding.add(index)
         elif kind == "crash":
             runs[index] += 1
-            living = frozenset(f"{each}/{run}" for each, run in runs.items())
-            state, _ = protection_step(state, MembersSeen(living=living, cause="members"))
+            live_boots = frozenset(f"{member}/{run}" for member, run in runs.items())
+            state, _ = protection_step(state, MembersSeen(live_boots=live_boots, cause="members"))
         else:
             is_owner = index in state.records and state.records[index].boot == boot
             state, _ = protection_step(state, DrainedFully(index=index, boot=boot, cause="label"))

@@ -14,7 +14,7 @@ from tests.support.harness.members import SETTINGS, MemberFleet
 ALLOCATED: Final = replace(SETTINGS, knobs=replace(SAFE, allocation=IndexAllocation.ALLOCATED))
 NAMES: Final = "abcdef"
 SETTLED_S: Final = 3
-TURNS: Final = st.lists(
+STEPS: Final = st.lists(
     st.tuples(
         st.sampled_from(["come", "leave", "kill", "cut", "heal", "outage", "wipe"]),
         st.sampled_from(NAMES),
@@ -24,31 +24,31 @@ TURNS: Final = st.lists(
 )
 
 
-class Watched:
-    """A fleet, and the number of each that lives, as the site has it and as itself has it."""
+class CheckedFleet:
+    """A fleet whose index assignments are checked as time passes."""
 
     def __init__(self) -> None:
         self.fleet = MemberFleet(ALLOCATED)
-        self._held: dict[str, int] = {}
+        self._indexes: dict[str, int] = {}
 
-    async def turn(self, what: str, name: str) -> None:
-        one = self.fleet.members.get(name)
-        match what:
-            case "come" if one is None:
+    async def apply(self, action: str, name: str) -> None:
+        member = self.fleet.members.get(name)
+        match action:
+            case "come" if member is None:
                 await self.fleet.add(None, name=name)
-            case "leave" if one is not None:
+            case "leave" if member is not None:
                 del self.fleet.members[name]
-                await one.controller.close()
-            case "kill" if one is not None:
+                await member.controller.close()
+            case "kill" if member is not None:
                 del self.fleet.members[name]
-                await one.kill()
-            case "cut" | "heal" if one is not None:
-                one.store.is_cut = what == "cut"
+                await member.kill()
+            case "cut" | "heal" if member is not None:
+                member.store.is_partitioned = action == "cut"
             case "outage":
-                self.fleet.site.is_down = not self.fleet.site.is_down
+                self.fleet.backend.is_down = not self.fleet.backend.is_down
             case "wipe":
-                self.fleet.site.wipe()
-                self._held = {}
+                self.fleet.backend.wipe()
+                self._indexes = {}
             case _:
                 pass
 
@@ -56,48 +56,54 @@ class Watched:
         """Advance time, checking ten times per second."""
         for _ in range(10 * seconds):
             await asyncio.sleep(0.1)
-            self.look()
+            self.check()
 
-    def look(self) -> None:
+    def check(self) -> None:
         """Check that live members keep their indexes."""
-        holders = self.fleet.site.numbers
-        held = {name: index for index, name in holders.items()}
-        assert len(held) == len(holders)
-        living = {each.name for each in self.fleet.site.members}
-        assert held.keys() <= living
-        for name, index in self._held.items():
-            if name in held and self._is_in_touch(name):
-                assert held[name] == index
-        self._held = held
+        holders = self.fleet.backend.numbers
+        indexes = {name: index for index, name in holders.items()}
+        assert len(indexes) == len(holders)
+        live_names = {member.name for member in self.fleet.backend.members}
+        assert indexes.keys() <= live_names
+        for name, index in self._indexes.items():
+            if name in indexes and self._is_connected(name):
+                assert indexes[name] == index
+        self._indexes = indexes
 
-    def _is_in_touch(self, name: str) -> bool:
+    def _is_connected(self, name: str) -> bool:
         """Return whether a member reaches the site."""
-        one = self.fleet.members.get(name)
-        return one is not None and not one.store.is_cut and not self.fleet.site.is_down
+        member = self.fleet.members.get(name)
+        return (
+            member is not None
+            and not member.store.is_partitioned
+            and not self.fleet.backend.is_down
+        )
 
 
 @settings(max_examples=60, deadline=None)
-@given(TURNS)
-def test_no_two_living_members_have_one_number_and_none_moves(
-    turns: list[tuple[str, str, int]],
+@given(STEPS)
+def test_live_members_have_unique_and_stable_indexes(
+    steps: list[tuple[str, str, int]],
 ) -> None:
     """Covers R-33. B-17."""
 
     async def work() -> None:
-        watched = Watched()
-        for what, name, seconds in turns:
-            await watched.turn(what, name)
-            await watched.wait(seconds)
-        watched.fleet.site.is_down = False
-        for each in watched.fleet.members.values():
-            each.store.is_cut = False
-        await watched.wait(40 + SETTLED_S)
+        checked = CheckedFleet()
+        for action, name, seconds in steps:
+            await checked.apply(action, name)
+            await checked.wait(seconds)
+        checked.fleet.backend.is_down = False
+        for member in checked.fleet.members.values():
+            member.store.is_partitioned = False
+        await checked.wait(40 + SETTLED_S)
 
-        members = watched.fleet.members
-        own = {name: each.controller.snapshot().index for name, each in members.items()}
-        living = {name: index for index, name in watched.fleet.site.numbers.items() if name in own}
-        assert own == living
-        assert len(set(own.values())) == len(own)
-        await watched.fleet.close()
+        members = checked.fleet.members
+        reported = {name: member.controller.snapshot().index for name, member in members.items()}
+        stored = {
+            name: index for index, name in checked.fleet.backend.numbers.items() if name in reported
+        }
+        assert reported == stored
+        assert len(set(reported.values())) == len(reported)
+        await checked.fleet.close()
 
     run(work())

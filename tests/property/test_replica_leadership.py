@@ -20,7 +20,7 @@ from springtide.replicas.engine.leadership import (
     step,
 )
 
-TERMS = LeadershipTiming(ttl_ms=15_000, safety_ms=5_000, pull_interval_ms=3_000)
+TIMING = LeadershipTiming(ttl_ms=15_000, safety_ms=5_000, pull_interval_ms=3_000)
 MEMBERS = 3
 STEPS = st.lists(
     st.tuples(
@@ -42,32 +42,34 @@ class Fleet:
         self.token = 0
         self.ends_ms = 0
 
-    def tell(self, at: int, event: Event) -> None:
+    def dispatch(self, index: int, event: Event) -> None:
         """Deliver an event and execute the resulting lock commands."""
-        self.members[at], commands = step(TERMS, self.members[at], event)
+        self.members[index], commands = step(TIMING, self.members[index], event)
         for command in commands:
-            self._perform(at, command)
+            self._perform(index, command)
 
-    def renew(self, at: int) -> None:
-        if self.members[at].holds_lock and self.holder == at and self.now_ms < self.ends_ms:
-            self.ends_ms = self.now_ms + TERMS.ttl_ms
-            self.tell(at, Renewed(asked_ms=self.now_ms, cause="lock"))
+    def renew(self, index: int) -> None:
+        if self.members[index].holds_lock and self.holder == index and self.now_ms < self.ends_ms:
+            self.ends_ms = self.now_ms + TIMING.ttl_ms
+            self.dispatch(index, Renewed(requested_ms=self.now_ms, cause="lock"))
 
     @property
     def is_free(self) -> bool:
         """Whether the lock can be taken."""
         return self.holder is None or self.now_ms >= self.ends_ms
 
-    def _perform(self, at: int, command: Command) -> None:
+    def _perform(self, index: int, command: Command) -> None:
         match command:
             case TryLock() if self.is_free:
-                self.holder, self.token = at, self.token + 1
-                self.ends_ms = self.now_ms + TERMS.ttl_ms
+                self.holder, self.token = index, self.token + 1
+                self.ends_ms = self.now_ms + TIMING.ttl_ms
                 now_ms = self.now_ms
-                self.tell(at, Won(token=self.token, asked_ms=now_ms, now_ms=now_ms, cause="lock"))
+                self.dispatch(
+                    index, Won(token=self.token, requested_ms=now_ms, now_ms=now_ms, cause="lock")
+                )
             case TryLock():
-                self.tell(at, NotWon(cause="lock"))
-            case ReleaseLock(token=token) if self.holder == at and token == self.token:
+                self.dispatch(index, NotWon(cause="lock"))
+            case ReleaseLock(token=token) if self.holder == index and token == self.token:
                 self.holder = None
             case _:
                 pass
@@ -78,25 +80,25 @@ def test_no_two_members_lead_at_one_time(steps: list[tuple[str, int, int]]) -> N
     """Covers R-55 in part."""
     fleet = Fleet()
 
-    for kind, at, gap_ms in steps:
+    for kind, index, gap_ms in steps:
         fleet.now_ms += gap_ms
         now_ms = fleet.now_ms
-        for each in range(MEMBERS):
-            fleet.tell(each, Tick(now_ms=now_ms, cause="clock"))
+        for member in range(MEMBERS):
+            fleet.dispatch(member, Tick(now_ms=now_ms, cause="clock"))
         match kind:
             case "look":
-                fleet.tell(at, LockSeen(is_free=fleet.is_free, now_ms=now_ms, cause="watch"))
+                fleet.dispatch(index, LockSeen(is_free=fleet.is_free, now_ms=now_ms, cause="watch"))
             case "renew":
-                fleet.renew(at)
+                fleet.renew(index)
             case "pull":
-                fleet.tell(at, Pulled(now_ms=now_ms, cause="pull"))
+                fleet.dispatch(index, Pulled(now_ms=now_ms, cause="pull"))
             case _:
                 is_eligible = kind == "start"
-                standing = EligibilitySeen(
-                    is_eligible=is_eligible, place=at, now_ms=now_ms, cause="members"
+                eligibility = EligibilitySeen(
+                    is_eligible=is_eligible, rank=index, now_ms=now_ms, cause="members"
                 )
-                fleet.tell(at, standing)
+                fleet.dispatch(index, eligibility)
 
-        leading = [index for index, each in enumerate(fleet.members) if each.holds_lock]
-        assert len(leading) <= 1
-        assert not leading or leading == [fleet.holder]
+        leaders = [index for index, member in enumerate(fleet.members) if member.holds_lock]
+        assert len(leaders) <= 1
+        assert not leaders or leaders == [fleet.holder]

@@ -21,22 +21,22 @@ POLICIES = st.builds(
     window_up_ms=st.sampled_from([0, 30_000, 60_000]),
     window_down_ms=st.sampled_from([0, 30_000, 60_000]),
 )
-TURNS = st.lists(
+STEPS = st.lists(
     st.tuples(st.none() | st.integers(0, 30), st.integers(1, 20), st.integers(1, 90_000)),
     min_size=1,
     max_size=20,
 )
 
 
-@given(POLICIES, TURNS)
-def test_a_policy_s_own_limits_hold_back_and_never_turn_a_wish_around(
-    policy: MetricPolicy, turns: list[tuple[int | None, int, int]]
+@given(POLICIES, STEPS)
+def test_policy_limits_reduce_a_change_but_never_reverse_it(
+    policy: MetricPolicy, steps: list[tuple[int | None, int, int]]
 ) -> None:
     """Covers R-14."""
-    windows, steady_ms = PolicyWindows(), 0
-    for wish, expect, gap_ms in turns:
-        steady_ms += gap_ms
-        total = None if wish is None else Decimal(wish)
+    windows, monotonic_ms = PolicyWindows(), 0
+    for desired, expect, gap_ms in steps:
+        monotonic_ms += gap_ms
+        total = None if desired is None else Decimal(desired)
         metric = PolicyReading(
             policy="rooms",
             up_total=total,
@@ -44,14 +44,14 @@ def test_a_policy_s_own_limits_hold_back_and_never_turn_a_wish_around(
             up_per_replica=1,
             down_per_replica=1,
         )
-        moment = PolicyLimitInput(expect=expect, current=expect, steady_ms=steady_ms)
+        limit_input = PolicyLimitInput(expect=expect, current=expect, monotonic_ms=monotonic_ms)
 
-        found = apply_policy_limits([policy], [metric], windows=windows, moment=moment)
+        limited = apply_policy_limits([policy], [metric], windows=windows, limit_input=limit_input)
 
-        windows, free = found.windows, combine([metric])
-        assert (found.suggestion.up is None) == (free.up is None)
-        assert (found.suggestion.down is None) == (free.down is None)
-        if free.up is not None and found.suggestion.up is not None:
-            assert min(free.up, expect) <= found.suggestion.up <= free.up
-        if free.down is not None and found.suggestion.down is not None:
-            assert free.down <= found.suggestion.down <= max(free.down, expect)
+        windows, unlimited = limited.windows, combine([metric])
+        assert (limited.suggestion.up is None) == (unlimited.up is None)
+        assert (limited.suggestion.down is None) == (unlimited.down is None)
+        if unlimited.up is not None and limited.suggestion.up is not None:
+            assert min(unlimited.up, expect) <= limited.suggestion.up <= unlimited.up
+        if unlimited.down is not None and limited.suggestion.down is not None:
+            assert unlimited.down <= limited.suggestion.down <= max(unlimited.down, expect)

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from springtide.replicas.engine.evaluation import ReplicaCounts, evaluate
 from springtide.replicas.engine.stabilization import StabilizationWindows
-from springtide.replicas.engine.stabilization import stabilize as calm
+from springtide.replicas.engine.stabilization import stabilize as apply_windows
 from springtide.replicas.engine.suggestions import (
     PolicyReading,
     ReplicaSuggestion,
@@ -20,13 +20,13 @@ from springtide.replicas.engine.validity import UnknownValue, ValidityContext, v
 from springtide.replicas.model.limits import ReplicaLimits
 from springtide.replicas.model.policy import MetricPolicy, Validity
 from springtide.replicas.model.query_result import QuerySucceeded, TimedSample, TimeSeries
-from tests.support.reference.replicas import Metric, replicas_for, stabilize, wanted
+from tests.support.reference.replicas import Metric, recommend, replicas_for, stabilize
 
 TOTALS = st.decimals(0, 2000, allow_nan=False, places=3)
-KNOWN_OR_NOT = st.none() | TOTALS
+OPTIONAL_TOTALS = st.none() | TOTALS
 PER_REPLICA = st.integers(0, 300)
 METRICS = st.lists(
-    st.builds(Metric, KNOWN_OR_NOT, KNOWN_OR_NOT, PER_REPLICA, PER_REPLICA, st.booleans()),
+    st.builds(Metric, OPTIONAL_TOTALS, OPTIONAL_TOTALS, PER_REPLICA, PER_REPLICA, st.booleans()),
     max_size=5,
 )
 NUMBERS = st.integers(1, 30)
@@ -65,12 +65,12 @@ def test_large_totals_lose_nothing(total: int, per_replica: int) -> None:
 
 
 @given(METRICS, NUMBERS)
-def test_metrics_ask_for_what_the_reference_says(metrics: list[Metric], expect: int) -> None:
+def test_recommendation_matches_the_reference(metrics: list[Metric], expect: int) -> None:
     suggestion = clamp_scale_down(
-        combine(reading(each, index) for index, each in enumerate(metrics))
+        combine(reading(metric, index) for index, metric in enumerate(metrics))
     )
 
-    assert choose_replicas(suggestion, expect) == wanted(metrics, expect)
+    assert choose_replicas(suggestion, expect) == recommend(metrics, expect)
 
 
 @given(
@@ -79,40 +79,40 @@ def test_metrics_ask_for_what_the_reference_says(metrics: list[Metric], expect: 
     st.integers(0, 90_000),
     st.integers(0, 90_000),
 )
-def test_windows_let_through_what_the_reference_says(
+def test_stabilization_windows_match_the_reference(
     gaps: list[tuple[int, int]], expect: int, up_ms: int, down_ms: int
 ) -> None:
     windows, now_ms = StabilizationWindows(up_ms=up_ms, down_ms=down_ms), 0
-    asked: list[tuple[int, int]] = []
+    history: list[tuple[int, int]] = []
 
     for gap_ms, raw in gaps:
         now_ms += gap_ms
-        asked.append((now_ms, raw))
-        found = calm(windows, raw, now_ms=now_ms, expect=expect)
+        history.append((now_ms, raw))
+        result = apply_windows(windows, raw, now_ms=now_ms, expect=expect)
 
-        assert found.replicas == stabilize(asked, expect, up_ms, down_ms)
-        expect, windows = found.replicas, found.windows
+        assert result.replicas == stabilize(history, expect, up_ms, down_ms)
+        expect, windows = result.replicas, result.windows
 
 
 @given(st.lists(st.none() | NUMBERS, max_size=20), NUMBERS, LIMITS)
-def test_expected_replicas_never_fall_while_shrinking_is_unknown(
+def test_expected_replicas_never_fall_while_scale_down_value_is_unknown(
     ups: list[int | None], expect: int, limits: ReplicaLimits
 ) -> None:
     """Covers R-12 in part."""
     windows = StabilizationWindows(up_ms=20_000, down_ms=60_000)
 
-    for turn, up in enumerate(ups):
-        standing = ReplicaCounts(expect=expect, current=expect)
-        found = evaluate(
+    for tick, up in enumerate(ups):
+        counts = ReplicaCounts(expect=expect, current=expect)
+        result = evaluate(
             ReplicaSuggestion(up, None),
-            standing,
+            counts,
             limits=limits,
             windows=windows,
-            now_ms=turn * 20_000,
+            now_ms=tick * 20_000,
         )
 
-        assert found.replicas >= min(expect, limits.most)
-        expect, windows = found.replicas, found.windows
+        assert result.replicas >= min(expect, limits.maximum)
+        expect, windows = result.replicas, result.windows
 
 
 @given(
@@ -121,20 +121,20 @@ def test_expected_replicas_never_fall_while_shrinking_is_unknown(
     st.none() | st.sampled_from(["5", "70", "NaN", "Infinity"]),
     st.integers(-60_000, 60_000),
 )
-def test_only_one_fresh_whole_number_of_everybody_may_shrink(
+def test_scale_down_needs_one_fresh_finite_value_covering_all_members(
     values: list[str], count: str | None, age: str | None, skew_ms: int
 ) -> None:
     policy = MetricPolicy(name="cpu", validity=Validity(is_zero_unknown=True))
     at_ms = 1_000_000 + skew_ms
-    rows = [("v", each) for each in values]
-    rows += [(row, each) for row, each in (("n", count), ("age", age)) if each is not None]
+    rows = [("v", text) for text in values]
+    rows += [(row, text) for row, text in (("n", count), ("age", age)) if text is not None]
     series = tuple(
-        TimeSeries({"hpa_q": row}, (TimedSample(at_ms, Decimal(each)),)) for row, each in rows
+        TimeSeries({"hpa_q": row}, (TimedSample(at_ms, Decimal(text)),)) for row, text in rows
     )
 
     down = validate_result(
         policy, QuerySucceeded(series=series), ValidityContext(now_ms=1_000_000, members_expected=4)
     ).down
 
-    is_fine = values == ["600"] and count == "4" and age == "5" and abs(skew_ms) <= 30_000
-    assert isinstance(down, UnknownValue) != is_fine
+    is_valid = values == ["600"] and count == "4" and age == "5" and abs(skew_ms) <= 30_000
+    assert isinstance(down, UnknownValue) != is_valid

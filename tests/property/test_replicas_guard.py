@@ -56,20 +56,20 @@ REQUESTS = st.fixed_dictionaries(
 
 
 @given(before=COUNTS, after=COUNTS, floor=FLOORS)
-def test_replicas_with_state_stay_and_more_are_always_let_pass(
+def test_guard_rejects_only_scale_down_below_the_floor_or_with_unknown_floor(
     before: int, after: int, floor: int | UnknownFloor
 ) -> None:
     """Covers R-57 in part."""
     change = ReplicaChange(kind="StatefulSet", namespace="a", name="b", before=before, after=after)
 
-    found = check_scale_down(change, floor)
+    rejection = check_scale_down(change, floor)
 
-    takes_away = after < before and (isinstance(floor, UnknownFloor) or after < floor)
-    assert (found is not None) == takes_away
+    is_unsafe = after < before and (isinstance(floor, UnknownFloor) or after < floor)
+    assert (rejection is not None) == is_unsafe
 
 
 @given(request=REQUESTS | ANYTHING)
-def test_a_review_is_read_or_refused(request: Any) -> None:
+def test_any_review_is_parsed_or_rejected_as_malformed(request: Any) -> None:
     document = {
         "apiVersion": "admission.k8s.io/v1",
         "kind": "AdmissionReview",
@@ -77,9 +77,9 @@ def test_a_review_is_read_or_refused(request: Any) -> None:
     }
 
     try:
-        found = read_scale_review(json.dumps(document).encode())
+        parsed = read_scale_review(json.dumps(document).encode())
     except (MalformedReviewError, MalformedObjectError):
         return
 
-    assert found.review.uid
-    assert found.workload is None or found.workload.kind in ("StatefulSet", "Deployment")
+    assert parsed.review.uid
+    assert parsed.workload is None or parsed.workload.kind in ("StatefulSet", "Deployment")

@@ -43,47 +43,47 @@ def complete_documents() -> list[Any]:
 DOCUMENTS = complete_documents()
 
 
-def spoilt(value: Any, data: st.DataObject) -> Any:
+def corrupt(value: Any, data: st.DataObject) -> Any:
     """Return the value with something odd in one place inside it."""
     if isinstance(value, dict) and value and data.draw(st.integers(0, 9)):
         key = data.draw(st.sampled_from(sorted(value)))
-        return {**value, key: spoilt(value[key], data)}
+        return {**value, key: corrupt(value[key], data)}
     if isinstance(value, list) and value and data.draw(st.integers(0, 9)):
         index = data.draw(st.integers(0, len(value) - 1))
-        return [*value[:index], spoilt(value[index], data), *value[index + 1 :]]
+        return [*value[:index], corrupt(value[index], data), *value[index + 1 :]]
     return data.draw(odd_values)
 
 
-def fault_of(text: str, *, is_file: bool = False) -> str | None:
+def error_of(text: str, *, is_file: bool = False) -> str | None:
     """Return the configuration error, or None."""
     try:
         configuration = from_text(text) if is_file else from_json(text.encode())
         if not validate_configuration(configuration):
             build_scheduler(configuration, CONSTRUCTION_VALIDATORS)
-    except (SchedulerConfigError, SchedulerSetupError) as fault:
-        return fault.text
+    except (SchedulerConfigError, SchedulerSetupError) as error:
+        return error.text
     return None
 
 
 @given(document=st.sampled_from(DOCUMENTS), data=st.data())
-def test_a_document_with_something_odd_is_read_or_refused(
+def test_corrupted_document_is_parsed_or_rejected_with_a_message(
     document: Any, data: st.DataObject
 ) -> None:
-    text = json.dumps(spoilt(document, data))
+    text = json.dumps(corrupt(document, data))
 
-    assert fault_of(text) != ""
-    assert fault_of(text) == fault_of(text, is_file=True)
+    assert error_of(text) != ""
+    assert error_of(text) == error_of(text, is_file=True)
 
 
 @given(text=st.text(alphabet='{}[]":,.-eEabkN1 \n', max_size=30))
-def test_any_text_is_read_or_refused(text: str) -> None:
-    assert fault_of(text, is_file=True)
+def test_arbitrary_text_is_rejected_with_a_message(text: str) -> None:
+    assert error_of(text, is_file=True)
 
 
 @given(document=st.sampled_from(DOCUMENTS))
 def test_the_order_of_fields_does_not_matter(document: Any) -> None:
-    turned = json.dumps(dict(reversed(document.items())))
+    reordered = json.dumps(dict(reversed(document.items())))
 
-    assert decode_without_defaults(turned.encode()) == decode_without_defaults(
+    assert decode_without_defaults(reordered.encode()) == decode_without_defaults(
         json.dumps(document).encode()
     )

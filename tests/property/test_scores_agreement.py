@@ -56,8 +56,8 @@ TERMS = st.builds(
         [None, None, label_selector({}), label_selector({"kind": "team"})]
     ),
 )
-LIKED_PODS = st.lists(st.builds(PreferredPods, WEIGHTS, TERMS), max_size=2).map(tuple)
-LIKED_NODES = st.lists(
+PREFERRED_PODS = st.lists(st.builds(PreferredPods, WEIGHTS, TERMS), max_size=2).map(tuple)
+PREFERRED_NODES = st.lists(
     st.builds(
         PreferredNodes,
         WEIGHTS,
@@ -106,9 +106,9 @@ PODS = st.builds(
     ),
     preferences=st.builds(
         Preferences,
-        nodes=LIKED_NODES,
-        near=st.just(()) | LIKED_PODS,
-        away=st.just(()) | LIKED_PODS,
+        nodes=PREFERRED_NODES,
+        near=st.just(()) | PREFERRED_PODS,
+        away=st.just(()) | PREFERRED_PODS,
         images=st.lists(
             st.sampled_from(["app", "app:1", "other@sha256:1", "gone"]), max_size=3
         ).map(tuple),
@@ -154,7 +154,7 @@ RESOURCES = st.lists(
     ),
     min_size=1,
     max_size=3,
-    unique_by=lambda each: each.name,
+    unique_by=lambda resource: resource.name,
 ).map(tuple)
 SHAPES = st.sampled_from(
     [
@@ -171,9 +171,9 @@ CONFIGS = st.builds(
         st.builds(CapacityRatio, SHAPES),
     ),
     balanced=RESOURCES,
-    preferred_nodes=st.just(()) | LIKED_NODES,
+    preferred_nodes=st.just(()) | PREFERRED_NODES,
     required_affinity_weight=st.sampled_from([0, 1, 50]),
-    ignores_preferences_of_others=st.booleans(),
+    ignores_existing_preferences=st.booleans(),
 )
 
 
@@ -182,7 +182,7 @@ def clusters(draw: st.DrawFn) -> tuple[list[Node], list[Pod]]:
     """Draw some nodes and the pods that run on them."""
     nodes = [_named(draw(NODES), name) for name in NAMES[: draw(st.integers(1, 5))]]
     running = [
-        _on(draw(PODS), draw(st.sampled_from(nodes)).name, f"running-{index}")
+        _bound_to(draw(PODS), draw(st.sampled_from(nodes)).name, f"running-{index}")
         for index in range(draw(st.integers(0, 8)))
     ]
     return nodes, running
@@ -198,7 +198,7 @@ def _named(node: Node, name: str) -> Node:
     )
 
 
-def _on(pod: Pod, node: str, uid: str) -> Pod:
+def _bound_to(pod: Pod, node: str, uid: str) -> Pod:
     return Pod(
         namespace=pod.namespace,
         name=uid,
@@ -219,21 +219,21 @@ def ledger_of(nodes: list[Node]) -> Ledger:
     return ledger
 
 
-def plain(
+def reference_scores(
     pending: Pod, nodes: list[Node], running: list[Pod], fitting: list[Node], config: ScoringConfig
-) -> dict[str, reference.Answer]:
-    world = reference.ScoreInput(
-        pod=pending, nodes=nodes, running=running, fitting=fitting, namespaces=NAMESPACES
+) -> dict[str, reference.PluginScores]:
+    score_input = reference.ScoreInput(
+        pod=pending, nodes=nodes, running=running, feasible=fitting, namespaces=NAMESPACES
     )
-    return reference.scores(world, config)
+    return reference.scores(score_input, config)
 
 
-def shown(scored: NodeScores, names: list[str]) -> dict[str, reference.Answer]:
+def scores_by_plugin(scored: NodeScores, names: list[str]) -> dict[str, reference.PluginScores]:
     assert not scored.error
     return {
-        each.name: (_by_name(names, each.raw), _by_name(names, each.normalised))
-        for each in scored.plugins
-        if each.name not in {"VolumeBinding", "DynamicResources"}
+        plugin.name: (_by_name(names, plugin.raw), _by_name(names, plugin.normalized))
+        for plugin in scored.plugins
+        if plugin.name not in {"VolumeBinding", "DynamicResources"}
     }
 
 
@@ -243,7 +243,7 @@ def _by_name(names: list[str], column: Int64) -> dict[str, int]:
 
 @settings(max_examples=200)
 @given(clusters(), PODS, CONFIGS, st.data())
-def test_columns_agree_with_one_node_at_a_time(
+def test_vectorized_scores_match_the_per_node_reference(
     cluster: tuple[list[Node], list[Pod]], pending: Pod, config: ScoringConfig, data: st.DataObject
 ) -> None:
     nodes, running = cluster
@@ -253,26 +253,30 @@ def test_columns_agree_with_one_node_at_a_time(
     fitting.sort(key=lambda node: node.name)
     scoring, overlay = ScoreRunner(config), Overlay(ledger_of(nodes))
     rows = np.array([overlay.ledger.rows[node.name] for node in fitting], np.intp)
-    ask = build_scoring_info(pending)
-    # Answers that were given before are kept up to date.
-    asked_early = data.draw(st.integers(0, len(running)))
-    for index, each in enumerate(running):
-        if index == asked_early:
-            scoring.score(ask, overlay.ledger, rows)
+    info = build_scoring_info(pending)
+    # Cached scores must be kept up to date.
+    first_scored_at = data.draw(st.integers(0, len(running)))
+    for index, pod in enumerate(running):
+        if index == first_scored_at:
+            scoring.score(info, overlay.ledger, rows)
             overlay.fork()
-        row = overlay.ledger.rows[each.node_name]
-        overlay.hold(bound_holding(each, row, presence=to_indexed_pod(each, with_leanings=True)))
+        row = overlay.ledger.rows[pod.node_name]
+        overlay.hold(
+            bound_holding(pod, row, indexed_pod=to_indexed_pod(pod, with_weighted_terms=True))
+        )
 
-    scored = scoring.score(ask, overlay.ledger, rows)
+    scored = scoring.score(info, overlay.ledger, rows)
 
     names = [node.name for node in fitting]
-    found = shown(scored, names)
-    for name in found:
+    scores = scores_by_plugin(scored, names)
+    for name in scores:
         event(name)
-    assert found == plain(pending, nodes, running, fitting, config)
+    assert scores == reference_scores(pending, nodes, running, fitting, config)
     overlay.ledger.check()
     while overlay.depth:
         overlay.revert()
-        again = shown(scoring.score(ask, overlay.ledger, rows), names)
-        assert again == plain(pending, nodes, running[:asked_early], fitting, config)
+        reverted = scores_by_plugin(scoring.score(info, overlay.ledger, rows), names)
+        assert reverted == reference_scores(
+            pending, nodes, running[:first_scored_at], fitting, config
+        )
         overlay.ledger.check()

@@ -25,11 +25,11 @@ SETS = st.builds(
     operator=st.sampled_from(["In", "NotIn"]),
     values=st.lists(VALUES, min_size=1, max_size=3).map(tuple),
 )
-PRESENCES = st.builds(
+EXISTENCE = st.builds(
     LabelSelectorRequirement, key=KEYS, operator=st.sampled_from(["Exists", "DoesNotExist"])
 )
 SELECTORS = st.builds(
-    label_selector, match_labels=LABELS, match_expressions=st.lists(SETS | PRESENCES, max_size=3)
+    label_selector, match_labels=LABELS, match_expressions=st.lists(SETS | EXISTENCE, max_size=3)
 )
 # Texts that are nearly selectors find more than arbitrary ones.
 PIECES = st.sampled_from(
@@ -73,23 +73,25 @@ def test_the_canonical_form_of_an_object_reads_back_to_the_same_matches(
 ) -> None:
     compiled = compile_selector(selector)
 
-    again = parse_selector(str(compiled))
+    reparsed = parse_selector(str(compiled))
 
-    assert [again.matches(each) for each in label_sets] == [
-        compiled.matches(each) for each in label_sets
+    assert [reparsed.matches(labels) for labels in label_sets] == [
+        compiled.matches(labels) for labels in label_sets
     ]
 
 
 @given(TEXTS, st.lists(LABELS, max_size=3))
-def test_any_text_is_read_or_called_malformed(text: str, label_sets: list[dict[str, str]]) -> None:
+def test_any_text_round_trips_or_is_rejected_as_malformed(
+    text: str, label_sets: list[dict[str, str]]
+) -> None:
     try:
         selector = parse_selector(text)
     except MalformedSelectorError:
         event("malformed")
     else:
-        again = parse_selector(str(selector))
-        assert [again.matches(each) for each in label_sets] == [
-            selector.matches(each) for each in label_sets
+        reparsed = parse_selector(str(selector))
+        assert [reparsed.matches(labels) for labels in label_sets] == [
+            selector.matches(labels) for labels in label_sets
         ]
 
 
@@ -97,8 +99,8 @@ def test_any_text_is_read_or_called_malformed(text: str, label_sets: list[dict[s
 def test_a_malformed_term_never_matches(
     term: NodeSelectorTerm, labels: dict[str, str], name: str
 ) -> None:
-    fault = node_selector_error([term])
+    error = node_selector_error([term])
 
     matched = term_matches(term, labels, name=name)
 
-    assert fault is None or not matched
+    assert error is None or not matched

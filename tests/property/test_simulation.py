@@ -27,11 +27,11 @@ from tests.support.harness.simulation_service import (
     node,
     pod,
     read,
-    simulated,
+    simulate_filter,
 )
 
-GIVEN = build_context()
-ASKS: list[dict[str, Any]] = [
+CONTEXT = build_context()
+REQUESTS: list[dict[str, Any]] = [
     {"gpu": 1, "gpumem": 4000},
     {"gpu": 1, "gpumem": 12000, "gpucores": 60},
     {"gpu": 2, "gpumem": 9000},
@@ -50,8 +50,8 @@ CARDS_ONLY = 4
 def _cards(name: str, kind: int) -> list[Device]:
     """The cards of a node, under the ids that a simulation gives them."""
 
-    def numbered(position: int, made: Device) -> Device:
-        return replace(made, id=f"template-{name}-{position}", index=position)
+    def numbered(position: int, device: Device) -> Device:
+        return replace(device, id=f"template-{name}-{position}", index=position)
 
     kinds = [
         [],
@@ -60,7 +60,7 @@ def _cards(name: str, kind: int) -> list[Device]:
         [card(numa=0), card(numa=1), card(memory=16000, numa=1)],
         [mig_card(), mig_card()],
     ]
-    return [numbered(position, made) for position, made in enumerate(kinds[kind])]
+    return [numbered(position, device) for position, device in enumerate(kinds[kind])]
 
 
 def _node(name: str, kind: int) -> Json:
@@ -74,29 +74,31 @@ def _node(name: str, kind: int) -> Json:
         }
         for position in range(2)
     ]  # fmt: skip
-    notes = {f"hami.io/node-register-{NPU}": json.dumps(chips)}
-    return node(name, *_cards(name, kind - 5), notes=notes)
+    annotations = {f"hami.io/node-register-{NPU}": json.dumps(chips)}
+    return node(name, *_cards(name, kind - 5), annotations=annotations)
 
 
 def _pod(name: str, annotations: dict[str, str], **limits: int) -> Json:
     chips = {key: value for key, value in limits.items() if key.startswith("npu")}
     cards = {key: value for key, value in limits.items() if key not in chips}
-    made = pod(name, annotations=annotations, **(cards or {"gpu": 0}))
-    container = made["spec"]["containers"][0]
-    asked = {key.replace("npu", f"huawei.com/{NPU}"): str(value) for key, value in chips.items()}
-    amounts = {**container["resources"]["limits"], **asked}
+    manifest = pod(name, annotations=annotations, **(cards or {"gpu": 0}))
+    container = manifest["spec"]["containers"][0]
+    chip_limits = {
+        key.replace("npu", f"huawei.com/{NPU}"): str(value) for key, value in chips.items()
+    }
+    amounts = {**container["resources"]["limits"], **chip_limits}
     container["resources"] = {"limits": amounts, "requests": amounts}
-    return made
+    return manifest
 
 
 @st.composite
-def worlds(draw: st.DrawFn) -> tuple[list[Json], list[tuple[Json, int]]]:
+def scenarios(draw: st.DrawFn) -> tuple[list[Json], list[tuple[Json, int]]]:
     """Nodes, and pods with the node that each is tried on."""
     kinds = draw(st.lists(st.integers(0, 6), min_size=1, max_size=4))
-    nodes = [_node(f"n{place}", kind) for place, kind in enumerate(kinds)]
+    nodes = [_node(f"n{position}", kind) for position, kind in enumerate(kinds)]
     if draw(st.booleans()):
-        nodes.append(node("bad", notes={"hami.io/node-nvidia-register": "[null]"}))
-    notes = st.sampled_from(
+        nodes.append(node("bad", annotations={"hami.io/node-nvidia-register": "[null]"}))
+    annotation_sets = st.sampled_from(
         [
             {},
             {"nvidia.com/numa-bind": "true"},
@@ -106,126 +108,134 @@ def worlds(draw: st.DrawFn) -> tuple[list[Json], list[tuple[Json, int]]]:
             {"nvidia.com/vgpu-mode": "mig"},
         ]
     )
-    asks = draw(st.lists(st.tuples(st.sampled_from(ASKS), notes), min_size=1, max_size=8))
+    requests = draw(
+        st.lists(st.tuples(st.sampled_from(REQUESTS), annotation_sets), min_size=1, max_size=8)
+    )
     return nodes, [
-        (_pod(f"p{index}", note, **ask), draw(st.integers(0, len(nodes) - 1)))
-        for index, (ask, note) in enumerate(asks)
+        (_pod(f"p{index}", annotations, **request), draw(st.integers(0, len(nodes) - 1)))
+        for index, (request, annotations) in enumerate(requests)
     ]
 
 
-def carried(placed: Json, *, by_allocation: bool) -> Json:
-    """A placed pod as its node carries it."""
-    asked, result = placed["pod"], placed["result"]
-    containers = asked["spec"]["containers"]
-    made = {"namespace": "team", "name": asked["metadata"]["name"], "containers": containers}
+def pod_entry(placed: Json, *, by_allocation: bool) -> Json:
+    """A placed pod as an entry of its node's pod annotation."""
+    manifest, result = placed["pod"], placed["result"]
+    containers = manifest["spec"]["containers"]
+    entry = {"namespace": "team", "name": manifest["metadata"]["name"], "containers": containers}
     if by_allocation:
-        return made | {"allocations": result["allocations"]}
-    return made | {"annotations": asked["metadata"]["annotations"]}
+        return entry | {"allocations": result["allocations"]}
+    return entry | {"annotations": manifest["metadata"]["annotations"]}
 
 
-def carrying(nodes: list[Json], placed: list[Json], *, by_allocation: bool) -> list[Json]:
+def with_pods(nodes: list[Json], placed: list[Json], *, by_allocation: bool) -> list[Json]:
     """The nodes with the pods that were placed on them."""
-    found = []
-    for each in nodes:
-        on = [
-            carried(one, by_allocation=by_allocation)
-            for one in placed
-            if one["node"] == each["metadata"]["name"]
+    result = []
+    for bare in nodes:
+        entries = [
+            pod_entry(placement, by_allocation=by_allocation)
+            for placement in placed
+            if placement["node"] == bare["metadata"]["name"]
         ]
-        metadata = each["metadata"]
-        annotations = {**metadata["annotations"], PODS: json.dumps(on)}
-        found.append(each | {"metadata": {**metadata, "annotations": annotations}})
-    return found
+        metadata = bare["metadata"]
+        annotations = {**metadata["annotations"], PODS: json.dumps(entries)}
+        result.append(bare | {"metadata": {**metadata, "annotations": annotations}})
+    return result
 
 
-def told(answer: Json) -> dict[str, tuple[str, bool]]:
+def call_reasons(response: Json) -> dict[str, tuple[str, bool]]:
     """Every node of a call with its reason, empty if it fits."""
-    found = {each["metadata"]["name"]: ("", False) for each in answer["Nodes"]["items"]}
-    found |= {name: (text, False) for name, text in answer["FailedNodes"].items()}
-    unresolvable = answer["FailedAndUnresolvableNodes"].items()
-    return found | {name: (text, True) for name, text in unresolvable}
+    by_node = {item["metadata"]["name"]: ("", False) for item in response["Nodes"]["items"]}
+    by_node |= {name: (text, False) for name, text in response["FailedNodes"].items()}
+    unresolvable = response["FailedAndUnresolvableNodes"].items()
+    return by_node | {name: (text, True) for name, text in unresolvable}
 
 
-def said(evaluation: Json) -> dict[str, tuple[str, bool]]:
-    """The same of an evaluation in a session."""
-    found = dict.fromkeys(evaluation["feasible"], ("", False))
-    for each in evaluation["refused"]:
-        found |= dict.fromkeys(each["nodes"], (each["reason"], each["unresolvable"]))
-    return found
+def session_reasons(evaluation: Json) -> dict[str, tuple[str, bool]]:
+    """Every node of a session's evaluation with its reason, empty if it fits."""
+    by_node = dict.fromkeys(evaluation["feasible"], ("", False))
+    for group in evaluation["refused"]:
+        by_node |= dict.fromkeys(group["nodes"], (group["reason"], group["unresolvable"]))
+    return by_node
 
 
-def planned(
-    asked: Json, nodes: list[Json], placed: list[Json], given: SimulationContext
+def plan_reasons(
+    new_pod: Json, nodes: list[Json], placed: list[Json], context: SimulationContext
 ) -> dict[str, str]:
     """Return the planner's result per node, with the placed pods running."""
     running = [
         {
-            **one["pod"],
+            **entry["pod"],
             "apiVersion": "v1",
             "kind": "Pod",
             "metadata": {
-                **one["pod"]["metadata"],
-                "uid": one["pod"]["metadata"]["name"],
+                **entry["pod"]["metadata"],
+                "uid": entry["pod"]["metadata"]["name"],
                 "annotations": {
-                    **one["pod"]["metadata"]["annotations"],
-                    **one["result"]["allocations"],
+                    **entry["pod"]["metadata"]["annotations"],
+                    **entry["result"]["allocations"],
                 },
             },
-            "spec": {**one["pod"]["spec"], "nodeName": one["node"]},
+            "spec": {**entry["pod"]["spec"], "nodeName": entry["node"]},
             "status": {"phase": "Running"},
         }
-        for one in placed
+        for entry in placed
     ]
-    objects = [*({"apiVersion": "v1", "kind": "Node", **each} for each in nodes), *running]
-    listed = {"apiVersion": "v1", "kind": "List", "items": objects}
-    picture = assemble(decode([InputSource("in", json.dumps(listed).encode())]), given.families)
-    tables = ClassTables(picture.ledger, Framework(DEVICES_ONLY), given.families)
-    wanted = given.judge.class_of(read_pod(json.dumps(asked).encode(), "pod", DecodeCache()))
-    answers = {name: tables.place(wanted, row) for name, row in picture.ledger.rows.items()}
+    objects = [*({"apiVersion": "v1", "kind": "Node", **item} for item in nodes), *running]
+    document = {"apiVersion": "v1", "kind": "List", "items": objects}
+    snapshot = assemble(
+        decode([InputSource("in", json.dumps(document).encode())]), context.families
+    )
+    tables = ClassTables(snapshot.ledger, Framework(DEVICES_ONLY), context.families)
+    pod_class = context.judge.class_of(read_pod(json.dumps(new_pod).encode(), "pod", DecodeCache()))
+    results = {name: tables.place(pod_class, row) for name, row in snapshot.ledger.rows.items()}
     return {
-        name: answer.text if isinstance(answer, Rejection) else ""
-        for name, answer in answers.items()
+        name: result.text if isinstance(result, Rejection) else ""
+        for name, result in results.items()
     }
 
 
-@given(worlds())
-def test_a_session_a_call_without_state_and_a_plan_agree(
-    world: tuple[list[Json], list[tuple[Json, int]]],
+@given(scenarios())
+def test_session_stateless_call_and_plan_agree(
+    scenario: tuple[list[Json], list[tuple[Json, int]]],
 ) -> None:
-    nodes, asks = world
+    nodes, attempts = scenario
     caller = SessionCaller()
     caller.open(*nodes)
     placed: list[Json] = []
 
-    for asked, place in asks:
-        name = nodes[place]["metadata"]["name"]
-        by_pods = simulated(asked, *carrying(nodes, placed, by_allocation=False), given=GIVEN)
-        by_texts = simulated(asked, *carrying(nodes, placed, by_allocation=True), given=GIVEN)
-        evaluation = caller.evaluate(asked, allocations=True)
-        result = caller.place(asked, name)
+    for new_pod, position in attempts:
+        name = nodes[position]["metadata"]["name"]
+        by_pods = simulate_filter(
+            new_pod, *with_pods(nodes, placed, by_allocation=False), context=CONTEXT
+        )
+        by_texts = simulate_filter(
+            new_pod, *with_pods(nodes, placed, by_allocation=True), context=CONTEXT
+        )
+        evaluation = caller.evaluate(new_pod, allocations=True)
+        result = caller.place(new_pod, name)
 
-        assert told(by_pods) == told(by_texts) == said(evaluation)
+        assert call_reasons(by_pods) == call_reasons(by_texts) == session_reasons(evaluation)
         assert by_pods["allocations"] == by_texts["allocations"]
         assert {k: v for k, v in evaluation["allocations"].items() if v} == by_pods["allocations"]
-        in_plan = planned(asked, nodes, placed, GIVEN)
-        assert {name: text for name, (text, _) in told(by_pods).items()} == in_plan
-        assert result["placed"] == (said(evaluation)[name][0] == "")
+        in_plan = plan_reasons(new_pod, nodes, placed, CONTEXT)
+        assert {name: text for name, (text, _) in call_reasons(by_pods).items()} == in_plan
+        assert result["placed"] == (session_reasons(evaluation)[name][0] == "")
         if result["placed"]:
-            placed.append({"pod": asked, "node": name, "result": result})
+            placed.append({"pod": new_pod, "node": name, "result": result})
 
 
-@given(worlds(), st.randoms(use_true_random=False))
-def test_what_was_remembered_changes_no_answer(
-    world: tuple[list[Json], list[tuple[Json, int]]], chance: Any
+@given(scenarios(), st.randoms(use_true_random=False))
+def test_caching_does_not_change_responses(
+    scenario: tuple[list[Json], list[tuple[Json, int]]], rng: Any
 ) -> None:
-    nodes, asks = world
-    bodies = [body(asked, *nodes) for asked, _ in asks]
+    nodes, attempts = scenario
+    bodies = [body(new_pod, *nodes) for new_pod, _ in attempts]
     order = [*bodies, *bodies]
-    chance.shuffle(order)
-    remembering = build_context()
+    rng.shuffle(order)
+    shared_context = build_context()
 
-    for each in order:
-        known = filter_simulation(each, remembering).body
+    for payload in order:
+        response = filter_simulation(payload, shared_context).body
 
-        assert known == filter_simulation(each, build_context()).body
-        assert read(known)["Error"] == ""
+        assert response == filter_simulation(payload, build_context()).body
+        assert read(response)["Error"] == ""

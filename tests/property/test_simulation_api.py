@@ -29,10 +29,10 @@ from tests.support.harness.simulation_server import (
     CLIENT,
     RunningSimulator,
     SimulationPki,
-    limited,
+    settings_with,
     simulator,
 )
-from tests.support.harness.simulation_service import A10, body, fitting, node, pod
+from tests.support.harness.simulation_service import A10, body, fitting_nodes, node, pod
 
 EXAMPLES = 40
 SECONDS_MAX = 20.0
@@ -45,19 +45,19 @@ CHECKED = [
     unsupported_method,
 ]
 REJECTED = [*CHECKED, negative_data_rejection]
-SETTINGS = limited(
+SETTINGS = settings_with(
     bounds=SimulationBounds(sessions_max=10_000, sessions_per_client_max=10_000),
     access=AccessPolicy(identities=frozenset({CLIENT}), calls_per_s=1e6, burst=1_000_000),
 )
-ABOUT_SESSIONS = {GET.path, EVALUATE.path, *(each.path for each in CHANGES.values())}
+SESSION_PATHS = {GET.path, EVALUATE.path, *(endpoint.path for endpoint in CHANGES.values())}
 
 
-class Served:
+class ServerThread:
     """A server that runs in a thread, and calls to it."""
 
     def __init__(self, folder: Path) -> None:
-        self.papers = SimulationPki(folder)
-        certificate, key, authority = self.papers.written(CLIENT)
+        self.pki = SimulationPki(folder)
+        certificate, key, authority = self.pki.write_client_cert(CLIENT)
         self.cert, self.verify = (certificate, key), authority
         self._folder = folder
         self._loop = asyncio.new_event_loop()
@@ -65,116 +65,116 @@ class Served:
         self._running: RunningSimulator | None = None
 
     def run(self) -> None:
-        """Run it until it is ended."""
+        """Run the server until `stop` is called."""
         self._loop.run_until_complete(self._run())
         self._loop.close()
 
     async def _run(self) -> None:
-        async with simulator(self._folder, papers=self.papers, settings=SETTINGS) as server:
+        async with simulator(self._folder, pki=self.pki, settings=SETTINGS) as server:
             self._running = server
             self._ready.set()
             await self._end.wait()
 
     @property
     def running(self) -> RunningSimulator:
-        """Return what runs."""
+        """Return the running server."""
         assert self._ready.wait(SECONDS_MAX)
         assert self._running is not None
         return self._running
 
-    def end(self) -> None:
-        """End it."""
+    def stop(self) -> None:
+        """Stop the server."""
         self._loop.call_soon_threadsafe(self._end.set)
 
     def session(self) -> requests.Session:
         """Return connections of a listed client."""
-        made = requests.Session()
-        made.cert, made.verify = self.cert, self.verify
-        # Authorities of the environment would go before.
-        made.trust_env = False
-        return made
+        session = requests.Session()
+        session.cert, session.verify = self.cert, self.verify
+        # CA bundles from the environment would take precedence.
+        session.trust_env = False
+        return session
 
-    def answers(self) -> bool:
+    def is_healthy(self) -> bool:
         """Return whether a pod still gets the node that takes it."""
         with self.session() as session:
-            said = session.post(
+            response = session.post(
                 f"{self.running.url}/filter-simulation",
                 data=body(pod(), node("t", A10)),
                 timeout=SECONDS_MAX,
             )
-        return fitting(said.json()) == ["t"]
+        return fitting_nodes(response.json()) == ["t"]
 
 
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerThread]:
     """One server for all calls: what one of them breaks, the next ones show."""
-    served = Served(tmp_path_factory.mktemp("tls"))
-    thread = threading.Thread(target=served.run)
+    threaded = ServerThread(tmp_path_factory.mktemp("tls"))
+    thread = threading.Thread(target=threaded.run)
     thread.start()
     try:
-        assert served.running.url
-        yield served
+        assert threaded.running.url
+        yield threaded
     finally:
-        served.end()
+        threaded.stop()
         thread.join(SECONDS_MAX)
 
 
-def document(server: Served) -> dict[str, Any]:
+def document(server: ServerThread) -> dict[str, Any]:
     """Return the document that is served."""
     with server.session() as session:
         url = f"{server.running.url}/openapi.json"
-        found: dict[str, Any] = session.get(url, timeout=SECONDS_MAX).json()
-        return found
+        spec: dict[str, Any] = session.get(url, timeout=SECONDS_MAX).json()
+        return spec
 
 
-def test_every_endpoint_is_in_the_document_that_is_served(server: Served) -> None:
+def test_served_openapi_document_lists_every_endpoint(server: ServerThread) -> None:
     paths = document(server)["paths"]
 
-    told = {(method.upper(), path) for path, each in paths.items() for method in each}
-    assert told == {(each.method, each.path) for each in ENDPOINTS}
+    documented = {(method.upper(), path) for path, methods in paths.items() for method in methods}
+    assert documented == {(endpoint.method, endpoint.path) for endpoint in ENDPOINTS}
 
 
-WAYS = [
-    pytest.param(each, mode, id=f"{each.method}-{each.path}-{mode.value}")
-    for each in ENDPOINTS
+CASES = [
+    pytest.param(endpoint, mode, id=f"{endpoint.method}-{endpoint.path}-{mode.value}")
+    for endpoint in ENDPOINTS
     for mode in GenerationMode
-    # Where nothing is taken, there is nothing to break.
-    if mode is GenerationMode.POSITIVE or each.body
+    # An endpoint without a body has no negative cases.
+    if mode is GenerationMode.POSITIVE or endpoint.body
 ]
 
 
-@pytest.mark.parametrize(("endpoint", "mode"), WAYS)
+@pytest.mark.parametrize(("endpoint", "mode"), CASES)
 @pytest.mark.e2e
-def test_an_endpoint_answers_as_the_document_says(
-    endpoint: Endpoint, mode: GenerationMode, server: Served
+def test_endpoint_responses_conform_to_the_openapi_document(
+    endpoint: Endpoint, mode: GenerationMode, server: ServerThread
 ) -> None:
     operation = schemathesis.openapi.from_dict(document(server))[endpoint.path][endpoint.method]
     # An extender client reads nothing but a 200, so that wrong filter calls get one as well.
     checks = CHECKED if endpoint is FILTER or mode is GenerationMode.POSITIVE else REJECTED
 
     with server.session() as session:
-        opened = session.post(
+        session_id = session.post(
             f"{server.running.url}/v1/sessions",
-            json={"operationId": server.running.operation(), "nodes": [node("t", A10)]},
+            json={"operationId": server.running.operation_id(), "nodes": [node("t", A10)]},
             timeout=SECONDS_MAX,
         ).json()["id"]
 
         @settings(max_examples=EXAMPLES)
         @given(operation.as_strategy(generation_mode=mode))
         def call(case: schemathesis.Case[Any]) -> None:
-            if endpoint.path in ABOUT_SESSIONS:
-                case.path_parameters = {"id": opened}
+            if endpoint.path in SESSION_PATHS:
+                case.path_parameters = {"id": session_id}
             response = case.call(
                 base_url=server.running.url, session=session, timeout=SECONDS_MAX,
                 cert=server.cert, verify=server.verify,
             )  # fmt: skip
             # A very short request timeout legitimately gives 504.
-            is_hasty = response.status_code == 504 and "X-Request-Timeout" in (case.headers or {})
-            passed = [not_a_server_error] if is_hasty else []
-            case.validate_response(response, checks=[e for e in checks if e not in passed])
+            is_timeout = response.status_code == 504 and "X-Request-Timeout" in (case.headers or {})
+            skipped = [not_a_server_error] if is_timeout else []
+            case.validate_response(response, checks=[e for e in checks if e not in skipped])
 
         call()
-        session.delete(f"{server.running.url}/v1/sessions/{opened}", timeout=SECONDS_MAX)
+        session.delete(f"{server.running.url}/v1/sessions/{session_id}", timeout=SECONDS_MAX)
 
-    assert server.answers()
+    assert server.is_healthy()
     assert not server.running.log.of("bug")

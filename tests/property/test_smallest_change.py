@@ -16,7 +16,7 @@ from springtide.model.node import Node
 from springtide.model.pod import Container, Pod
 from springtide.vendors.nvidia import FAMILY
 from tests.support.builders.records import card, group, node, pod
-from tests.support.harness.explain import ExplainCluster, running
+from tests.support.harness.explain import ExplainCluster, running_pod
 
 MEMORY_MAX = 12
 TAINTS = (Taint(key="a"), Taint(key="b", value="x"), Taint(key="c", effect="NoExecute"))
@@ -37,14 +37,14 @@ CARDS = st.lists(
 @st.composite
 def nodes(draw: st.DrawFn) -> list[Node]:
     """Draw nodes with cards, taints and labels."""
-    found = []
+    drawn = []
     for index in range(draw(st.integers(1, 3))):
         name = f"n{index}"
         cards = [
-            card(f"{name}-{at}", memory=memory, cores=cores, slots=slots, model=model)
-            for at, (memory, cores, slots, model) in enumerate(draw(CARDS))
+            card(f"{name}-{position}", memory=memory, cores=cores, slots=slots, model=model)
+            for position, (memory, cores, slots, model) in enumerate(draw(CARDS))
         ]
-        found.append(
+        drawn.append(
             node(
                 name,
                 cpu=draw(st.sampled_from(["1m", "9m", "9m"])),
@@ -55,31 +55,31 @@ def nodes(draw: st.DrawFn) -> list[Node]:
                 is_unschedulable=draw(st.integers(0, 9)) == 9,
             )
         )
-    return found
+    return drawn
 
 
 @st.composite
 def clusters(draw: st.DrawFn) -> ExplainCluster:
     """Draw a cluster with pods of lower priority on some of its cards."""
-    found = draw(nodes())
+    drawn = draw(nodes())
     placed = [
-        running(
-            f"{each.name}-{at}",
-            each.name,
-            card=f"{each.name}-{draw(st.integers(0, 2))}",
+        running_pod(
+            f"{host.name}-{index}",
+            host.name,
+            card=f"{host.name}-{draw(st.integers(0, 2))}",
             gpumem=draw(st.integers(2, MEMORY_MAX)),
             gpucores=draw(st.integers(0, 2)),
             priority=draw(st.integers(0, 2)),
         )
-        for each in found
-        for at in range(draw(st.integers(0, 3)))
+        for host in drawn
+        for index in range(draw(st.integers(0, 3)))
     ]
-    return ExplainCluster(found, placed)
+    return ExplainCluster(drawn, placed)
 
 
-def asking(*, is_plain: bool = True) -> st.SearchStrategy[Pod]:
+def pending_pods(*, is_plain: bool = True) -> st.SearchStrategy[Pod]:
     """Draw a pod with one container, or with two."""
-    one = st.builds(
+    single = st.builds(
         pod,
         cpu=st.sampled_from([0, 0, 0, "2m", "20m"]),
         gpu=st.sampled_from([0, 1, 1, 1, 2, 3]),
@@ -90,14 +90,14 @@ def asking(*, is_plain: bool = True) -> st.SearchStrategy[Pod]:
         tolerations=st.lists(st.sampled_from([Toleration(key="a", operator="Exists")]), max_size=1),
         priority=st.sampled_from([5, 0]),
     )
-    return (one if is_plain else st.builds(_with_second, one, one)).map(_stored)
+    return (single if is_plain else st.builds(_with_second, single, single)).map(_stored)
 
 
-def _stored(who: Pod) -> Pod:
+def _stored(pending: Pod) -> Pod:
     """Return the pod as admission stores it."""
-    answer = admit_pod(who, {"NVIDIA": FAMILY})
-    assert isinstance(answer, Pod)
-    return answer
+    admitted = admit_pod(pending, {"NVIDIA": FAMILY})
+    assert isinstance(admitted, Pod)
+    return admitted
 
 
 def _with_second(first: Pod, second: Pod) -> Pod:
@@ -105,152 +105,161 @@ def _with_second(first: Pod, second: Pod) -> Pod:
     return replace(first, spec=replace(first.spec, containers=containers))
 
 
-def stuck(cluster: ExplainCluster, who: Pod) -> PodExplanation:
+def explain_unschedulable(cluster: ExplainCluster, pending: Pod) -> PodExplanation:
     """Return the explanation of a pod that fits nowhere; others are of no interest."""
-    found = cluster.explain(who)
-    assert found.fits == cluster.fits(who)
-    assume(not found.fits and found.pod_class.refusal is None)
-    return found
+    explanation = cluster.explain(pending)
+    assert explanation.fits == cluster.fits(pending)
+    assume(not explanation.fits and explanation.pod_class.rejection is None)
+    return explanation
 
 
-def of_kind(found: PodExplanation, kind: ChangeKind) -> list[SuggestedChange]:
+def of_kind(explanation: PodExplanation, kind: ChangeKind) -> list[SuggestedChange]:
     """Return the changes of one kind."""
-    return [change for change in found.changes if change.kind is kind]
+    return [change for change in explanation.changes if change.kind is kind]
 
 
 @settings(max_examples=150, deadline=None)
-@given(clusters(), asking() | asking(is_plain=False))
+@given(clusters(), pending_pods() | pending_pods(is_plain=False))
 def test_a_proposed_change_of_the_pod_makes_the_filter_pass(
-    cluster: ExplainCluster, who: Pod
+    cluster: ExplainCluster, pending: Pod
 ) -> None:
-    found = stuck(cluster, who)
+    explanation = explain_unschedulable(cluster, pending)
 
-    changed = [change.pod for change in found.changes if change.pod is not None]
+    changed = [change.pod for change in explanation.changes if change.pod is not None]
 
-    assert all(cluster.fits(each) for each in changed)
-    cluster.stage.picture.ledger.check()
+    assert all(cluster.fits(variant) for variant in changed)
+    cluster.state.snapshot.ledger.check()
 
 
 @settings(max_examples=150, deadline=None)
-@given(clusters(), asking())
+@given(clusters(), pending_pods())
 def test_no_larger_amount_of_devices_than_the_proposed_one_fits(
-    cluster: ExplainCluster, who: Pod
+    cluster: ExplainCluster, pending: Pod
 ) -> None:
-    found = stuck(cluster, who)
+    explanation = explain_unschedulable(cluster, pending)
     proposed = {
-        each.subject: int(each.after)
-        for each in of_kind(found, ChangeKind.ASK_LESS)
-        if "/" in each.subject
+        change.subject: int(change.after)
+        for change in of_kind(explanation, ChangeKind.ASK_LESS)
+        if "/" in change.subject
     }
 
-    for wish in cluster.stage.families["NVIDIA"].wishes(who):
-        amounts = range(wish.least, wish.asked)
+    for reducible in cluster.state.families["NVIDIA"].reducible_requests(pending):
+        amounts = range(reducible.minimum, reducible.requested)
         fitting = [
-            each for each in amounts if cluster.fits(_stored(reduce_request(who, wish, each)))
+            amount
+            for amount in amounts
+            if cluster.fits(_stored(reduce_request(pending, reducible, amount)))
         ]
 
-        assert proposed.get(wish.resource) == max(fitting, default=None)
+        assert proposed.get(reducible.resource) == max(fitting, default=None)
 
 
 @settings(max_examples=100, deadline=None)
-@given(clusters(), asking())
-def test_no_more_cpu_than_the_proposed_amount_fits(cluster: ExplainCluster, who: Pod) -> None:
-    found = stuck(cluster, who)
-    proposed = [each.after for each in of_kind(found, ChangeKind.ASK_LESS) if each.subject == "cpu"]
+@given(clusters(), pending_pods())
+def test_no_more_cpu_than_the_proposed_amount_fits(cluster: ExplainCluster, pending: Pod) -> None:
+    explanation = explain_unschedulable(cluster, pending)
+    proposed = [
+        change.after
+        for change in of_kind(explanation, ChangeKind.ASK_LESS)
+        if change.subject == "cpu"
+    ]
 
-    asked = max(
-        dict(each.requests).get("cpu", Quantity(nano=0)).milli() for each in who.spec.containers
+    requested = max(
+        dict(container.requests).get("cpu", Quantity(nano=0)).milli()
+        for container in pending.spec.containers
     )
-    fitting = [each for each in range(1, asked) if cluster.fits(_with_cpu(who, each))]
+    fitting = [milli for milli in range(1, requested) if cluster.fits(_with_cpu(pending, milli))]
 
-    assert proposed == [f"{each}m" for each in fitting[-1:]]
+    assert proposed == [f"{milli}m" for milli in fitting[-1:]]
 
 
-def _with_cpu(who: Pod, milli: int) -> Pod:
+def _with_cpu(pending: Pod, milli: int) -> Pod:
     def lower(container: Container) -> Container:
-        kept = [pair for pair in container.requests if pair[0] != "cpu"]
+        others = [pair for pair in container.requests if pair[0] != "cpu"]
         pair = ("cpu", Quantity(nano=milli * 10**6))
-        return replace(container, requests=tuple(sorted([*kept, pair], key=lambda each: each[0])))
+        return replace(container, requests=tuple(sorted([*others, pair], key=lambda item: item[0])))
 
-    spec = replace(who.spec, containers=tuple(map(lower, who.spec.containers)))
-    return replace(who, spec=spec)
+    spec = replace(pending.spec, containers=tuple(map(lower, pending.spec.containers)))
+    return replace(pending, spec=spec)
 
 
 @settings(max_examples=100, deadline=None)
-@given(clusters(), asking())
+@given(clusters(), pending_pods())
 def test_no_fewer_tolerations_than_the_proposed_ones_help(
-    cluster: ExplainCluster, who: Pod
+    cluster: ExplainCluster, pending: Pod
 ) -> None:
-    found = stuck(cluster, who)
-    sizes = [int(each.size) for each in of_kind(found, ChangeKind.ADD_TOLERATION)]
+    explanation = explain_unschedulable(cluster, pending)
+    sizes = [int(change.size) for change in of_kind(explanation, ChangeKind.ADD_TOLERATION)]
 
     helping = [
         count
         for count in range(1, len(TAINTS) + 1)
-        if any(cluster.fits(_tolerating(who, taints)) for taints in combinations(TAINTS, count))
+        if any(cluster.fits(_tolerating(pending, taints)) for taints in combinations(TAINTS, count))
     ]
 
     assert sizes == helping[:1]
 
 
-def _tolerating(who: Pod, taints: Sequence[Taint]) -> Pod:
-    more = [Toleration(key=each.key, value=each.value, effect=each.effect) for each in taints]
-    return replace(who, spec=replace(who.spec, tolerations=(*who.spec.tolerations, *more)))
+def _tolerating(pending: Pod, taints: Sequence[Taint]) -> Pod:
+    added = [Toleration(key=taint.key, value=taint.value, effect=taint.effect) for taint in taints]
+    return replace(
+        pending, spec=replace(pending.spec, tolerations=(*pending.spec.tolerations, *added))
+    )
 
 
 @settings(max_examples=150, deadline=None)
-@given(clusters(), asking())
-def test_pods_that_would_have_to_go_make_room_and_none_of_them_could_stay(
-    cluster: ExplainCluster, who: Pod
+@given(clusters(), pending_pods())
+def test_proposed_victims_are_sufficient_minimal_and_of_lower_priority(
+    cluster: ExplainCluster, pending: Pod
 ) -> None:
-    found = stuck(cluster, who)
-    overlay = cluster.scene.overlay
+    explanation = explain_unschedulable(cluster, pending)
+    overlay = cluster.explain_input.overlay
 
-    for change in of_kind(found, ChangeKind.FREE_PODS):
-        assert all(each.spec.priority < who.spec.priority for each in change.pods)
-        assert _fits_without(cluster, who, change.pods)
-        for each in change.pods:
-            others = [other for other in change.pods if other is not each]
-            assert not _fits_without(cluster, who, others)
+    for change in of_kind(explanation, ChangeKind.FREE_PODS):
+        assert all(victim.spec.priority < pending.spec.priority for victim in change.pods)
+        assert _fits_without(cluster, pending, change.pods)
+        for victim in change.pods:
+            others = [other for other in change.pods if other is not victim]
+            assert not _fits_without(cluster, pending, others)
     assert overlay.depth == 0
 
 
-def _fits_without(cluster: ExplainCluster, who: Pod, gone: Sequence[Pod]) -> bool:
-    overlay = cluster.scene.overlay
+def _fits_without(cluster: ExplainCluster, pending: Pod, victims: Sequence[Pod]) -> bool:
+    overlay = cluster.explain_input.overlay
     with overlay.trial():
-        for each in gone:
-            overlay.release(each.uid)
-        return cluster.fits(who)
+        for victim in victims:
+            overlay.release(victim.uid)
+        return cluster.fits(pending)
 
 
 @settings(max_examples=100, deadline=None)
-@given(clusters(), asking())
-def test_the_verdicts_account_for_every_node_once(cluster: ExplainCluster, who: Pod) -> None:
-    found = cluster.explain(who)
+@given(clusters(), pending_pods())
+def test_the_verdicts_account_for_every_node_once(cluster: ExplainCluster, pending: Pod) -> None:
+    explanation = cluster.explain(pending)
 
-    rows = sorted(row for each in found.verdicts for row in each.rows)
+    rows = sorted(row for verdict in explanation.verdicts for row in verdict.rows)
 
-    assert rows == list(range(cluster.stage.picture.ledger.count))
+    assert rows == list(range(cluster.state.snapshot.ledger.count))
 
 
 @settings(max_examples=100, deadline=None)
-@given(clusters(), asking(), nodes())
+@given(clusters(), pending_pods(), nodes())
 def test_a_change_that_counts_on_a_new_node_fits_one(
-    cluster: ExplainCluster, who: Pod, described: list[Node]
+    cluster: ExplainCluster, pending: Pod, templates: list[Node]
 ) -> None:
     groups = [
-        group(f"g{index}", template=replace(each, name=f"t{index}", is_unschedulable=False))
-        for index, each in enumerate(described)
+        group(f"g{index}", template=replace(blank, name=f"t{index}", is_unschedulable=False))
+        for index, blank in enumerate(templates)
     ]
-    there = cluster.stage.picture.ledger
-    grown = ExplainCluster(there.nodes, groups=groups)
-    found = stuck(grown, who)
+    ledger = cluster.state.snapshot.ledger
+    scalable = ExplainCluster(ledger.nodes, groups=groups)
+    explanation = explain_unschedulable(scalable, pending)
 
-    added = {f"a new node of {each.name}": each.template for each in groups}
-    on_new = [each for each in found.changes if each.node in added]
+    added = {f"a new node of {spec.name}": spec.template for spec in groups}
+    on_new = [change for change in explanation.changes if change.node in added]
 
     for change in on_new:
         template = added[change.node]
         assert template is not None
-        assert ExplainCluster([template]).fits(change.pod or who)
-    grown.stage.picture.ledger.check()
+        assert ExplainCluster([template]).fits(change.pod or pending)
+    scalable.state.snapshot.ledger.check()

@@ -58,18 +58,18 @@ API = "resource.k8s.io/v1"
 DRIVER = "gpu.acme.com"
 
 
-def claimed(model: str) -> dict[str, Any]:
+def claim_template(model: str) -> dict[str, Any]:
     """Return a template of claims for two cards of one board: of this model, or else large ones."""
     by_model = f'device.attributes["{DRIVER}"].model == "{model}"'
     large = f'device.capacity["{DRIVER}"].memory.compareTo(quantity("40Gi")) >= 0'
     texts = {"own": by_model} if model != "any" else {"own": by_model, "large": large}
-    wanted = [
+    alternatives = [
         {"name": name, "deviceClassName": "gpu", "count": 2,
          "selectors": [{"cel": {"expression": text}}]}
         for name, text in texts.items()
     ]  # fmt: skip
     devices = {
-        "requests": [{"name": "cards", "firstAvailable": wanted}],
+        "requests": [{"name": "cards", "firstAvailable": alternatives}],
         "constraints": [{"requests": ["cards"], "matchAttribute": "boards.acme.com/board"}],
     }
     metadata = {"name": f"two-{model}", "namespace": "team"}
@@ -91,7 +91,7 @@ def claims() -> list[InputSource]:
     objects = [
         {"apiVersion": API, "kind": "DeviceClass", "metadata": {"name": "gpu"},
          "spec": {"selectors": [{"cel": {"expression": f'device.driver == "{DRIVER}"'}}]}},
-        *(claimed(model) for model in ("small", "big", "any")),
+        *(claim_template(model) for model in ("small", "big", "any")),
     ]  # fmt: skip
     for name, model, memory in (("rack-1", "small", "20Gi"), ("rack-2", "big", "80Gi")):
         cards = [
@@ -135,12 +135,12 @@ def gangs() -> list[InputSource]:
         for task, count in tasks.items():
             for index in range(count):
                 name = f"{gang}-{task}-{index}"
-                notes = {"scheduling.k8s.io/group-name": gang, "volcano.sh/task-spec": task}
+                annotations = {"scheduling.k8s.io/group-name": gang, "volcano.sh/task-spec": task}
                 main = {"name": "main", "resources": {"requests": {"cpu": "1"}}}
                 objects.append(
                     {"apiVersion": "v1", "kind": "Pod",
                      "metadata": {"name": name, "namespace": "team", "uid": name,
-                                  "annotations": notes},
+                                  "annotations": annotations},
                      "spec": {"containers": [main]}}
                 )  # fmt: skip
     document = {"apiVersion": "v1", "kind": "List", "items": objects}
@@ -158,16 +158,16 @@ INPUTS = {
 
 def report(sources: Sequence[InputSource]) -> dict[str, Any]:
     """Return the plan as JSON data."""
-    answer = planned(decode(sources), PlanRequest(), clock=FixedClock(), rng=FirstRng())
-    told = msgspec.to_builtins(answer)
-    assert isinstance(told, dict)
-    return {key: value for key, value in told.items() if key not in FILES_ONLY}
+    plan = planned(decode(sources), PlanRequest(), clock=FixedClock(), rng=FirstRng())
+    fields = msgspec.to_builtins(plan)
+    assert isinstance(fields, dict)
+    return {key: value for key, value in fields.items() if key not in FILES_ONLY}
 
 
-def under_other_names(sources: Sequence[InputSource]) -> tuple[bytes, Pseudonyms]:
+def anonymized(sources: Sequence[InputSource]) -> tuple[bytes, Pseudonyms]:
     names = Pseudonyms(KEY, keeps_order=True)
     objects = anonymize_objects(
-        [redact_object(each) for each in select_objects(sources).objects], names
+        [redact_object(obj) for obj in select_objects(sources).objects], names
     )
     document = {"apiVersion": "v1", "kind": "List", "items": objects}
     return msgspec.json.encode(document), names
@@ -176,16 +176,18 @@ def under_other_names(sources: Sequence[InputSource]) -> tuple[bytes, Pseudonyms
 def renamed(value: Any, names: Pseudonyms) -> Any:
     """Return a report with every old name replaced by the new one."""
     if isinstance(value, dict):
-        return {key: renamed(each, names) for key, each in value.items()}
+        return {key: renamed(item, names) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [renamed(each, names) for each in value]
+        return [renamed(item, names) for item in value]
     if not isinstance(value, str):
         return value
-    return re.sub(r"(?<!for )[^\s,;()\[\]]+", lambda match: _other(match[0], names.given), value)
+    return re.sub(
+        r"(?<!for )[^\s,;()\[\]]+", lambda match: _pseudonym(match[0], names.mapping), value
+    )
 
 
-# What stands around names in an answer: full stops, numbers of new nodes, the parts of keys.
-AROUND = (
+# What surrounds names in a report: full stops, numbers of new nodes, the parts of keys.
+NAME_PATTERNS = (
     r"(.+)([.:])",
     r"(\w+://)(.+)",
     r"([^/]+)(/)(.+)",
@@ -194,52 +196,52 @@ AROUND = (
 )
 
 
-def _other(word: str, given_names: Mapping[str, str]) -> str:
-    if word in given_names:
-        return given_names[word]
-    for pattern in AROUND:
-        parts = re.fullmatch(pattern, word)
+def _pseudonym(token: str, pseudonyms: Mapping[str, str]) -> str:
+    if token in pseudonyms:
+        return pseudonyms[token]
+    for pattern in NAME_PATTERNS:
+        parts = re.fullmatch(pattern, token)
         if parts is not None:
-            return "".join(_other(each, given_names) for each in parts.groups())
-    return word
+            return "".join(_pseudonym(part, pseudonyms) for part in parts.groups())
+    return token
 
 
-def words_of(value: Any) -> Iterator[str]:
+def names_in(value: Any) -> Iterator[str]:
     """Yield every user-chosen name in an object."""
     if isinstance(value, list):
-        for each in value:
-            yield from words_of(each)
+        for item in value:
+            yield from names_in(item)
     if not isinstance(value, dict):
         return
-    for key, each in value.items():
-        if isinstance(each, str) and key in {
+    for key, item in value.items():
+        if isinstance(item, str) and key in {
             "name", "namespace", "uid", "image", "nodeName", "claimName", "volumeName",
             "storageClassName", "providerID", "address", "id", "uuid",
         }:  # fmt: skip
-            yield each
-        elif key == "labels" and isinstance(each, dict):
+            yield item
+        elif key == "labels" and isinstance(item, dict):
             # The value of `accelerator` is a device model.
-            yield from (str(text) for label, text in each.items() if label != "accelerator")
-        elif key == "annotations" and isinstance(each, dict):
-            registered = each.get("hami.io/node-nvidia-register", "[]")
+            yield from (str(text) for label, text in item.items() if label != "accelerator")
+        elif key == "annotations" and isinstance(item, dict):
+            registered = item.get("hami.io/node-nvidia-register", "[]")
             if registered.startswith("[{"):
-                yield from words_of(json.loads(registered))
+                yield from names_in(json.loads(registered))
         else:
-            yield from words_of(each)
+            yield from names_in(item)
 
 
-def test_the_claims_of_these_tests_are_met_by_what_expressions_say() -> None:
-    answer = report(INPUTS["claims"])
+def test_claims_input_is_placed_according_to_its_cel_selectors() -> None:
+    plan = report(INPUTS["claims"])
 
-    assert [each["node"] for each in answer["fitting"]] == ["rack-1", "rack-2", "rack-2"]
-    assert [each["pods"] for each in answer["stuck"]] == [("team/train-3",)]
+    assert [entry["node"] for entry in plan["fitting"]] == ["rack-1", "rack-2", "rack-2"]
+    assert [entry["pods"] for entry in plan["stuck"]] == [("team/train-3",)]
 
 
-def test_one_of_the_gangs_of_these_tests_is_planned_for() -> None:
-    answer = report(INPUTS["gangs"])
+def test_gangs_input_places_one_of_two_gangs() -> None:
+    plan = report(INPUTS["gangs"])
 
-    assert len(answer["fitting"]) == 3
-    assert len(answer["gangs"]) == 2
+    assert len(plan["fitting"]) == 3
+    assert len(plan["gangs"]) == 2
 
 
 @pytest.mark.parametrize("name", INPUTS)
@@ -250,13 +252,13 @@ def test_a_snapshot_plans_like_its_input(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", INPUTS)
-def test_an_anonymised_snapshot_gives_the_same_answer_under_other_names(name: str) -> None:
-    data, names = under_other_names(INPUTS[name])
+def test_anonymized_snapshot_gives_the_same_plan_under_pseudonyms(name: str) -> None:
+    data, names = anonymized(INPUTS[name])
 
-    answer = report([InputSource("snapshot", data)])
+    plan = report([InputSource("snapshot", data)])
 
     expected = renamed(report(INPUTS[name]), names)
-    assert msgspec.json.format(msgspec.json.encode(answer)).decode() == (
+    assert msgspec.json.format(msgspec.json.encode(plan)).decode() == (
         msgspec.json.format(msgspec.json.encode(expected)).decode()
     )
 
@@ -264,22 +266,24 @@ def test_an_anonymised_snapshot_gives_the_same_answer_under_other_names(name: st
 @pytest.mark.parametrize("name", INPUTS)
 def test_none_of_the_old_names_remains(name: str) -> None:
     old = {
-        word
-        for each in select_objects(INPUTS[name]).objects
+        original
+        for obj in select_objects(INPUTS[name]).objects
         # Plugin and model names in configurations are public.
-        if each.get("kind") not in {None, "KubeSchedulerConfiguration"}
-        for word in words_of(each)
-        if not is_value(word)
+        if obj.get("kind") not in {None, "KubeSchedulerConfiguration"}
+        for original in names_in(obj)
+        if not is_value(original)
     }
 
-    data, _ = under_other_names(INPUTS[name])
+    data, _ = anonymized(INPUTS[name])
 
     # API groups and vendor keys are kept, even if a pool has the same name.
     text = re.sub(r'"apiVersion":"[^"]*"|"(nvidia|huawei)\.com/[\w.-]+"', "", data.decode())
     parts = set(re.split(r"[^\w.-]+", text))
     assert len(old) > 5
     assert sorted(old & parts) == []
-    assert [word for word in old if re.search(r"[^\w.-]", word) and word in text] == []
+    assert [
+        original for original in old if re.search(r"[^\w.-]", original) and original in text
+    ] == []
 
 
 def test_the_same_key_gives_the_same_bytes_and_another_key_others() -> None:
@@ -298,16 +302,14 @@ NAMES = st.text(st.sampled_from("abcd-."), min_size=1, max_size=8).map(lambda te
 
 
 @given(st.lists(NAMES, min_size=1, max_size=20), st.binary(min_size=1, max_size=8))
-def test_different_words_get_different_names_and_equal_ones_the_same(
-    words: list[str], key: bytes
-) -> None:
+def test_pseudonyms_are_unique_and_stable(originals: list[str], key: bytes) -> None:
     names = Pseudonyms(key)
 
-    given_names = {word: names.name(word) for word in words}
+    pseudonyms = {original: names.name(original) for original in originals}
 
-    assert len(set(given_names.values())) == len(set(words))
-    assert all(names.name(word) == name for word, name in given_names.items())
-    assert set(given_names.values()).isdisjoint(words)
+    assert len(set(pseudonyms.values())) == len(set(originals))
+    assert all(names.name(original) == name for original, name in pseudonyms.items())
+    assert set(pseudonyms.values()).isdisjoint(originals)
 
 
 @given(
@@ -315,7 +317,7 @@ def test_different_words_get_different_names_and_equal_ones_the_same(
     st.lists(NAMES, max_size=4),
     st.sampled_from(["In", "NotIn"]),
 )
-def test_selectors_match_under_other_names_what_they_matched(
+def test_anonymization_preserves_selector_matches(
     labels: dict[str, str], values: list[str], operator: str
 ) -> None:
     key = next(iter(labels), "nothing")
@@ -326,8 +328,8 @@ def test_selectors_match_under_other_names_what_they_matched(
         "spec": {"affinity": {"nodeAffinity": {"matchExpressions": [expression]}}},
     }
 
-    (other,) = anonymize_objects([pod], Pseudonyms(KEY))
+    (anonymized_pod,) = anonymize_objects([pod], Pseudonyms(KEY))
 
-    (changed,) = (other["spec"]["affinity"]["nodeAffinity"]["matchExpressions"],)
-    value = other["metadata"]["labels"].get(changed[0]["key"])
+    (changed,) = (anonymized_pod["spec"]["affinity"]["nodeAffinity"]["matchExpressions"],)
+    value = anonymized_pod["metadata"]["labels"].get(changed[0]["key"])
     assert (value in changed[0]["values"]) == (labels.get(key) in values)

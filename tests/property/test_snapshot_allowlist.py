@@ -33,15 +33,15 @@ def compare(tmp_path, capsys):
     def numbers(path, options):
         code = run(["plan", str(path), "-o", "json", *options])
         report = json.loads(capsys.readouterr().out)
-        sizes = [(each["sizeBefore"], each["sizeAfter"]) for each in report["groups"]]
+        sizes = [(group["sizeBefore"], group["sizeAfter"]) for group in report["groups"]]
         return code, len(report["fitting"]), sizes
 
-    def check(given, *options):
+    def check(source, *options):
         path, saved = tmp_path / "input.json", tmp_path / "saved.json"
-        if isinstance(given, Path):
-            path = given
+        if isinstance(source, Path):
+            path = source
         else:
-            path.write_text(json.dumps(given))
+            path.write_text(json.dumps(source))
         assert run(["snapshot", str(path), "--anonymize", "-o", str(saved)]) == 0
         assert not re.search(r"\bacme|111122223333|Madeup2024|password", saved.read_text())
         expected = numbers(path, options)
@@ -70,11 +70,11 @@ def test_pseudonyms_sort_like_the_names():
     pods = [pod(f"worker-{n}", 1, namespace=namespaces[n // 2]) for n in range(12)]
 
     changed = [
-        each["metadata"] for each in anonymize_objects(pods, Pseudonyms(b"key", keeps_order=True))
+        obj["metadata"] for obj in anonymize_objects(pods, Pseudonyms(b"key", keeps_order=True))
     ]
 
     for field in ("name", "namespace"):
-        assert sorted(changed, key=lambda each, field=field: each[field]) == changed
+        assert sorted(changed, key=lambda metadata, field=field: metadata[field]) == changed
 
 
 def test_a_deployment_still_owns_the_pods_of_its_missing_replica_set(compare):

@@ -17,8 +17,8 @@ from tests.support.builders.records import affinity_to, anti_affinity_to, pod, s
 from tests.support.harness.estimator import FAMILIES, tables_of
 
 CLASSES: Sequence[PodClass] = [
-    PodClassifier(FAMILIES, keys=frozenset({"app"})).classify(each)
-    for each in (
+    PodClassifier(FAMILIES, keys=frozenset({"app"})).classify(template)
+    for template in (
         pod(),
         pod(cpu="1200m"),
         pod(ports=[80, 82]),
@@ -52,9 +52,9 @@ def perform(step: str, overlay: Overlay, data: st.DataObject) -> None:
             overlay.add_node(NODES[kind], inventories_of(kind), name=f"node-{ledger.count}")
         case "hold" if ledger.count:
             row = data.draw(st.integers(0, ledger.count - 1))
-            held = data.draw(holdings(row, NODES.index(ledger.nodes[row])))
-            if held.uid not in ledger.holdings:
-                overlay.hold(held)
+            holding = data.draw(holdings(row, NODES.index(ledger.nodes[row])))
+            if holding.uid not in ledger.holdings:
+                overlay.hold(holding)
         case "release" if ledger.holdings:
             overlay.release(data.draw(st.sampled_from(sorted(ledger.holdings))))
         case "fork":
@@ -67,7 +67,7 @@ def perform(step: str, overlay: Overlay, data: st.DataObject) -> None:
 
 @settings(max_examples=60)
 @given(STEPS, st.data())
-def test_following_changes_equals_starting_anew(steps: list[str], data: st.DataObject) -> None:
+def test_incremental_tables_equal_fresh_tables(steps: list[str], data: st.DataObject) -> None:
     overlay = Overlay(Ledger())
     tables = tables_of(overlay.ledger)
 
@@ -94,16 +94,19 @@ def test_skipping_reasons_changes_neither_ranks_nor_later_reasons(
     for step in ["add", "add", *steps]:
         perform(step, overlay, data)
         fresh, count = tables_of(ledger), ledger.count
-        for each in classes:
-            assert tables.ranks(each)[:count].tolist() == fresh.table(each).rank[:count].tolist()
+        for pod_class in classes:
+            assert (
+                tables.scores(pod_class)[:count].tolist()
+                == fresh.table(pod_class).score[:count].tolist()
+            )
 
-    for each in classes:
-        assert table_content(tables, each) == table_content(tables_of(ledger), each)
+    for pod_class in classes:
+        assert table_content(tables, pod_class) == table_content(tables_of(ledger), pod_class)
 
 
 @settings(max_examples=40)
 @given(STEPS, st.data())
-def test_tables_say_what_the_rules_say_directly(steps: list[str], data: st.DataObject) -> None:
+def test_tables_equal_direct_evaluation(steps: list[str], data: st.DataObject) -> None:
     overlay = Overlay(Ledger())
     for step in steps:
         perform(step, overlay, data)
@@ -111,29 +114,29 @@ def test_tables_say_what_the_rules_say_directly(steps: list[str], data: st.DataO
 
     for pod_class in CLASSES:
         for row in range(overlay.ledger.count):
-            answer = tables.place(pod_class, row)
+            result = tables.place(pod_class, row)
 
-            assert (answer if isinstance(answer, Rejection) else None) == direct(
+            assert (result if isinstance(result, Rejection) else None) == evaluate_directly(
                 tables, pod_class, row
             )
 
 
-def direct(tables: ClassTables, pod_class: PodClass, row: int) -> Rejection | None:
-    """Return why the row refuses, asking each rule and family for this row alone."""
+def evaluate_directly(tables: ClassTables, pod_class: PodClass, row: int) -> Rejection | None:
+    """Return the row's rejection, evaluating each rule and family for this row alone."""
     ledger, framework = tables.ledger, tables.framework
-    prepared = framework.prepare(pod_class.framework, ledger)
+    prepared = framework.prepare(pod_class.info, ledger)
     verdicts = framework.evaluate(prepared, ledger, np.array([row]))
     if verdicts.rule[0] != PASSES:
-        return framework.refusal(
+        return framework.rejection(
             prepared, int(verdicts.rule[0]), int(verdicts.detail[0]), bool(verdicts.unresolvable[0])
         )
-    for ask in pod_class.asks:
-        view = ledger.view(row, ask.family)
-        answer = (
-            Rejection(rule=ask.family, reasons=("node unregistered",), is_unresolvable=True)
+    for request in pod_class.device_requests:
+        view = ledger.view(row, request.family)
+        result = (
+            Rejection(rule=request.family, reasons=("node unregistered",), is_unresolvable=True)
             if view is None
-            else FAMILIES[ask.family].place(ask, view)
+            else FAMILIES[request.family].place(request, view)
         )
-        if isinstance(answer, Rejection):
-            return answer
+        if isinstance(result, Rejection):
+            return result
     return None

@@ -61,25 +61,25 @@ def workloads(draw: st.DrawFn) -> TraceWorkload:
 @pytest.mark.parametrize("policy", sorted(PUBLISHED))
 @given(workload=workloads())
 @settings(max_examples=60)
-def test_a_replay_places_each_pod_as_the_plain_rules_do(
-    policy: str, workload: TraceWorkload
-) -> None:
+def test_replay_places_each_pod_as_the_reference_does(policy: str, workload: TraceWorkload) -> None:
     replay = TraceReplay(workload, PUBLISHED[policy], rng=SplitMix64(7, RandomStream.POLICY))
-    world = ReferenceReplay(workload.nodes, workload.typical, SplitMix64(7, RandomStream.POLICY))
+    reference = ReferenceReplay(
+        workload.nodes, workload.typical, SplitMix64(7, RandomStream.POLICY)
+    )
     frag_milli = []
 
     for index in workload.arrivals:
-        found = replay.place()
+        placement = replay.place()
 
-        assert found == world.place(workload.pods[index], policy)
+        assert placement == reference.place(workload.pods[index], policy)
         assert_invariants(replay, workload)
-        labels = world.cluster_labels()
+        labels = reference.cluster_labels()
         frag_milli.append(math.fsum(labels.values()) - labels["q3"])
 
     run = replay.run()
     event(f"failed: {run.failed > 0}")
     assert run.frag_milli.tolist() == pytest.approx(frag_milli, abs=1e-6)
-    assert run.labels == pytest.approx(world.cluster_labels(), abs=1e-6)
+    assert run.labels == pytest.approx(reference.cluster_labels(), abs=1e-6)
     idle_milli = run.capacity.gpu_milli - int(run.used_milli[-1])
     assert sum(run.labels.values()) == pytest.approx(idle_milli, abs=1e-6)
     assert sum(run.failed_by_class.values()) == run.failed

@@ -37,8 +37,8 @@ from springtide.model.volumes import ClaimVolume, DiskKind, DiskVolume, Volume
 from tests.support.harness.filter_plugins import ledger_of
 from tests.support.reference import volumes as reference
 
-FEW = 40
-"""Drawing a whole storage takes its time."""
+EXAMPLES = 40
+"""Few, because drawing storage objects is slow."""
 ZONE = "topology.kubernetes.io/zone"
 BETA_ZONE = "failure-domain.beta.kubernetes.io/zone"
 NODES = ["n0", "n1", "n2"]
@@ -47,7 +47,7 @@ VOLUMES = ["v0", "v1", "v2", "v3"]
 DRIVERS = ["d0", "d1"]
 ZONES = st.sampled_from(["a", "b"])
 SIZES = st.sampled_from(["1Gi", "2Gi", "5Gi"]).map(quantity.parse)
-FREE = st.sampled_from([False, False, True])
+FLAGS = st.sampled_from([False, False, True])
 
 
 @st.composite
@@ -126,20 +126,20 @@ CAPACITIES = st.builds(
     | ZONES.map(lambda zone: label_selector({ZONE: zone})),
 )
 TOPOLOGIES = st.lists(ZONES, min_size=1, max_size=2).map(lambda zones: (((ZONE, tuple(zones)),),))
-LATE = st.builds(
+LATE_BINDING = st.builds(
     StorageClass,
     name=st.just("late"),
     provisioner=st.sampled_from([*DRIVERS, "kubernetes.io/no-provisioner"]),
     binding_mode=st.just("WaitForFirstConsumer"),
     topologies=st.just(()) | TOPOLOGIES,
 )
-SOON = StorageClass(name="soon", provisioner="d0", binding_mode="Immediate")
+IMMEDIATE = StorageClass(name="soon", provisioner="d0", binding_mode="Immediate")
 
 
 @st.composite
 def storages(draw: st.DrawFn) -> StorageObjects:
     drivers = [
-        CsiDriver(name=name, reports_capacity=draw(FREE), must_be_installed=draw(FREE))
+        CsiDriver(name=name, reports_capacity=draw(FLAGS), must_be_installed=draw(FLAGS))
         for name in draw(st.lists(st.sampled_from(DRIVERS), unique=True))
     ]
     limits = st.dictionaries(st.sampled_from(DRIVERS), st.none() | st.integers(0, 3))
@@ -147,13 +147,13 @@ def storages(draw: st.DrawFn) -> StorageObjects:
         CsiNode(name, tuple(draw(limits).items()))
         for name in draw(st.lists(st.sampled_from(NODES), unique=True))
     ]
-    given_claims = CLAIMS if draw(st.integers(0, 4)) else CLAIMS[:2]
+    claim_names = CLAIMS if draw(st.integers(0, 4)) else CLAIMS[:2]
     return StorageObjects(
-        claims={f"default/{name}": draw(claims(name)) for name in given_claims},
+        claims={f"default/{name}": draw(claims(name)) for name in claim_names},
         volumes={name: draw(volumes(name)) for name in VOLUMES},
-        classes={"late": draw(LATE), "soon": SOON},
-        csi_nodes={each.name: each for each in csi_nodes},
-        drivers={each.name: each for each in drivers},
+        classes={"late": draw(LATE_BINDING), "soon": IMMEDIATE},
+        csi_nodes={csi_node.name: csi_node for csi_node in csi_nodes},
+        drivers={driver.name: driver for driver in drivers},
         capacities=tuple(draw(st.lists(CAPACITIES, max_size=3))),
         attached=draw(
             st.dictionaries(
@@ -174,9 +174,9 @@ CLAIMED = st.builds(ClaimVolume, st.sampled_from(CLAIMS))
 USED = st.lists(CLAIMED | CLAIMED | DISKS, min_size=1, max_size=3)
 
 
-def pod(used: Sequence[Volume], *, name: str = "pending", on: str = "") -> Pod:
+def pod(used: Sequence[Volume], *, name: str = "pending", node_name: str = "") -> Pod:
     spec = PodSpec(volumes=tuple(used))
-    return Pod(namespace="default", name=name, uid=name, spec=spec, node_name=on)
+    return Pod(namespace="default", name=name, uid=name, spec=spec, node_name=node_name)
 
 
 @st.composite
@@ -187,7 +187,9 @@ def clusters(draw: st.DrawFn) -> tuple[list[Node], list[Pod]]:
     ]
     used = draw(st.lists(USED, max_size=3))
     names = st.sampled_from([node.name for node in nodes])
-    return nodes, [pod(each, name=f"r{n}", on=draw(names)) for n, each in enumerate(used)]
+    return nodes, [
+        pod(mounts, name=f"r{n}", node_name=draw(names)) for n, mounts in enumerate(used)
+    ]
 
 
 def reasons(rule: FilterPlugin, pending: Pod, ledger: Ledger) -> list[tuple[str, ...]]:
@@ -196,21 +198,21 @@ def reasons(rule: FilterPlugin, pending: Pod, ledger: Ledger) -> list[tuple[str,
     if isinstance(prepared, PreFilterSkip):
         return [()] * ledger.count
     if isinstance(prepared, PreFilterReject):
-        return [prepared.refusal.reasons] * ledger.count
+        return [prepared.rejection.reasons] * ledger.count
     assert isinstance(prepared, PreFilterSuccess)
     outcome = prepared.check.evaluate(ledger, select_rows(np.arange(ledger.count)))
     if outcome is None:
         return [()] * ledger.count
     details = np.ones(ledger.count) if outcome.detail is None else outcome.detail
     return [
-        prepared.check.reasons(int(bits)) if refused else ()
-        for refused, bits in zip(outcome.refused, details, strict=True)
+        prepared.check.reasons(int(bits)) if is_rejected else ()
+        for is_rejected, bits in zip(outcome.rejected, details, strict=True)
     ]
 
 
-@settings(max_examples=FEW)
+@settings(max_examples=EXAMPLES)
 @given(clusters(), USED, storages())
-def test_columns_agree_with_one_node_at_a_time(
+def test_vectorized_volume_filters_match_the_per_node_reference(
     cluster: tuple[list[Node], list[Pod]], used: list[Volume], storage: StorageObjects
 ) -> None:
     nodes, running = cluster
@@ -228,8 +230,8 @@ def test_columns_agree_with_one_node_at_a_time(
         VolumeZone(storage),
     ]
 
-    ours = [reasons(rule, pending, ledger) for rule in rules]
+    actual = [reasons(rule, pending, ledger) for rule in rules]
 
-    for told in {reason for rows in expected for row in rows for reason in row}:
-        event(told.split('"')[0])
-    assert ours == expected
+    for text in {reason for rows in expected for row in rows for reason in row}:
+        event(text.split('"')[0])
+    assert actual == expected

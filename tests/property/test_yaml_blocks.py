@@ -13,7 +13,7 @@ from springtide.wire.errors import MalformedDocumentError
 from springtide.wire.yaml_blocks import LazyLines, to_json
 
 DUMP = Path(__file__).resolve().parents[1] / "recorded" / "cluster-dump" / "after.json.gz"
-WORDS = [
+SCALARS = [
     "a", "b", "y", "017", "1e3", "1.0", "", ".", "...", "a:", "a:b", "a#b", "é", 'k:{"a":1}',
     "x\n  a: b\n\n", "long " * 9, "k" * 130, 7, None, True,
 ]  # fmt: skip
@@ -26,31 +26,31 @@ EDITS = [
 
 def random_value(rng, depth):
     if depth == 0 or rng.random() < 0.15:
-        return rng.choice(WORDS)
+        return rng.choice(SCALARS)
     values = [random_value(rng, depth - 1) for _ in range(rng.randrange(4))]
-    return values if rng.random() < 0.3 else {str(rng.choice(WORDS)): each for each in values}
+    return values if rng.random() < 0.3 else {str(rng.choice(SCALARS)): item for item in values}
 
 
 def random_text(rng):
     value = {"a": random_value(rng, 3), "b": random_value(rng, 2)}
     text = pyyaml.dump(value, Dumper=pyyaml.CSafeDumper, width=30, indent=rng.choice([2, 2, 4]))
     for _ in range(rng.randrange(3)):
-        at = rng.choice([index + 1 for index, each in enumerate(text) if each in "\n:'a"] + [0])
-        text = text[:at] + rng.choice(EDITS) + text[at + rng.randrange(3) :]
+        offset = rng.choice([index + 1 for index, char in enumerate(text) if char in "\n:'a"] + [0])
+        text = text[:offset] + rng.choice(EDITS) + text[offset + rng.randrange(3) :]
     return text.encode()
 
 
 def outcome(data, *, is_fast):
     try:
         if is_fast:
-            found = [
+            documents = [
                 (json.loads(text), lines) for text, lines in to_json(data, "", yaml.YamlLimits())
             ]
         else:
-            found = [(each.value, each) for each in yaml.load_documents(data, "")]
+            documents = [(document.value, document) for document in yaml.load_documents(data, "")]
     except MalformedDocumentError as error:
         return str(error)
-    return [(repr(value), lines.line, lines.line_of(("b",))) for value, lines in found]
+    return [(repr(value), lines.line, lines.line_of(("b",))) for value, lines in documents]
 
 
 def test_randomly_edited_documents_are_read_alike():
@@ -61,10 +61,10 @@ def test_randomly_edited_documents_are_read_alike():
 
 
 @pytest.mark.parametrize(
-    "word", ["7", "017", "0x1f", "1_000", "39.20", "1e3", "1e400", ".inf", ".nan", "null", "off"]
+    "scalar", ["7", "017", "0x1f", "1_000", "39.20", "1e3", "1e400", ".inf", ".nan", "null", "off"]
 )
-def test_plain_scalars_are_read_alike(word):
-    data = f"a: {word}\n".encode()
+def test_plain_scalars_are_read_alike(scalar):
+    data = f"a: {scalar}\n".encode()
 
     assert outcome(data, is_fast=True) == outcome(data, is_fast=False)
 

@@ -33,7 +33,7 @@ def test_a_mixed_fleet_scales_out_and_in_without_losing_a_room(
 ):
     drained = set()
 
-    class MixedCrew(ProcessManager):
+    class MixedProcessManager(ProcessManager):
         async def _command(self, index):
             command = await super()._command(index)
             return [*released, *command] if index % 2 == parity else command
@@ -41,16 +41,16 @@ def test_a_mixed_fleet_scales_out_and_in_without_losing_a_room(
         async def stop(self, index):
             process = self.processes[index]
             await super().stop(index)
-            if process.running.returncode == 0:
+            if process.child.returncode == 0:
                 drained.add(index)
 
-    monkeypatch.setattr(showing, "ProcessManager", MixedCrew)
-    plan = showing.DemoOptions(
+    monkeypatch.setattr(showing, "ProcessManager", MixedProcessManager)
+    options = showing.DemoOptions(
         seconds=120, members=5, users=4, etcd=program(), folder=str(tmp_path)
     )
 
-    outcome = asyncio.run(showing.run_demo(plan, print))
+    outcome = asyncio.run(showing.run_demo(options, print))
 
-    assert outcome.is_well
+    assert outcome.is_ok
     assert outcome.moved > 0
     assert {4, 5} <= drained, "a member of each version was added and removed"

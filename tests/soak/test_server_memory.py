@@ -39,11 +39,11 @@ def plane(programs, tmp_path_factory):
         yield running
 
 
-def servers(plane, papers, metrics_url, plain_port, tls_port):
+def servers(plane, pki, metrics_url, plain_port, tls_port):
     """Return the arguments and the configuration of each server."""
     cluster = f"--kubeconfig={plane.kubeconfig('admin')}"
     plain = {"bindAddress": f"127.0.0.1:{plain_port}"}
-    tls = {"certFile": papers.files.certificate, "keyFile": papers.files.key}
+    tls = {"certFile": pki.files.certificate, "keyFile": pki.files.key}
     both = {
         "bindAddress": f"127.0.0.1:{tls_port}",
         "metricsBindAddress": plain["bindAddress"],
@@ -60,7 +60,7 @@ def servers(plane, papers, metrics_url, plain_port, tls_port):
         "kind": "ReplicasExecutorConfiguration",
         "workload": "chat",
         "bounds": {"min": 1, "max": 2},
-        "stateDirectory": str(papers.folder / "state"),
+        "stateDirectory": str(pki.folder / "state"),
         "executor": {"process": {"command": ["true", "{index}"]}},
         "source": source,
     }
@@ -74,7 +74,7 @@ def servers(plane, papers, metrics_url, plain_port, tls_port):
         },
         "controller": {"enabled": True},
         "replicas": {"min": 1, "max": 2},
-        "store": {"etcd": {"endpoints": [plane.site.etcd_url]}},
+        "store": {"etcd": {"endpoints": [plane.layout.etcd_url]}},
         "process": {**plain, "metricsBindAddress": ""},
     }
     return {
@@ -109,7 +109,7 @@ def probe(port, count=1, tls=None):
                 )
             connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
             responses.append(stack.enter_context(connection.makefile("rb")))
-        return all(each.read().startswith(b"HTTP/1.1 200") for each in responses)
+        return all(response.read().startswith(b"HTTP/1.1 200") for response in responses)
     return False
 
 
@@ -117,8 +117,8 @@ def probe(port, count=1, tls=None):
     "name", ["extender", "simulation", "adapter", "guard", "executor", "member"]
 )
 def test_memory_is_flat_over_many_connections(name, plane, tmp_path):
-    papers, plain_port, tls_port = SimulationPki(tmp_path), free_port(), free_port()
-    tls = None if name in {"executor", "member"} else papers.anonymous()
+    pki, plain_port, tls_port = SimulationPki(tmp_path), free_port(), free_port()
+    tls = None if name in {"executor", "member"} else pki.anonymous()
 
     def memory_after(connections):
         for _ in range(connections // BATCH):
@@ -127,12 +127,12 @@ def test_memory_is_flat_over_many_connections(name, plane, tmp_path):
         return resident_mib(plane.processes.process_id(name))
 
     with prometheus() as metrics:
-        arguments, config = servers(plane, papers, metrics.url, plain_port, tls_port)[name]
+        arguments, config = servers(plane, pki, metrics.url, plain_port, tls_port)[name]
         path = tmp_path / "config.json"
         path.write_text(json.dumps({"apiVersion": "springtide.io/v1alpha1", **config}))
         plane.processes.start(name, [EXECUTABLE, *arguments, f"--config={path}"])
         try:
-            plane.processes.wait_until(lambda: probe(plain_port), "up", name=name, limit_s=90)
+            plane.processes.wait_until(lambda: probe(plain_port), "up", name=name, timeout_s=90)
             before, after = memory_after(WARM_UP), memory_after(CONNECTIONS)
         finally:
             plane.processes.stop(name)
@@ -142,7 +142,7 @@ def test_memory_is_flat_over_many_connections(name, plane, tmp_path):
 
 
 def test_the_extender_is_flat_over_the_second_half_of_many_pods(programs, tmp_path):
-    result = soak(programs, tmp_path, pods=PODS, tell=print)
+    result = soak(programs, tmp_path, pods=PODS, log=print)
 
     halfway, *later = result.memory_mib[len(result.memory_mib) // 2 - 1 :]
     assert max(later) - halfway < GROWTH_MIB_MAX

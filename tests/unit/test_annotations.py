@@ -7,15 +7,15 @@ import springtide
 
 
 def shadowed_names(node):
-    fields = [each for each in node.body if isinstance(each, ast.AnnAssign)]
-    members = {each.target.id for each in fields}
-    members |= {each.name for each in node.body if isinstance(each, ast.FunctionDef)}
-    used = (name for each in fields for name in ast.walk(each.annotation))
+    fields = [item for item in node.body if isinstance(item, ast.AnnAssign)]
+    members = {item.target.id for item in fields}
+    members |= {item.name for item in node.body if isinstance(item, ast.FunctionDef)}
+    used = (name for field in fields for name in ast.walk(field.annotation))
     return members & {name.id for name in used if isinstance(name, ast.Name)}
 
 
 def test_no_member_shadows_a_name_in_the_annotations_of_its_class():
-    found = [
+    shadowed = [
         f"{path}: {node.name}.{name}"
         for path in Path(springtide.__file__).parent.rglob("*.py")
         for node in ast.parse(path.read_bytes()).body
@@ -23,4 +23,4 @@ def test_no_member_shadows_a_name_in_the_annotations_of_its_class():
         for name in shadowed_names(node)
     ]
 
-    assert not found, "\n".join(found)
+    assert not shadowed, "\n".join(shadowed)

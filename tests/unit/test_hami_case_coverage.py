@@ -39,13 +39,13 @@ QUOTAS = frozenset((40, 65, 66, 67, 68, 77, 78, *range(96, 102), 127))
 def covered() -> set[int]:
     """Return the numbers of the rows that tests are named after."""
     paths = (path for name in DIRECTORIES for path in (TESTS / name).rglob("test_*.py"))
-    found = (hit for path in paths for hit in NAMED.findall(path.read_text(encoding="utf-8")))
-    return {int(number) for hit in found for number in re.findall(r"\d+", "".join(hit))}
+    hits = (hit for path in paths for hit in NAMED.findall(path.read_text(encoding="utf-8")))
+    return {int(number) for hit in hits for number in re.findall(r"\d+", "".join(hit))}
 
 
 def test_every_row_has_a_test_or_a_reason_why_not() -> None:
     assert covered() | NOT_YET.keys() | QUOTAS == set(range(1, LAST + 1))
 
 
-def test_no_row_is_called_missing_that_has_a_test() -> None:
+def test_no_excluded_row_has_a_test() -> None:
     assert not covered() & NOT_YET.keys()

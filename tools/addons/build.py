@@ -48,7 +48,7 @@ def build(name: str) -> None:
         part = Path(temporary) / name
         go("build", "-trimpath", "-ldflags=-s -w", f"-o={part / name}", f"{module}/{package}")
         source = Path(go("list", "-m", "-f={{.Dir}}", module).strip())
-        for manifest in (each for pattern in patterns for each in source.glob(pattern)):
+        for manifest in (path for pattern in patterns for path in source.glob(pattern)):
             shutil.copyfile(manifest, part / manifest.name)
         part.replace(folder)
 

@@ -63,9 +63,9 @@ def find_binaries(
     names: Sequence[str] = PROGRAMS, *, environ: Mapping[str, str] = os.environ
 ) -> Path | None:
     """Return the directory with these binaries; KUBEBUILDER_ASSETS overrides the cache."""
-    named = environ.get(VARIABLE)
-    candidates = ([Path(named)] if named else []) + [cache_dir(environ)]
-    return next((each for each in candidates if has_binaries(each, names)), None)
+    override = environ.get(VARIABLE)
+    candidates = ([Path(override)] if override else []) + [cache_dir(environ)]
+    return next((folder for folder in candidates if has_binaries(folder, names)), None)
 
 
 def has_binaries(folder: Path, names: Sequence[str] = PROGRAMS) -> bool:
@@ -100,8 +100,8 @@ def build(folder: Path) -> None:
         part = Path(name) / "programs"
         part.mkdir()
         subprocess.run(command(part), cwd=MODULE, env=environment(), check=True)
-        for built, wanted in NAMES.items():
-            (part / built).rename(part / wanted)
+        for built, target in NAMES.items():
+            (part / built).rename(part / target)
         assert has_binaries(part)
         part.replace(folder)
 
@@ -117,10 +117,10 @@ def command(folder: Path) -> list[str]:
 
 def environment() -> dict[str, str]:
     """Return the environment without settings that would change the binaries."""
-    kept = {
+    inherited = {
         key: value for key, value in os.environ.items() if key not in ("GOFLAGS", "GOOS", "GOARCH")
     }
-    return kept | {"CGO_ENABLED": "0", "GOWORK": "off"}
+    return inherited | {"CGO_ENABLED": "0", "GOWORK": "off"}
 
 
 if __name__ == "__main__":

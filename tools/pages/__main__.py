@@ -29,13 +29,15 @@ def main():
 
 def stale_pages(docs, pages):
     """Map each outdated file to its new text, or to None if it is no longer generated."""
-    wanted = {
+    expected = {
         docs / name: "\n\n".join(filter(None, blocks)) + NOTICE for name, blocks in pages.items()
     }
     texts = {path: path.read_text("utf-8") for path in docs.rglob("*.md")}
-    found = {path: text for path, text in texts.items() if text.endswith(NOTICE)}
+    existing = {path: text for path, text in texts.items() if text.endswith(NOTICE)}
     return {
-        path: wanted.get(path) for path in wanted | found if wanted.get(path) != found.get(path)
+        path: expected.get(path)
+        for path in expected | existing
+        if expected.get(path) != existing.get(path)
     }
 
 

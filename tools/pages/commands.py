@@ -16,22 +16,22 @@ COMMON_USES_MIN = 5
 def pages(root=springtide):
     uses = Counter(row for command in leaves(root).values() for row in _options(command))
     common = [row for row, count in uses.items() if count >= COMMON_USES_MIN]
-    found, links = {}, []
+    by_path, links = {}, []
     for path, command in _walk(root, ()):
         name = " ".join((root.name, *path))
-        blocks = found.setdefault(f"reference/cli/{path[0]}.md", [f"# {root.name} {path[0]}"])
+        blocks = by_path.setdefault(f"reference/cli/{path[0]}.md", [f"# {root.name} {path[0]}"])
         if len(path) > 1:
             blocks.append(f"## {name}")
         blocks += _describe(name, command, common)
         link = f"[`{name}`]({path[0]}.md#{name.replace(' ', '-')})"
         links.append((link, command.get_short_help_str(limit=1000)))
-    found["reference/cli/index.md"] = [
+    by_path["reference/cli/index.md"] = [
         "# Commands",
         table(("Command", "Description"), links),
         "## Common options",
         table(HEADINGS, common),
     ]
-    return found
+    return by_path
 
 
 def leaves(root=springtide):

@@ -29,27 +29,31 @@ INTRODUCTION = (
 
 
 def pages():
-    found, links = {}, []
+    by_path, links = {}, []
     for kind, document in sorted(documents().items()):
         links.append(f"- [{kind}]({kind.lower()}.md)")
-        found[f"reference/configuration/{kind.lower()}.md"] = [
+        by_path[f"reference/configuration/{kind.lower()}.md"] = [
             f"# {kind}",
             table(("Field", "Type", "Default", "Description"), list(rows(document, "", {}))),
         ]
-    found["reference/configuration/index.md"] = ["# Configuration", INTRODUCTION, "\n".join(links)]
-    return found
+    by_path["reference/configuration/index.md"] = [
+        "# Configuration",
+        INTRODUCTION,
+        "\n".join(links),
+    ]
+    return by_path
 
 
 def documents():
     """Return the type of each top-level document by its kind."""
-    found = {}
+    by_kind = {}
     for cls in find_classes("wire/config/*.py"):
         if {"apiVersion", "kind"} <= set(getattr(cls, "__struct_encode_fields__", ())):
             info = types.type_info(cls)
             kind = next(field.type for field in info.fields if field.encode_name == "kind")
             if isinstance(kind, types.LiteralType):
-                found[kind.values[0]] = info
-    return found
+                by_kind[kind.values[0]] = info
+    return by_kind
 
 
 def rows(struct, prefix, seen):
@@ -89,11 +93,13 @@ def _type_name(info):
         case types.Metadata():
             return _type_name(info.type)
         case types.UnionType():
-            return " or ".join(_type_name(each) for each in info.types if each != types.NoneType())
+            return " or ".join(
+                _type_name(option) for option in info.types if option != types.NoneType()
+            )
         case types.LiteralType():
             return code_list(filter(None, info.values))
         case types.EnumType():
-            return code_list(each.value for each in info.cls)
+            return code_list(member.value for member in info.cls)
         case types.CollectionType():
             return "list"
     return TYPE_NAMES.get(type(info), "object")
@@ -118,10 +124,10 @@ def _description(cls, field):
 
 @cache
 def _docstrings(module):
-    found = {}
+    docstrings = {}
     for node in ast.parse(inspect.getsource(sys.modules[module])).body:
         for pair in pairwise(node.body if isinstance(node, ast.ClassDef) else ()):
             match pair:
                 case ast.AnnAssign(target=ast.Name(name)), ast.Expr(ast.Constant(str(text))):
-                    found[node.name, name] = text
-    return found
+                    docstrings[node.name, name] = text
+    return docstrings

@@ -40,17 +40,17 @@ def pages():
 
 
 def _components():
-    found = {
+    components = {
         "Replicas member": [
-            _row(each.name, each.kind, each.labels, each.text) for each in MEMBER_METRICS
+            _row(metric.name, metric.kind, metric.labels, metric.text) for metric in MEMBER_METRICS
         ]
         + [_row(name, "gauge", (), text) for name, text in BUILT_IN.items()]
     }
     for cls in find_classes("apps/**/*.py", CREATES_METRICS):
         words = [word for word in cls.__module__.split(".")[1:-1] if word != "apps"]
         for row in _exported_by(cls):
-            found.setdefault(" ".join(words).capitalize(), []).append(row)
-    return found
+            components.setdefault(" ".join(words).capitalize(), []).append(row)
+    return components
 
 
 def _exported_by(cls):

@@ -34,7 +34,9 @@ from springtide.wire.k8s import DecodeCache, decode_node, decode_pod
 
 Case = Mapping[str, Any]
 
-_OTHERS: Final = frozenset({"volumes.persistentVolumeClaim", "volumes.disk", "resourceClaims"})
+_UNSUPPORTED_FIELDS: Final = frozenset(
+    {"volumes.persistentVolumeClaim", "volumes.disk", "resourceClaims"}
+)
 
 
 class FrozenClock:
@@ -46,28 +48,28 @@ class FrozenClock:
 
 def skip_reason(case: Case) -> str | None:
     """Return the unsupported features that the case needs, or None."""
-    given, parts = case["input"], DecodeCache()
-    needed = _fields(_pods(given), parts) & _OTHERS
+    inputs, cache = case["input"], DecodeCache()
+    needed = _fields(_pods(inputs), cache) & _UNSUPPORTED_FIELDS
     return f"not built yet: {', '.join(sorted(needed))}" if needed else None
 
 
 def replay_estimate(case: Case) -> list[str]:
     """Return where our estimate differs from the recorded one."""
-    return _differences(case["result"], to_recorded(_answer(case["input"], DecodeCache())))
+    return _differences(case["result"], to_recorded(_run_estimate(case["input"], DecodeCache())))
 
 
 def replay_schedulable(case: Case) -> list[str]:
     """Return where our placement on existing nodes differs from the recorded one."""
-    given, parts = case["input"], DecodeCache()
-    state = state_of(given, parts)
-    overlay = Overlay(state.picture.ledger)
+    inputs, cache = case["input"], DecodeCache()
+    state = state_of(inputs, cache)
+    overlay = Overlay(state.snapshot.ledger)
     with overlay.trial():
-        filled = fill_nodes(pending_of(given, parts), state.tables, overlay, state.classifier)
-    ours = {
+        filled = fill_nodes(pending_of(inputs, cache), state.tables, overlay, state.classifier)
+    actual = {
         "schedulable": {pod.name: node for pod, node in filled.placed},
-        "remaining": [pod.name for pod in filled.left],
+        "remaining": [pod.name for pod in filled.unplaced],
     }
-    return _differences(case["result"], ours)
+    return _differences(case["result"], actual)
 
 
 REPLAYS: Final[Mapping[str, Callable[[Case], list[str]]]] = {
@@ -77,78 +79,82 @@ REPLAYS: Final[Mapping[str, Callable[[Case], list[str]]]] = {
 """Replay function by case kind."""
 
 
-def to_recorded(answer: NodeEstimate) -> dict[str, Any]:
+def to_recorded(result: NodeEstimate) -> dict[str, Any]:
     """Return an estimate in the form of a recorded result."""
     # Cluster Autoscaler also counts existing nodes that received a pod.
     return {
-        "nodeCount": answer.node_count + len(answer.elsewhere),
-        "scheduled": [pod.name for pod in answer.placed],
-        "unscheduled": [pod.name for pod in answer.left],
-        "placements": dict(_placements((*answer.nodes, *answer.elsewhere))),
+        "nodeCount": result.node_count + len(result.on_existing),
+        "scheduled": [pod.name for pod in result.placed],
+        "unscheduled": [pod.name for pod in result.unplaced],
+        "placements": dict(_placements((*result.nodes, *result.on_existing))),
     }
 
 
-def _answer(given: Case, parts: DecodeCache) -> NodeEstimate:
-    template = _template(given, parts)
-    state = state_of(given, parts)
-    items = []
-    for entry in given["pendingPods"]:
-        pods = tuple(copies_of(entry["pod"], range(entry["count"]), parts))
-        items.append(PodBatch(state.classifier.classify(pods[0]), pods))
-    overlay = Overlay(state.picture.ledger)
-    start = prepare_estimate(template, state.tables, overlay, [item.pod_class for item in items])
+def _run_estimate(inputs: Case, cache: DecodeCache) -> NodeEstimate:
+    template = _template(inputs, cache)
+    state = state_of(inputs, cache)
+    batches = []
+    for entry in inputs["pendingPods"]:
+        pods = tuple(copies_of(entry["pod"], range(entry["count"]), cache))
+        batches.append(PodBatch(state.classifier.classify(pods[0]), pods))
+    overlay = Overlay(state.snapshot.ledger)
+    context = prepare_estimate(
+        template, state.tables, overlay, [batch.pod_class for batch in batches]
+    )
     with overlay.trial():
-        return estimate(items, start, _limiter(given), fastpath=given["options"]["fastpath"])
+        return estimate(batches, context, _limiter(inputs), fastpath=inputs["options"]["fastpath"])
 
 
-def _pods(given: Case) -> list[Case]:
+def _pods(inputs: Case) -> list[Case]:
     """Return every pod of a case, replicas once."""
-    pods = [each["pod"] for each in (*given.get("pods", ()), *given.get("pendingPods", ()))]
-    return [*pods, *given.get("template", {}).get("pods", ())]
+    pods = [entry["pod"] for entry in (*inputs.get("pods", ()), *inputs.get("pendingPods", ()))]
+    return [*pods, *inputs.get("template", {}).get("pods", ())]
 
 
-def pending_of(given: Case, parts: DecodeCache) -> list[Pod]:
+def pending_of(inputs: Case, cache: DecodeCache) -> list[Pod]:
     """Return the pending pods of a case, in order."""
-    lists = [copies_of(each["pod"], range(each["count"]), parts) for each in given["pendingPods"]]
-    if not given.get("interleave"):
+    lists = [
+        copies_of(entry["pod"], range(entry["count"]), cache) for entry in inputs["pendingPods"]
+    ]
+    if not inputs.get("interleave"):
         return list(chain.from_iterable(lists))
-    return [pod for turn in zip_longest(*lists) for pod in turn if pod is not None]
+    return [pod for pods in zip_longest(*lists) for pod in pods if pod is not None]
 
 
-def _limiter(given: Case) -> EstimationLimiter:
-    options = given["options"]
-    groups = [given["nodeGroup"], *given.get("similarNodeGroups", ())]
+def _limiter(inputs: Case) -> EstimationLimiter:
+    options = inputs["options"]
+    groups = [inputs["nodeGroup"], *inputs.get("similarNodeGroups", ())]
     return EstimationLimiter(
         (
             EstimationThreshold(options["maxNodesPerScaleUp"]),
-            group_threshold([(each["maxSize"], each["targetSize"]) for each in groups]),
+            group_threshold([(group["maxSize"], group["targetSize"]) for group in groups]),
             cluster_threshold(options["maxNodesTotal"], options["currentNodeCount"]),
         ),
         FrozenClock(),
     )
 
 
-def _template(given: Case, parts: DecodeCache) -> NodeTemplate:
-    described = given["template"]
+def _template(inputs: Case, cache: DecodeCache) -> NodeTemplate:
+    template = inputs["template"]
     return NodeTemplate(
-        group=NodeGroup(name=given["nodeGroup"]["id"], max_size=given["nodeGroup"]["maxSize"]),
-        node=node_of(described["node"], parts),
+        group=NodeGroup(name=inputs["nodeGroup"]["id"], max_size=inputs["nodeGroup"]["maxSize"]),
+        node=node_of(template["node"], cache),
         source=TemplateSource.INPUT,
-        pods=tuple(pod_of(each, parts) for each in described["pods"]),
+        pods=tuple(pod_of(raw, cache) for raw in template["pods"]),
     )
 
 
-def state_of(given: Case, parts: DecodeCache) -> ClusterState:
+def state_of(inputs: Case, cache: DecodeCache) -> ClusterState:
     """Return the cluster state of a case. Use `pending_of` for the recorded order of pending pods."""
-    nodes = tuple(node_of(entry["node"], parts) for entry in given["nodes"])
+    nodes = tuple(node_of(entry["node"], cache) for entry in inputs["nodes"])
     # One pod of each kind registers the labels that affinity terms and spread constraints read.
     unbound = [
-        *(each["pod"] for each in given["pendingPods"]),
-        *given.get("template", {}).get("pods", ()),
+        *(entry["pod"] for entry in inputs["pendingPods"]),
+        *inputs.get("template", {}).get("pods", ()),
     ]
-    pods = [structs.replace(pod_of(raw, parts), node_name="", nominated_node="") for raw in unbound]
-    for entry in given["pods"]:
-        copies = copies_of(entry["pod"], range(len(entry["on"])), parts)
+    pods = [structs.replace(pod_of(raw, cache), node_name="", nominated_node="") for raw in unbound]
+    for entry in inputs["pods"]:
+        copies = copies_of(entry["pod"], range(len(entry["on"])), cache)
         for pod, node in zip(copies, entry["on"], strict=True):
             pods.append(structs.replace(pod, node_name=node))
     return build_cluster_state(
@@ -157,24 +163,24 @@ def state_of(given: Case, parts: DecodeCache) -> ClusterState:
     )
 
 
-def copies_of(raw: Case, indices: Iterable[int], parts: DecodeCache) -> Iterator[Pod]:
+def copies_of(raw: Case, indices: Iterable[int], cache: DecodeCache) -> Iterator[Pod]:
     """Yield one copy of the pod per index."""
-    first = pod_of(raw, parts)
+    first = pod_of(raw, cache)
     for index in indices:
         name = f"{first.name}-{index}"
         yield structs.replace(first, name=name, uid=f"{first.namespace}/{name}")
 
 
-def pod_of(raw: Case, parts: DecodeCache) -> Pod:
-    return decode_pod(msgspec.json.encode(raw), parts)
+def pod_of(raw: Case, cache: DecodeCache) -> Pod:
+    return decode_pod(msgspec.json.encode(raw), cache)
 
 
-def node_of(raw: Case, parts: DecodeCache) -> Node:
-    return decode_node(msgspec.json.encode(raw), parts)
+def node_of(raw: Case, cache: DecodeCache) -> Node:
+    return decode_node(msgspec.json.encode(raw), cache)
 
 
-def _fields(pods: Iterable[Case], parts: DecodeCache) -> set[str]:
-    return {field for raw in pods for field in pod_of(raw, parts).spec.fields}
+def _fields(pods: Iterable[Case], cache: DecodeCache) -> set[str]:
+    return {field for raw in pods for field in pod_of(raw, cache).spec.fields}
 
 
 def _placements(nodes: Sequence[NewNode]) -> Iterator[tuple[str, list[str]]]:
@@ -189,11 +195,11 @@ def _placements(nodes: Sequence[NewNode]) -> Iterator[tuple[str, list[str]]]:
             yield node.name, sorted(pod.name for pod in node.pods)
 
 
-def _differences(recorded: Case, ours: Case) -> list[str]:
+def _differences(recorded: Case, actual: Case) -> list[str]:
     return [
-        f"{name}: recorded {_brief(recorded[name])}, ours {_brief(found)}"
-        for name, found in ours.items()
-        if found != recorded[name]
+        f"{name}: recorded {_brief(recorded[name])}, ours {_brief(value)}"
+        for name, value in actual.items()
+        if value != recorded[name]
     ]
 
 

@@ -19,13 +19,13 @@ _RECORDED_STATES = set(NodeState) - {NodeState.DELETED, NodeState.SUSPENDED}
 
 def replay_cluster_state(case: Case) -> list[str]:
     """Return the differences from the closest of the recorded outcomes."""
-    ours = _flatten({"steps": list(_steps(case["input"]))})
-    outcomes = (each["outcome"] for each in case["observed"].get("outcomes", ()))
+    actual = _flatten({"steps": list(_steps(case["input"]))})
+    outcomes = (entry["outcome"] for entry in case["observed"].get("outcomes", ()))
     differences = (
         [
-            f"{key}: recorded {recorded.get(key)}, ours {ours.get(key)}"
-            for key in sorted(recorded.keys() | ours.keys())
-            if recorded.get(key) != ours.get(key)
+            f"{key}: recorded {recorded.get(key)}, ours {actual.get(key)}"
+            for key in sorted(recorded.keys() | actual.keys())
+            if recorded.get(key) != actual.get(key)
         ]
         for recorded in map(_flatten, (case["result"], *outcomes))
     )
@@ -37,11 +37,15 @@ def _flatten(value: object, path: str = "") -> dict[str, object]:
     if not isinstance(value, dict | list):
         return {path: value} if value else {}
     items = value.items() if isinstance(value, dict) else enumerate(value)
-    return {key: leaf for at, each in items for key, leaf in _flatten(each, f"{path}.{at}").items()}
+    return {
+        key: leaf
+        for index, item in items
+        for key, leaf in _flatten(item, f"{path}.{index}").items()
+    }
 
 
-def _steps(given: Case) -> Iterator[Case]:
-    options = given["options"]
+def _steps(inputs: Case) -> Iterator[Case]:
+    options = inputs["options"]
     registry = ClusterRegistry(
         RegistryOptions(
             provision_s=options["maxNodeProvisionSeconds"],
@@ -50,26 +54,26 @@ def _steps(given: Case) -> Iterator[Case]:
             unready_pct_max=options["maxTotalUnreadyPercentage"],
         )
     )
-    targets = {each["id"]: each["targetSize"] for each in given["nodeGroups"]}
-    deleted = "noInstance" if options["providerKnowsInstances"] else "toBeDeletedTaint"
-    for step in given["steps"]:
+    targets = {group["id"]: group["targetSize"] for group in inputs["nodeGroups"]}
+    deleted_key = "noInstance" if options["providerKnowsInstances"] else "toBeDeletedTaint"
+    for step in inputs["steps"]:
         now_s = step["atSeconds"]
         targets |= step["targetSizes"]
-        for each in step.get("registerScaleUps", ()):
-            registry.register_scale_up(each["group"], each["delta"], now_s)
-        for each in step.get("registerFailedScaleUps", ()):
-            registry.back_off(each["group"], ScaleUpFailure(code="registered"), now_s)
+        for scale_up in step.get("registerScaleUps", ()):
+            registry.register_scale_up(scale_up["group"], scale_up["delta"], now_s)
+        for scale_up in step.get("registerFailedScaleUps", ()):
+            registry.back_off(scale_up["group"], ScaleUpFailure(code="registered"), now_s)
         groups = [
             ProviderGroup(
-                group=NodeGroup(
-                    name=each["id"], min_size=each["minSize"], max_size=each["maxSize"]
-                ),
-                target=targets[each["id"]],
-                instances=tuple(map(_instance, step["instances"][each["id"]])),
+                group=NodeGroup(name=raw["id"], min_size=raw["minSize"], max_size=raw["maxSize"]),
+                target=targets[raw["id"]],
+                instances=tuple(map(_instance, step["instances"][raw["id"]])),
             )
-            for each in given["nodeGroups"]
+            for raw in inputs["nodeGroups"]
         ]
-        failures = registry.update([_node(each, deleted) for each in step["nodes"]], groups, now_s)
+        failures = registry.update(
+            [_node(node, deleted_key) for node in step["nodes"]], groups, now_s
+        )
         # The recorded provider reverts a whole request, whatever instances exist.
         for failure in failures:
             targets[failure.group] -= failure.count * (failure.reason == "ScaleUpTimedOut")
@@ -79,36 +83,38 @@ def _steps(given: Case) -> Iterator[Case]:
             "clusterHealthy": registry.is_cluster_healthy,
             "upcoming": {name: registry.upcoming(name, now_s) for name in targets},
             "upcomingRegistered": {
-                name: sorted(node.name for node in each.starting)
-                for name, each in states
+                name: sorted(node.name for node in group.starting)
+                for name, group in states
                 if registry.upcoming(name, now_s)
             },
             "nodeGroups": {name: _group(registry, name, targets[name], now_s) for name in targets},
             "unregisteredSinceSeconds": registry.unregistered_since_s,
-            "createdWithErrors": {name: sorted(each.failed) for name, each in states},
-            "events": sorted(f"Warning {each.reason} {each.message}" for each in failures),
+            "createdWithErrors": {name: sorted(group.failed) for name, group in states},
+            "events": sorted(f"Warning {failure.reason} {failure.message}" for failure in failures),
         }
 
 
-def _node(given: Case, deleted: str) -> NodeStatus:
+def _node(raw: Case, deleted_key: str) -> NodeStatus:
     return NodeStatus(
-        name=given["name"],
-        provider_id=given["name"],
-        group=given["group"],
-        created_s=given["createdAtSeconds"],
-        is_ready=given["ready"] == "True",
-        is_deleted=given.get(deleted, False),
-        is_suspended=given.get("suspended", False),
+        name=raw["name"],
+        provider_id=raw["name"],
+        group=raw["group"],
+        created_s=raw["createdAtSeconds"],
+        is_ready=raw["ready"] == "True",
+        is_deleted=raw.get(deleted_key, False),
+        is_suspended=raw.get("suspended", False),
     )
 
 
-def _instance(given: Case) -> Instance:
+def _instance(raw: Case) -> Instance:
     failure = None
-    if code := given.get("errorCode"):
-        is_out = given["errorClass"] == "OutOfResources"
-        failure = ScaleUpFailure(code=code, message=f"message {code}", is_out_of_resources=is_out)
-    state = InstanceState(given.get("state", "Running"))
-    return Instance(id=given["id"], state=state, failure=failure)
+    if code := raw.get("errorCode"):
+        is_exhausted = raw["errorClass"] == "OutOfResources"
+        failure = ScaleUpFailure(
+            code=code, message=f"message {code}", is_out_of_resources=is_exhausted
+        )
+    state = InstanceState(raw.get("state", "Running"))
+    return Instance(id=raw["id"], state=state, failure=failure)
 
 
 def _group(registry: ClusterRegistry, name: str, target: int, now_s: float) -> Case:
@@ -128,5 +134,5 @@ def _group(registry: ClusterRegistry, name: str, target: int, now_s: float) -> C
         "incorrectCurrentSize": size and size.current,
         "incorrectSinceSeconds": size and size.since_s,
         "nodeCounts": {"total": group.registered}
-        | {each: group.counts[each] for each in _RECORDED_STATES},
+        | {state: group.counts[state] for state in _RECORDED_STATES},
     }

@@ -58,7 +58,7 @@ OPTIONS = {
 def _overdraft_upstream(rules: DrainRules, pods: Iterable[Pod]) -> Unremovable | None:
     """Require a disruption of each selecting budget, unless the pod is annotated as safe."""
     for pod in pods:
-        budgets = rules.budgets.selecting(pod)
+        budgets = rules.budgets.matching(pod)
         is_safe = pod.annotations.get(SAFE_TO_EVICT) == "true"
         if not is_safe and any(rules.allowed[budget.key] < 1 for budget in budgets):
             return Unremovable(UnremovableReason.BLOCKED_BY_POD, pod, BlockingReason.BUDGET)
@@ -66,7 +66,7 @@ def _overdraft_upstream(rules: DrainRules, pods: Iterable[Pod]) -> Unremovable |
 
 
 class _UpstreamBudgets(EvictionBudgets):
-    charged = EvictionBudgets.selecting
+    required_budgets = EvictionBudgets.matching
 
 
 BUDGETS = "budgets are applied as the Eviction API applies them"
@@ -85,13 +85,13 @@ STRICTER_RULES = (
 
 def replay_scale_down(case: Case) -> list[str]:
     """Return where our drain checks and planner steps differ from the recorded ones."""
-    given, recorded = case["input"], case["result"]
-    cluster, start_s = _cluster(given), datetime.fromisoformat(given["now"]).timestamp()
+    inputs, recorded = case["input"], case["result"]
+    cluster, start_s = _cluster(inputs), datetime.fromisoformat(inputs["now"]).timestamp()
     options = ScaleDownOptions(
         gpu_label=GPU_LABEL,
         skips_unknown_jobs=False,
-        capacity_min=(("cpu", given["options"].get("minCoresTotal", 0)),),
-        **_options(given["options"]),
+        capacity_min=(("cpu", inputs["options"].get("minCoresTotal", 0)),),
+        **_options(inputs["options"]),
     )
     planner, names = ScaleDownPlanner(options), list(cluster.tables.ledger.names)
     drains = {name: _drain(name, cluster, options, start_s, planner.memory) for name in names}
@@ -99,48 +99,52 @@ def replay_scale_down(case: Case) -> list[str]:
     for step in recorded["steps"]:
         now_s = start_s + step["atSeconds"]
         planner.update(cluster, now_s, names)
-        due, waiting = planner.due(now_s)
+        due, not_deletable = planner.due(now_s)
         checker = EligibilityChecker(cluster, options, now_s)
-        used = {name: checker.utilization(name) for name in step["utilization"]}
-        ours = {
+        utilization = {name: checker.utilization(name) for name in step["utilization"]}
+        actual = {
             "atSeconds": step["atSeconds"],
             "utilization": {
-                name: each and (round(each.fraction, 9), each.resource)
-                for name, each in used.items()
+                name: usage and (round(usage.fraction, 9), usage.resource)
+                for name, usage in utilization.items()
             },
             "unneeded": sorted(planner.unneeded),
-            "unremovable": {name: _reason(each) for name, each in planner.unremovable.items()},
-            "deletableEmpty": [each.node for each in due if not each.pods],
-            "deletableDrain": [each.node for each in due if each.pods],
-            "notDeletable": {name: {"reason": str(reason)} for name, reason in waiting.items()},
+            "unremovable": {
+                name: _reason(unremovable) for name, unremovable in planner.unremovable.items()
+            },
+            "deletableEmpty": [removal.node for removal in due if not removal.pods],
+            "deletableDrain": [removal.node for removal in due if removal.pods],
+            "notDeletable": {
+                name: {"reason": str(reason)} for name, reason in not_deletable.items()
+            },
         }
         busiest = {
-            name: (round(each["utilization"], 9), each["resource"])
-            for name, each in step["utilization"].items()
+            name: (round(usage["utilization"], 9), usage["resource"])
+            for name, usage in step["utilization"].items()
         }
-        differences += _compare(f"{step['atSeconds']}s", {**step, "utilization": busiest}, ours)
+        differences += _compare(f"{step['atSeconds']}s", {**step, "utilization": busiest}, actual)
     return differences
 
 
 def listed_difference(case: Case) -> str | None:
     """Return the intentional difference that explains the whole mismatch, or None."""
     case = deepcopy(case)
-    given, reasons = case["input"], []
+    inputs, reasons = case["input"], []
     capacities: dict[str, Case] = {}
-    for each in given["nodes"]:
-        status = each["node"]["status"]
+    for entry in inputs["nodes"]:
+        status = entry["node"]["status"]
         if not status.get("conditions"):
             status["conditions"] = [{"type": "Ready", "status": "Unknown"}]
             reasons.append("a node without conditions counts as ready")
-        first = capacities.setdefault(each.get("group", ""), status["capacity"])
+        first = capacities.setdefault(entry.get("group", ""), status["capacity"])
         if (
-            each.get("group")
-            and given["options"].get("minCoresTotal")
+            entry.get("group")
+            and inputs["options"].get("minCoresTotal")
             and first != status["capacity"]
         ):
             status["capacity"] = first
             reasons.append(QUOTAS)
-    for pod in (each["pod"] for each in given["pods"]):
+    for pod in (entry["pod"] for entry in inputs["pods"]):
         is_restarted = pod["spec"].get("restartPolicy", "Always") == "Always"
         if is_restarted and pod.get("status", {}).get("phase") == "Succeeded":
             pod["status"]["phase"] = "Running"
@@ -160,26 +164,26 @@ def listed_difference(case: Case) -> str | None:
     return None
 
 
-def _options(given: Case) -> Case:
-    return {ours: given[theirs] for theirs, ours in OPTIONS.items() if theirs in given}
+def _options(raw: Case) -> Case:
+    return {field: raw[key] for key, field in OPTIONS.items() if key in raw}
 
 
-def _cluster(given: Case) -> ScaleDownInput:
-    parts = DecodeCache()
+def _cluster(inputs: Case) -> ScaleDownInput:
+    cache = DecodeCache()
     pods = [
         replace(pod, node_name=node, phase=pod.phase if pod.is_finished else "Running")
-        for each in given["pods"]
+        for entry in inputs["pods"]
         for pod, node in zip(
-            copies_of(each["pod"], range(len(each["on"])), parts), each["on"], strict=True
+            copies_of(entry["pod"], range(len(entry["on"])), cache), entry["on"], strict=True
         )
     ]
-    found = DecodedInput(
-        nodes=tuple(node_of(each["node"], parts) for each in given["nodes"]),
+    decoded = DecodedInput(
+        nodes=tuple(node_of(entry["node"], cache) for entry in inputs["nodes"]),
         # In the recordings, finished pods occupy their nodes too.
         pods=tuple(replace(pod, phase="Running") for pod in pods),
     )
-    state = build_cluster_state(found, policies=PlacementPolicies(device_model="plain"))
-    budgets = msgspec.convert(given["podDisruptionBudgets"], list[PodDisruptionBudget])
+    state = build_cluster_state(decoded, policies=PlacementPolicies(device_model="plain"))
+    budgets = msgspec.convert(inputs["podDisruptionBudgets"], list[PodDisruptionBudget])
     return ScaleDownInput(
         tables=state.tables,
         classifier=state.classifier,
@@ -187,28 +191,28 @@ def _cluster(given: Case) -> ScaleDownInput:
             residents=PodsByNode((state.tables.ledger.rows[pod.node_name], pod) for pod in pods),
             budgets=tuple(map(to_budget, budgets)),
         ),
-        groups={each["id"]: _group(each) for each in given["nodeGroups"]},
+        groups={group["id"]: _group(group) for group in inputs["nodeGroups"]},
         group_of={
-            each["node"]["metadata"]["name"]: each["group"]
-            for each in given["nodes"]
-            if each.get("group")
+            entry["node"]["metadata"]["name"]: entry["group"]
+            for entry in inputs["nodes"]
+            if entry.get("group")
         },
         controllers={
-            (each["kind"], each["namespace"], each["name"]): each.get("replicas", 0)
-            for each in given["controllers"]
+            (owner["kind"], owner["namespace"], owner["name"]): owner.get("replicas", 0)
+            for owner in inputs["controllers"]
         },
     )
 
 
-def _group(given: Case) -> ProviderGroup:
+def _group(raw: Case) -> ProviderGroup:
     group = NodeGroup(
-        name=given["id"],
-        min_size=given["minSize"],
-        max_size=given["maxSize"],
-        is_zero_or_max=given.get("zeroOrMax", False),
+        name=raw["id"],
+        min_size=raw["minSize"],
+        max_size=raw["maxSize"],
+        is_zero_or_max=raw.get("zeroOrMax", False),
     )
     return ProviderGroup(
-        group=group, target=given["targetSize"], options=GroupOptions(**_options(given))
+        group=group, target=raw["targetSize"], options=GroupOptions(**_options(raw))
     )
 
 
@@ -236,16 +240,19 @@ def _drain(
     }
 
 
-def _reason(why: Unremovable) -> Case:
-    found = {"reason": str(why.reason)}
-    if why.pod and why.pod_reason:
-        found |= {"blockingPod": why.pod.name, "blockingPodReason": str(why.pod_reason)}
-    return found
+def _reason(unremovable: Unremovable) -> Case:
+    result = {"reason": str(unremovable.reason)}
+    if unremovable.pod and unremovable.pod_reason:
+        result |= {
+            "blockingPod": unremovable.pod.name,
+            "blockingPodReason": str(unremovable.pod_reason),
+        }
+    return result
 
 
-def _compare(path: str, recorded: object, ours: object) -> Iterator[str]:
-    if isinstance(recorded, dict) and isinstance(ours, dict):
-        for key in ours | recorded:
-            yield from _compare(f"{path}.{key}", recorded.get(key), ours.get(key))
-    elif (recorded or None) != (ours or None):
-        yield f"{path}: recorded {recorded}, ours {ours}"
+def _compare(path: str, recorded: object, actual: object) -> Iterator[str]:
+    if isinstance(recorded, dict) and isinstance(actual, dict):
+        for key in actual | recorded:
+            yield from _compare(f"{path}.{key}", recorded.get(key), actual.get(key))
+    elif (recorded or None) != (actual or None):
+        yield f"{path}: recorded {recorded}, ours {actual}"

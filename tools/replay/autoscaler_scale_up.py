@@ -55,7 +55,7 @@ from tools.replay.autoscaler import Case, FrozenClock, node_of, pending_of, pod_
 
 CORES_MAX: Final = 320_000
 MEMORY_MAX: Final = 6_400_000 << 30
-REMEMBERED_PER_OWNER: Final = 10
+BATCHES_PER_OWNER_MAX: Final = 10
 NOT_READY: Final = Rejection(rule=LIMIT, reasons=("not ready for scale-up",))
 TIED_BY_NAME: Final = "node(s) didn't satisfy plugin(s)"
 UNREADY_MAX: Final = 3
@@ -64,7 +64,7 @@ DELETED_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
 IN_BACKOFF: Final = Rejection(rule=LIMIT, reasons=("in backoff after failed scale-up",))
 
 EXISTING: Final = "existing nodes: upstream counts those that received a pod as new"
-WHOLE: Final = "all-or-nothing groups: upstream balances them with similar groups"
+ALL_OR_NOTHING: Final = "all-or-nothing groups: upstream balances them with similar groups"
 QUOTAS: Final = "quotas: upstream assumes that all nodes of a group are identical"
 
 _ACCELERATOR: Final = "TestGPULabel/accelerator"
@@ -83,31 +83,33 @@ def listed_difference(case: Case) -> str | None:
     nodes that received a pod as new. Its quotas assume that every node of a group is as large as
     the first one it saw.
     """
-    recorded, given = case["result"], case["input"]
-    if _shares_with_whole(recorded, given):
-        return WHOLE
-    if not _differences(recorded, _ScaleUpCase(given, counts_existing=True)):
+    recorded, inputs = case["result"], case["input"]
+    if _balances_all_or_nothing(recorded, inputs):
+        return ALL_OR_NOTHING
+    if not _differences(recorded, _ScaleUpCase(inputs, counts_existing=True)):
         return EXISTING
-    nodes = [node_of(entry["node"], DecodeCache()) for entry in given["nodes"]]
+    nodes = [node_of(entry["node"], DecodeCache()) for entry in inputs["nodes"]]
     first: dict[str, Node] = {}
-    for entry, each in zip(given["nodes"], nodes, strict=True):
-        first.setdefault(entry.get("group", ""), each)
+    for entry, node in zip(inputs["nodes"], nodes, strict=True):
+        first.setdefault(entry.get("group", ""), node)
     first.pop("", None)
-    is_equal = not _differences(recorded, _ScaleUpCase(given, first, counts_existing=True))
+    is_equal = not _differences(recorded, _ScaleUpCase(inputs, first, counts_existing=True))
     return QUOTAS if is_equal else None
 
 
-def _shares_with_whole(recorded: Case, given: Case) -> bool:
-    whole = {each["id"] for each in given["nodeGroups"] if each.get("zeroOrMax")}
-    return any(whole.intersection(each.get("similarGroups", ())) for each in recorded["options"])
+def _balances_all_or_nothing(recorded: Case, inputs: Case) -> bool:
+    atomic = {group["id"] for group in inputs["nodeGroups"] if group.get("zeroOrMax")}
+    return any(
+        atomic.intersection(option.get("similarGroups", ())) for option in recorded["options"]
+    )
 
 
-def _differences(recorded: Case, world: "_ScaleUpCase") -> list[str]:
-    ours = world.shown(decide(world.scene(), world.chain()))
+def _differences(recorded: Case, case: "_ScaleUpCase") -> list[str]:
+    actual = case.to_recorded(decide(case.scale_up_input(), case.expanders()))
     return [
-        f"{name}: recorded {_brief(recorded.get(name))}, ours {_brief(found)}"
-        for name, found in ours.items()
-        if name in recorded and found != recorded[name]
+        f"{name}: recorded {_brief(recorded.get(name))}, ours {_brief(value)}"
+        for name, value in actual.items()
+        if name in recorded and value != recorded[name]
     ]
 
 
@@ -118,16 +120,16 @@ class _FirstNodeQuotaTracker(CapacityTracker):
         super().__init__(quotas)
         self._first = first
 
-    def allowed(self, template: NodeTemplate, wanted: int) -> QuotaAllowance:
-        return super().allowed(self._as_seen(template), wanted)
+    def allowed(self, template: NodeTemplate, requested: int) -> QuotaAllowance:
+        return super().allowed(self._with_first_capacity(template), requested)
 
     def consume(self, template: NodeTemplate, count: int) -> None:
-        super().consume(self._as_seen(template), count)
+        super().consume(self._with_first_capacity(template), count)
 
-    def _as_seen(self, template: NodeTemplate) -> NodeTemplate:
-        seen = self._first.get(template.group.name, template.node)
-        of = structs.replace(template.node, capacity=seen.capacity)
-        return structs.replace(template, node=of)
+    def _with_first_capacity(self, template: NodeTemplate) -> NodeTemplate:
+        first = self._first.get(template.group.name, template.node)
+        node = structs.replace(template.node, capacity=first.capacity)
+        return structs.replace(template, node=node)
 
 
 class _ScaleUpCase:
@@ -135,53 +137,57 @@ class _ScaleUpCase:
 
     def __init__(
         self,
-        given: Case,
+        inputs: Case,
         first: Mapping[str, Node] = MappingProxyType({}),
         *,
         counts_existing: bool = False,
     ) -> None:
         self._counts_existing = counts_existing
-        self.given = given
-        self.options = given["options"]
-        self.parts = DecodeCache()
+        self.inputs = inputs
+        self.options = inputs["options"]
+        self.cache = DecodeCache()
         self.nodes: dict[str, list[Node]] = defaultdict(list)
         self.tracker: CapacityTracker = _FirstNodeQuotaTracker((self._quota(),), first)
-        for entry in given["nodes"]:
-            found = node_of(entry["node"], self.parts)
-            self.nodes[entry.get("group", "")].append(found)
-            self.tracker.count(first.get(entry.get("group", ""), found))
-        self.state = state_of(given, self.parts)
-        self.fleet = self._fleet()
+        for entry in inputs["nodes"]:
+            node = node_of(entry["node"], self.cache)
+            self.nodes[entry.get("group", "")].append(node)
+            self.tracker.count(first.get(entry.get("group", ""), node))
+        self.state = state_of(inputs, self.cache)
+        self.template_inputs = self._template_inputs()
         self.priorities = _priorities(self.options.get("priorities"))
-        self.groups = [self._group(entry) for entry in given["nodeGroups"]]
-        self.sizes = {entry["id"]: entry["targetSize"] for entry in given["nodeGroups"]}
+        self.groups = [self._group(entry) for entry in inputs["nodeGroups"]]
+        self.sizes = {entry["id"]: entry["targetSize"] for entry in inputs["nodeGroups"]}
         self.templates = {group.name: self._template(group) for group in self.groups}
-        self.overlay = Overlay(self.state.picture.ledger)
-        self.starts: dict[str, EstimationContext] = {}
+        self.overlay = Overlay(self.state.snapshot.ledger)
+        self.contexts: dict[str, EstimationContext] = {}
 
     # Engine input
 
-    def scene(self) -> ScaleUpInput:
-        waiting = list(self._batches(pending_of(self.given, self.parts)))
+    def scale_up_input(self) -> ScaleUpInput:
+        pending = list(self._batches(pending_of(self.inputs, self.cache)))
         tables = self.state.tables
-        known = [each for each in self.templates.values() if isinstance(each, NodeTemplate)]
-        found = prepare_estimates(known, tables, self.overlay, [each.pod_class for each in waiting])
-        self.starts = {start.template.group.name: start for start in found}
+        templates = [
+            template for template in self.templates.values() if isinstance(template, NodeTemplate)
+        ]
+        contexts = prepare_estimates(
+            templates, tables, self.overlay, [batch.pod_class for batch in pending]
+        )
+        self.contexts = {context.template.group.name: context for context in contexts}
         return ScaleUpInput(
             candidates=[self._candidate(group) for group in self.groups],
-            waiting=waiting,
+            pending=pending,
             tracker=self.tracker,
             node_count=self._node_count,
             estimator=self.estimate,
-            bounds=self._bounds,
-            manner=ScaleUpOptions(
+            bounds=self._limits,
+            options=ScaleUpOptions(
                 similarity=self._similarity(),
                 is_all_or_nothing=self.options.get("allOrNothing", False),
-                asks_skipped=self.options.get("simulateSkippedNodeGroups", False),
+                checks_skipped=self.options.get("simulateSkippedNodeGroups", False),
             ),
         )
 
-    def chain(self) -> Sequence[Expander]:
+    def expanders(self) -> Sequence[Expander]:
         """Return the expanders, without `random`."""
         prices = PriceModel(
             per_core_hour=self.options["podPricePerCoreHour"],
@@ -198,26 +204,28 @@ class _ScaleUpCase:
         similar: Sequence[CandidateGroup],
     ) -> NodeEstimate:
         """Return how many nodes of the group the pods need."""
-        bounded = build_limiter(
+        limiter = build_limiter(
             candidate,
             similar,
-            bounds=self._bounds,
+            bounds=self._limits,
             node_count=self._node_count,
             clock=FrozenClock(),
         )
-        start = self.starts[candidate.group.name]
+        context = self.contexts[candidate.group.name]
         with self.overlay.trial():
-            found = estimate(batches, start, bounded, fastpath=self.options.get("fastpath", False))
+            result = estimate(
+                batches, context, limiter, fastpath=self.options.get("fastpath", False)
+            )
         if not self._counts_existing:
-            return found
-        return structs.replace(found, nodes=(*found.nodes, *found.elsewhere), elsewhere=())
+            return result
+        return structs.replace(result, nodes=(*result.nodes, *result.on_existing), on_existing=())
 
     @property
     def _node_count(self) -> int:
-        return len(self.given["nodes"])
+        return len(self.inputs["nodes"])
 
     @property
-    def _bounds(self) -> ScaleUpLimits:
+    def _limits(self) -> ScaleUpLimits:
         return ScaleUpLimits(
             nodes_per_step_max=self.options["maxNodesPerScaleUp"],
             nodes_total_max=self.options.get("maxNodesTotal", 0),
@@ -236,35 +244,41 @@ class _ScaleUpCase:
     # Groups and templates
 
     def _group(self, entry: Case) -> NodeGroup:
-        described = entry.get("template")
-        template = node_of(described["node"], self.parts) if described else None
+        raw_template = entry.get("template")
+        template = node_of(raw_template["node"], self.cache) if raw_template else None
         return NodeGroup(
             name=entry["id"],
             min_size=entry["minSize"],
             max_size=entry["maxSize"],
             size=entry["targetSize"],
-            priority=self.priorities.of(entry["id"]),
+            priority=self.priorities.priority_of(entry["id"]),
             template=template,
             is_zero_or_max=entry.get("zeroOrMax", False),
         )
 
     def _template(self, group: NodeGroup) -> NodeTemplate | Rejection:
         """Return the group's template, with the provider's initial pods."""
-        found = build_template(group, self.nodes[group.name], self.fleet)
-        if isinstance(found, Rejection) or found.source is not TemplateSource.INPUT:
-            return found
-        entry = next(each for each in self.given["nodeGroups"] if each["id"] == group.name)
-        own = tuple(pod_of(each, self.parts) for each in entry["template"]["pods"])
+        template = build_template(group, self.nodes[group.name], self.template_inputs)
+        if isinstance(template, Rejection) or template.source is not TemplateSource.INPUT:
+            return template
+        entry = next(raw for raw in self.inputs["nodeGroups"] if raw["id"] == group.name)
+        pods = tuple(pod_of(raw, self.cache) for raw in entry["template"]["pods"])
         return structs.replace(
-            found, pods=(*own, *expected_daemon_pods(self.fleet.daemons, found.node, own))
+            template,
+            pods=(
+                *pods,
+                *expected_daemon_pods(self.template_inputs.daemon_sets, template.node, pods),
+            ),
         )
 
     def _candidate(self, group: NodeGroup) -> CandidateGroup:
         template = self.templates[group.name]
-        start = self.starts.get(group.name)
+        context = self.contexts.get(group.name)
         if isinstance(template, NodeTemplate):
             priced = structs.replace(group, price=self._price(template))
-            template = structs.replace(template, group=priced, inventories=_marked(template.node))
+            template = structs.replace(
+                template, group=priced, inventories=_accelerator_inventories(template.node)
+            )
             group = priced
         else:
             template = NOT_READY
@@ -272,17 +286,17 @@ class _ScaleUpCase:
             group=group,
             size=self.sizes[group.name],
             template=template,
-            verdicts=start.verdicts if start is not None else {},
-            closed=self._closed(group.name),
+            rejections=context.rejections if context is not None else {},
+            blocked_by=self._blocked_by(group.name),
         )
 
     def _price(self, template: NodeTemplate) -> float | None:
         """Return the provider's hourly price for the node's pool label."""
         pool = template.node.labels.get(_POOL)
-        prices = {each["id"]: each.get("pricePerHour") for each in self.given["nodeGroups"]}
+        prices = {group["id"]: group.get("pricePerHour") for group in self.inputs["nodeGroups"]}
         return prices.get(pool or "")
 
-    def _closed(self, name: str) -> Rejection | None:
+    def _blocked_by(self, name: str) -> Rejection | None:
         """Return why the group cannot scale up, assuming no scale-up is in progress."""
         has_failed = name in self.options.get("backedOffNodeGroups", ())
         # A back-off is kept by template, so a group without one cannot be in it.
@@ -291,62 +305,64 @@ class _ScaleUpCase:
         return IN_BACKOFF if has_failed else None
 
     def _is_healthy(self, name: str) -> bool:
-        own, target = self.nodes[name], int(self.sizes[name])
-        if not own:
+        nodes, target = self.nodes[name], int(self.sizes[name])
+        if not nodes:
             return target == 0
-        counted = [each for each in own if all(t.key != DELETED_TAINT for t in each.taints)]
-        missing = target - sum(is_node_ready(each) for each in counted)
+        counted = [node for node in nodes if all(t.key != DELETED_TAINT for t in node.taints)]
+        missing = target - sum(is_node_ready(node) for node in counted)
         return missing <= UNREADY_MAX or missing <= UNREADY_SHARE_MAX * len(counted)
 
-    def _fleet(self) -> TemplateInputs:
-        snapshot = self.state.picture
+    def _template_inputs(self) -> TemplateInputs:
+        snapshot = self.state.snapshot
         residents = snapshot.evictable.residents
         return TemplateInputs(
             registered={},
             pods_on={name: residents.on(row) for name, row in snapshot.ledger.rows.items()},
-            daemons=[_daemon_set(each, self.parts) for each in self.given.get("daemonSets") or ()],
+            daemon_sets=[
+                _daemon_set(raw, self.cache) for raw in self.inputs.get("daemonSets") or ()
+            ],
             profiles=(),
             families=(),
         )
 
     def _batches(self, pods: Iterable[Pod]) -> Iterator[PodBatch]:
         """Group pods as upstream does: by controller, labels and spec."""
-        found: list[list[Pod]] = []
-        remembered: dict[str, list[list[Pod]]] = defaultdict(list)
-        for each in pods:
-            mine = remembered[each.owner.uid] if each.owner and not each.is_daemon else []
-            same = next((item for item in mine if _are_alike(item[0], each)), None)
-            if same is not None:
-                same.append(each)
+        batches: list[list[Pod]] = []
+        by_owner: dict[str, list[list[Pod]]] = defaultdict(list)
+        for pod in pods:
+            candidates = by_owner[pod.owner.uid] if pod.owner and not pod.is_daemon else []
+            match = next((batch for batch in candidates if _are_equivalent(batch[0], pod)), None)
+            if match is not None:
+                match.append(pod)
                 continue
-            found.append([each])
-            if len(mine) < REMEMBERED_PER_OWNER:
-                mine.append(found[-1])
-        for item in found:
-            yield PodBatch(self.state.classifier.classify(item[0]), tuple(item))
+            batches.append([pod])
+            if len(candidates) < BATCHES_PER_OWNER_MAX:
+                candidates.append(batches[-1])
+        for batch in batches:
+            yield PodBatch(self.state.classifier.classify(batch[0]), tuple(batch))
 
     # Comparison
 
-    def shown(self, decision: ScaleUpDecision) -> dict[str, Any]:
+    def to_recorded(self, decision: ScaleUpDecision) -> dict[str, Any]:
         """Return the decision in the form of a recorded result."""
-        after = {growth.name: growth.size_after for growth in decision.growths}
+        after = {scale_up.name: scale_up.size_after for scale_up in decision.scale_ups}
         return {
             "result": "ScaleUpSuccessful" if after else "ScaleUpNoOptionsAvailable",
-            "options": sorted(map(_option, decision.options), key=lambda each: each["group"]),
+            "options": sorted(map(_option, decision.options), key=lambda option: option["group"]),
             "bestOptions": sorted(
                 option.group.name for option in (decision.choice.equal if decision.choice else ())
             ),
             "scaleUps": [
                 {
-                    "group": growth.name,
-                    "currentSize": growth.size_before,
-                    "newSize": growth.size_after,
-                    "maxSize": self._max_size(growth.name),
+                    "group": scale_up.name,
+                    "currentSize": scale_up.size_before,
+                    "newSize": scale_up.size_after,
+                    "maxSize": self._max_size(scale_up.name),
                 }
-                for growth in sorted(decision.growths, key=lambda each: each.name)
+                for scale_up in sorted(decision.scale_ups, key=lambda scale_up: scale_up.name)
             ],
             "sizeIncreaseCalls": sorted(
-                f"{growth.name}:+{growth.count}" for growth in decision.growths
+                f"{scale_up.name}:+{scale_up.count}" for scale_up in decision.scale_ups
             ),
             "podsTriggeredScaleUp": sorted(pod.name for pod in decision.triggered),
             "podsAwaitEvaluation": sorted(pod.name for pod in decision.awaiting),
@@ -354,7 +370,7 @@ class _ScaleUpCase:
             "podEvents": sorted(self._events(decision)),
             "targetSizesAfter": {**self.sizes, **after},
             "templates": {
-                name: _shown_template(template)
+                name: _recorded_template(template)
                 for name, template in self.templates.items()
                 if isinstance(template, NodeTemplate)
             },
@@ -362,15 +378,17 @@ class _ScaleUpCase:
 
     def _events(self, decision: ScaleUpDecision) -> Iterator[str]:
         """Yield pod events with counts, sorted because upstream's order is random."""
-        if decision.growths:
-            grown = sorted(decision.growths, key=lambda growth: growth.name)
-            text = events.triggered_message([(each, self._max_size(each.name)) for each in grown])
+        if decision.scale_ups:
+            scale_ups = sorted(decision.scale_ups, key=lambda scale_up: scale_up.name)
+            text = events.triggered_message([(up, self._max_size(up.name)) for up in scale_ups])
             yield f"{len(decision.triggered)} x Normal {events.TRIGGERED} {text}"
             return
         counts: Counter[str] = Counter()
         for item in decision.remaining:
-            said = (_as_reported(each) for _, each in (*item.rejected, *item.skipped))
-            counts[_in_order(events.not_triggered_message(said))] += len(item.batch.pods)
+            rejections = (
+                _as_reported(rejection) for _, rejection in (*item.rejected, *item.skipped)
+            )
+            counts[_in_order(events.not_triggered_message(rejections))] += len(item.batch.pods)
         for text, count in counts.items():
             yield f"{count} x Normal {events.NOT_TRIGGERED} {text}"
 
@@ -385,14 +403,14 @@ class _FirstRng:
         return 0
 
 
-def _daemon_set(raw: Case, parts: DecodeCache) -> DaemonSet:
+def _daemon_set(raw: Case, cache: DecodeCache) -> DaemonSet:
     data = msgspec.json.encode({"kind": "DaemonSet", **raw})
-    read = msgspec.json.decode(data, type=schema.DaemonSet)
-    return to_daemon_set(read, parts)
+    decoded = msgspec.json.decode(data, type=schema.DaemonSet)
+    return to_daemon_set(decoded, cache)
 
 
-def _are_alike(one: Pod, other: Pod) -> bool:
-    return one.spec == other.spec and one.labels == other.labels
+def _are_equivalent(left: Pod, right: Pod) -> bool:
+    return left.spec == right.spec and left.labels == right.labels
 
 
 def _priorities(text: str | None) -> PriorityRules:
@@ -403,44 +421,44 @@ def _priorities(text: str | None) -> PriorityRules:
         return PriorityRules(())
 
 
-def _marked(of: Node) -> tuple[tuple[str, Inventory], ...]:
+def _accelerator_inventories(node: Node) -> tuple[tuple[str, Inventory], ...]:
     """Return an empty inventory for a node with the accelerator label; pricing needs no more."""
-    if _ACCELERATOR not in of.labels:
+    if _ACCELERATOR not in node.labels:
         return ()
     return ((_ACCELERATOR, Inventory(_ACCELERATOR, ())),)
 
 
 def _option(option: ExpansionOption) -> dict[str, Any]:
-    shown = {
+    entry = {
         "group": option.group.name,
         "nodeCount": option.node_count,
         "pods": sorted(pod.name for pod in option.estimate.placed),
     }
-    return {**shown, "similarGroups": sorted(option.similar)} if option.similar else shown
+    return {**entry, "similarGroups": sorted(option.similar)} if option.similar else entry
 
 
 def _remaining(items: Iterable[UnhelpedBatch]) -> list[dict[str, Any]]:
     merged: dict[str, dict[str, Any]] = {}
     for item in items:
-        shown = {
-            "rejectedGroups": {name: _reasons(each) for name, each in item.rejected},
-            "skippedGroups": {name: _reasons(each) for name, each in item.skipped},
+        rejections = {
+            "rejectedGroups": {name: _reasons(rejection) for name, rejection in item.rejected},
+            "skippedGroups": {name: _reasons(rejection) for name, rejection in item.skipped},
         }
         names = [pod.name for pod in item.batch.pods]
-        merged.setdefault(repr(shown), {"pods": [], **shown})["pods"] += names
-    for each in merged.values():
-        each["pods"].sort()
-    return sorted(merged.values(), key=lambda each: str(each["pods"]))
+        merged.setdefault(repr(rejections), {"pods": [], **rejections})["pods"] += names
+    for entry in merged.values():
+        entry["pods"].sort()
+    return sorted(merged.values(), key=lambda entry: str(entry["pods"]))
 
 
-def _reasons(refusal: Rejection) -> list[str]:
-    return sorted(_as_reported(refusal).reasons)
+def _reasons(rejection: Rejection) -> list[str]:
+    return sorted(_as_reported(rejection).reasons)
 
 
-def _as_reported(refusal: Rejection) -> Rejection:
+def _as_reported(rejection: Rejection) -> Rejection:
     """Drop the reason that upstream omits for a pod pinned to another node by name."""
-    reasons = tuple(each for each in refusal.reasons if not each.startswith(TIED_BY_NAME))
-    return structs.replace(refusal, reasons=reasons)
+    reasons = tuple(reason for reason in rejection.reasons if not reason.startswith(TIED_BY_NAME))
+    return structs.replace(rejection, reasons=reasons)
 
 
 def _in_order(text: str) -> str:
@@ -449,10 +467,10 @@ def _in_order(text: str) -> str:
     return f"{start}{colon}{', '.join(sorted(listed.split(', ')))}"
 
 
-def _shown_template(template: NodeTemplate) -> dict[str, Any]:
+def _recorded_template(template: NodeTemplate) -> dict[str, Any]:
     requested: dict[str, int] = defaultdict(int)
-    for each in template.pods:
-        for name, quantity in bound_amounts(each):
+    for pod in template.pods:
+        for name, quantity in bound_amounts(pod):
             if name != PODS and quantity:
                 requested["cpuMilli" if name == CPU else name] += quantity
     return {

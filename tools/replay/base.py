@@ -32,15 +32,15 @@ _FIELDS = ("value", "milli", "canonical", "format", "as_int64_ok", "as_int64", "
 def replay_quantity(case: Case) -> list[str]:
     expected = case["expect"]
     try:
-        ours = _quantity(case)
+        actual = _quantity(case)
     except MalformedQuantityError as error:
         return _differences({"error": expected.get("error")}, {"error": error.reason}, prefix="")
     if "error" in expected:
-        return [f"error: recorded {expected['error']!r}, ours accepts it as {ours}"]
-    found = _quantity_differences(expected, ours, prefix="")
+        return [f"error: recorded {expected['error']!r}, ours accepts it as {actual}"]
+    differences = _quantity_differences(expected, actual, prefix="")
     if "other" in case:
-        found += _arithmetic_differences(expected, ours, quantity.parse(case["other"]))
-    return found
+        differences += _arithmetic_differences(expected, actual, quantity.parse(case["other"]))
+    return differences
 
 
 def is_listed_difference(case: Case) -> bool:
@@ -50,18 +50,18 @@ def is_listed_difference(case: Case) -> bool:
     quantity that Kubernetes holds as a big decimal.
     """
     try:
-        ours = _quantity(case)
+        actual = _quantity(case)
     except MalformedQuantityError as error:
         return "out of range" in error.reason
-    quantities = {"": ours}
+    quantities = {"": actual}
     if "other" in case:
         other = quantity.parse(case["other"])
-        quantities |= {"sum.": ours.add(other), "difference.": ours.subtract(other)}
+        quantities |= {"sum.": actual.add(other), "difference.": actual.subtract(other)}
     allowed = tuple(
         f"{prefix}{field}: "
-        for prefix, each in quantities.items()
+        for prefix, amount in quantities.items()
         for field, unit in (("value", quantity.NANO), ("milli", quantity.NANO // quantity.MILLI))
-        if _overflows(each, unit) or (each.nano < 0 and each.scale is None)
+        if _overflows(amount, unit) or (amount.nano < 0 and amount.scale is None)
     )
     return all(text.startswith(allowed) for text in replay_quantity(case))
 
@@ -79,16 +79,18 @@ def replay_selector(case: Case) -> list[str]:
 
 
 def replay_toleration(case: Case) -> list[str]:
-    tolerations = [_toleration(each) for each in case["tolerations"]]
-    marks = [Taint(**each) for each in case["taints"]]
-    ours: dict[str, object] = {}
+    tolerations = [_toleration(raw) for raw in case["tolerations"]]
+    node_taints = [Taint(**raw) for raw in case["taints"]]
+    actual: dict[str, object] = {}
     for suffix, numeric in (("", False), ("_numeric", True)):
-        ours[f"tolerates{suffix}"] = [
-            [taints.tolerates(each, mark, numeric=numeric) for mark in marks]
-            for each in tolerations
+        actual[f"tolerates{suffix}"] = [
+            [taints.tolerates(toleration, taint, numeric=numeric) for taint in node_taints]
+            for toleration in tolerations
         ]
-        ours[f"untolerated{suffix}"] = taints.first_untolerated(marks, tolerations, numeric=numeric)
-    return _differences(case["expect"], ours, prefix="")
+        actual[f"untolerated{suffix}"] = taints.first_untolerated(
+            node_taints, tolerations, numeric=numeric
+        )
+    return _differences(case["expect"], actual, prefix="")
 
 
 def _toleration(raw: Case) -> Toleration:
@@ -97,40 +99,44 @@ def _toleration(raw: Case) -> Toleration:
 
 
 def _quantity(case: Case) -> Quantity:
-    read = quantity.from_json_text if case.get("json") else quantity.parse
-    return read(case["text"])
+    parse = quantity.from_json_text if case.get("json") else quantity.parse
+    return parse(case["text"])
 
 
-def _overflows(each: Quantity, unit: int) -> bool:
-    magnitude = -(-abs(each.nano) // unit)
+def _overflows(amount: Quantity, unit: int) -> bool:
+    magnitude = -(-abs(amount.nano) // unit)
     return (
-        not quantity.INT64_MIN <= (magnitude if each.nano > 0 else -magnitude) <= quantity.INT64_MAX
+        not quantity.INT64_MIN
+        <= (magnitude if amount.nano > 0 else -magnitude)
+        <= quantity.INT64_MAX
     )
 
 
-def _quantity_differences(expected: Case, ours: Quantity, *, prefix: str) -> list[str]:
-    integer = ours.as_int64()
-    answers = {
-        "value": ours.value(),
-        "milli": ours.milli(),
-        "canonical": ours.canonical(),
-        "format": str(ours.format) if expected["format"] else "",
+def _quantity_differences(expected: Case, actual: Quantity, *, prefix: str) -> list[str]:
+    integer = actual.as_int64()
+    fields = {
+        "value": actual.value(),
+        "milli": actual.milli(),
+        "canonical": actual.canonical(),
+        "format": str(actual.format) if expected["format"] else "",
         "as_int64_ok": integer is not None,
         "as_int64": integer,
-        "sign": (ours.nano > 0) - (ours.nano < 0),
-        "is_zero": ours.nano == 0,
+        "sign": (actual.nano > 0) - (actual.nano < 0),
+        "is_zero": actual.nano == 0,
     }
     # Without ok, the recorded integer means nothing.
     recorded = {**expected, "as_int64": expected["as_int64"] if expected["as_int64_ok"] else None}
-    return _differences({field: recorded[field] for field in _FIELDS}, answers, prefix=prefix)
+    return _differences({field: recorded[field] for field in _FIELDS}, fields, prefix=prefix)
 
 
-def _arithmetic_differences(expected: Case, ours: Quantity, other: Quantity) -> list[str]:
-    order = quantity.compare(ours, other)
+def _arithmetic_differences(expected: Case, actual: Quantity, other: Quantity) -> list[str]:
+    order = quantity.compare(actual, other)
     return [
         *_differences({"cmp": expected["cmp"]}, {"cmp": order}, prefix=""),
-        *_quantity_differences(expected["sum"], ours.add(other), prefix="sum."),
-        *_quantity_differences(expected["difference"], ours.subtract(other), prefix="difference."),
+        *_quantity_differences(expected["sum"], actual.add(other), prefix="sum."),
+        *_quantity_differences(
+            expected["difference"], actual.subtract(other), prefix="difference."
+        ),
     ]
 
 
@@ -142,48 +148,48 @@ def _object_differences(case: Case) -> list[str]:
         else label_selector(
             raw.get("matchLabels") or {},
             [
-                LabelSelectorRequirement(**_requirement(each))
-                for each in raw.get("matchExpressions") or ()
+                LabelSelectorRequirement(**_requirement(entry))
+                for entry in raw.get("matchExpressions") or ()
             ],
         )
     )
-    found = _label_differences(case, lambda: compile_selector(selector))
+    differences = _label_differences(case, lambda: compile_selector(selector))
     if "formatted" in case["expect"]:
-        ours = {"formatted": format_label_selector(selector)}
-        found += _differences({"formatted": case["expect"]["formatted"]}, ours, prefix="")
-    return found
+        actual = {"formatted": format_label_selector(selector)}
+        differences += _differences({"formatted": case["expect"]["formatted"]}, actual, prefix="")
+    return differences
 
 
-def _label_differences(case: Case, read: Callable[[], Selector]) -> list[str]:
+def _label_differences(case: Case, parse: Callable[[], Selector]) -> list[str]:
     try:
-        selector = read()
+        selector = parse()
     except MalformedSelectorError as error:
         return _differences(case["expect"], {"error": error.reason}, prefix="")
-    ours = {
+    actual = {
         "string": str(selector),
         "empty": selector.is_empty,
         "matches": [selector.matches(labels) for labels in case["labels"]],
     }
     expected = {key: value for key, value in case["expect"].items() if key != "formatted"}
-    return _differences(expected, ours, prefix="")
+    return _differences(expected, actual, prefix="")
 
 
 def _node_differences(case: Case) -> list[str]:
-    terms = [_term(each) for each in case["node_selector"].get("nodeSelectorTerms") or ()]
+    terms = [_term(raw) for raw in case["node_selector"].get("nodeSelectorTerms") or ()]
     error = node_selector_error(terms)
     matches: list[dict[str, object]] = []
     for labels, name in zip(case["labels"], case["names"], strict=True):
         is_match = any_term_matches(terms, labels, name=name)
-        answer: dict[str, object] = {"match": is_match}
+        result: dict[str, object] = {"match": is_match}
         if error is None:
-            answer["strict_match"] = is_match
+            result["strict_match"] = is_match
         elif not is_match:
-            answer["error"] = error
-        matches.append(answer)
-    ours: dict[str, object] = {"matches": matches}
+            result["error"] = error
+        matches.append(result)
+    actual: dict[str, object] = {"matches": matches}
     if error is not None:
-        ours["error"] = error
-    return _differences(case["expect"], ours, prefix="")
+        actual["error"] = error
+    return _differences(case["expect"], actual, prefix="")
 
 
 def _term(raw: Case) -> NodeSelectorTerm:
@@ -194,7 +200,7 @@ def _term(raw: Case) -> NodeSelectorTerm:
 
 
 def _node_requirements(raw: list[Case] | None) -> tuple[NodeSelectorRequirement, ...]:
-    return tuple(NodeSelectorRequirement(**_requirement(each)) for each in raw or ())
+    return tuple(NodeSelectorRequirement(**_requirement(entry)) for entry in raw or ())
 
 
 def _requirement(raw: Case) -> dict[str, Any]:
@@ -202,10 +208,10 @@ def _requirement(raw: Case) -> dict[str, Any]:
 
 
 def _differences(
-    expected: Mapping[str, object], ours: Mapping[str, object], *, prefix: str
+    expected: Mapping[str, object], actual: Mapping[str, object], *, prefix: str
 ) -> list[str]:
     return [
-        f"{prefix}{key}: recorded {expected.get(key)!r}, ours {ours.get(key)!r}"
-        for key in sorted({*expected, *ours})
-        if expected.get(key) != ours.get(key)
+        f"{prefix}{key}: recorded {expected.get(key)!r}, ours {actual.get(key)!r}"
+        for key in sorted({*expected, *actual})
+        if expected.get(key) != actual.get(key)
     ]

@@ -33,11 +33,11 @@ _SOURCE: Final = re.compile(r' in scheme ".*?"')
 
 def replay_configuration(case: Case) -> list[str]:
     """Return where our reading of the document differs from the recorded one."""
-    ours, expected = _answer(case["document"]), case["expect"]
+    actual, expected = _load(case["document"]), case["expect"]
     return [
-        f"{name}: recorded {recorded!r}, ours {ours.get(name)!r}"
-        for name in sorted(expected.keys() | ours.keys())
-        if (recorded := _recorded(name, expected.get(name))) != ours.get(name)
+        f"{name}: recorded {recorded!r}, ours {actual.get(name)!r}"
+        for name in sorted(expected.keys() | actual.keys())
+        if (recorded := _recorded(name, expected.get(name))) != actual.get(name)
     ]
 
 
@@ -54,22 +54,22 @@ def _recorded(name: str, value: Any) -> Any:
             return value
 
 
-def _answer(document: str) -> dict[str, Any]:
+def _load(document: str) -> dict[str, Any]:
     try:
         configuration = from_text(document)
-    except SchedulerConfigError as fault:
-        return {"decode_error": fault.text}
-    answer: dict[str, Any] = {"defaulted": configuration}
-    faults = [fault.text for fault in validate_configuration(configuration)]
-    if faults:
-        joined = faults[0] if len(faults) == 1 else f"[{', '.join(faults)}]"
-        return answer | {"validation_error": joined, "validation_errors": faults}
+    except SchedulerConfigError as error:
+        return {"decode_error": error.text}
+    result: dict[str, Any] = {"defaulted": configuration}
+    errors = [error.text for error in validate_configuration(configuration)]
+    if errors:
+        joined = errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]"
+        return result | {"validation_error": joined, "validation_errors": errors}
     try:
         files = [file for file in _files(configuration) if not Path(file).exists()]
         scheduler = build_scheduler(configuration, CONSTRUCTION_VALIDATORS, missing_files=files)
-    except SchedulerSetupError as fault:
-        return answer | {"build_error": fault.text}
-    return answer | _effective(scheduler)
+    except SchedulerSetupError as error:
+        return result | {"build_error": error.text}
+    return result | _effective(scheduler)
 
 
 def _files(configuration: SchedulerConfiguration) -> Iterator[str]:
@@ -80,16 +80,18 @@ def _files(configuration: SchedulerConfiguration) -> Iterator[str]:
 
 
 def _effective(scheduler: ConfiguredScheduler) -> dict[str, Any]:
-    found: dict[str, Any] = {
+    result: dict[str, Any] = {
         "effective": {profile.name: _points(profile) for profile in scheduler.profiles}
     }
     if scheduler.extenders:
         order = [extender.url_prefix for extender in scheduler.extenders]
-        found["extender_order"] = order
-    return found
+        result["extender_order"] = order
+    return result
 
 
 def _points(profile: EffectiveProfile) -> dict[str, Any]:
-    points: dict[str, Any] = {name: list(each) for name, each in profile.plugins.points.items()}
+    points: dict[str, Any] = {
+        name: list(plugins) for name, plugins in profile.plugins.points.items()
+    }
     weights = [{"name": name, "weight": weight} for name, weight in profile.plugins.weights]
     return points | {"score": weights}

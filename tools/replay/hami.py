@@ -69,20 +69,20 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> S
     report = ScenarioReport()
     steps = scenario.get("steps", ())
     try:
-        world = PlacementReplay(scenario, configs, report, is_strict=is_strict)
-    except KnownDifferenceError as rule:
-        report.skipped[str(rule)] += max(len(steps), 1)
+        replayer = PlacementReplay(scenario, configs, report, is_strict=is_strict)
+    except KnownDifferenceError as error:
+        report.skipped[str(error)] += max(len(steps), 1)
         return report
     for index, step in enumerate(steps):
-        found = world.performed(step)
-        left = len(steps) - index - 1
-        if found:
+        differences = replayer.run_step(step)
+        remaining = len(steps) - index - 1
+        if differences:
             where = f"{scenario['id']} step {index} ({step['do']})"
-            report.differences.extend(f"{where}: {text}" for text in found)
-            report.skipped["after a difference"] += left
+            report.differences.extend(f"{where}: {text}" for text in differences)
+            report.skipped["after a difference"] += remaining
             break
-        if world.is_lost:
-            report.skipped["after a skip"] += left
+        if replayer.has_diverged:
+            report.skipped["after a skip"] += remaining
             break
     return report
 
@@ -94,7 +94,7 @@ def load(path: Path) -> list[Json]:
 
 
 class PlacementReplay:
-    """The state of one scenario. `is_lost` is set when HAMi's state cannot be adopted."""
+    """The state of one scenario. `has_diverged` is set when HAMi's state cannot be adopted."""
 
     def __init__(
         self,
@@ -106,23 +106,31 @@ class PlacementReplay:
     ) -> None:
         self.report = report
         self.scenario = scenario
-        self.is_lost = False
+        self.has_diverged = False
         flags = scenario["flags"]
-        self.kinds = recorded_families(configs[scenario["config"]], flags, is_strict=is_strict)
-        self.families = {kind.family.name: kind.family for kind in self.kinds}
-        self.parts = DecodeCache()
+        self.recorded_families = recorded_families(
+            configs[scenario["config"]], flags, is_strict=is_strict
+        )
+        self.families = {
+            recorded.family.name: recorded.family for recorded in self.recorded_families
+        }
+        self.cache = DecodeCache()
         self.pods: dict[str, Pod] = {}
         self.state = State(self.families, is_strict=is_strict)
         self.service = SimulationChecker(self.families)
         self.compare = Comparison(
-            self.kinds,
+            self.recorded_families,
             self.state,
             report=report,
             hardware=HardwareDifferences(scenario, {}, None),
         )
-        self._is_by_chance = has_random_groups(scenario)
+        self._is_random = has_random_groups(scenario)
         self.nodes = Nodes(
-            self.kinds, self.state, flags=flags, report=report, expect=self.compare.expect
+            self.recorded_families,
+            self.state,
+            flags=flags,
+            report=report,
+            expect=self.compare.expect,
         )
         self._begin()
 
@@ -139,37 +147,37 @@ class PlacementReplay:
 
     # Steps
 
-    def performed(self, step: Json) -> list[str]:
+    def run_step(self, step: Json) -> list[str]:
         """Run a step and return its differences. A skipped step adopts HAMi's result."""
         before = self.report.skipped.copy()
         self._select_rules(step)
-        self.compare.found = []
+        self.compare.differences = []
         try:
-            found = self._perform(step)
-        except KnownDifferenceError as rule:
-            if self.compare.found and not self._is_by_chance:
-                return self.compare.found
-            self.report.skipped = before + Counter([str(rule)])
+            differences = self._perform(step)
+        except KnownDifferenceError as error:
+            if self.compare.differences and not self._is_random:
+                return self.compare.differences
+            self.report.skipped = before + Counter([str(error)])
             self._adopt(step)
             return []
         # A step counts once, under the first rule that applies to it.
         rules = list(self.report.skipped - before)
         self.report.skipped = before + Counter(rules[:1])
-        self.report.equal += not found and not rules
-        return found
+        self.report.equal += not differences and not rules
+        return differences
 
     def _select_rules(self, step: Json) -> None:
-        pod, self.compare.excuse = None, ""
+        pod, self.compare.known_difference = None, ""
         if step["do"] in FILTER_STEPS:
-            pod = (
-                self.pods.get(step["pod"]) if step["do"] == "retry" else self._decoded(step["pod"])
-            )
+            pod = self.pods.get(step["pod"]) if step["do"] == "retry" else self._decode(step["pod"])
         if pod is not None:
-            self.compare.excuse = "terminating" if pod.is_terminating else request_difference(pod)
+            self.compare.known_difference = (
+                "terminating" if pod.is_terminating else request_difference(pod)
+            )
         self.compare.hardware = HardwareDifferences(self.scenario, step, pod)
 
     def _perform(self, step: Json) -> list[str]:
-        performers: dict[str, Callable[[Json, Json], None]] = {
+        handlers: dict[str, Callable[[Json, Json], None]] = {
             "schedule": self._schedule,
             "retry": self._schedule,
             "simulate": self._simulate,
@@ -185,31 +193,31 @@ class PlacementReplay:
             "deleteQuota": self._quota_step,
         }
         outcomes = outcomes_of(step)
-        self.compare.is_any_order = len(outcomes) > 1 and self._is_by_chance
-        answers: list[list[str]] = []
+        self.compare.is_any_order = len(outcomes) > 1 and self._is_random
+        results: list[list[str]] = []
         for outcome in outcomes:
             if outcome["result"] == "panic":
                 raise KnownDifferenceError("crash")
-            if answers and step["do"] == "schedule":
+            if results and step["do"] == "schedule":
                 # Outcomes are alternatives: admission must not see the previous one's quota charge.
-                self.state.untrack(self._decoded(step["pod"]).uid)
-            self.compare.found = []
-            performers[step["do"]](step, outcome)
+                self.state.untrack(self._decode(step["pod"]).uid)
+            self.compare.differences = []
+            handlers[step["do"]](step, outcome)
             if "usage" in outcome:
                 self.compare.usage(outcome["usage"])
                 self.compare.quotas(outcome["quota"])
-            answers.append(self.compare.found)
-        return self._judged(answers)
+            results.append(self.compare.differences)
+        return self._merge_differences(results)
 
-    def _judged(self, answers: list[list[str]]) -> list[str]:
+    def _merge_differences(self, results: list[list[str]]) -> list[str]:
         """Combine the differences from several recorded outcomes.
 
         Each outcome must be possible for us. If HAMi chose randomly between device groups, matching
         one outcome is enough.
         """
-        if self._is_by_chance:
-            return min(answers, key=len)
-        return [difference for answer in answers for difference in answer]
+        if self._is_random:
+            return min(results, key=len)
+        return [difference for result in results for difference in result]
 
     def _schedule(self, step: Json, outcome: Json) -> None:
         pod = self._pod_of(step)
@@ -225,46 +233,50 @@ class PlacementReplay:
 
     def _schedule_pod(self, pod: Pod, step: Json, outcome: Json) -> None:
         self.pods[pod.key] = pod
-        wanted = self.state.live.class_of(pod)
-        if wanted.asks and wanted.refusal is None and outcome["result"] == "passed":
+        pod_class = self.state.live.class_of(pod)
+        if (
+            pod_class.device_requests
+            and pod_class.rejection is None
+            and outcome["result"] == "passed"
+        ):
             raise KnownDifferenceError("spelling")
-        if not wanted.asks and wanted.refusal is None:
+        if not pod_class.device_requests and pod_class.rejection is None:
             self.compare.expect("result", outcome["result"], "passed")
             self.state.track(pod)
             return
         self.state.untrack(pod.uid)
-        if wanted.refusal is not None:
-            self.compare.senseless(wanted.refusal, pod, outcome)
+        if pod_class.rejection is not None:
+            self.compare.invalid_request(pod_class.rejection, pod, outcome)
             return
-        deciding = self._deciding(self.state.tables)
-        answers = deciding.answers(wanted, step["nodes"])
-        if not answers.allocations:
+        checker = self._checker(self.state.tables)
+        placements = checker.place(pod_class, step["nodes"])
+        if not placements.allocations:
             self.compare.expect("result", outcome["result"], "refused")
-            self.compare.failed(answers.failed, outcome.get("failedNodes"))
+            self.compare.failed(placements.failed, outcome.get("failedNodes"))
             return
         self.compare.expect("result", outcome["result"], "placed")
         if outcome["result"] == "placed":
-            scores = deciding.scores(wanted, answers.allocations)
-            self.compare.scores(deciding, scores, outcome)
-            self._compare_placement(pod, answers, step, outcome)
+            scores = checker.scores(pod_class, placements.allocations)
+            self.compare.scores(checker, scores, outcome)
+            self._compare_placement(pod, placements, step, outcome)
 
-    def _deciding(self, tables: ClassTables) -> PlacementChecker:
+    def _checker(self, tables: ClassTables) -> PlacementChecker:
         return PlacementChecker(
             tables, self.families, report=self.report, expect=self.compare.expect
         )
 
     def _compare_placement(
-        self, pod: Pod, answers: NodePlacements, step: Json, outcome: Json
+        self, pod: Pod, placements: NodePlacements, step: Json, outcome: Json
     ) -> None:
         node = outcome["node"]
-        given = answers.allocations.get(node)
-        if given is None:
+        allocations = placements.allocations.get(node)
+        if allocations is None:
             return
-        patch = ReservationPatches(self.families).reserving(pod, node, given, at_s=0)
-        ours = {key: text for key, text in patch.annotations.items() if text}
-        self.compare.annotations(ours, pod, outcome["annotations"])
-        self._store(pod, ours, step, node)
-        self.compare.read_back(pod, given, node)
+        patch = ReservationPatches(self.families).reserve(pod, node, allocations, at_s=0)
+        actual = {key: text for key, text in patch.annotations.items() if text}
+        self.compare.annotations(actual, pod, outcome["annotations"])
+        self._store(pod, actual, step, node)
+        self.compare.read_back(pod, allocations, node)
 
     def _store(self, pod: Pod, written: Mapping[str, str], step: Json, node: str) -> None:
         """Store a pod with its allocation annotations."""
@@ -284,56 +296,56 @@ class PlacementReplay:
             self.compare.expect("webhook", outcome.get("webhook", {}).get("message"), pod.text)
             return
         assert pod is not None
-        wanted = self.state.live.class_of(pod)
-        if wanted.refusal is not None:
-            self.compare.senseless(wanted.refusal, pod, outcome)
-        elif not wanted.asks:
+        pod_class = self.state.live.class_of(pod)
+        if pod_class.rejection is not None:
+            self.compare.invalid_request(pod_class.rejection, pod, outcome)
+        elif not pod_class.device_requests:
             self.compare.expect("result", outcome["result"], "passed")
         else:
-            self._compare_simulated(wanted, step, outcome)
+            self._compare_simulated(pod_class, step, outcome)
             self._compare_service(pod, step, outcome)
 
     def _compare_service(self, pod: Pod, step: Json, outcome: Json) -> None:
         """Also check the simulation service, which ignores quotas and live registrations."""
-        if self.state.ledger.quotas.limited(pod.namespace):
+        if self.state.ledger.quotas.limits_of(pod.namespace):
             self.report.skipped["quota in a simulation"] += 1
             return
-        nodes = [self.nodes.read(node) for node in step["nodes"]]
+        nodes = [self.nodes.decode(node) for node in step["nodes"]]
         failed, malformed = self.service.failed(pod, nodes)
-        told = outcome.get("failedNodes") or {}
+        recorded = outcome.get("failedNodes") or {}
         for name in malformed:
-            self.compare.expect("malformed", told.get(name), NODE_UNREGISTERED)
+            self.compare.expect("malformed", recorded.get(name), NODE_UNREGISTERED)
             failed[name] = (NODE_UNREGISTERED, *failed[name])
         self.compare.failed(failed, outcome.get("failedNodes"))
 
-    def _compare_simulated(self, wanted: PodClass, step: Json, outcome: Json) -> None:
+    def _compare_simulated(self, pod_class: PodClass, step: Json, outcome: Json) -> None:
         templates = State(self.families, is_strict=self.state.is_strict)
         malformed: dict[str, Rejection] = {}
-        for name, kind, answer in self.nodes.templates(step["nodes"]):
-            if isinstance(answer, Inventory):
-                templates.registered.setdefault(name, {})[kind.family.name] = answer
+        for name, recorded, result in self.nodes.templates(step["nodes"]):
+            if isinstance(result, Inventory):
+                templates.registered.setdefault(name, {})[recorded.family.name] = result
             else:
-                malformed[name] = answer
+                malformed[name] = result
         templates.sync_nodes()
         templates.ledger.quotas = self.state.ledger.quotas
-        deciding = self._deciding(templates.tables)
+        checker = self._checker(templates.tables)
         names = [node["metadata"]["name"] for node in step["nodes"]]
-        answers = deciding.answers(wanted, names)
+        placements = checker.place(pod_class, names)
         for name in malformed:
             self.compare.expect(
                 "malformed", (outcome.get("failedNodes") or {}).get(name), NODE_UNREGISTERED
             )
             self.report.skipped["malformed registration"] += 1
-        self.compare.failed(answers.failed, outcome.get("failedNodes"))
-        fits = answers.allocations
+        self.compare.failed(placements.failed, outcome.get("failedNodes"))
+        fits = placements.allocations
         self.compare.expect("result", outcome["result"], "placed" if fits else "refused")
         if outcome["result"] == "placed":
-            scores = deciding.scores(wanted, fits)
+            scores = checker.scores(pod_class, fits)
             best = [name for name, score in scores.items() if score == max(scores.values())]
             self.compare.expect("nodes", set(), set(outcome["nodes"]) - set(best))
 
     def _observe(self, step: Json, outcome: Json) -> None:
-        pod = self._decoded(step["pod"])
+        pod = self._decode(step["pod"])
         self.pods[pod.key] = pod
         if NODE in pod.annotations and pod.is_terminating and not pod.is_finished:
             raise KnownDifferenceError("terminating")
@@ -358,13 +370,13 @@ class PlacementReplay:
 
     def _with_status(self, pod: Pod, step: Json) -> Pod:
         status = step.get("status", {})
-        read = schema_pod({"metadata": {"name": pod.name}, "status": status})
-        news = to_pod(read, self.parts)
+        raw = schema_pod({"metadata": {"name": pod.name}, "status": status})
+        updated = to_pod(raw, self.cache)
         has_init = "initContainerStatuses" in status
         return structs.replace(
             pod,
-            phase=news.phase if "phase" in status else pod.phase,
-            is_init_done=news.is_init_done if has_init else pod.is_init_done,
+            phase=updated.phase if "phase" in status else pod.phase,
+            is_init_done=updated.is_init_done if has_init else pod.is_init_done,
             is_terminating=step.get("terminating", pod.is_terminating),
         )
 
@@ -393,7 +405,7 @@ class PlacementReplay:
     # Adopting HAMi's state
 
     def _adopt(self, step: Json) -> None:
-        """Adopt HAMi's result of a step, or set `is_lost`."""
+        """Adopt HAMi's result of a step, or set `has_diverged`."""
         outcome = step.get("outcome") or step["outcomes"][0]["outcome"]
         if outcome["result"] == "panic":
             return
@@ -401,20 +413,20 @@ class PlacementReplay:
             self._adopt_scheduled(step, outcome)
         elif not outcome.get("tracked", True):
             self.state.untrack(self.pods[_key(step["pod"])].uid)
-        self.is_lost = "usage" in outcome and not self.compare.is_state(outcome)
+        self.has_diverged = "usage" in outcome and not self.compare.matches_state(outcome)
 
     def _adopt_scheduled(self, step: Json, outcome: Json) -> None:
-        pod = self.pods[step["pod"]] if step["do"] == "retry" else self._decoded(step["pod"])
+        pod = self.pods[step["pod"]] if step["do"] == "retry" else self._decode(step["pod"])
         self.state.untrack(pod.uid)
         if outcome["result"] == "denied":
             self.pods.pop(pod.key, None)
             return
-        answer = admit_pod(pod, self.families)
-        pod = pod if isinstance(answer, Rejection) else answer
+        admitted = admit_pod(pod, self.families)
+        pod = pod if isinstance(admitted, Rejection) else admitted
         self.pods[pod.key] = pod
         if outcome["result"] == "placed":
             if any(
-                _is_short(text, pod)
+                _is_unpadded(text, pod)
                 for key, text in outcome["annotations"].items()
                 if is_allocation(key)
             ):
@@ -426,7 +438,7 @@ class PlacementReplay:
     def _pod_of(self, step: Json) -> Pod | Rejection | None:
         if step["do"] == "retry":
             return self.pods.get(step["pod"])
-        pod = self._decoded(step["pod"])
+        pod = self._decode(step["pod"])
         if not step.get("webhook", True):
             return pod
         recorded = (step.get("outcome") or step["outcomes"][0]["outcome"]).get("webhook", {})
@@ -435,15 +447,15 @@ class PlacementReplay:
             raise KnownDifferenceError("admission")
         if "already has different scheduler" in message:
             return pod
-        answer = admit_pod(pod, self.families)
-        if isinstance(answer, Rejection):
-            return answer
+        admitted = admit_pod(pod, self.families)
+        if isinstance(admitted, Rejection):
+            return admitted
         if recorded.get("allowed"):
-            self.compare.admission(pod, answer.spec, recorded)
-        return quota_denial(answer, self.families, quotas=self.state.ledger.quotas) or answer
+            self.compare.admission(pod, admitted.spec, recorded)
+        return quota_denial(admitted, self.families, quotas=self.state.ledger.quotas) or admitted
 
-    def _decoded(self, pod: Json) -> Pod:
-        return to_pod(schema_pod(pod), self.parts)
+    def _decode(self, pod: Json) -> Pod:
+        return to_pod(schema_pod(pod), self.cache)
 
 
 def _key(pod: Any) -> str:
@@ -453,7 +465,7 @@ def _key(pod: Any) -> str:
     return f"{pod['metadata'].get('namespace') or 'default'}/{pod['metadata']['name']}"
 
 
-def _is_short(text: str | None, pod: Pod) -> bool:
+def _is_unpadded(text: str | None, pod: Pod) -> bool:
     """Return whether a written allocation lacks the entries of some containers."""
     count = len(pod.spec.init_containers) + len(pod.spec.containers)
     return text is not None and text.count(";") < count

@@ -16,10 +16,10 @@ from tools.replay.hami_defects import HardwareDifferences
 from tools.replay.hami_families import Json, RecordedFamily
 from tools.replay.hami_format import (
     comparable,
+    format_scores,
     is_allocation,
     nano,
     sorted_shares,
-    texts,
     unpadded,
     usage_of,
     without_profiles,
@@ -30,107 +30,108 @@ from tools.replay.hami_state import State
 
 
 class Comparison:
-    """Collects the current step's differences in `found`.
+    """Collects the current step's `differences`.
 
     `is_any_order`: device order was random.
-    `excuse`: the known difference that covers the current step.
-    `hardware`: those that cover only some of its values.
+    `known_difference`: the rule that covers the whole step.
+    `hardware`: the rules that cover only some of its values.
     """
 
     def __init__(
         self,
-        kinds: Sequence[RecordedFamily],
+        families: Sequence[RecordedFamily],
         state: State,
         *,
         report: ScenarioReport,
         hardware: HardwareDifferences,
     ) -> None:
-        self.found: list[str] = []
+        self.differences: list[str] = []
         self.is_any_order = False
         self.report = report
-        self.kinds = kinds
+        self.families = families
         self.state = state
-        self.excuse = ""
+        self.known_difference = ""
         self.hardware = hardware
 
-    def expect(self, what: str, recorded: object, ours: object) -> None:
+    def expect(self, field: str, recorded: object, actual: object) -> None:
         """Record a difference if the values are unequal."""
-        if recorded == ours:
+        if recorded == actual:
             return
-        if rule := self.excuse or self.hardware.explain(what, recorded, ours):
+        if rule := self.known_difference or self.hardware.explain(field, recorded, actual):
             raise KnownDifferenceError(rule)
-        self.found.append(f"{what}: recorded {recorded!r}, ours {ours!r}")
+        self.differences.append(f"{field}: recorded {recorded!r}, ours {actual!r}")
 
     def admission(self, pod: Pod, spec: PodSpec, recorded: Json) -> None:
         """Compare each container's resources after admission."""
         changed = recorded.get("containers", {})
-        given = {each.name: each for each in (*pod.spec.init_containers, *pod.spec.containers)}
+        originals = {
+            container.name: container
+            for container in (*pod.spec.init_containers, *pod.spec.containers)
+        }
         for container in (*spec.init_containers, *spec.containers):
-            told, kept = changed.get(container.name, {}), given[container.name]
-            limits = _amounts(told.get("limits"), kept.limits)
-            requests = _amounts(told.get("requests"), kept.requests)
-            ours = nano(dict(container.limits))
-            self.expect(f"limits of {container.name}", limits, ours)
+            change, original = changed.get(container.name, {}), originals[container.name]
+            limits = _amounts(change.get("limits"), original.limits)
+            requests = _amounts(change.get("requests"), original.requests)
+            actual = nano(dict(container.limits))
+            self.expect(f"limits of {container.name}", limits, actual)
             # The API server accepts a device's request only if it equals the limit.
             self.expect(
                 f"requests of {container.name}",
                 requests | limits,
-                nano(dict(container.requests)) | ours,
+                nano(dict(container.requests)) | actual,
             )
 
-    def senseless(self, refusal: Rejection, pod: Pod, outcome: Json) -> None:
+    def invalid_request(self, rejection: Rejection, pod: Pod, outcome: Json) -> None:
         """Compare a pod with an invalid request; HAMi accepts most of them."""
         if outcome["result"] == "error":
-            ours = f"calcScore failed {refusal.text} for pod {pod.name}"
-            self.expect("error", outcome["error"], ours)
+            actual = f"calcScore failed {rejection.text} for pod {pod.name}"
+            self.expect("error", outcome["error"], actual)
             return
         if outcome["result"] == "placed":
             raise KnownDifferenceError("senseless quantity")
         self.report.skipped["senseless quantity"] += 1
 
-    def failed(self, ours: Mapping[str, tuple[str, ...]], recorded: Json | None) -> None:
+    def failed(self, actual: Mapping[str, tuple[str, ...]], recorded: Json | None) -> None:
         """Compare rejection reasons. With several families, any may be reported first."""
-        told = recorded or {}
+        expected = recorded or {}
         failed = {
-            name: told[name] if told.get(name) in reasons else reasons[0]
-            for name, reasons in ours.items()
+            name: expected[name] if expected.get(name) in reasons else reasons[0]
+            for name, reasons in actual.items()
         }
         # HAMi knows the node through another family and reports too few devices.
-        for name in failed.keys() & told.keys():
+        for name in failed.keys() & expected.keys():
             is_known = name in self.state.registered
-            if is_known and told[name] == TOO_FEW and NODE_UNREGISTERED in ours[name]:
+            if is_known and expected[name] == TOO_FEW and NODE_UNREGISTERED in actual[name]:
                 failed[name] = TOO_FEW
                 self.report.skipped["registered by others"] += 1
-        self.expect("failedNodes", told, failed)
+        self.expect("failedNodes", expected, failed)
 
-    def scores(
-        self, deciding: PlacementChecker, scores: Mapping[str, float], outcome: Json
-    ) -> None:
+    def scores(self, checker: PlacementChecker, scores: Mapping[str, float], outcome: Json) -> None:
         """Compare the scores of the nodes that fit, and which of them is chosen."""
         recorded = {name: text.lstrip("-") for name, text in outcome["scores"].items()}
         node, best = outcome["node"], max(scores.values())
-        is_shared = any(deciding.families_on(name) > 1 for name in scores)
-        if is_shared and recorded != texts(scores):
+        is_shared = any(checker.families_on(name) > 1 for name in scores)
+        if is_shared and recorded != format_scores(scores):
             raise KnownDifferenceError("several families on a node")
-        self.expect("scores", recorded, texts(scores))
+        self.expect("scores", recorded, format_scores(scores))
         self.expect("node", node, node if scores.get(node) == best else sorted(scores))
 
-    def annotations(self, ours: Mapping[str, str], pod: Pod, recorded: Json) -> None:
+    def annotations(self, actual: Mapping[str, str], pod: Pod, recorded: Json) -> None:
         """Compare the annotations of a placed pod."""
         is_padded = True
-        for key in sorted(filter(is_allocation, ours)):
-            theirs, text = self._ordered(recorded.get(key, "")), self._ordered(ours[key])
-            if theirs == text:
+        for key in sorted(filter(is_allocation, actual)):
+            expected, text = self._ordered(recorded.get(key, "")), self._ordered(actual[key])
+            if expected == text:
                 continue
-            self.expect(key, theirs, unpadded(text))
+            self.expect(key, expected, unpadded(text))
             is_padded = False
         if not is_padded:
             self.report.skipped["padding"] += 1
             self.state.unpadded.add(pod.uid)
             return
         forms = (
-            comparable(each, self.kinds, is_any_order=self.is_any_order)
-            for each in (recorded, ours)
+            comparable(annotations, self.families, is_any_order=self.is_any_order)
+            for annotations in (recorded, actual)
         )
         self.expect("annotations", *forms)
 
@@ -140,42 +141,44 @@ class Comparison:
             return text
         return ";".join(":".join(sorted(segment.split(":"))) for segment in text.split(";"))
 
-    def read_back(self, pod: Pod, given: tuple[Allocation, ...], node: str) -> None:
+    def read_back(self, pod: Pod, allocations: tuple[Allocation, ...], node: str) -> None:
         """Compare the usage charged to a pod with its allocation."""
-        if pod.is_init_done or (self.state.reads_short and pod.uid in self.state.unpadded):
+        if pod.is_init_done or (self.state.reads_unpadded and pod.uid in self.state.unpadded):
             return
-        held = dict(self.state.ledger.holdings[pod.uid].shares)
-        for each in given:
-            inventory = self.state.registered[node][each.family]
-            shares = self.state.families[each.family].shares(each, inventory)
-            self.expect("shares read back", sorted_shares(shares), sorted_shares(held[each.family]))
+        charged = dict(self.state.ledger.holdings[pod.uid].shares)
+        for allocation in allocations:
+            inventory = self.state.registered[node][allocation.family]
+            shares = self.state.families[allocation.family].shares(allocation, inventory)
+            self.expect(
+                "shares read back", sorted_shares(shares), sorted_shares(charged[allocation.family])
+            )
 
     def usage(self, recorded: Json) -> None:
         """Compare the use of every card."""
         self.state.ledger.check()
-        expected, ours = without_profiles(recorded), usage_of(self.state.ledger)
-        if expected != ours and not self.state.reads_short:
-            self.state.reread(reads_short=True)
+        expected, actual = without_profiles(recorded), usage_of(self.state.ledger)
+        if expected != actual and not self.state.reads_unpadded:
+            self.state.reread(reads_unpadded=True)
             if usage_of(self.state.ledger) == expected:
                 raise KnownDifferenceError("padding")
-            self.state.reread(reads_short=False)
-        self.expect("usage", expected, ours)
+            self.state.reread(reads_unpadded=False)
+        self.expect("usage", expected, actual)
 
     def quotas(self, recorded: Json) -> None:
         """Compare what namespaces use of their quotas."""
-        ours = self.state.limits.recorded_form(self.state.ledger.quotas)
-        self.expect("quota", self.state.limits.known(recorded), ours)
+        actual = self.state.limits.recorded_form(self.state.ledger.quotas)
+        self.expect("quota", self.state.limits.supported_only(recorded), actual)
 
-    def is_state(self, recorded: Json) -> bool:
+    def matches_state(self, recorded: Json) -> bool:
         """Return whether usage matches, falling back to HAMi's reading of unpadded lists."""
         expected = without_profiles(recorded["usage"])
         if usage_of(self.state.ledger) != expected:
-            self.state.reread(reads_short=True)
+            self.state.reread(reads_unpadded=True)
         used = self.state.limits.recorded_form(self.state.ledger.quotas)
-        is_charged = used == self.state.limits.known(recorded["quota"])
+        is_charged = used == self.state.limits.supported_only(recorded["quota"])
         return is_charged and usage_of(self.state.ledger) == expected
 
 
-def _amounts(changed: Mapping[str, str] | None, kept: Resources) -> dict[str, int]:
+def _amounts(changed: Mapping[str, str] | None, original: Resources) -> dict[str, int]:
     """Return amounts as the webhook left them."""
-    return nano(dict(kept) if changed is None else {k: parse(v) for k, v in changed.items()})
+    return nano(dict(original) if changed is None else {k: parse(v) for k, v in changed.items()})

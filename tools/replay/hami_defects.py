@@ -34,7 +34,7 @@ def allowing_defects(
     strict = replay(is_strict=True)
     if not report.differences and strict.equal <= report.equal:
         return report
-    strict.unlike += report.unlike
+    strict.table_mismatches += report.table_mismatches
     if strict.equal > report.equal:
         strict.equal -= 1
         strict.skipped[defect] += 1
@@ -50,13 +50,15 @@ class HardwareDifferences:
     def __init__(self, scenario: Json, step: Json, pod: Pod | None) -> None:
         self._scenario, self._step, self._pod = scenario, step, pod
         containers = pod.spec.init_containers + pod.spec.containers if pod else ()
-        self._requests = [pair for each in containers for pair in each.limits + each.requests]
+        self._requests = [
+            pair for container in containers for pair in container.limits + container.requests
+        ]
 
-    def explain(self, what: str, recorded: Any, ours: Any) -> str:
+    def explain(self, field: str, recorded: Any, actual: Any) -> str:
         """Return the rule that explains two different values, or an empty string."""
-        if what.startswith(("registration of ", "devices of ")):
+        if field.startswith(("registration of ", "devices of ")):
             cores = self._neuron_cores()
-            is_neuron = "AWSNeuron" in f"{recorded}{ours}"
+            is_neuron = "AWSNeuron" in f"{recorded}{actual}"
             return (
                 "NeuronCores"
                 if is_neuron and len(set(cores.values())) + self._is_resized() > 1
@@ -64,39 +66,40 @@ class HardwareDifferences:
             )
         if self._pod is None:
             return ""
-        if what == "webhook":
+        if field == "webhook":
             # With one core per device, HAMi counts requests in another unit.
             is_other_unit = self._requested(_NEURON) and 1 in self._neuron_cores().values()
             return "NeuronCores" if is_other_unit else ""
         for rule, nodes in self._affected_nodes(self._pod):
-            if self._is_confined(nodes & self._candidates(), what, recorded, ours):
+            if self._is_confined(nodes & self._candidates(), field, recorded, actual):
                 return rule
         return ""
 
-    def _is_confined(self, nodes: set[str], what: str, recorded: Any, ours: Any) -> bool:
+    def _is_confined(self, nodes: set[str], field: str, recorded: Any, actual: Any) -> bool:
         """Return whether another placement on `nodes` alone can cause the difference."""
-        if what in {"scores", "failedNodes"}:
-            return {name for name, _ in recorded.items() ^ ours.items()} <= nodes
-        chosen = {each.get("node") for each in outcomes_of(self._step)} - {None}
-        is_allocation = what == "annotations" or what.endswith(("-allocated", "-to-allocate"))
-        if chosen and (is_allocation or (what, ours) == ("result", "refused")):
+        if field in {"scores", "failedNodes"}:
+            return {name for name, _ in recorded.items() ^ actual.items()} <= nodes
+        chosen = {outcome.get("node") for outcome in outcomes_of(self._step)} - {None}
+        is_allocation = field == "annotations" or field.endswith(("-allocated", "-to-allocate"))
+        if chosen and (is_allocation or (field, actual) == ("result", "refused")):
             return bool(chosen & nodes)
-        if what == "result":
-            return bool(nodes) and {recorded, ours} == {"placed", "refused"}
-        return bool(nodes) and what in {"node", "nodes", "events"}
+        if field == "result":
+            return bool(nodes) and {recorded, actual} == {"placed", "refused"}
+        return bool(nodes) and field in {"node", "nodes", "events"}
 
     def _affected_nodes(self, pod: Pod) -> Iterator[tuple[str, set[str]]]:
         if self._requested("kunlunxin.com/"):
             devices = self._kunlunxin_devices()
             templates = self._candidates() if self._step["do"] == "simulate" else set()
-            wide = {name for name, _, each in devices if len(each) > _BOARD}
+            wide = {name for name, _, cards in devices if len(cards) > _BOARD}
             yield "Kunlunxin boards", wide and wide | templates
             yield (
                 "vXPU slots",
                 {
                     name
-                    for name, word, each in devices
-                    if word == "XPU" and any(device["count"] < _XPU_SHARES for device in each)
+                    for name, device_type, cards in devices
+                    if device_type == "XPU"
+                    and any(device["count"] < _XPU_SHARES for device in cards)
                 },
             )
         if amounts := self._requested(_NEURON):
@@ -117,23 +120,23 @@ class HardwareDifferences:
 
     def _candidates(self) -> set[str]:
         nodes = self._step.get("nodes") or ()
-        return {each if isinstance(each, str) else each["metadata"]["name"] for each in nodes}
+        return {node if isinstance(node, str) else node["metadata"]["name"] for node in nodes}
 
     def _steps_so_far(self) -> list[Json]:
         if not self._step:
             return []
         return [
-            *takewhile(lambda each: each is not self._step, self._scenario["steps"]),
+            *takewhile(lambda step: step is not self._step, self._scenario["steps"]),
             self._step,
         ]
 
     def _kunlunxin_devices(self) -> list[tuple[str, str, list[Json]]]:
-        later = (each for step in self._steps_so_far() for each in outcomes_of(step))
+        later = (outcome for step in self._steps_so_far() for outcome in outcomes_of(step))
         return [
-            (name, word, node.get(word, []))
+            (name, device_type, node.get(device_type, []))
             for outcome in (self._scenario["registered"], *later)
             for name, node in outcome.get("devices", {}).items()
-            for word in ("kunlun", "XPU")
+            for device_type in ("kunlun", "XPU")
         ]
 
     def _is_resized(self) -> bool:
@@ -143,7 +146,7 @@ class HardwareDifferences:
     def _neuron_cores(self) -> dict[str, int]:
         """Return the cores per device of each Neuron node and template."""
         added = [step["node"] for step in self._steps_so_far() if step["do"] == "addNode"]
-        templates = [each for each in self._step.get("nodes") or () if not isinstance(each, str)]
+        templates = [node for node in self._step.get("nodes") or () if not isinstance(node, str)]
         return {
             node["metadata"]["name"]: cores
             for node in (*self._scenario["nodes"], *added, *templates)
@@ -153,7 +156,7 @@ class HardwareDifferences:
 
 def outcomes_of(step: Json) -> list[Json]:
     """Return the outcomes that HAMi produced for a step in repeated runs."""
-    return [each["outcome"] for each in step.get("outcomes", ())] or [step["outcome"]]
+    return [entry["outcome"] for entry in step.get("outcomes", ())] or [step["outcome"]]
 
 
 def request_difference(pod: Pod) -> str:
@@ -169,7 +172,7 @@ def request_difference(pod: Pod) -> str:
 
 def _cores_per_device(node: Json) -> int | None:
     capacity = node.get("status", {}).get("capacity", {})
-    devices, cores = (parse(capacity.get(_NEURON + each, "0")).value() for each in ("", "core"))
+    devices, cores = (parse(capacity.get(_NEURON + suffix, "0")).value() for suffix in ("", "core"))
     return cores // devices if devices else None
 
 

@@ -22,14 +22,14 @@ class RecordedFamily(msgspec.Struct, frozen=True, kw_only=True):
     - `registers`: registration annotation and count resource by HAMi device type, in HAMi's order.
     - `handshakes`: the plugin's handshake annotations.
     - `is_reread_on_report`: whether a handshake makes HAMi read the node again.
-    - `at_once`: the node annotation that takes effect immediately.
+    - `immediate_annotation`: the node annotation that takes effect immediately.
     """
 
     family: DeviceFamily
     registers: Mapping[str, tuple[str, str]]
     handshakes: tuple[str, ...]
     is_reread_on_report: bool
-    at_once: str
+    immediate_annotation: str
 
 
 def recorded_families(
@@ -63,10 +63,12 @@ def _describe(family: DeviceFamily) -> RecordedFamily:
     registrations = family.registrations()
     return RecordedFamily(
         family=family,
-        registers={each.word: (each.source, each.count) for each in registrations},
-        handshakes=tuple(each.handshake for each in registrations),
+        registers={entry.common_word: (entry.source, entry.count) for entry in registrations},
+        handshakes=tuple(entry.handshake for entry in registrations),
         is_reread_on_report=family.name != "NVIDIA",
-        at_once={"NVIDIA": keys.DEVICE_CORDON, "Ascend": SOFT_SPLIT}.get(family.name, ""),
+        immediate_annotation={"NVIDIA": keys.DEVICE_CORDON, "Ascend": SOFT_SPLIT}.get(
+            family.name, ""
+        ),
     )
 
 

@@ -20,14 +20,16 @@ def schema_pod(pod: Json) -> schema.Pod:
     return msgspec.json.decode(json.dumps({"kind": "Pod", **pod}), type=schema.Pod)
 
 
-def fingerprint(node: Json, kind: RecordedFamily) -> object:
+def fingerprint(node: Json, recorded: RecordedFamily) -> object:
     """Return what makes HAMi read a node's registration again."""
     annotations = node["metadata"].get("annotations", {})
     allocatable = node["status"].get("allocatable", {})
-    if not any(kind.handshakes):
-        keys = [key for each in kind.family.registrations() for key in each.annotations]
+    if not any(recorded.handshakes):
+        keys = [key for entry in recorded.family.registrations() for key in entry.annotations]
         return [annotations.get(key) for key in keys]
-    return [(annotations.get(key), allocatable.get(name)) for key, name in kind.registers.values()]
+    return [
+        (annotations.get(key), allocatable.get(name)) for key, name in recorded.registers.values()
+    ]
 
 
 def recorded_form(inventory: Inventory) -> list[dict[str, Any]]:
@@ -37,13 +39,13 @@ def recorded_form(inventory: Inventory) -> list[dict[str, Any]]:
     return [_recorded_device(structs.replace(device, **derived)) for device in inventory.devices]
 
 
-def recorded_devices(held: Json, kind: RecordedFamily) -> list[dict[str, Any]]:
+def recorded_devices(by_type: Json, recorded: RecordedFamily) -> list[dict[str, Any]]:
     """Return a family's recorded devices. Custom info other than Ascend's shows in placements only."""
-    ignored = "" if kind.family.name == "Ascend" else "custominfo"
+    ignored = "" if recorded.family.name == "Ascend" else "custominfo"
     return [
         {key: value for key, value in device.items() if key != ignored}
-        for word in kind.registers
-        for device in held.get(word, ())
+        for device_type in recorded.registers
+        for device in by_type.get(device_type, ())
     ]
 
 
@@ -53,14 +55,14 @@ def is_allocation(key: str) -> bool:
 
 
 def comparable(
-    annotations: Mapping[str, str | None], kinds: Sequence[RecordedFamily], *, is_any_order: bool
+    annotations: Mapping[str, str | None], families: Sequence[RecordedFamily], *, is_any_order: bool
 ) -> dict[str, object]:
     """Mask times, parse JSON, and drop padding along with the families that have only padding."""
     forms = {key: _comparable(key, text, is_any_order) for key, text in annotations.items() if text}
-    for kind in kinds:
-        own = kind.family.written_annotations() & forms.keys()
-        if not any(forms[key] for key in own if is_allocation(key)):
-            forms |= dict.fromkeys(own)
+    for recorded in families:
+        written = recorded.family.written_annotations() & forms.keys()
+        if not any(forms[key] for key in written if is_allocation(key)):
+            forms |= dict.fromkeys(written)
     return {key: form for key, form in forms.items() if form}
 
 
@@ -124,13 +126,13 @@ def usage_of(ledger: Ledger) -> dict[str, dict[str, dict[str, Any]]]:
 def card_usage(view: DeviceView) -> dict[str, dict[str, Any]]:
     """Return the use of one node's cards in the recorded form."""
     cards: dict[str, dict[str, Any]] = {}
-    for device, use in zip(view.inventory.devices, view.uses, strict=True):
+    for device, usage in zip(view.inventory.devices, view.usages, strict=True):
         card: dict[str, Any] = {}
-        if use.slots or use.memory_mib or use.cores:
-            card = {"used": use.slots, "mem": use.memory_mib, "cores": use.cores}
-        if use.occupied:
-            card["mig"] = sorted(f"{place.start}+{place.size}" for place in use.occupied)
-        if use.opaque or not device.is_healthy:
+        if usage.slots or usage.memory_mib or usage.cores:
+            card = {"used": usage.slots, "mem": usage.memory_mib, "cores": usage.cores}
+        if usage.occupied:
+            card["mig"] = sorted(f"{place.start}+{place.size}" for place in usage.occupied)
+        if usage.opaque or not device.is_healthy:
             card["health"] = False
         if card:
             cards[device.id] = card
@@ -166,7 +168,7 @@ def nano(quantities: Mapping[str, Quantity]) -> dict[str, int]:
     return {name: quantity.nano for name, quantity in quantities.items()}
 
 
-def texts(scores: Mapping[str, float]) -> dict[str, str]:
+def format_scores(scores: Mapping[str, float]) -> dict[str, str]:
     """Format scores as HAMi does, without the sign that encodes the policy."""
     return {name: f"{abs(score):.2f}" for name, score in scores.items()}
 

@@ -123,25 +123,25 @@ def _replay(scenario: Json, configs: Mapping[str, str], *, is_strict: bool) -> S
     if registered.get("result") == "panic":
         report.skipped["crash"] += 1
         return report
-    world = SchedulerReplay(scenario, configs, is_strict=is_strict)
+    replayer = SchedulerReplay(scenario, configs, is_strict=is_strict)
     for index, step in enumerate(scenario["steps"]):
         if step["do"] == "simulate":
             report.skipped["simulation"] += 1
             continue
-        left = len(scenario["steps"]) - index - 1
+        remaining = len(scenario["steps"]) - index - 1
         try:
-            found = world.perform(step)
-        except _MismatchError as fault:
-            found = [str(fault)]
-        except KnownDifferenceError as rule:
-            report.skipped[str(rule)] += 1
-            if world.adopt(step):
+            differences = replayer.perform(step)
+        except _MismatchError as error:
+            differences = [str(error)]
+        except KnownDifferenceError as known:
+            report.skipped[str(known)] += 1
+            if replayer.adopt(step):
                 continue
-            report.skipped["after a skip"] += left
+            report.skipped["after a skip"] += remaining
             return report
-        if found:
-            report.differences += [f"step {index} ({step['do']}): {text}" for text in found]
-            report.skipped["after a difference"] += left
+        if differences:
+            report.differences += [f"step {index} ({step['do']}): {text}" for text in differences]
+            report.skipped["after a difference"] += remaining
             return report
         report.equal += 1
     return report
@@ -155,14 +155,16 @@ class SchedulerReplay:
     ) -> None:
         flags = scenario["flags"]
         self.scenario = scenario
-        self.kinds = recorded_families(configs[scenario["config"]], flags, is_strict=is_strict)
-        self.families = {kind.family.name: kind.family for kind in self.kinds}
-        self.parts = DecodeCache()
+        self.recorded_families = recorded_families(
+            configs[scenario["config"]], flags, is_strict=is_strict
+        )
+        self.families = {entry.family.name: entry.family for entry in self.recorded_families}
+        self.cache = DecodeCache()
         self.nodes: dict[str, dict[str, Any]] = {}
         self.versions: Counter[str] = Counter()
         self.pods: dict[str, Pod] = {}
         self.events: list[str] = []
-        self.answers: dict[str, str] = {}
+        self.bind_errors: dict[str, str] = {}
         self.written: dict[str, str | None] = {}
         self.limits = QuotaLimits(self.families.values())
         self.has_cordoned = self.is_any_order = False
@@ -179,19 +181,22 @@ class SchedulerReplay:
         for quota in scenario["quotas"]:
             self._set_quota(quota)
         for node in scenario["nodes"]:
-            self._see_node(json.loads(json.dumps(node)))
+            self._store_node(json.loads(json.dumps(node)))
 
     def perform(self, step: Json) -> list[str]:
         """Run a step and return its differences."""
         self.events.clear()
-        self.has_cordoned |= any(kind.at_once in step.get("annotations", {}) for kind in self.kinds)
+        self.has_cordoned |= any(
+            entry.immediate_annotation in step.get("annotations", {})
+            for entry in self.recorded_families
+        )
         self.written = {}
         outcomes = outcomes_of(step)
         self.is_any_order = has_random_groups(self.scenario) and len(outcomes) > 1
-        if any(each["result"] == "panic" for each in outcomes):
+        if any(outcome["result"] == "panic" for outcome in outcomes):
             raise KnownDifferenceError("crash")
         try:
-            done = self._done(step)
+            result = self._dispatch(step)
         except _MismatchError as error:
             hardware = HardwareDifferences(self.scenario, step, self._filtered_pod(step))
             if str(error).startswith("webhook") and (
@@ -199,63 +204,70 @@ class SchedulerReplay:
             ):
                 raise KnownDifferenceError(rule) from None
             raise
-        answers = [self._compared(step, done, each) for each in outcomes]
-        differences = min(answers, key=len)
+        candidates = [self._differences(step, result, outcome) for outcome in outcomes]
+        differences = min(candidates, key=len)
         if differences:
             for outcome in outcomes:
-                self._excuse(step, done, outcome)
+                self._raise_if_known(step, result, outcome)
         return differences
 
     def adopt(self, step: Json) -> bool:
         """Adopt HAMi's result of a filter call, and return whether the states are equal again."""
-        outcome = _first(step)
+        outcome = _first_outcome(step)
         if outcome["result"] == "denied":
             self._delete({"pod": self._as_admitted(step).key})
             return True
         if step["do"] == "bind":
-            return _node_locks(self.nodes) == _recorded_locks(outcome) and self._has_state(outcome)
+            return _node_locks(self.nodes) == _recorded_locks(outcome) and self._matches_state(
+                outcome
+            )
         if step["do"] not in {"schedule", "retry"} or "usage" not in outcome:
             return False
         pod = self.pods.get(step["pod"]) if step["do"] == "retry" else self._as_admitted(step)
         if pod is None:
             return False
-        self._perform(self.live.pod_gone(pod.uid, now_s=NOW_S))
-        kept = {key: text for key, text in pod.annotations.items() if key != NODE}
-        self._see(structs.replace(pod, annotations=kept | outcome.get("annotations", {})))
+        self._run_commands(self.live.delete_pod(pod.uid, now_s=NOW_S))
+        annotations = {key: text for key, text in pod.annotations.items() if key != NODE}
+        self._store_pod(
+            structs.replace(pod, annotations=annotations | outcome.get("annotations", {}))
+        )
         if outcome["result"] == "placed" and step.get("bind", True):
-            self._run(pod, outcome["node"])
-        return self._has_state(outcome)
+            self._mark_running(pod, outcome["node"])
+        return self._matches_state(outcome)
 
-    def _has_state(self, outcome: Json) -> bool:
-        return all(recorded == ours for _, recorded, ours in self._of_state(outcome))
+    def _matches_state(self, outcome: Json) -> bool:
+        return all(recorded == actual for _, recorded, actual in self._state_pairs(outcome))
 
     def _as_admitted(self, step: Json) -> Pod:
-        raw, changes = deepcopy(step["pod"]), _first(step).get("webhook", {})
+        raw, changes = deepcopy(step["pod"]), _first_outcome(step).get("webhook", {})
         raw["metadata"].setdefault("annotations", {}).update(changes.get("annotations", {}))
-        for each in (*raw["spec"].get("initContainers", ()), *raw["spec"].get("containers", ())):
-            each.setdefault("resources", {}).update(
-                changes.get("containers", {}).get(each["name"], {})
+        for container in (
+            *raw["spec"].get("initContainers", ()),
+            *raw["spec"].get("containers", ()),
+        ):
+            container.setdefault("resources", {}).update(
+                changes.get("containers", {}).get(container["name"], {})
             )
-        return to_pod(schema_pod(raw), self.parts)
+        return to_pod(schema_pod(raw), self.cache)
 
     # Steps
 
-    def _done(self, step: Json) -> Any:
-        performers: dict[str, Callable[[Json], Any]] = {
+    def _dispatch(self, step: Json) -> Any:
+        handlers: dict[str, Callable[[Json], Any]] = {
             "schedule": self._schedule,
             "retry": self._retry,
             "bind": self._bind,
-            "observe": lambda step: self._see(to_pod(schema_pod(step["pod"]), self.parts)),
-            "podStatus": self._change,
+            "observe": lambda step: self._store_pod(to_pod(schema_pod(step["pod"]), self.cache)),
+            "podStatus": self._update_pod_status,
             "delete": self._delete,
-            "addNode": lambda step: self._see_node(json.loads(json.dumps(step["node"]))),
-            "updateNode": self._update,
+            "addNode": lambda step: self._store_node(json.loads(json.dumps(step["node"]))),
+            "updateNode": self._update_node,
             "deleteNode": self._delete_node,
-            "tick": lambda _step: self._perform(self.live.tick(now_s=NOW_S)),
+            "tick": lambda _step: self._run_commands(self.live.tick(now_s=NOW_S)),
             "setQuota": lambda step: self._set_quota(step["quota"]),
             "deleteQuota": self._delete_quota,
         }
-        return performers[step["do"]](step)
+        return handlers[step["do"]](step)
 
     def _retry(self, step: Json) -> FilterDecision | None:
         pod = self.pods.get(step["pod"])
@@ -264,22 +276,22 @@ class SchedulerReplay:
     def _delete(self, step: Json) -> None:
         pod = self.pods.pop(step["pod"], None)
         if pod is not None:
-            self._perform(self.live.pod_gone(pod.uid, now_s=NOW_S))
+            self._run_commands(self.live.delete_pod(pod.uid, now_s=NOW_S))
 
     def _delete_node(self, step: Json) -> None:
         del self.nodes[step["node"]]
-        self._perform(self.live.node_gone(step["node"], now_s=NOW_S))
+        self._run_commands(self.live.delete_node(step["node"], now_s=NOW_S))
 
     def _delete_quota(self, step: Json) -> None:
         self.limits.delete(step["quota"])
-        self._limit()
+        self._sync_limits()
 
     def _schedule(self, step: Json) -> FilterDecision | AdmissionDecision | None:
         raw = step["pod"]
-        pod = to_pod(schema_pod(raw), self.parts)
+        pod = to_pod(schema_pod(raw), self.cache)
         if step.get("webhook", True):
             admitted = self.live.admit(_submitted(pod, raw))
-            recorded = _first(step).get("webhook", {})
+            recorded = _first_outcome(step).get("webhook", {})
             self._compare_webhook(pod, raw, admitted, recorded)
             if not admitted.is_allowed:
                 return admitted
@@ -288,79 +300,81 @@ class SchedulerReplay:
                 spec=admitted.spec or pod.spec,
                 annotations={**pod.annotations, **dict(admitted.annotations)},
             )
-        self._see(pod)
+        self._store_pod(pod)
         return self._filter(pod, step)
 
     def _compare_webhook(
-        self, pod: Pod, raw: Json, ours: AdmissionDecision, recorded: Json
+        self, pod: Pod, raw: Json, actual: AdmissionDecision, recorded: Json
     ) -> None:
         is_allowed = recorded.get("allowed", False)
-        if is_allowed != ours.is_allowed:
-            if "is reserved for the scheduler" in ours.message:
+        if is_allowed != actual.is_allowed:
+            if "is reserved for the scheduler" in actual.message:
                 raise KnownDifferenceError("forged")
-            if "expected an integer from" in ours.message:
+            if "expected an integer from" in actual.message:
                 raise KnownDifferenceError("senseless quantity")
-            raise _MismatchError(f"webhook: recorded {recorded}, ours {ours}")
+            raise _MismatchError(f"webhook: recorded {recorded}, ours {actual}")
         if not is_allowed:
-            pairs = ((recorded.get("code"), ours.code), (recorded.get("message"), ours.message))
-            if any(theirs != own for theirs, own in pairs):
-                raise _MismatchError(f"webhook: recorded {recorded}, ours {ours}")
+            pairs = ((recorded.get("code"), actual.code), (recorded.get("message"), actual.message))
+            if any(expected != value for expected, value in pairs):
+                raise _MismatchError(f"webhook: recorded {recorded}, ours {actual}")
             return
-        self._compare_changes(pod, raw, ours, recorded)
+        self._compare_changes(pod, raw, actual, recorded)
 
     def _compare_changes(
-        self, pod: Pod, raw: Json, ours: AdmissionDecision, recorded: Json
+        self, pod: Pod, raw: Json, actual: AdmissionDecision, recorded: Json
     ) -> None:
         name = raw["spec"].get("schedulerName", "")
-        set_to = "" if ours.scheduler_name == name else ours.scheduler_name
-        if recorded.get("schedulerName", "") != set_to:
-            raise _MismatchError(f"schedulerName: recorded {recorded}, ours {ours}")
-        if recorded.get("runtimeClassName", "") != ours.runtime_class:
-            raise _MismatchError(f"runtimeClassName: recorded {recorded}, ours {ours}")
-        if recorded.get("annotations", {}) != dict(ours.annotations):
-            raise _MismatchError(f"annotations: recorded {recorded}, ours {ours}")
-        spec = ours.spec or pod.spec
+        new_name = "" if actual.scheduler_name == name else actual.scheduler_name
+        if recorded.get("schedulerName", "") != new_name:
+            raise _MismatchError(f"schedulerName: recorded {recorded}, ours {actual}")
+        if recorded.get("runtimeClassName", "") != actual.runtime_class:
+            raise _MismatchError(f"runtimeClassName: recorded {recorded}, ours {actual}")
+        if recorded.get("annotations", {}) != dict(actual.annotations):
+            raise _MismatchError(f"annotations: recorded {recorded}, ours {actual}")
+        spec = actual.spec or pod.spec
         for container in (*spec.init_containers, *spec.containers):
             changed = recorded.get("containers", {}).get(container.name, {})
             if "limits" in changed:
                 limits = {k: v for k, v in nano(dict(container.limits)).items() if v}
-                theirs = schema_quantities(changed["limits"])
-                if limits != theirs:
-                    raise _MismatchError(f"limits: recorded {theirs}, ours {limits}")
-            added = {f"{n}={v}" for c, n, v in ours.environment if c == container.name}
-            defaults = {f"{n}={v}" for c, n, v in ours.default_environment if c == container.name}
-            added |= {each for each in defaults if each.partition("=")[0] not in json.dumps(raw)}
+                expected = schema_quantities(changed["limits"])
+                if limits != expected:
+                    raise _MismatchError(f"limits: recorded {expected}, ours {limits}")
+            added = {f"{n}={v}" for c, n, v in actual.environment if c == container.name}
+            defaults = {f"{n}={v}" for c, n, v in actual.default_environment if c == container.name}
+            added |= {entry for entry in defaults if entry.partition("=")[0] not in json.dumps(raw)}
             if not added <= set(changed.get("env", ())):
                 raise _MismatchError(f"env: recorded {changed.get('env')}, ours {added}")
 
     def _filter(self, pod: Pod, step: Json) -> FilterDecision:
         if step["nodes"] is None:
             raise KnownDifferenceError("crash")
-        answer = self.live.filter(pod, step["nodes"], now_s=NOW_S)
-        self._perform((*answer.commands, *answer.events))
-        if answer.patch is not None:
-            self._patch_pod(answer.patch)
+        decision = self.live.filter(pod, step["nodes"], now_s=NOW_S)
+        self._run_commands((*decision.commands, *decision.events))
+        if decision.patch is not None:
+            self._patch_pod(decision.patch)
             if step.get("bind", True):
-                self._run(pod, answer.node or "")
-        return answer
+                self._mark_running(pod, decision.node or "")
+        return decision
 
-    def _run(self, pod: Pod, node: str) -> None:
+    def _mark_running(self, pod: Pod, node: str) -> None:
         stored = self.pods[pod.key]
         annotations = {**stored.annotations, BIND_PHASE: "success", BIND_TIME: str(int(NOW_S))}
-        self._see(structs.replace(stored, annotations=annotations, node_name=node, phase="Running"))
+        self._store_pod(
+            structs.replace(stored, annotations=annotations, node_name=node, phase="Running")
+        )
 
     def _bind(self, step: Json) -> str | None:
         namespace, _, name = step["pod"].partition("/")
         pod = self.pods.get(step["pod"])
         uid = "unknown" if pod is None else pod.uid
-        if self.answers.get(uid) == "" and uid in self.live.holders:
+        if self.bind_errors.get(uid) == "" and uid in self.live.allocations:
             raise KnownDifferenceError("reserved")
-        self.answers.pop(uid, None)
-        was_reserved = uid in self.live.tracking.reservations
-        self._perform(
+        self.bind_errors.pop(uid, None)
+        was_reserved = uid in self.live.pods.reservations
+        self._run_commands(
             self.live.bind(uid=uid, namespace=namespace, name=name, node=step["node"], now_s=NOW_S)
         )
-        error = self.answers.get(uid)
+        error = self.bind_errors.get(uid)
         if pod is not None and error and was_reserved and step["node"] in self.nodes:
             self._restore_reservation(pod)
         return error
@@ -370,77 +384,77 @@ class SchedulerReplay:
 
         This is the difference "failed bind". Undoing it keeps the rest of the scenario comparable.
         """
-        if pod.uid in self.live.holders:
+        if pod.uid in self.live.allocations:
             raise _MismatchError(f"{pod.key} holds devices after a failed bind")
-        self._perform(self.live.pod_gone(pod.uid, now_s=NOW_S))
-        self._see(pod)
+        self._run_commands(self.live.delete_pod(pod.uid, now_s=NOW_S))
+        self._store_pod(pod)
 
-    def _change(self, step: Json) -> None:
+    def _update_pod_status(self, step: Json) -> None:
         pod = self.pods.get(step["pod"])
         if pod is None:
             return
         status = step.get("status", {})
         inits = status.get("initContainerStatuses")
-        done = inits is not None and bool(inits) and all(map(_has_ended, inits))
-        self._see(
+        is_done = inits is not None and bool(inits) and all(map(_has_ended, inits))
+        self._store_pod(
             structs.replace(
                 pod,
                 phase=status.get("phase", pod.phase),
-                is_init_done=pod.is_init_done if inits is None else done,
+                is_init_done=pod.is_init_done if inits is None else is_done,
                 is_terminating=step.get("terminating", pod.is_terminating),
             )
         )
 
-    def _update(self, step: Json) -> None:
+    def _update_node(self, step: Json) -> None:
         node = self.nodes[step["node"]]
-        for part, home in (
+        for field, parent in (
             ("annotations", "metadata"),
             ("labels", "metadata"),
             ("capacity", "status"),
             ("allocatable", "status"),
         ):
-            target = node[home].setdefault(part, {})
-            target |= {key: _moment(text) for key, text in step.get(part, {}).items()}
-            node[home][part] = {key: text for key, text in target.items() if text is not None}
-        self._see_node(node)
+            target = node[parent].setdefault(field, {})
+            target |= {key: _expand_time(text) for key, text in step.get(field, {}).items()}
+            node[parent][field] = {key: text for key, text in target.items() if text is not None}
+        self._store_node(node)
 
     def _set_quota(self, quota: Json) -> None:
         self.limits.set(quota)
-        self._limit()
+        self._sync_limits()
 
-    def _limit(self) -> None:
+    def _sync_limits(self) -> None:
         # `hami_quotas` reproduces how HAMi tracks limits.
-        self.live.restrict(self.limits.scaled())
+        self.live.set_quota_limits(self.limits.scaled())
 
     # The API server
 
-    def _see(self, pod: Pod) -> None:
+    def _store_pod(self, pod: Pod) -> None:
         self.pods[pod.key] = pod
-        self._perform(self.live.pod_seen(pod, now_s=NOW_S))
+        self._run_commands(self.live.update_pod(pod, now_s=NOW_S))
 
-    def _see_node(self, node: dict[str, Any]) -> None:
+    def _store_node(self, node: dict[str, Any]) -> None:
         name = node["metadata"]["name"]
         annotations = node["metadata"].setdefault("annotations", {})
-        annotations |= {key: _moment(text) for key, text in annotations.items()}
+        annotations |= {key: _expand_time(text) for key, text in annotations.items()}
         self.nodes[name] = node
         self.versions[name] += 1
-        read = to_node(msgspec.json.decode(json.dumps(node), type=schema.Node), self.parts)
+        decoded = to_node(msgspec.json.decode(json.dumps(node), type=schema.Node), self.cache)
         version = str(self.versions[name])
-        self._perform(self.live.node_seen(read, now_s=NOW_S, version=version))
+        self._run_commands(self.live.update_node(decoded, now_s=NOW_S, version=version))
 
-    def _perform(self, commands: Commands) -> None:
-        waiting = list(commands)
-        while waiting:
-            command = waiting.pop(0)
-            outcome = self._outcome(command)
+    def _run_commands(self, commands: Commands) -> None:
+        queue = list(commands)
+        while queue:
+            command = queue.pop(0)
+            outcome = self._execute(command)
             bind = getattr(command, "bind", "")
             if bind and outcome is not None:
-                waiting += self.live.outcome(bind, outcome, now_s=NOW_S)
+                queue += self.live.outcome(bind, outcome, now_s=NOW_S)
 
-    def _outcome(self, command: Command) -> CommandResult | None:  # noqa: PLR0911 - one each
+    def _execute(self, command: Command) -> CommandResult | None:  # noqa: PLR0911 - one each
         match command:
             case AnswerBind():
-                self.answers[command.uid] = command.error
+                self.bind_errors[command.uid] = command.error
                 return None
             case RecordEvent():
                 severity = "Warning" if command.is_warning else "Normal"
@@ -458,7 +472,7 @@ class SchedulerReplay:
                 return self._read_pod(f"{command.namespace}/{command.name}")
             case _:
                 assert isinstance(command, CreateBinding), command
-                return self._create(command)
+                return self._create_binding(command)
 
     def _patch_node(self, command: PatchNode) -> CommandResult:
         annotations = self.nodes[command.name]["metadata"].setdefault("annotations", {})
@@ -469,14 +483,14 @@ class SchedulerReplay:
         self.versions[command.name] += 1
         version = str(self.versions[command.name])
         if not command.bind:
-            self._see_node(self.nodes[command.name])
+            self._store_node(self.nodes[command.name])
         return CommandSucceeded(version=version)
 
     def _patch_pod(self, command: PatchPod) -> CommandResult:
-        pod = next(each for each in self.pods.values() if each.uid == command.uid)
+        pod = next(pod for pod in self.pods.values() if pod.uid == command.uid)
         annotations = {**pod.annotations, **command.annotations}
-        kept = {key: text for key, text in annotations.items() if text is not None}
-        self._see(structs.replace(pod, annotations=kept))
+        remaining = {key: text for key, text in annotations.items() if text is not None}
+        self._store_pod(structs.replace(pod, annotations=remaining))
         return CommandSucceeded()
 
     def _read_pod(self, key: str) -> CommandResult:
@@ -485,73 +499,79 @@ class SchedulerReplay:
             return CommandFailed(fault=FailureKind.NOT_FOUND, message="not found")
         return PodRead(is_finished=pod.is_finished, node=pod.node_name)
 
-    def _create(self, command: CreateBinding) -> CommandResult:
+    def _create_binding(self, command: CreateBinding) -> CommandResult:
         if command.name.startswith("unbindable"):
             return CommandFailed(fault=FailureKind.OTHER, message="binding rejected")
         return CommandSucceeded()
 
     # Comparing
 
-    def _compared(self, step: Json, done: Any, outcome: Json) -> list[str]:
+    def _differences(self, step: Json, result: Any, outcome: Json) -> list[str]:
         pairs: list[tuple[str, object, object]] = []
         match step["do"]:
             case "schedule" | "retry":
-                pairs += self._of_filter(done, outcome)
+                pairs += self._filter_pairs(result, outcome)
             case "bind":
-                pairs += self._of_bind(done, step, outcome)
+                pairs += self._bind_pairs(result, step, outcome)
             case _:
                 pass
         if outcome["result"] not in {"denied", "absent"}:
-            pairs += self._of_state(outcome)
+            pairs += self._state_pairs(outcome)
         if "devices" in outcome:
-            pairs += self._of_devices(outcome["devices"])
+            pairs += self._device_pairs(outcome["devices"])
         if "events" in outcome:
             # Our events show scores without their sign.
-            unsigned = [each.replace(":-", ":") for each in outcome["events"]]
+            unsigned = [event.replace(":-", ":") for event in outcome["events"]]
             pairs.append(("events", unsigned, sorted(self.events)))
-        return [f"{what}: recorded {a!r}, ours {b!r}" for what, a, b in pairs if a != b]
+        return [f"{field}: recorded {a!r}, ours {b!r}" for field, a, b in pairs if a != b]
 
-    def _of_state(self, outcome: Json) -> list[tuple[str, object, object]]:
+    def _state_pairs(self, outcome: Json) -> list[tuple[str, object, object]]:
         quota = self.limits.recorded_form(self.live.ledger.quotas)
         return [
             ("usage", without_profiles(outcome["usage"]), self._usage()),
             ("quota", _nonempty_quotas(outcome["quota"]), _nonempty_quotas(quota)),
         ]
 
-    def _of_filter(self, done: Any, outcome: Json) -> list[tuple[str, object, object]]:
-        pairs: list[tuple[str, object, object]] = [("result", outcome["result"], _result(done))]
-        if not isinstance(done, FilterDecision) or outcome["result"] != _result(done):
+    def _filter_pairs(self, result: Any, outcome: Json) -> list[tuple[str, object, object]]:
+        pairs: list[tuple[str, object, object]] = [
+            ("result", outcome["result"], _result_name(result))
+        ]
+        if not isinstance(result, FilterDecision) or outcome["result"] != _result_name(result):
             return pairs
-        pairs.append(("node", outcome.get("node"), done.node))
-        pairs.append(("failedNodes", outcome.get("failedNodes", {}), dict(done.refusals)))
-        pairs.append(("error", outcome.get("error", ""), done.error))
-        if done.patch is not None:
-            pairs.append(("labels", outcome["labels"], dict(done.patch.labels)))
-            ours = {key: text for key, text in done.patch.annotations.items() if text is not None}
-            forms = [self._forms(each) for each in (outcome["annotations"], ours)]
+        pairs.append(("node", outcome.get("node"), result.node))
+        pairs.append(("failedNodes", outcome.get("failedNodes", {}), dict(result.refusals)))
+        pairs.append(("error", outcome.get("error", ""), result.error))
+        if result.patch is not None:
+            pairs.append(("labels", outcome["labels"], dict(result.patch.labels)))
+            actual = {
+                key: text for key, text in result.patch.annotations.items() if text is not None
+            }
+            forms = [self._forms(side) for side in (outcome["annotations"], actual)]
             pairs.append(("annotations", forms[0], forms[1]))
         return pairs
 
     def _forms(self, annotations: Mapping[str, Any]) -> dict[str, object]:
-        return comparable(annotations, self.kinds, is_any_order=self.is_any_order)
+        return comparable(annotations, self.recorded_families, is_any_order=self.is_any_order)
 
-    def _of_bind(self, done: Any, step: Json, outcome: Json) -> list[tuple[str, object, object]]:
+    def _bind_pairs(
+        self, result: Any, step: Json, outcome: Json
+    ) -> list[tuple[str, object, object]]:
         del step
         annotations = self._forms(self.written)
         return [
-            ("error", outcome.get("error", ""), done),
+            ("error", outcome.get("error", ""), result),
             ("locks", _recorded_locks(outcome), _node_locks(self.nodes)),
             ("annotations", outcome.get("annotations", {}), annotations),
         ]
 
-    def _of_devices(self, devices: Json) -> list[tuple[str, object, object]]:
-        found: list[tuple[str, object, object]] = []
-        for name, kind in product(self.nodes, self.kinds):
-            inventory = self._inventories(name).get(kind.family.name)
-            recorded = recorded_devices(devices.get(name, {}), kind)
-            ours = [] if inventory is None else recorded_form(inventory)
-            found.append((f"devices of {name}", recorded, ours))
-        return found
+    def _device_pairs(self, devices: Json) -> list[tuple[str, object, object]]:
+        pairs: list[tuple[str, object, object]] = []
+        for name, entry in product(self.nodes, self.recorded_families):
+            inventory = self._inventories(name).get(entry.family.name)
+            recorded = recorded_devices(devices.get(name, {}), entry)
+            actual = [] if inventory is None else recorded_form(inventory)
+            pairs.append((f"devices of {name}", recorded, actual))
+        return pairs
 
     def _inventories(self, name: str) -> Any:
         row = self.live.ledger.rows.get(name)
@@ -563,29 +583,29 @@ class SchedulerReplay:
 
     # Known differences
 
-    def _excuse(self, step: Json, done: Any, outcome: Json) -> None:
+    def _raise_if_known(self, step: Json, result: Any, outcome: Json) -> None:
         """Raise the known difference that applies to the step, if any."""
-        rule = self._hardware_rule(step, done, outcome) or self._rule(step, done, outcome)
+        rule = self._hardware_rule(step, result, outcome) or self._rule(step, result, outcome)
         if rule:
             raise KnownDifferenceError(rule)
 
-    def _hardware_rule(self, step: Json, done: Any, outcome: Json) -> str:
+    def _hardware_rule(self, step: Json, result: Any, outcome: Json) -> str:
         """Explain the first difference; the later ones follow from it."""
         if step["do"] in FILTER_STEPS:
-            pairs = self._of_filter(done, outcome)
+            pairs = self._filter_pairs(result, outcome)
         else:
-            pairs = self._of_devices(outcome["devices"]) if "devices" in outcome else []
-        pairs += self._of_state(outcome) if "usage" in outcome else []
-        first = next((each for each in pairs if each[1] != each[2]), ("events", None, None))
+            pairs = self._device_pairs(outcome["devices"]) if "devices" in outcome else []
+        pairs += self._state_pairs(outcome) if "usage" in outcome else []
+        first = next((pair for pair in pairs if pair[1] != pair[2]), ("events", None, None))
         return HardwareDifferences(self.scenario, step, self._filtered_pod(step)).explain(*first)
 
     def _filtered_pod(self, step: Json) -> Pod | None:
         if step["do"] == "schedule":
-            return to_pod(schema_pod(step["pod"]), self.parts)
+            return to_pod(schema_pod(step["pod"]), self.cache)
         return self.pods.get(step["pod"]) if step["do"] == "retry" else None
 
-    def _rule(self, step: Json, done: Any, outcome: Json) -> str:
-        texts = " ".join(done.refusals.values()) if isinstance(done, FilterDecision) else ""
+    def _rule(self, step: Json, result: Any, outcome: Json) -> str:
+        texts = " ".join(result.refusals.values()) if isinstance(result, FilterDecision) else ""
         for part, rule in (
             ("device registration malformed", "malformed registration"),
             ("unreadable", "unreadable"),
@@ -593,65 +613,69 @@ class SchedulerReplay:
         ):
             if part in texts:
                 return rule
-        if outcome["result"] == "passed" and _result(done) in {"placed", "refused"}:
+        if outcome["result"] == "passed" and _result_name(result) in {"placed", "refused"}:
             return "spelling"
         if step["do"] == "bind":
-            return _bind_rule(done or "") or self._lock_rule(step)
+            return _bind_rule(result or "") or self._lock_rule(step)
         if "devices" in outcome:
             return self._registration_rule(outcome["devices"])
         return (
-            self._node_rule(done, outcome)
-            or self._request_rule(step, done, outcome)
+            self._node_rule(result, outcome)
+            or self._request_rule(step, result, outcome)
             or self._pod_rule()
         )
 
-    def _request_rule(self, step: Json, done: Any, outcome: Json) -> str:
+    def _request_rule(self, step: Json, result: Any, outcome: Json) -> str:
         pod = self._filtered_pod(step)
-        if pod is None or not isinstance(done, FilterDecision):
+        if pod is None or not isinstance(result, FilterDecision):
             return ""
         if (
-            _result(done) == outcome["result"] == "refused"
-            and len(self.live.class_of(pod).asks) > 1
+            _result_name(result) == outcome["result"] == "refused"
+            and len(self.live.class_of(pod).device_requests) > 1
         ):
             return "several families in a pod"
         return request_difference(pod)
 
-    def _node_rule(self, done: Any, outcome: Json) -> str:
+    def _node_rule(self, result: Any, outcome: Json) -> str:
         """Return the known difference that the devices of the candidate nodes explain."""
         fitting = outcome.get("scores", ())
-        if any(held.closures and held.node in fitting for held in self.live.holders.all()):
+        if any(holder.blocked and holder.node in fitting for holder in self.live.allocations.all()):
             return "unreadable"
-        if _result(done) == "placed" and done.node in fitting:
+        if _result_name(result) == "placed" and result.node in fitting:
             is_shared = any(len(self._inventories(name)) > 1 for name in fitting)
             return "several families on a node" if is_shared else ""
-        if _result(done) != "refused":
+        if _result_name(result) != "refused":
             return ""
         reworded = {
             name: TOO_FEW if text == NODE_UNREGISTERED and self._inventories(name) else text
-            for name, text in done.refusals.items()
+            for name, text in result.refusals.items()
         }
-        is_reworded = done.refusals != reworded == outcome.get("failedNodes")
+        is_reworded = result.refusals != reworded == outcome.get("failedNodes")
         return "registered by others" if is_reworded else ""
 
     def _lock_rule(self, step: Json) -> str:
         pod = self.pods.get(step["pod"])
-        if pod is None or not self.live.class_of(pod).asks:
+        if pod is None or not self.live.class_of(pod).device_requests:
             return ""
         apps = structs.replace(pod.spec, init_containers=())
-        return "init lock" if not self.live.class_of(structs.replace(pod, spec=apps)).asks else ""
+        return (
+            "init lock"
+            if not self.live.class_of(structs.replace(pod, spec=apps)).device_requests
+            else ""
+        )
 
     def _registration_rule(self, devices: Json) -> str:
         """Return the known difference that explains a node's inventory."""
-        for (name, node), kind in product(self.nodes.items(), self.kinds):
+        for (name, node), entry in product(self.nodes.items(), self.recorded_families):
             allocatable = node["status"].get("allocatable", {})
-            counts = {allocatable.get(count, "0") for _, count in kind.registers.values()}
+            counts = {allocatable.get(count, "0") for _, count in entry.registers.values()}
             if (
                 counts == {"0"}
-                and any(kind.handshakes)
-                and recorded_devices(devices.get(name, {}), kind)
+                and any(entry.handshakes)
+                and recorded_devices(devices.get(name, {}), entry)
             ):
-                is_kept = kind.family.name in self._inventories(name)
-                return "registration at once" if is_kept else "flapping"
+                is_registered = entry.family.name in self._inventories(name)
+                return "registration at once" if is_registered else "flapping"
         return self._pod_rule()
 
     def _pod_rule(self) -> str:
@@ -659,9 +683,9 @@ class SchedulerReplay:
         if self.has_cordoned:
             return "cordon at once"
         for pod in self.pods.values():
-            found = _rule_of(pod)
-            if found:
-                return found
+            rule = _rule_of(pod)
+            if rule:
+                return rule
         return ""
 
 
@@ -671,10 +695,10 @@ class _MismatchError(Exception):
 
 def _rule_of(pod: Pod) -> str:
     annotations = pod.annotations
-    place = annotations.get("hami.io/vgpu-node")
-    if pod.is_finished or place is None:
+    node = annotations.get("hami.io/vgpu-node")
+    if pod.is_finished or node is None:
         return ""
-    if pod.node_name and pod.node_name != place:
+    if pod.node_name and pod.node_name != node:
         return "elsewhere"
     if annotations.get(BIND_PHASE) == "failed" and not pod.node_name:
         return "failed bind"
@@ -695,8 +719,8 @@ def _bind_rule(error: str) -> str:
     return "waits" if "contention" in error else ""
 
 
-def _result(done: Any) -> str:
-    match done:
+def _result_name(result: Any) -> str:
+    match result:
         case None:
             return "absent"
         case AdmissionDecision():
@@ -715,7 +739,7 @@ def _submitted(pod: Pod, raw: Json) -> SubmittedPod:
     spec = raw["spec"]
     containers = [*spec.get("initContainers", ()), *spec.get("containers", ())]
     privileged = (
-        each["name"] for each in containers if (each.get("securityContext") or {}).get("privileged")
+        item["name"] for item in containers if (item.get("securityContext") or {}).get("privileged")
     )
     return SubmittedPod(
         pod=pod,
@@ -725,9 +749,9 @@ def _submitted(pod: Pod, raw: Json) -> SubmittedPod:
     )
 
 
-def _first(step: Json) -> Json:
-    found: Json = step["outcome"] if "outcome" in step else step["outcomes"][0]["outcome"]
-    return found
+def _first_outcome(step: Json) -> Json:
+    outcome: Json = step["outcome"] if "outcome" in step else step["outcomes"][0]["outcome"]
+    return outcome
 
 
 def _has_ended(status: Json) -> bool:
@@ -735,23 +759,23 @@ def _has_ended(status: Json) -> bool:
     return ended is not None and ended.get("exitCode", 0) == 0
 
 
-def _moment(text: str | None) -> str | None:
+def _expand_time(text: str | None) -> str | None:
     if text is None:
         return None
-    found = re.match(r"<now(?:-(\d+)m)?>", text)
-    if found is None:
+    match = re.match(r"<now(?:-(\d+)m)?>", text)
+    if match is None:
         return text
-    moment = datetime.fromtimestamp(NOW_S - 60 * int(found[1] or 0), UTC)
-    return moment.strftime("%Y-%m-%dT%H:%M:%SZ") + text[found.end() :]
+    moment = datetime.fromtimestamp(NOW_S - 60 * int(match[1] or 0), UTC)
+    return moment.strftime("%Y-%m-%dT%H:%M:%SZ") + text[match.end() :]
 
 
 def _node_locks(nodes: Json) -> Json:
     locks = {name: _locks(node["metadata"]["annotations"]) for name, node in nodes.items()}
-    return {name: each for name, each in locks.items() if each}
+    return {name: held for name, held in locks.items() if held}
 
 
 def _recorded_locks(outcome: Json) -> Json:
-    return {name: _locks(each) for name, each in outcome["locks"].items()}
+    return {name: _locks(annotations) for name, annotations in outcome["locks"].items()}
 
 
 def _locks(annotations: Json) -> dict[str, str]:
@@ -764,16 +788,16 @@ def _masked(lock: str) -> str:
 
 def _nonempty_quotas(quota: Json) -> dict[str, Any]:
     """Return quotas without what is neither used nor limited."""
-    found = {
+    filtered = {
         namespace: {
-            name: each for name, each in entries.items() if each.get("used") or "limit" in each
+            name: entry for name, entry in entries.items() if entry.get("used") or "limit" in entry
         }
         for namespace, entries in quota.items()
     }
-    return {namespace: entries for namespace, entries in found.items() if entries}
+    return {namespace: entries for namespace, entries in filtered.items() if entries}
 
 
 def schema_quantities(limits: Mapping[str, str]) -> dict[str, int]:
     """Return quantities by value, zero ones left out."""
-    found = nano({name: parse(text) for name, text in limits.items()})
-    return {name: value for name, value in found.items() if value}
+    amounts = nano({name: parse(text) for name, text in limits.items()})
+    return {name: value for name, value in amounts.items() if value}

@@ -23,7 +23,7 @@ from tools.replay.hami_state import State
 
 Expect = Callable[[str, object, object], None]
 
-PARTS: Final = (
+NODE_FIELDS: Final = (
     ("annotations", "metadata"),
     ("labels", "metadata"),
     ("capacity", "status"),
@@ -37,7 +37,7 @@ class Nodes:
 
     def __init__(
         self,
-        kinds: Sequence[RecordedFamily],
+        families: Sequence[RecordedFamily],
         state: State,
         *,
         flags: Json,
@@ -45,12 +45,12 @@ class Nodes:
         expect: Expect,
     ) -> None:
         self.raw: dict[str, dict[str, Any]] = {}
-        self._kinds = kinds
+        self._families = families
         self._state = state
         self._flags = flags
         self._report = report
         self._expect = expect
-        self._parts = DecodeCache()
+        self._cache = DecodeCache()
 
     def add(self, node: Json) -> str:
         """Take a node and return its name."""
@@ -75,27 +75,31 @@ class Nodes:
 
     def _update(self, step: Json) -> set[str]:
         node = self.raw[step["node"]]
-        before = [fingerprint(node, kind) for kind in self._kinds]
-        for part, home in PARTS:
-            target = node[home].setdefault(part, {})
-            for key, value in step.get(part, {}).items():
+        before = [fingerprint(node, family) for family in self._families]
+        for field, parent in NODE_FIELDS:
+            target = node[parent].setdefault(field, {})
+            for key, value in step.get(field, {}).items():
                 if value is None:
                     target.pop(key, None)
                 else:
                     target[key] = value
-        if [fingerprint(node, kind) for kind in self._kinds] != before or self._is_reported(step):
+        if [fingerprint(node, family) for family in self._families] != before or self._is_reported(
+            step
+        ):
             return {step["node"]}
-        if any(kind.at_once in step.get("annotations", {}) for kind in self._kinds):
+        if any(
+            family.immediate_annotation in step.get("annotations", {}) for family in self._families
+        ):
             self._report.skipped["cordon at once"] += 1
         return set()
 
     def _is_reported(self, step: Json) -> bool:
-        notes = step.get("annotations", {})
+        annotations = step.get("annotations", {})
         return any(
-            "Reported" in (notes.get(key) or "")
-            for kind in self._kinds
-            if kind.is_reread_on_report
-            for key in kind.handshakes
+            "Reported" in (annotations.get(key) or "")
+            for family in self._families
+            if family.is_reread_on_report
+            for key in family.handshakes
         )
 
     # Reading
@@ -105,80 +109,88 @@ class Nodes:
     ) -> Iterator[tuple[str, RecordedFamily, Inventory | Rejection]]:
         """Yield what each of these node objects registers, family by family."""
         for node in nodes:
-            for kind in self._kinds:
-                answer = kind.family.inventory(self.read(node))
-                if answer is not None:
-                    yield node["metadata"]["name"], kind, answer
+            for family in self._families:
+                inventory = family.family.inventory(self.decode(node))
+                if inventory is not None:
+                    yield node["metadata"]["name"], family, inventory
 
     def register(self, devices: Json, *, refreshed: set[str]) -> None:
         """Take over which nodes HAMi holds, and check that we read the same of them."""
         for name in self.raw:
-            node = self.read(self.raw[name])
-            for kind in self._kinds:
-                self._register(node, kind, devices.get(name, {}), is_refreshed=name in refreshed)
+            node = self.decode(self.raw[name])
+            for family in self._families:
+                self._register(node, family, devices.get(name, {}), is_refreshed=name in refreshed)
         self._state.sync_nodes()
 
     def _register(
-        self, node: Node, kind: RecordedFamily, held: Json, *, is_refreshed: bool
+        self, node: Node, family: RecordedFamily, by_type: Json, *, is_refreshed: bool
     ) -> None:
         name = node.name
-        missing = _read(kind, node, [word for word in kind.registers if word not in held])
-        if isinstance(missing, Inventory) and not self._is_live_matter(name, kind):
+        missing = _read_inventory(
+            family,
+            node,
+            [device_type for device_type in family.registers if device_type not in by_type],
+        )
+        if isinstance(missing, Inventory) and not self._needs_live_replay(name, family):
             self._expect(f"registration of {name}", None, recorded_form(missing))
-        words = [word for word in kind.registers if word in held]
+        device_types = [device_type for device_type in family.registers if device_type in by_type]
         registered = self._state.registered.setdefault(name, {})
-        if words:
-            recorded = recorded_devices(held, kind)
-            read = _read(kind, node, words)
-            self._take(name, kind, (recorded, read), is_refreshed=is_refreshed)
+        if device_types:
+            recorded = recorded_devices(by_type, family)
+            decoded = _read_inventory(family, node, device_types)
+            self._compare_and_store(name, family, (recorded, decoded), is_refreshed=is_refreshed)
         else:
-            registered.pop(kind.family.name, None)
+            registered.pop(family.family.name, None)
         if not registered:
             del self._state.registered[name]
 
-    def _take(
+    def _compare_and_store(
         self,
         name: str,
-        kind: RecordedFamily,
-        answers: tuple[object, Inventory | Rejection | None],
+        family: RecordedFamily,
+        pair: tuple[object, Inventory | Rejection | None],
         *,
         is_refreshed: bool,
     ) -> None:
-        """Take what HAMi has read and what we read; ours stands if they are the same."""
-        recorded, read = answers
-        known = self._state.registered[name].get(kind.family.name)
-        is_known = known is not None and recorded_form(known) == recorded
-        if is_known and not is_refreshed:
+        """Store our inventory if it equals the one that HAMi recorded."""
+        recorded, decoded = pair
+        current = self._state.registered[name].get(family.family.name)
+        is_unchanged = current is not None and recorded_form(current) == recorded
+        if is_unchanged and not is_refreshed:
             return
-        if isinstance(read, Inventory) and recorded_form(read) == recorded:
-            self._state.registered[name][kind.family.name] = read
-        elif is_known:
+        if isinstance(decoded, Inventory) and recorded_form(decoded) == recorded:
+            self._state.registered[name][family.family.name] = decoded
+        elif is_unchanged:
             self._report.skipped["register loop"] += 1
         else:
-            ours = recorded_form(read) if isinstance(read, Inventory) else read
-            self._expect(f"registration of {name}", recorded, ours)
+            actual = recorded_form(decoded) if isinstance(decoded, Inventory) else decoded
+            self._expect(f"registration of {name}", recorded, actual)
 
-    def _is_live_matter(self, name: str, kind: RecordedFamily) -> bool:
+    def _needs_live_replay(self, name: str, family: RecordedFamily) -> bool:
         """Return whether labels, handshakes or counts decide about registration."""
         node = self.raw[name]
         allocatable = node["status"].get("allocatable", {})
         return bool(
             self._flags.get("nodeLabelSelector")
-            or not node["metadata"].get("annotations", {}).keys().isdisjoint(kind.handshakes)
-            or all(allocatable.get(name, "0") == "0" for _, name in kind.registers.values())
+            or not node["metadata"].get("annotations", {}).keys().isdisjoint(family.handshakes)
+            or all(allocatable.get(name, "0") == "0" for _, name in family.registers.values())
         )
 
-    def read(self, node: Json) -> Node:
-        """Return a node object as a node."""
-        return to_node(msgspec.json.decode(json.dumps(node), type=schema.Node), self._parts)
+    def decode(self, node: Json) -> Node:
+        """Decode a Node object."""
+        return to_node(msgspec.json.decode(json.dumps(node), type=schema.Node), self._cache)
 
 
-def _read(kind: RecordedFamily, node: Node, words: Sequence[str]) -> Inventory | Rejection | None:
-    """Return what the node registers under these words."""
-    if not words:
+def _read_inventory(
+    family: RecordedFamily, node: Node, device_types: Sequence[str]
+) -> Inventory | Rejection | None:
+    """Return the inventory that the node registers for these device types."""
+    if not device_types:
         return None
-    others = {key for word, (key, _) in kind.registers.items() if word not in words}
-    notes: Mapping[str, str] = {
+    others = {
+        key for device_type, (key, _) in family.registers.items() if device_type not in device_types
+    }
+    annotations: Mapping[str, str] = {
         key: value for key, value in node.annotations.items() if key not in others
     }
-    return kind.family.inventory(structs.replace(node, annotations=notes))
+    return family.family.inventory(structs.replace(node, annotations=annotations))

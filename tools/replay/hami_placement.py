@@ -22,7 +22,7 @@ from tools.replay.hami_report import ScenarioReport
 
 TOO_FEW: Final = DeviceReason.NODE_INSUFFICIENT_DEVICE.value
 
-Answer = Allocation | Rejection
+FitResult = Allocation | Rejection
 
 
 class NodePlacements(msgspec.Struct, frozen=True):
@@ -49,7 +49,7 @@ class PlacementChecker:
         self._report = report
         self._expect = expect
 
-    def answers(self, pod_class: PodClass, names: Iterable[str]) -> NodePlacements:
+    def place(self, pod_class: PodClass, names: Iterable[str]) -> NodePlacements:
         allocations: dict[str, tuple[Allocation, ...]] = {}
         failed: dict[str, tuple[str, ...]] = {}
         for name in dict.fromkeys(names):
@@ -57,52 +57,57 @@ class PlacementChecker:
             if row is None:
                 failed[name] = (NODE_UNREGISTERED,)
                 continue
-            answers = [self._answer(ask, row) for ask in self._tables.asks_of(pod_class)]
-            self._check_tables(pod_class, row, answers)
-            refused = [each for each in answers if isinstance(each, Rejection)]
-            if refused:
-                failed[name] = tuple(each.text for each in refused)
+            results = [
+                self._place_exact(request, row)
+                for request in self._tables.capped_requests(pod_class)
+            ]
+            self._check_tables(pod_class, row, results)
+            rejections = [result for result in results if isinstance(result, Rejection)]
+            if rejections:
+                failed[name] = tuple(result.text for result in rejections)
             else:
-                allocations[name] = tuple(e for e in answers if isinstance(e, Allocation))
+                allocations[name] = tuple(e for e in results if isinstance(e, Allocation))
         return NodePlacements(allocations, failed)
 
     def scores(self, pod_class: PodClass, names: Iterable[str]) -> dict[str, float]:
         """Return the score of each of these nodes, which all fit."""
         table = self._tables.table(pod_class)
-        return {name: float(table.rank[self._ledger.rows[name]]) for name in names}
+        return {name: float(table.score[self._ledger.rows[name]]) for name in names}
 
     def families_on(self, name: str) -> int:
         """Return how many families have devices on a node."""
         row = self._ledger.rows[name]
         return sum(self._ledger.view(row, family) is not None for family in self._families)
 
-    def _answer(self, ask: PodDeviceRequest, row: int) -> Answer:
-        view = self._ledger.view(row, ask.family)
+    def _place_exact(self, request: PodDeviceRequest, row: int) -> FitResult:
+        view = self._ledger.view(row, request.family)
         if view is None:
-            return unregistered(ask.family)
-        family = self._families[ask.family]
-        answer = family.place(ask, view)
-        self._check_vector(ask, row, answer)
-        if isinstance(answer, Rejection):
-            assert isinstance(family.detail(ask, view.inventory, answer), str)
-        return answer
+            return unregistered(request.family)
+        family = self._families[request.family]
+        result = family.place(request, view)
+        self._check_vector(request, row, result)
+        if isinstance(result, Rejection):
+            assert isinstance(family.detail(request, view.inventory, result), str)
+        return result
 
-    def _check_vector(self, ask: PodDeviceRequest, row: int, answer: Answer) -> None:
-        family = self._families[ask.family]
-        verdicts = family.evaluate(ask, self._ledger.devices[ask.family], np.array([row]))
+    def _check_vector(self, request: PodDeviceRequest, row: int, result: FitResult) -> None:
+        family = self._families[request.family]
+        verdicts = family.evaluate(request, self._ledger.devices[request.family], np.array([row]))
         fits, is_exact = bool(verdicts.fits[0]), bool(verdicts.is_exact[0])
-        if isinstance(answer, Allocation):
+        if isinstance(result, Allocation):
             self._expect("vector verdict", "fits", "fits" if fits else "refused")
         elif is_exact:
             self._expect("vector verdict", "refused", "fits" if fits else "refused")
-            self._expect("vector refusal", answer, family.refusal(ask, verdicts.codes[0]))
+            self._expect("vector refusal", result, family.rejection(request, verdicts.codes[0]))
 
-    def _check_tables(self, pod_class: PodClass, row: int, answers: list[Answer]) -> None:
+    def _check_tables(self, pod_class: PodClass, row: int, results: list[FitResult]) -> None:
         """Record any disagreement between the class tables and exact placement."""
-        answer = self._tables.place(pod_class, row)
-        ours = list(answer.allocations) if isinstance(answer, Placement) else answer
-        plain = next((each for each in answers if isinstance(each, Rejection)), answers)
-        self._report.judged += 1
-        if ours != plain and ours not in answers:
+        result = self._tables.place(pod_class, row)
+        cached = list(result.allocations) if isinstance(result, Placement) else result
+        exact = next((item for item in results if isinstance(item, Rejection)), results)
+        self._report.evaluations += 1
+        if cached != exact and cached not in results:
             name = self._ledger.names[row]
-            self._report.unlike.append(f"{name}: {plain!r} without tables, {ours!r} with them")
+            self._report.table_mismatches.append(
+                f"{name}: {exact!r} without tables, {cached!r} with them"
+            )

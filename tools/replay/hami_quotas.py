@@ -42,7 +42,7 @@ class QuotaLimits:
     def recorded_form(self, quotas: QuotaTracker) -> dict[str, dict[str, dict[str, int]]]:
         """Return limits and use as the recording writes them."""
         used = quotas.counts()
-        found = {}
+        result = {}
         for namespace in sorted(used.keys() | self._limits.keys()):
             limits = self._limits.get(namespace, {})
             entries = {
@@ -51,16 +51,16 @@ class QuotaLimits:
                 for name in sorted(limits.keys() | used.get(namespace, {}).keys())
             }
             if entries:
-                found[namespace] = entries
-        return found
+                result[namespace] = entries
+        return result
 
-    def known(self, recorded: Json) -> dict[str, dict[str, Any]]:
+    def supported_only(self, recorded: Json) -> dict[str, dict[str, Any]]:
         """Restrict recorded quotas to the resources of supported families."""
-        found = {
+        filtered = {
             namespace: {name: entry for name, entry in entries.items() if name in self._factors}
             for namespace, entries in recorded.items()
         }
-        return {namespace: entries for namespace, entries in found.items() if entries}
+        return {namespace: entries for namespace, entries in filtered.items() if entries}
 
     def _read(self, quota: Json) -> dict[str, int]:
         raw = {
@@ -68,6 +68,10 @@ class QuotaLimits:
             "metadata": {"namespace": quota["namespace"], "name": quota["name"]},
             "spec": {"hard": quota.get("hard") or {}},
         }
-        read = msgspec.json.decode(msgspec.json.encode(raw), type=ResourceQuota)
-        whole = ((name, each.as_int64()) for name, each in to_quota(read, DecodeCache()).limits)
-        return {name: limit for name, limit in whole if limit is not None and name in self._factors}
+        decoded = msgspec.json.decode(msgspec.json.encode(raw), type=ResourceQuota)
+        amounts = (
+            (name, amount.as_int64()) for name, amount in to_quota(decoded, DecodeCache()).limits
+        )
+        return {
+            name: limit for name, limit in amounts if limit is not None and name in self._factors
+        }

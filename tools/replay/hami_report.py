@@ -10,7 +10,7 @@ class KnownDifference(msgspec.Struct, frozen=True):
     """An intentional difference or unsupported feature, with its reason."""
 
     name: str
-    why: str
+    reason: str
 
 
 FIXED_DEFECTS: Final = (
@@ -53,20 +53,20 @@ DIFFERENCES: Final = (
 class ScenarioReport(msgspec.Struct):
     """Matching, differing and skipped steps of one scenario.
 
-    `judged` counts pod-node evaluations. `unlike` lists disagreements between class tables and
-    exact placement.
+    `evaluations` counts pod-node pairs. `table_mismatches` lists disagreements between class tables
+    and exact placement.
     """
 
     equal: int = 0
     differences: list[str] = []
     skipped: Counter[str] = msgspec.field(default_factory=Counter)
-    judged: int = 0
-    unlike: list[str] = []
+    evaluations: int = 0
+    table_mismatches: list[str] = []
 
     @property
     def reproduced(self) -> int:
         """Return how many steps are equal, those that need strict mode included."""
-        return self.equal + sum(self.skipped[each.name] for each in FIXED_DEFECTS)
+        return self.equal + sum(self.skipped[defect.name] for defect in FIXED_DEFECTS)
 
 
 class KnownDifferenceError(Exception):

@@ -21,9 +21,9 @@ class SimulationChecker:
     """The service on the families of one scenario."""
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
-        self._judge = DeviceEvaluator(families, DeviceOnlyPolicies({}))
-        supplier = InventoryResolver(families, keeps_dynamic=True)
-        self._sight = NodeInspector(supplier, self._judge, lambda _text: ())
+        self._evaluator = DeviceEvaluator(families, DeviceOnlyPolicies({}))
+        resolver = InventoryResolver(families, keeps_dynamic=True)
+        self._inspector = NodeInspector(resolver, self._evaluator, lambda _text: ())
 
     def failed(
         self, pod: Pod, nodes: Sequence[Node]
@@ -32,25 +32,29 @@ class SimulationChecker:
 
         The service's reason comes first, followed by those of other families.
         """
-        groups = filter_nodes(pod, nodes, self._sight)
+        groups = filter_nodes(pod, nodes, self._inspector)
         failed: dict[str, tuple[str, ...]] = {}
         malformed: list[str] = []
         for group in groups:
-            for position in group.positions if group.refusal is not None else ():
+            for position in group.positions if group.rejection is not None else ():
                 node = nodes[position]
-                assert group.refusal is not None
-                failed[node.name] = (group.refusal.text, *self._others(pod, node))
-                if group.refusal.text.startswith(MALFORMED):
+                assert group.rejection is not None
+                failed[node.name] = (group.rejection.text, *self._other_reasons(pod, node))
+                if group.rejection.text.startswith(MALFORMED):
                     malformed.append(node.name)
         return failed, malformed
 
-    def _others(self, pod: Pod, node: Node) -> list[str]:
-        devices = dict(self._sight.seen(node).place.devices)
-        pod_class = self._judge.class_of(pod)
-        found = []
-        for ask in pod_class.asks[1:]:
-            view = devices[ask.family]
-            answer = view if isinstance(view, Rejection) else self._judge.exact.on(ask, view)
-            if isinstance(answer, Rejection):
-                found.append(answer.text)
-        return found
+    def _other_reasons(self, pod: Pod, node: Node) -> list[str]:
+        devices = dict(self._inspector.inspect(node).state.devices)
+        pod_class = self._evaluator.class_of(pod)
+        reasons = []
+        for request in pod_class.device_requests[1:]:
+            view = devices[request.family]
+            result = (
+                view
+                if isinstance(view, Rejection)
+                else self._evaluator.exact.on_view(request, view)
+            )
+            if isinstance(result, Rejection):
+                reasons.append(result.text)
+        return reasons

@@ -25,9 +25,8 @@ NOW_S: Final = 0.0
 class State:
     """Feeds a scenario's pods, nodes and quotas to the product.
 
-    `unpadded` are the pods whose
-    allocation HAMi wrote without entries for containers that have no devices. With `reads_short`,
-    those pods hold what HAMi reads back from such a list.
+    `unpadded` are the pods whose allocation HAMi wrote without entries for containers that have no
+    devices. With `reads_unpadded`, those pods hold what HAMi reads back from such a list.
     """
 
     def __init__(self, families: Mapping[str, DeviceFamily], *, is_strict: bool = False) -> None:
@@ -35,23 +34,23 @@ class State:
         self.is_strict = is_strict
         self.live = DeviceScheduler(families, DeviceSchedulerSettings())
         self.ledger = self.live.ledger
-        self.tables = self.live.choosing.tables
+        self.tables = self.live.picker.tables
         if is_strict:
             self.tables = ClassTables(self.ledger, self.tables.framework, families, is_strict=True)
         self.registered: dict[str, dict[str, Inventory]] = {}
         self.unpadded: set[str] = set()
-        self.reads_short = False
+        self.reads_unpadded = False
         self.limits = QuotaLimits(families.values())
         self.delivered: dict[str, Pod] = {}
 
     def sync_nodes(self) -> None:
         """Apply `registered` to the ledger."""
         for name in dict.fromkeys((*self.ledger.rows, *self.registered)):
-            self.live.holders.seat(Node(name=name), dict(self.registered.get(name, {})), ())
+            self.live.allocations.set_node(Node(name=name), dict(self.registered.get(name, {})), ())
 
     def sync_quotas(self) -> None:
         """Apply `limits` to the ledger."""
-        self.live.restrict(self.limits.scaled())
+        self.live.set_quota_limits(self.limits.scaled())
 
     def track(self, pod: Pod) -> None:
         """Deliver a pod's add or update event, then undo the documented differences from HAMi.
@@ -60,44 +59,44 @@ class State:
         unreadable allocation. Doing the same keeps the later steps comparable.
         """
         self.delivered[pod.uid] = pod
-        self.live.pod_seen(pod, now_s=NOW_S)
-        held = self.live.holders.get(pod.uid)
-        if held is None:
+        self.live.update_pod(pod, now_s=NOW_S)
+        holder = self.live.allocations.get(pod.uid)
+        if holder is None:
             return
-        adopted = structs.replace(held, node=held.node or pod.annotations[NODE], closures=())
-        if self.reads_short and pod.uid in self.unpadded:
-            shifted = tuple(self._read_short(pod, each.family) for each in held.allocations)
+        adopted = structs.replace(holder, node=holder.node or pod.annotations[NODE], blocked=())
+        if self.reads_unpadded and pod.uid in self.unpadded:
+            shifted = tuple(self._read_unpadded(pod, item.family) for item in holder.allocations)
             adopted = structs.replace(adopted, allocations=shifted)
-        if adopted != held:
-            self.live.holders.release(pod.uid)
-            self.live.holders.hold(adopted)
+        if adopted != holder:
+            self.live.allocations.release(pod.uid)
+            self.live.allocations.hold(adopted)
 
     def untrack(self, uid: str) -> None:
         """Deliver a pod's delete event."""
         self.delivered.pop(uid, None)
-        self.live.pod_gone(uid, now_s=NOW_S)
+        self.live.delete_pod(uid, now_s=NOW_S)
 
     def is_tracked(self, pod: Pod) -> bool:
         """Return the recording's `tracked`, which includes assigned pods without an allocation."""
-        if held := self.live.holders.get(pod.uid):
-            return bool(held.allocations)
+        if holder := self.live.allocations.get(pod.uid):
+            return bool(holder.allocations)
         if pod.uid not in self.delivered or NODE not in pod.annotations or pod.is_finished:
             return False
         return all(family.decode(pod) is None for family in self.families.values())
 
-    def reread(self, *, reads_short: bool) -> None:
-        """Set `reads_short` and deliver the affected pods again."""
-        self.reads_short = reads_short
+    def reread(self, *, reads_unpadded: bool) -> None:
+        """Set `reads_unpadded` and deliver the affected pods again."""
+        self.reads_unpadded = reads_unpadded
         for uid in sorted(self.unpadded & self.delivered.keys()):
             pod = self.delivered[uid]
             self.untrack(uid)
             self.track(pod)
 
-    def _read_short(self, pod: Pod, family: str) -> Allocation:
+    def _read_unpadded(self, pod: Pod, family: str) -> Allocation:
         """Return the allocation as HAMi reads its short list: entries move to the front."""
-        read = self.families[family].decode(structs.replace(pod, is_init_done=False))
-        assert isinstance(read, Allocation)
-        moved = tuple(grants for grants in read.containers if grants)
+        decoded = self.families[family].decode(structs.replace(pod, is_init_done=False))
+        assert isinstance(decoded, Allocation)
+        moved = tuple(grants for grants in decoded.containers if grants)
         if pod.is_init_done:
-            moved = ((),) * read.init_count + moved[read.init_count :]
-        return structs.replace(read, containers=moved)
+            moved = ((),) * decoded.init_count + moved[decoded.init_count :]
+        return structs.replace(decoded, containers=moved)

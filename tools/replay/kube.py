@@ -91,50 +91,50 @@ MIXED: Final = "combined"
 def replay_filters(case: Case) -> list[str]:
     """Return where our filter results differ from the recorded ones."""
     replay = _Replay(case)
-    alone = replay.each_rule_alone() + replay.scores()
-    made = kube_attempt.run_attempt(replay)
+    per_plugin = replay.per_plugin_differences() + replay.scores()
+    attempt = kube_attempt.run_attempt(replay)
     return [
-        *alone,
-        *replay.all_rules_together(made),
-        *kube_attempt.differences(case, made),
+        *per_plugin,
+        *replay.combined_differences(attempt),
+        *kube_attempt.differences(case, attempt),
         *replay.allocations(),
     ]
 
 
 class _Replay:
     def __init__(self, case: Case) -> None:
-        parts = DecodeCache(with_preferences=True)
+        cache = DecodeCache(with_preferences=True)
         self._case = case
         self._expected = case["expect"]
-        self.parts = parts
-        self.pod = _pod(case["pod"], parts)
-        found = _found(case["objects"])
-        self.storage = found.storage
-        devices = found.device_objects
+        self.cache = cache
+        self.pod = _pod(case["pod"], cache)
+        objects = _collect(case["objects"])
+        self.storage = objects.storage
+        devices = objects.device_objects
         self.framework = Framework(
             _config(case.get("config")), self.storage, devices, kube_devices.device_selectors()
         )
-        self.pods = [_pod(each, parts) for each in case["objects"] if each["kind"] == "Pod"]
-        snapshot = self._snapshot(found)
+        self.pods = [_pod(raw, cache) for raw in case["objects"] if raw["kind"] == "Pod"]
+        snapshot = self._snapshot(objects)
         self.ledger, self.evictable = snapshot.ledger, snapshot.evictable
-        asked = build_pod_info(self.pod, with_identity=True, devices=devices)
-        selected_by = selector_of(self.pod, found.selecting)
-        self.ask = replace(asked, default_selector=selected_by)
+        info = build_pod_info(self.pod, with_identity=True, devices=devices)
+        selected_by = selector_of(self.pod, objects.pod_selectors)
+        self.ask = replace(info, default_selector=selected_by)
         self._rows = np.arange(self.ledger.count)
 
-    def _snapshot(self, found: ObjectCollector) -> ClusterSnapshot:
-        nodes = (each for each in self._case["objects"] if each["kind"] == "Node")
+    def _snapshot(self, objects: ObjectCollector) -> ClusterSnapshot:
+        nodes = (raw for raw in self._case["objects"] if raw["kind"] == "Node")
         records = DecodedInput(
-            nodes=tuple(decode_node(msgspec.json.encode(each), self.parts) for each in nodes),
+            nodes=tuple(decode_node(msgspec.json.encode(raw), self.cache) for raw in nodes),
             # The scheduling attempt adds nominated pods itself, depending on their priority.
             pods=tuple(pod for pod in self.pods if pod.node_name),
-            namespaces=found.namespaces,
-            storage=found.storage,
-            device_objects=found.device_objects,
-            budgets=tuple(found.budgets.values()),
+            namespaces=objects.namespaces,
+            storage=objects.storage,
+            device_objects=objects.device_objects,
+            budgets=tuple(objects.budgets.values()),
             has_all_kinds=True,
         )
-        return build_cluster_state(records, with_preferences=True).picture
+        return build_cluster_state(records, with_preferences=True).snapshot
 
     def scores(self) -> list[str]:
         return score_differences(self._case, self)
@@ -144,114 +144,132 @@ class _Replay:
             self._expected, self.framework, self.ask, self.ledger
         )
 
-    def each_rule_alone(self) -> list[str]:
-        found = self._pre_enqueue_differences()
-        for rule in self.framework.rules:
-            prepared = rule.prepare(self.ask, self.ledger)
-            found += self._pre_filter_differences(rule, prepared)
-            if isinstance(prepared, PreFilterSuccess) and self._filters(rule):
-                found += self._filter_differences(rule, prepared)
-        return found
+    def per_plugin_differences(self) -> list[str]:
+        differences = self._pre_enqueue_differences()
+        for plugin in self.framework.plugins:
+            prepared = plugin.prepare(self.ask, self.ledger)
+            differences += self._pre_filter_differences(plugin, prepared)
+            if isinstance(prepared, PreFilterSuccess) and self._runs_filter(plugin):
+                differences += self._filter_differences(plugin, prepared)
+        return differences
 
     def _pre_enqueue_differences(self) -> list[str]:
         gated = pre_enqueue(self.pod.spec)
-        refusals = (gated, kube_devices.pre_enqueue(self.ask))
-        ours = [_shown(each) for each in refusals if each is not None]
-        expected = [_status(each) for each in self._expected.get("pre_enqueue", ())]
-        return _compared("pre_enqueue", expected, ours)
+        rejections = (gated, kube_devices.pre_enqueue(self.ask))
+        actual = [_rejection_status(rejection) for rejection in rejections if rejection is not None]
+        expected = [_status(status) for status in self._expected.get("pre_enqueue", ())]
+        return _compare("pre_enqueue", expected, actual)
 
-    def _filters(self, rule: FilterPlugin) -> bool:
+    def _runs_filter(self, plugin: FilterPlugin) -> bool:
         order = self._expected.get("filter_order")
-        return order is None or rule.name in order
+        return order is None or plugin.name in order
 
-    def _pre_filter_differences(self, rule: FilterPlugin, prepared: PreFilterResult) -> list[str]:
+    def _pre_filter_differences(self, plugin: FilterPlugin, prepared: PreFilterResult) -> list[str]:
         recorded = self._expected["pre_filter"]
-        expected = next((each for each in recorded if each["plugin"] == rule.name), None)
+        expected = next((entry for entry in recorded if entry["plugin"] == plugin.name), None)
         # A profile may run a plugin's Filter without its PreFilter.
         if expected is None:
             return []
-        what = f"pre_filter {rule.name}"
-        ours = {"plugin": rule.name, **_answer(prepared)}
+        field = f"pre_filter {plugin.name}"
+        actual = {"plugin": plugin.name, **_pre_filter_status(prepared)}
         nodes = prepared.nodes if isinstance(prepared, PreFilterSuccess) else None
         return [
-            *_compared(what, _status(expected), ours),
-            *_compared(f"{what} nodes", expected.get("nodes"), _listed(nodes)),
+            *_compare(field, _status(expected), actual),
+            *_compare(f"{field} nodes", expected.get("nodes"), _sorted_names(nodes)),
         ]
 
-    def _filter_differences(self, rule: FilterPlugin, prepared: PreFilterSuccess) -> list[str]:
+    def _filter_differences(self, plugin: FilterPlugin, prepared: PreFilterSuccess) -> list[str]:
         outcome = prepared.check.evaluate(self.ledger, select_rows(self._rows))
-        found: list[str] = []
+        differences: list[str] = []
         for row, name in enumerate(self.ledger.names):
-            ours: Status | None = None
-            if outcome is not None and outcome.refused[row]:
+            actual: Status | None = None
+            if outcome is not None and outcome.rejected[row]:
                 bits = 1 if outcome.detail is None else int(outcome.detail[row])
-                ours = {
-                    "plugin": rule.name,
+                actual = {
+                    "plugin": plugin.name,
                     "code": _code(is_unresolvable=bool(outcome.unresolvable[row])),
                     "reasons": list(prepared.check.reasons(bits)),
                 }
-                if isinstance(prepared.check, ClaimsCheck) and prepared.check.is_fault(bits):
-                    ours = {**ours, **kube_devices.FAULT}
+                if isinstance(prepared.check, ClaimsCheck) and prepared.check.is_error(bits):
+                    actual = {**actual, **kube_devices.ERROR_STATUS}
             recorded = self._expected["filter"].get(name, ())
             expected = next(
-                (_no_error(each) for each in recorded if each["plugin"] == rule.name), None
+                (
+                    _error_as_unresolvable(entry)
+                    for entry in recorded
+                    if entry["plugin"] == plugin.name
+                ),
+                None,
             )
-            if rule.name == kube_devices.RULE:
+            if plugin.name == kube_devices.RULE:
                 expected = kube_devices.verdict(recorded)
-            found += _compared(f"filter {name} {rule.name}", expected, ours)
-        return found
+            differences += _compare(f"filter {name} {plugin.name}", expected, actual)
+        return differences
 
-    def all_rules_together(self, made: SchedulingAttempt) -> list[str]:
-        prepared, verdicts = made.prepared, made.verdicts
-        ours = (
+    def combined_differences(self, attempt: SchedulingAttempt) -> list[str]:
+        prepared, verdicts = attempt.prepared, attempt.verdicts
+        actual = (
             _aborted(prepared.error)
             if prepared.error
-            else self._combined(prepared) | self._told(prepared, self._refusals(prepared, verdicts))
+            else self._combined(prepared)
+            | self._node_results(prepared, self._rejections(prepared, verdicts))
         )
         recorded = _recorded(self._expected)
         return [
             difference
-            for field, value in ours.items()
-            for difference in _compared(field, recorded.get(field), value)
+            for field, value in actual.items()
+            for difference in _compare(field, recorded.get(field), value)
         ]
 
-    def _refusals(
+    def _rejections(
         self, prepared: PreFilterState, verdicts: FilterResults
     ) -> dict[str, Rejection | None]:
         """Return each node's rejection, or None where the pod fits."""
         columns = (verdicts.rule, verdicts.detail, verdicts.unresolvable)
         rows = zip(self.ledger.names, *(column.tolist() for column in columns), strict=True)
         return {
-            name: None if code == PASSES else self.framework.refusal(prepared, code, bits, is_final)
+            name: None
+            if code == PASSES
+            else self.framework.rejection(prepared, code, bits, is_final)
             for name, code, bits, is_final in rows
         }
 
     def _combined(self, prepared: PreFilterState) -> dict[str, object]:
         if prepared.rejection is not None:
-            combined = _shown(prepared.rejection)
+            combined = _rejection_status(prepared.rejection)
             message = ", ".join(prepared.rejection.reasons)
             return {"pre_filter_combined": combined, "pre_filter_message": message}
         combined = {"plugin": "", "code": "Success", "reasons": []}
-        return {"pre_filter_combined": combined, "nodes": _listed(prepared.nodes)}
+        return {"pre_filter_combined": combined, "nodes": _sorted_names(prepared.nodes)}
 
-    def _told(
-        self, prepared: PreFilterState, refusals: Mapping[str, Rejection | None]
+    def _node_results(
+        self, prepared: PreFilterState, rejections: Mapping[str, Rejection | None]
     ) -> dict[str, object]:
         """Return the node statuses, and the FitError if no node is feasible."""
-        refused = {name: refusal for name, refusal in refusals.items() if refusal is not None}
-        inside = {name: each for name, each in refused.items() if each is not prepared.outside}
-        told: dict[str, object] = {
-            "node_status": {name: _shown(refusal) for name, refusal in inside.items()},
-            "feasible": sorted(refusals.keys() - refused.keys()),
+        rejected = {
+            name: rejection for name, rejection in rejections.items() if rejection is not None
         }
-        if len(inside) < len(refused):
-            told["absent_status"] = _shown(prepared.outside) if prepared.outside else None
-        has_fault = any(each is not None and each.is_fault for each in refusals.values())
-        if len(refused) == len(refusals) and not has_fault:
+        evaluated = {
+            name: rejection
+            for name, rejection in rejected.items()
+            if rejection is not prepared.outside
+        }
+        results: dict[str, object] = {
+            "node_status": {
+                name: _rejection_status(rejection) for name, rejection in evaluated.items()
+            },
+            "feasible": sorted(rejections.keys() - rejected.keys()),
+        }
+        if len(evaluated) < len(rejected):
+            results["absent_status"] = (
+                _rejection_status(prepared.outside) if prepared.outside else None
+            )
+        has_error = any(item is not None and item.is_error for item in rejections.values())
+        if len(rejected) == len(rejections) and not has_error:
             message = prepared.rejection.text if prepared.rejection else ""
-            counts = Counter(refused.values()).items()
-            told["fit_error"] = fit_error(len(refusals), counts, message)
-        return told
+            counts = Counter(rejected.values()).items()
+            results["fit_error"] = fit_error(len(rejections), counts, message)
+        return results
 
 
 def _aborted(error: str) -> dict[str, object]:
@@ -267,26 +285,26 @@ def _recorded(expected: Case) -> dict[str, object]:
         "pre_filter_combined": _status(expected["pre_filter_combined"]),
         "pre_filter_message": expected.get("pre_filter_message"),
         "nodes": expected["pre_filter_combined"].get("nodes"),
-        "node_status": {name: _no_text(each) for name, each in statuses.items()},
+        "node_status": {name: _without_message(status) for name, status in statuses.items()},
         "feasible": expected.get("feasible", []),
         "absent_status": _status(expected.get("absent_status", {"code": ""})),
         "fit_error": expected.get("fit_error"),
     }
 
 
-def _found(objects: Iterable[Case]) -> ObjectCollector:
-    found = ObjectCollector()
-    for each in objects:
-        group = group_of(each["apiVersion"])
-        if each["kind"] not in {"Node", "Pod"} and is_supported_kind(group, each["kind"]):
-            raw = msgspec.json.encode(each)
-            found.add_raw(raw, group=group, kind=each["kind"], source="", at="")
-    assert not found.problems, found.problems
-    return found
+def _collect(objects: Iterable[Case]) -> ObjectCollector:
+    collector = ObjectCollector()
+    for item in objects:
+        group = group_of(item["apiVersion"])
+        if item["kind"] not in {"Node", "Pod"} and is_supported_kind(group, item["kind"]):
+            raw = msgspec.json.encode(item)
+            collector.add_raw(raw, group=group, kind=item["kind"], source="", at="")
+    assert not collector.problems, collector.problems
+    return collector
 
 
-def _pod(raw: Case, parts: DecodeCache) -> Pod:
-    return decode_pod(msgspec.json.encode(raw), parts)
+def _pod(raw: Case, cache: DecodeCache) -> Pod:
+    return decode_pod(msgspec.json.encode(raw), cache)
 
 
 def _config(raw: Case | None) -> FrameworkConfig:
@@ -297,7 +315,7 @@ def _config(raw: Case | None) -> FrameworkConfig:
     return profile.framework
 
 
-def _answer(prepared: PreFilterResult) -> Status:
+def _pre_filter_status(prepared: PreFilterResult) -> Status:
     match prepared:
         case PreFilterSkip():
             return {"code": "Skip", "reasons": []}
@@ -305,17 +323,17 @@ def _answer(prepared: PreFilterResult) -> Status:
             return {"code": "Success", "reasons": []}
         case PluginFailure(message=message):
             return {"code": "Error", "reasons": [message]}
-        case PreFilterReject(refusal=refusal):
-            return _shown(refusal)
+        case PreFilterReject(rejection=rejection):
+            return _rejection_status(rejection)
 
 
-def _shown(refusal: Rejection) -> Status:
-    if refusal.is_fault:
-        return {"plugin": refusal.rule, **kube_devices.FAULT}
+def _rejection_status(rejection: Rejection) -> Status:
+    if rejection.is_error:
+        return {"plugin": rejection.rule, **kube_devices.ERROR_STATUS}
     return {
-        "plugin": refusal.rule,
-        "code": _code(is_unresolvable=refusal.is_unresolvable),
-        "reasons": list(refusal.reasons),
+        "plugin": rejection.rule,
+        "code": _code(is_unresolvable=rejection.is_unresolvable),
+        "reasons": list(rejection.reasons),
     }
 
 
@@ -331,23 +349,23 @@ def _status(recorded: Case) -> Status:
     }
 
 
-def _no_text(recorded: Case) -> Status:
+def _without_message(recorded: Case) -> Status:
     """Return a status without the message of a DynamicResources error."""
     status = _status(recorded)
-    is_fault = status["code"] == "Error" and status["plugin"] == kube_devices.RULE
-    return {**status, **kube_devices.FAULT} if is_fault else status
+    is_error = status["code"] == "Error" and status["plugin"] == kube_devices.RULE
+    return {**status, **kube_devices.ERROR_STATUS} if is_error else status
 
 
-def _no_error(recorded: Case) -> Status:
+def _error_as_unresolvable(recorded: Case) -> Status:
     """Map kube-scheduler's Error status to our unresolvable rejection."""
     status = _status(recorded)
     final = _code(is_unresolvable=True)
     return {**status, "code": final} if status["code"] == "Error" else status
 
 
-def _listed(nodes: frozenset[str] | None) -> list[str] | None:
+def _sorted_names(nodes: frozenset[str] | None) -> list[str] | None:
     return None if nodes is None else sorted(nodes)
 
 
-def _compared(what: str, recorded: object, ours: object) -> list[str]:
-    return [] if recorded == ours else [f"{what}: recorded {recorded!r}, ours {ours!r}"]
+def _compare(field: str, recorded: object, actual: object) -> list[str]:
+    return [] if recorded == actual else [f"{field}: recorded {recorded!r}, ours {actual!r}"]

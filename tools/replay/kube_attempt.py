@@ -33,18 +33,18 @@ class AttemptCase(Protocol):
     evictable: EvictablePods
 
 
-def run_attempt(scene: AttemptCase) -> SchedulingAttempt:
-    ledger = scene.ledger
-    setting = AttemptContext(
+def run_attempt(case: AttemptCase) -> SchedulingAttempt:
+    ledger = case.ledger
+    context = AttemptContext(
         overlay=Overlay(ledger),
-        framework=scene.framework,
-        nominations=NominatedPods(_nominees(scene.pods, ledger)),
-        evictable=scene.evictable,
+        framework=case.framework,
+        nominations=NominatedPods(_nominees(case.pods, ledger)),
+        evictable=case.evictable,
     )
-    return try_schedule(scene.pod, scene.ask, setting)
+    return try_schedule(case.pod, case.ask, context)
 
 
-def differences(case: Case, made: SchedulingAttempt) -> list[str]:
+def differences(case: Case, attempt: SchedulingAttempt) -> list[str]:
     """Return where the attempt ended differently from the recorded one."""
     expected = case["expect"]
     recorded = {field: expected.get(field) for field in _FIELDS} | {
@@ -56,36 +56,38 @@ def differences(case: Case, made: SchedulingAttempt) -> list[str]:
     # The attempt ends before scoring, so it cannot reproduce PreScore errors.
     if expected.get("fit_error", "").startswith("running PreScore plugin"):
         recorded["outcome"] = AttemptOutcome.SCHEDULABLE
-    ours = {
-        "outcome": made.outcome,
-        "num_all_nodes": len(made.names),
-        "event": made.text or None if made.outcome is AttemptOutcome.UNSCHEDULABLE else None,
-        "post_filter": _ours(made),
+    actual = {
+        "outcome": attempt.outcome,
+        "num_all_nodes": len(attempt.names),
+        "event": attempt.text or None if attempt.outcome is AttemptOutcome.UNSCHEDULABLE else None,
+        "post_filter": _actual_post_filter(attempt),
         # Recorded only if another node was feasible too.
-        "nominated_node_taken": made.taken is not None and len(made.feasible) > 1,
-        "unschedulable_plugins": list(made.unschedulable_plugins),
+        "nominated_node_taken": attempt.taken is not None and len(attempt.feasible) > 1,
+        "unschedulable_plugins": list(attempt.unschedulable_plugins),
         "pending_plugins": [],
     }
     return [
-        f"{field}: recorded {value!r}, ours {ours[field]!r}"
+        f"{field}: recorded {value!r}, ours {actual[field]!r}"
         for field, value in recorded.items()
-        if value != ours[field]
+        if value != actual[field]
     ]
 
 
-def is_listed_difference(case: Case, found: Iterable[str]) -> bool:
+def is_listed_difference(case: Case, mismatches: Iterable[str]) -> bool:
     """Return whether the mismatch comes from preempting terminating pods.
 
     PodTopologySpread does not count them, but kube-scheduler subtracts them during the preemption
     dry run.
     """
     pre_filter: Iterable[Case] = case["expect"]["pre_filter"]
-    spread = next(each for each in pre_filter if each["plugin"] == "PodTopologySpread")
-    is_about_it = all(text.startswith(("post_filter: ", "event: ")) for text in found)
-    return spread["code"] == "Success" and is_about_it and any(map(_is_leaving, case["objects"]))
+    spread = next(entry for entry in pre_filter if entry["plugin"] == "PodTopologySpread")
+    is_preemption = all(text.startswith(("post_filter: ", "event: ")) for text in mismatches)
+    return (
+        spread["code"] == "Success" and is_preemption and any(map(_is_terminating, case["objects"]))
+    )
 
 
-def _is_leaving(raw: Case) -> bool:
+def _is_terminating(raw: Case) -> bool:
     is_placed = raw["kind"] == "Pod" and "nodeName" in raw["spec"]
     return is_placed and "deletionTimestamp" in raw["metadata"]
 
@@ -99,17 +101,17 @@ def _post_filter(recorded: Case | None) -> Case | None:
     return {"nominated_node": "", **recorded}
 
 
-def _ours(made: SchedulingAttempt) -> Case | None:
-    after = made.post_filter
-    if after is None:
+def _actual_post_filter(attempt: SchedulingAttempt) -> Case | None:
+    result = attempt.post_filter
+    if result is None:
         return None
-    victims = after.preempted.victims if after.preempted else None
-    node = made.names[victims.row] if victims else ""
-    return {"nominated_node": node, "code": after.code, "message": after.message}
+    victims = result.preempted.victims if result.preempted else None
+    node = attempt.names[victims.row] if victims else ""
+    return {"nominated_node": node, "code": result.code, "message": result.message}
 
 
 def _nominees(pods: Iterable[Pod], ledger: Ledger) -> Iterator[NominatedPod]:
     for pod in pods:
         row = ledger.rows.get(pod.nominated_node)
         if not pod.node_name and not pod.is_finished and row is not None:
-            yield NominatedPod(pod, bound_holding(pod, row, presence=to_indexed_pod(pod)))
+            yield NominatedPod(pod, bound_holding(pod, row, indexed_pod=to_indexed_pod(pod)))

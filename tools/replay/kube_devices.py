@@ -16,7 +16,7 @@ from springtide.model.resource_claims import ClaimAllocation, ClaimedDevice
 from springtide.wire.cel import CelEvaluator
 
 __all__ = [
-    "FAULT",
+    "ERROR_STATUS",
     "RULE",
     "TOPICS",
     "allocation_differences",
@@ -43,7 +43,7 @@ TOPICS = (
 RULE = "DynamicResources"
 
 
-FAULT: Final = {"code": "Error", "reasons": []}
+ERROR_STATUS: Final = {"code": "Error", "reasons": []}
 """An error status without its message."""
 
 
@@ -52,10 +52,10 @@ SELECTORS: Final = CelEvaluator()
 
 def verdict(recorded: Iterable[Case]) -> dict[str, Any] | None:
     """Return the plugin's status for a node, without any error message."""
-    for each in recorded:
-        if each["plugin"] == RULE:
-            shown = {"plugin": RULE, "code": each["code"], "reasons": each.get("reasons", [])}
-            return {**shown, **FAULT} if each["code"] == "Error" else shown
+    for entry in recorded:
+        if entry["plugin"] == RULE:
+            status = {"plugin": RULE, "code": entry["code"], "reasons": entry.get("reasons", [])}
+            return {**status, **ERROR_STATUS} if entry["code"] == "Error" else status
     return None
 
 
@@ -64,25 +64,25 @@ def device_selectors() -> DeviceSelectors:
 
 
 def allocation_differences(
-    expected: Case, framework: Framework, ask: PodInfo, ledger: Ledger
+    expected: Case, framework: Framework, pod_info: PodInfo, ledger: Ledger
 ) -> list[str]:
     """Return where the devices that we choose differ from the recorded ones."""
-    prepared = framework.device_rule.prepare(ask, ledger)
+    prepared = framework.dra_plugin.prepare(pod_info, ledger)
     if not isinstance(prepared, PreFilterSuccess) or not isinstance(prepared.check, ClaimsCheck):
         return ["allocations: recorded some"] if expected.get("allocations") else []
-    found: list[str] = []
+    differences: list[str] = []
     for node, recorded in expected.get("allocations", {}).items():
-        given = prepared.check.allocate(ledger, ledger.rows[node])
-        ours = None if given is None else [_shown(each.allocation) for each in given]
+        claims = prepared.check.allocate(ledger, ledger.rows[node])
+        actual = None if claims is None else [_to_recorded(claim.allocation) for claim in claims]
         # A claim for extended resources is recorded also where the node offers them itself.
-        theirs = [_recorded(each) for each in recorded if each["devices"]]
-        if ours != theirs:
-            found.append(f"allocations {node}: recorded {theirs!r}, ours {ours!r}")
-    return found
+        reference = [_recorded(entry) for entry in recorded if entry["devices"]]
+        if actual != reference:
+            differences.append(f"allocations {node}: recorded {reference!r}, ours {actual!r}")
+    return differences
 
 
 def _recorded(allocation: Case) -> Case:
-    return {**allocation, "devices": [_recorded_device(each) for each in allocation["devices"]]}
+    return {**allocation, "devices": [_recorded_device(item) for item in allocation["devices"]]}
 
 
 def _recorded_device(device: Case) -> Case:
@@ -93,33 +93,33 @@ def _recorded_device(device: Case) -> Case:
     return {**device, "consumedCapacity": amounts}
 
 
-def _shown(allocation: ClaimAllocation) -> Case:
-    shown: dict[str, Any] = {"devices": [_device(each) for each in allocation.devices]}
+def _to_recorded(allocation: ClaimAllocation) -> Case:
+    result: dict[str, Any] = {"devices": [_device(device) for device in allocation.devices]}
     if allocation.terms is not None:
-        shown["nodeSelector"] = {"nodeSelectorTerms": [_term(each) for each in allocation.terms]}
-    return shown
+        result["nodeSelector"] = {"nodeSelectorTerms": [_term(term) for term in allocation.terms]}
+    return result
 
 
-def _device(use: ClaimedDevice) -> Case:
-    shown: dict[str, Any] = {
-        "request": use.request,
-        "driver": use.driver,
-        "pool": use.pool,
-        "device": use.device,
+def _device(claimed: ClaimedDevice) -> Case:
+    result: dict[str, Any] = {
+        "request": claimed.request,
+        "driver": claimed.driver,
+        "pool": claimed.pool,
+        "device": claimed.device,
     }
-    if use.admin_access:
-        shown["adminAccess"] = True
-    if use.consumed is not None:
-        shown["consumedCapacity"] = {name: amount.nano for name, amount in use.consumed}
-    return shown
+    if claimed.admin_access:
+        result["adminAccess"] = True
+    if claimed.consumed is not None:
+        result["consumedCapacity"] = {name: amount.nano for name, amount in claimed.consumed}
+    return result
 
 
 def _term(term: NodeSelectorTerm) -> Case:
     parts = (("matchExpressions", term.expressions), ("matchFields", term.fields))
     return {
         name: [
-            {"key": each.key, "operator": each.operator, "values": list(each.values)}
-            for each in requirements
+            {"key": item.key, "operator": item.operator, "values": list(item.values)}
+            for item in requirements
         ]
         for name, requirements in parts
         if requirements

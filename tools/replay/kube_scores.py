@@ -34,25 +34,25 @@ class ScoreCase(Protocol):
     storage: StorageObjects
 
 
-def score_differences(case: Case, scene: ScoreCase) -> list[str]:
+def score_differences(case: Case, decoded: ScoreCase) -> list[str]:
     """Return where our scores differ from the recorded ones."""
-    ledger = scene.ledger
+    ledger = decoded.ledger
     expected = case["expect"]
     # Scoring did not run in this case.
     if not expected.keys() & {"scores", "score_error"}:
         return []
     names = [name for name in ledger.names if name in expected["feasible"]]
-    devices = DynamicResourcesScore(scene.framework.device_rule)
-    scoring = ScoreRunner(_config(case), scene.storage, others={devices.name: devices})
+    devices = DynamicResourcesScore(decoded.framework.dra_plugin)
+    scoring = ScoreRunner(_config(case), decoded.storage, overrides={devices.name: devices})
     rows = np.array([ledger.rows[name] for name in names], np.intp)
     scored = scoring.score(
-        ScoringPodInfo(framework=scene.ask, preferences=scene.pod.preferences), ledger, rows
+        ScoringPodInfo(base=decoded.ask, preferences=decoded.pod.preferences), ledger, rows
     )
-    ours, recorded = _shown(scored, names), _recorded(expected)
+    actual, recorded = _to_recorded(scored, names), _recorded(expected)
     return [
-        f"{field}: recorded {recorded[field]!r}, ours {ours[field]!r}"
+        f"{field}: recorded {recorded[field]!r}, ours {actual[field]!r}"
         for field in recorded
-        if recorded[field] != ours[field]
+        if recorded[field] != actual[field]
     ]
 
 
@@ -64,16 +64,16 @@ def _config(case: Case) -> ScoringConfig:
     return profile.scoring
 
 
-def _shown(scored: NodeScores, names: list[str]) -> dict[str, object]:
+def _to_recorded(scored: NodeScores, names: list[str]) -> dict[str, object]:
     return {
         "scores": {
             name: {
-                each.name: {
-                    "raw": int(each.raw[index]),
-                    "normalised": int(each.normalised[index]),
-                    "weight": each.weight,
+                plugin.name: {
+                    "raw": int(plugin.raw[index]),
+                    "normalised": int(plugin.normalized[index]),
+                    "weight": plugin.weight,
                 }
-                for each in scored.plugins
+                for plugin in scored.plugins
             }
             for index, name in enumerate(names)
         }

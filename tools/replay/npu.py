@@ -26,15 +26,18 @@ class _RecordedTies(OrdinaryPolicy, frozen=True, kw_only=True):
     def choose(self, session: Session, job: Job, task: Task, scores: Float64) -> None:
         decision, names = self.decisions.get(task.pod.name, {}), session.ledger.names
         if node := decision.get("node"):
-            theirs, row = decision["npuScores"], session.ledger.rows[node]
-            ours = {names[each] for each in np.flatnonzero(np.isfinite(scores))}
+            recorded, row = decision["npuScores"], session.ledger.rows[node]
+            feasible = {names[i] for i in np.flatnonzero(np.isfinite(scores))}
             # With previous nodes, the plugin places ranks in another order.
-            if ours != theirs.keys() and not session.preference(job).rows:
-                self.differences.append(f"{task.pod.name} fits {ours}, recorded {set(theirs)}")
+            if feasible != recorded.keys() and not session.preference(job).rows:
+                self.differences.append(
+                    f"{task.pod.name} fits {feasible}, recorded {set(recorded)}"
+                )
             is_tie = (
-                scores[row] == scores.max() or theirs.get(names[scores.argmax()]) == theirs[node]
+                scores[row] == scores.max()
+                or recorded.get(names[scores.argmax()]) == recorded[node]
             )
-            if is_tie and node in ours:
+            if is_tie and node in feasible:
                 scores[row] = np.inf
         super().choose(session, job, task, scores)
 
@@ -65,7 +68,7 @@ def replay(case: Json) -> tuple[list[str], str]:
             with scheduler.session(*snapshot, now_s=now_s) as session:
                 return _replay_victims(session, script["victimsFor"], recorded)
         decisions.clear()
-        decisions.update({each["pod"]: each for each in recorded.get("decisions", ())})
+        decisions.update({entry["pod"]: entry for entry in recorded.get("decisions", ())})
         result = scheduler.run_cycle(*snapshot, now_s=now_s)
         step = Step(case, index, world, gang_input, tables.ledger, result)
         if violations := npu_topology.violations(step):
@@ -86,10 +89,10 @@ def _replay_victims(session: Session, name: str, recorded: Json) -> tuple[list[s
     """
     job = session.jobs[f"default/{name}"]
     preempts = recorded.get("chipsPerCard") and isinstance(session.policy(job), OrdinaryPolicy)
-    pods = [task.pod for each in session.jobs.values() for task in each.running]
+    pods = [task.pod for other in session.jobs.values() for task in other.running]
     candidates = session.evaluate(job, job.pending[0])
     differences, skipped = [], ""
-    for node, victims in (item for each in recorded["victims"].values() for item in each.items()):
+    for node, victims in (item for entry in recorded["victims"].values() for item in entry.items()):
         row = session.ledger.rows[node]
         if candidates.fits(row):
             continue

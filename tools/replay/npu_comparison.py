@@ -45,9 +45,11 @@ def skip_reason(step: Step) -> str:
     if named - {None, *POLICIES}:
         return "the plugin accepts an unknown policy"
     placed, previous = step.recorded.get("placed", {}), step.world.previous
-    ours = sum(each.node == each.previous_node for each in step.result.assignments)
-    theirs = sum(each["node"] == previous.get(name) for name, each in placed.items())
-    if ours > theirs and placed.keys() <= {each.task.pod.name for each in step.result.assignments}:
+    actual = sum(item.node == item.previous_node for item in step.result.assignments)
+    expected = sum(entry["node"] == previous.get(name) for name, entry in placed.items())
+    if actual > expected and placed.keys() <= {
+        item.task.pod.name for item in step.result.assignments
+    }:
         return "more ranks return to their nodes"
     if _mixes_templates(step):
         return "the plugin cuts several vNPU templates on one node at once"
@@ -69,48 +71,50 @@ def _mixes_templates(step: Step) -> bool:
 
 def _compare_sets(step: Step) -> Iterator[str]:
     result, recorded = step.result, step.recorded
-    ours = {
-        "placed": {each.task.pod.name for each in result.assignments},
-        "deletedPods": {each.task.pod.name for each in result.evictions if each.is_forced},
-        "evicted": {each.task.pod.name for each in result.evictions if not each.is_forced},
+    actual = {
+        "placed": {item.task.pod.name for item in result.assignments},
+        "deletedPods": {item.task.pod.name for item in result.evictions if item.is_forced},
+        "evicted": {item.task.pod.name for item in result.evictions if not item.is_forced},
     }
-    for fact, names in ours.items():
-        if names != set(recorded.get(fact, ())):
-            yield f"{fact} {sorted(names)}, recorded {sorted(recorded.get(fact, ()))}"
+    for field, names in actual.items():
+        if names != set(recorded.get(field, ())):
+            yield f"{field} {sorted(names)}, recorded {sorted(recorded.get(field, ()))}"
     # One side may reject a job outright while the other rejects it on every node.
     decisions = recorded.get("decisions", ())
-    refused = {each["job"] for each in decisions}
-    refused -= {each["job"] for each in decisions if "npuScores" in each}
-    refused |= {each["job"] for each in decisions if "no resource tree" in each.get("npuError", "")}
-    for key, waiting in result.waiting.items():
+    rejected = {entry["job"] for entry in decisions}
+    rejected -= {entry["job"] for entry in decisions if "npuScores" in entry}
+    rejected |= {
+        entry["job"] for entry in decisions if "no resource tree" in entry.get("npuError", "")
+    }
+    for key, pending in result.waiting.items():
         if key in recorded.get("invalid", ()):
-            if waiting.reason not in _INVALID and "has no template" not in waiting.message:
-                yield f"{key} is valid ({waiting.message}), recorded invalid"
-        elif waiting.reason in _INVALID and key not in refused:
-            yield f"{key} is invalid ({waiting.message}), recorded valid"
+            if pending.reason not in _INVALID and "has no template" not in pending.message:
+                yield f"{key} is valid ({pending.message}), recorded invalid"
+        elif pending.reason in _INVALID and key not in rejected:
+            yield f"{key} is invalid ({pending.message}), recorded valid"
 
 
 def _compare_placements(step: Step) -> Iterator[str]:
     """Compare nodes, chips and annotations of the jobs that have no topology between nodes."""
     jobs = {job.key: job for job in step.input.jobs}
-    ours, theirs = {}, {}
-    for each in step.result.assignments:
-        job, name = jobs[each.job], each.task.pod.name
-        if not each.task.count or policy_name(job).endswith(("-sp", "multilevel")):
+    actual, expected = {}, {}
+    for assignment in step.result.assignments:
+        job, name = jobs[assignment.job], assignment.task.pod.name
+        if not assignment.task.count or policy_name(job).endswith(("-sp", "multilevel")):
             continue
         placed = step.recorded["placed"][name]
-        if each.node != placed["node"]:
-            yield f"{name} is on {each.node}, recorded {placed['node']}"
+        if assignment.node != placed["node"]:
+            yield f"{name} is on {assignment.node}, recorded {placed['node']}"
             return
-        if each.grant is not None:
+        if assignment.grant is not None:
             text, _, template = placed["chips"].partition("-vir")
-            ours[name], theirs[name] = each.grant.chips, parse_chips(text, "chips")
-            if each.grant.template.removeprefix("vir") != template:
-                yield f"{name} has {each.grant.template}, recorded {placed['chips']}"
-        if ours.get(name) == theirs.get(name):
-            yield from _compare_annotations(step, job, each, placed)
-    if ours != theirs and _shape(step, jobs, ours) != _shape(step, jobs, theirs):
-        yield f"chips {ours}, recorded {theirs}"
+            actual[name], expected[name] = assignment.grant.chips, parse_chips(text, "chips")
+            if assignment.grant.template.removeprefix("vir") != template:
+                yield f"{name} has {assignment.grant.template}, recorded {placed['chips']}"
+        if actual.get(name) == expected.get(name):
+            yield from _compare_annotations(step, job, assignment, placed)
+    if actual != expected and _shape(step, jobs, actual) != _shape(step, jobs, expected):
+        yield f"chips {actual}, recorded {expected}"
 
 
 def _shape(
@@ -118,36 +122,41 @@ def _shape(
 ) -> Counter[object]:
     """Return who gets which chips, up to the order of equally used dies and vNPU chips."""
     users: dict[tuple[str, int, object], list[str]] = defaultdict(list)
-    for each in step.result.assignments:
-        job, npu = jobs[each.job], step.input.npu_nodes[each.node]
-        held = [
+    for assignment in step.result.assignments:
+        job, npu = jobs[assignment.job], step.input.npu_nodes[assignment.node]
+        grants = [
             grant
             for uid, grant in step.input.grants.items()
-            if uid in step.ledger.holdings and step.ledger.holdings[uid].row == each.holding.row
+            if uid in step.ledger.holdings
+            and step.ledger.holdings[uid].row == assignment.holding.row
         ]
-        for chip in chips.get(each.task.pod.name, ()):
+        for chip in chips.get(assignment.task.pod.name, ()):
             group, state = chip, str(chip)
             if job.resource == NPU_CORE:
-                state = str(sorted(grant.template for grant in held if chip in grant.chips))
+                state = str(sorted(grant.template for grant in grants if chip in grant.chips))
             elif policy_name(job).startswith(("chip2-", "module-a3")):
                 down = npu.unavailable | npu.network_unhealthy * job.is_distributed
-                is_half = any(chip ^ 1 in grant.chips for grant in held) or down >> (chip ^ 1) & 1
+                is_half = any(chip ^ 1 in grant.chips for grant in grants) or down >> (chip ^ 1) & 1
                 group, state = chip & ~1, "half" if is_half else "whole"
-            users[each.node, group, state].append(each.task.pod.name)
+            users[assignment.node, group, state].append(assignment.task.pod.name)
     return Counter((node, state, *pods) for (node, _, state), pods in users.items())
 
 
-def _compare_annotations(step: Step, job: Job, each: Assignment, placed: Json) -> Iterator[str]:
-    node = step.ledger.nodes[each.holding.row]
-    ours: Json = pod_annotations(job, each, step.input.npu_nodes.get(each.node), node)
-    theirs = {job.resource: placed.get("chips", ""), **placed.get("annotations", {})}
+def _compare_annotations(
+    step: Step, job: Job, assignment: Assignment, placed: Json
+) -> Iterator[str]:
+    node = step.ledger.nodes[assignment.holding.row]
+    actual: Json = pod_annotations(job, assignment, step.input.npu_nodes.get(assignment.node), node)
+    recorded = {job.resource: placed.get("chips", ""), **placed.get("annotations", {})}
     # The operator reads either key. We use the device plugin's key for the hardware.
     if job.resource == ASCEND_910:
-        theirs = {key.replace("ascend-npu-", "ascend-910-"): text for key, text in theirs.items()}
+        recorded = {
+            key.replace("ascend-npu-", "ascend-910-"): text for key, text in recorded.items()
+        }
     # The recording omits what an earlier, discarded attempt had already written.
-    theirs.setdefault("distributed-job", ours["distributed-job"])
-    for key in (ours.keys() | theirs.keys()) - {RANK_ANNOTATION, REAL_CHIPS_ANNOTATION}:
-        value, expected = ours.get(key, ""), theirs.get(key, "")
+    recorded.setdefault("distributed-job", actual["distributed-job"])
+    for key in (actual.keys() | recorded.keys()) - {RANK_ANNOTATION, REAL_CHIPS_ANNOTATION}:
+        value, expected = actual.get(key, ""), recorded.get(key, "")
         if value and isinstance(expected, dict):
             full = json.loads(value)
             full["devices"] = [device["device_id"] for device in full["devices"]]
@@ -155,4 +164,4 @@ def _compare_annotations(step: Step, job: Job, each: Assignment, placed: Json) -
         elif key == job.resource:
             value, expected = set(value.split(",")), set(expected.split(","))
         if value != expected:
-            yield f"{each.task.pod.name} has {key}={value!r}, recorded {expected!r}"
+            yield f"{assignment.task.pod.name} has {key}={value!r}, recorded {expected!r}"

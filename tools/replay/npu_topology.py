@@ -19,24 +19,32 @@ Nodes = Mapping[str, str]
 
 
 def violations(step: Step) -> list[str]:
-    """Return the blocks that we split. No rule excuses them."""
+    """Return the blocks that we split. No known difference covers them."""
     return [
-        f"a block of {job.key} is split" for job in _jobs(step) if _is_split(step, job, _ours(step))
+        f"a block of {job.key} is split"
+        for job in _jobs(step)
+        if _is_split(step, job, _actual_nodes(step))
     ]
 
 
 def compare(step: Step) -> Iterator[str]:
     """Yield the differences between two placements of the same pods."""
-    ours, theirs, stable = _ours(step), _theirs(step), step.case["stable"][step.number]
+    actual, recorded_nodes, stable = (
+        _actual_nodes(step),
+        _recorded_nodes(step),
+        step.case["stable"][step.number],
+    )
     for job in _jobs(step):
-        pods = [task.pod.name for task in job.pending if task.count and task.pod.name in ours]
-        for fact, level in (("domains", "sp-block"), ("racks", "ra-block")):
-            if pods and job.key in stable.get(fact, ()):
+        pods = [task.pod.name for task in job.pending if task.count and task.pod.name in actual]
+        for field, level in (("domains", "sp-block"), ("racks", "ra-block")):
+            if pods and job.key in stable.get(field, ()):
                 key = "level1" if policy_name(job) == "multilevel" else level
-                found, recorded = (_footprint(step, pods, each, key) for each in (ours, theirs))
-                if found != recorded:
-                    yield f"{job.key} uses the {fact} {found}, recorded {recorded}"
-        returned = sum(ours[pod] == step.world.previous.get(pod) for pod in pods)
+                footprint, recorded = (
+                    _footprint(step, pods, nodes, key) for nodes in (actual, recorded_nodes)
+                )
+                if footprint != recorded:
+                    yield f"{job.key} uses the {field} {footprint}, recorded {recorded}"
+        returned = sum(actual[pod] == step.world.previous.get(pod) for pod in pods)
         expected, _ = stable.get("returned", {}).get(job.key, (0, 0))
         if step.input.config.prefer_previous_node and returned < expected:
             yield f"{returned} ranks of {job.key} return, recorded {expected}"
@@ -44,20 +52,20 @@ def compare(step: Step) -> Iterator[str]:
 
 def skip_reason(step: Step) -> str:
     """Return the rule that explains the differences of a step, or ''."""
-    ours, theirs = _ours(step), _theirs(step)
-    errors = str([each.get("npuError") for each in step.recorded.get("decisions", ())])
+    actual, expected = _actual_nodes(step), _recorded_nodes(step)
+    errors = str([entry.get("npuError") for entry in step.recorded.get("decisions", ())])
     for job in _jobs(step):
         pending = {task.pod.name for task in job.pending}
-        is_only_ours = pending <= ours.keys() and pending.isdisjoint(theirs)
-        if is_only_ours and job.labels.get("podgroup-sched-enable") == "true":
+        is_only_actual = pending <= actual.keys() and pending.isdisjoint(expected)
+        if is_only_actual and job.labels.get("podgroup-sched-enable") == "true":
             return "the plugin never places a gang with the batch label"
-        if pending & theirs.keys() & set(step.recorded.get("deletedPods", ())):
+        if pending & expected.keys() & set(step.recorded.get("deletedPods", ())):
             return "the plugin places a pod that it has just deleted"
-        if _is_split(step, job, theirs):
+        if _is_split(step, job, expected):
             return f"the plugin splits a {'running' if job.running else 'new'} block of a hard job"
-        if is_only_ours and job.running and "select super pod failed" in errors:
+        if is_only_actual and job.running and "select super pod failed" in errors:
             return "the plugin needs free nodes for pods that are running"
-        if _stayed(step, job, ours) > _stayed(step, job, theirs):
+        if _count_returned(step, job, actual) > _count_returned(step, job, expected):
             return "more ranks return to their super pod or group"
     return ""
 
@@ -71,14 +79,14 @@ def _jobs(step: Step) -> Iterator[Job]:
             continue
 
 
-def _ours(step: Step) -> Nodes:
-    return {each.task.pod.name: each.node for each in step.result.assignments}
+def _actual_nodes(step: Step) -> Nodes:
+    return {item.task.pod.name: item.node for item in step.result.assignments}
 
 
-def _theirs(step: Step) -> Nodes:
+def _recorded_nodes(step: Step) -> Nodes:
     """Return the recorded nodes in the order of the decisions."""
     placed = step.recorded.get("placed", {})
-    tried = (each["pod"] for each in step.recorded.get("decisions", ()))
+    tried = (entry["pod"] for entry in step.recorded.get("decisions", ()))
     return {pod: placed[pod]["node"] for pod in tried if pod in placed}
 
 
@@ -87,7 +95,7 @@ def _domain(step: Step, node: str, level: str) -> object:
     if level.endswith("-block"):
         device = step.case["devices"][node]
         return device["SuperPodID"], level == "ra-block" and device["RackID"]
-    labels = next(each["labels"] for each in step.case["nodes"] if each["name"] == node)
+    labels = next(entry["labels"] for entry in step.case["nodes"] if entry["name"] == node)
     trees = json.loads(step.case["initParams"]["resource-level-config"])
     return labels.get(trees[labels.get("huawei.com/topotree", "default")][level]["label"])
 
@@ -115,13 +123,13 @@ def _is_split(step: Step, job: Job, nodes: Nodes) -> bool:
     return False
 
 
-def _stayed(step: Step, job: Job, nodes: Nodes) -> tuple[int, int]:
-    """Return how many ranks that we remember are back on their node, and in its domain."""
+def _count_returned(step: Step, job: Job, nodes: Nodes) -> tuple[int, int]:
+    """Return how many ranks with a previous node are back on that node, and in its domain."""
     level = "level1" if policy_name(job) == "multilevel" else "sp-block"
     moves = [
-        (each.previous_node, nodes[each.task.pod.name])
-        for each in step.result.assignments
-        if each.job == job.key and each.previous_node and each.task.pod.name in nodes
+        (item.previous_node, nodes[item.task.pod.name])
+        for item in step.result.assignments
+        if item.job == job.key and item.previous_node and item.task.pod.name in nodes
     ]
     return (
         sum(old == new for old, new in moves),
@@ -130,14 +138,16 @@ def _stayed(step: Step, job: Job, nodes: Nodes) -> tuple[int, int]:
 
 
 def _footprint(step: Step, pods: list[str], nodes: Nodes, level: str) -> list[tuple[int, int]]:
-    offered = next(each["npuScores"] for each in step.recorded["decisions"] if each["pod"] in pods)
+    offered = next(
+        entry["npuScores"] for entry in step.recorded["decisions"] if entry["pod"] in pods
+    )
     free = Counter(_domain(step, node, level) for node in offered)
     # The candidates were recorded after the plugin's choices for earlier jobs; substitute ours.
-    for pod, node in _theirs(step).items():
+    for pod, node in _recorded_nodes(step).items():
         if pod in pods:
             break
         if node not in offered:
             free[_domain(step, node, level)] += 1
             free[_domain(step, nodes[pod], level)] -= 1
     used = Counter(_domain(step, nodes[pod], level) for pod in pods)
-    return sorted((free[each], count) for each, count in used.items())
+    return sorted((free[domain], count) for domain, count in used.items())

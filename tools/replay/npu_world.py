@@ -24,7 +24,7 @@ class World:
 
     def __init__(self, case: Json) -> None:
         self.init_params = case["initParams"]
-        self.nodes = {each["name"]: {**each, "index": i} for i, each in enumerate(case["nodes"])}
+        self.nodes = {node["name"]: {**node, "index": i} for i, node in enumerate(case["nodes"])}
         self.devices = dict(case["devices"])
         self.statuses = {key: dict(case.get(f"{key}s") or {}) for key in ("nodeInfo", "switchInfo")}
         self.jobs: Json = {}
@@ -78,9 +78,9 @@ class World:
             _clusterd("node-cm", "nodeinfo", self.statuses["nodeInfo"]),
             _clusterd("switch-0", "switchinfo", self.statuses["switchInfo"]),
         ]
-        found = decode([InputSource("recording", json.dumps(items).encode())])
-        state = build_cluster_state(found)
-        return build_gang_input(found, state), state.tables, state.classifier
+        decoded = decode([InputSource("recording", json.dumps(items).encode())])
+        state = build_cluster_state(decoded)
+        return build_gang_input(decoded, state), state.tables, state.classifier
 
     def _add_job(self, job: Json) -> None:
         self.jobs[job["name"]] = job
@@ -93,9 +93,11 @@ class World:
         self._generation += 1
         dropped = (*_ALLOCATED, "hccl/") if job.get("ownerKind") == "ReplicaSet" else _ALLOCATED
         for pod in job["pods"]:
-            kept = {k: v for k, v in pod["annotations"].items() if not k.startswith(dropped)}
+            annotations = {k: v for k, v in pod["annotations"].items() if not k.startswith(dropped)}
             new = {"uid": f"{pod['uid']}-g{self._generation}", "node": "", "phase": "Pending"}
-            self.pods.setdefault(pod["name"], pod | new | {"annotations": kept, "job": job["name"]})
+            self.pods.setdefault(
+                pod["name"], pod | new | {"annotations": annotations, "job": job["name"]}
+            )
 
     def _change_pod(self, pod: Json, change: Json) -> None:
         match change["do"]:

@@ -93,9 +93,9 @@ def path_of(item: Object) -> str:
 class Client:
     """One kept-alive connection, for one thread."""
 
-    def __init__(self, url: str, trust: ssl.SSLContext, token: str) -> None:
+    def __init__(self, url: str, tls: ssl.SSLContext, token: str) -> None:
         self._address = urlsplit(url).netloc
-        self._trust = trust
+        self._tls = tls
         self._headers = {"Authorization": f"Bearer {token}"}
         self._connection = self._connect(REQUEST_TIMEOUT_S)
         self._last_used_s = time.monotonic()
@@ -160,7 +160,7 @@ class Client:
         connection.close()
 
     def _connect(self, timeout_s: float) -> HTTPSConnection:
-        return HTTPSConnection(self._address, context=self._trust, timeout=timeout_s)
+        return HTTPSConnection(self._address, context=self._tls, timeout=timeout_s)
 
 
 class WatchCache:

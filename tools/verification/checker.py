@@ -75,7 +75,7 @@ def applied(testbed: Testbed, case: Case) -> Iterator[None]:
 
 
 def check(testbed: Testbed, cluster: Cluster, case: Case, response: Response) -> Result:
-    """Judge an answer about the cluster that the testbed has built."""
+    """Check a response against the cluster that the testbed has built."""
     problems = response.report.get("problems", ())
     blocking = [problem["message"] for problem in problems if problem["isBlocking"]]
     if response.exit_code != 0 and blocking:
@@ -170,7 +170,7 @@ CHECKS = {
 
 
 def _check_yes(attempt: Attempt, placements: dict[str, str] | None = None) -> Result:
-    """Judge a yes. Its own `placements` only tell why it is false."""
+    """Check a yes. Its `placements` are used only to explain why it is false."""
     failures: list[Failure] = []
     for _ in range(ATTEMPTS):
         failure = attempt(unsteered)
@@ -222,7 +222,7 @@ def _drain_at_once(testbed: Testbed, cluster: Cluster, name: str) -> Failure | N
 
 
 def _first_failure(outcomes: Sequence[Outcome]) -> Failure | None:
-    failures = [Failure(each.failure, each.is_rejected) for each in outcomes if each.failure]
+    failures = [Failure(item.failure, item.is_rejected) for item in outcomes if item.failure]
     return max(failures, key=lambda failure: failure.is_certain, default=None)
 
 

@@ -84,9 +84,10 @@ class _WorkloadGenerator:
         return {side: values for side, values in sides.items() if values}
 
     def _add_features(self, workload: Workload, *, is_running: bool) -> None:
-        candidates = [each for each in features.FEATURES if workload.kind in each.kinds]
+        candidates = [feature for feature in features.FEATURES if workload.kind in feature.kinds]
         weights = [
-            each.running_weight if is_running else each.manifest_weight for each in candidates
+            feature.running_weight if is_running else feature.manifest_weight
+            for feature in candidates
         ]
         chosen = self._rng.choices(candidates, weights, k=self._rng.choice((0, 1, 1, 2, 2, 3)))
         for feature in dict.fromkeys(chosen):

@@ -18,7 +18,7 @@ def owner_kind(pod: Object) -> str | None:
 
 def is_ready(pod: Object) -> bool:
     conditions = pod["status"].get("conditions", ())
-    return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
+    return any(item["type"] == "Ready" and item["status"] == "True" for item in conditions)
 
 
 class NodeAgents:
@@ -64,7 +64,7 @@ class NodeAgents:
 
     def _stop(self, pod: Object) -> None:
         state = {"terminated": {"exitCode": 143, "finishedAt": LONG_AGO}}
-        statuses = [{"name": each["name"], "state": state} for each in pod["spec"]["containers"]]
+        statuses = [{"name": item["name"], "state": state} for item in pod["spec"]["containers"]]
         self._set_status(pod, {"phase": "Failed", "containerStatuses": statuses})
 
     def _set_status(self, pod: Object, status: Object) -> None:

@@ -42,8 +42,8 @@ def missed_goals(results: Results, *, is_sample: bool = True) -> list[str]:
     ]
     if is_sample:
         missed += [
-            f"{word}: {answers[is_yes]} of {total} answers; the goal is at least {MIN_ANSWER_SHARE:.0%}"
-            for word, is_yes in (("yes", True), ("no", False))
+            f"{label}: {answers[is_yes]} of {total} answers; the goal is at least {MIN_ANSWER_SHARE:.0%}"
+            for label, is_yes in (("yes", True), ("no", False))
             if answers[is_yes] < MIN_ANSWER_SHARE * total
         ]
     return missed

@@ -136,7 +136,7 @@ class Testbed:
         ):
             self._flush_scheduler()
             previous, current = current, list(map(self._wait_for_outcome, workloads))
-            is_same = [each.bound for each in previous] == [each.bound for each in current]
+            is_same = [item.bound for item in previous] == [item.bound for item in current]
             unchanged_passes = unchanged_passes + 1 if is_same else 0
         return current
 
@@ -209,7 +209,7 @@ class Testbed:
                 rejections[uid_of(pod)] = f"the eviction of {name_of(pod)} is refused: {error}"
         evicted = {uid_of(pod) for pod in pods} - rejections.keys()
         self._wait("evicted pods to go", lambda: evicted.isdisjoint(map(uid_of, self.pods())))
-        self.running = [each for each in self.running if each.kind != "Pod" or self._pods_of(each)]
+        self.running = [item for item in self.running if item.kind != "Pod" or self._pods_of(item)]
         self.settle(self.running)
         self._wait_for_statuses()
         return rejections
@@ -389,7 +389,7 @@ class Testbed:
             pods = sum(
                 pod["metadata"]["namespace"] == quota["metadata"]["namespace"]
                 and pod["status"]["phase"] != "Failed"
-                and all(pod["spec"].get("priorityClassName") in each["values"] for each in scopes)
+                and all(pod["spec"].get("priorityClassName") in scope["values"] for scope in scopes)
                 for pod in self._cache["Pod"]
             )
             if quota["status"].get("used", {}).get("pods") != str(pods):
@@ -419,7 +419,7 @@ class Testbed:
 
     def _are_volumes_current(self) -> bool:
         claims = [
-            each for each in self._cache["PersistentVolumeClaim"] if "volumeName" in each["spec"]
+            claim for claim in self._cache["PersistentVolumeClaim"] if "volumeName" in claim["spec"]
         ]
         return all(claim["status"]["phase"] == "Bound" for claim in claims) and all(
             volume["status"]["phase"] == ("Bound" if "claimRef" in volume["spec"] else "Available")

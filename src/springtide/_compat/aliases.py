@@ -81,8 +81,8 @@ def resolve(module: str, name: str, stacklevel: int) -> object:
 
 def _locate(module: str, name: str) -> tuple[str, str]:
     new_module, renamed = ALIASES.get(module, (module, {}))
-    elsewhere, _, new_name = renamed.get(name, name).rpartition(":")
-    return PREFIX + elsewhere if elsewhere else new_module, new_name
+    defining_module, _, new_name = renamed.get(name, name).rpartition(":")
+    return PREFIX + defining_module if defining_module else new_module, new_name
 
 
 def _warn(old: str, new: str, stacklevel: int) -> None:

@@ -25,8 +25,8 @@ from springtide.wire.config.extender import AccessEntry
 LOOPBACK: Final = frozenset({"127.0.0.1", "::1", "::ffff:127.0.0.1"})
 """Not all of 127.0.0.0/8: service mesh sidecars forward remote traffic from addresses such as 127.0.0.6."""
 _PUBLIC: Final = frozenset(
-    each.path
-    for each in (
+    endpoint.path
+    for endpoint in (
         endpoints.HEALTHZ,
         endpoints.LIVEZ,
         endpoints.READYZ,
@@ -40,14 +40,16 @@ class RestrictedAccess:
     """The request guard of `access.mode: restricted`."""
 
     def __init__(
-        self, config: AccessEntry, times: SimulationClocks, *, review: ReviewToken
+        self, config: AccessEntry, clocks: SimulationClocks, *, review: ReviewToken
     ) -> None:
         self._config = config
-        self._wall_clock = times.calendar
+        self._wall_clock = clocks.calendar
         readers = AccessPolicy(
             identities=frozenset(config.why_identities), field="access.whyIdentities"
         )
-        self._readers = AccessControl(readers, times, review=review if readers.identities else None)
+        self._readers = AccessControl(
+            readers, clocks, review=review if readers.identities else None
+        )
 
     async def __call__(self, route: Route, request: HttpRequest) -> str | HttpResponse:
         """Return the client's name (empty if it has none), or the rejection."""

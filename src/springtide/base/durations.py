@@ -9,8 +9,8 @@ _UNITS_NS: Final = {
     "ns": 1, "us": 1_000, "µs": 1_000, "μs": 1_000, "ms": 1_000_000, "s": SECOND_NS,
     "m": 60 * SECOND_NS, "h": 3600 * SECOND_NS,
 }  # fmt: skip
-_PIECE: Final = re.compile(r"(?P<number>[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?P<unit>[^0-9.]*)")
-_LARGEST_NS: Final = 2**63
+_COMPONENT: Final = re.compile(r"(?P<number>[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?P<unit>[^0-9.]*)")
+_LIMIT_NS: Final = 2**63
 
 
 class MalformedDurationError(ValueError):
@@ -22,14 +22,14 @@ def parse_duration_ns(text: str) -> int:
     sign, rest = (-1, text[1:]) if text.startswith("-") else (1, text.removeprefix("+"))
     if rest == "0":
         return 0
-    total, at = 0, 0
-    while at < len(rest):
-        piece = _PIECE.match(rest, at)
-        if piece is None:
+    total, position = 0, 0
+    while position < len(rest):
+        component = _COMPONENT.match(rest, position)
+        if component is None:
             raise _invalid(text)
-        total += _nanoseconds(piece["number"], _unit_ns(piece["unit"], text))
-        at = piece.end()
-    if not rest or total >= _LARGEST_NS:
+        total += _nanoseconds(component["number"], _unit_ns(component["unit"], text))
+        position = component.end()
+    if not rest or total >= _LIMIT_NS:
         raise _invalid(text)
     return sign * total
 
@@ -42,9 +42,9 @@ def format_duration(nanoseconds: int) -> str:
     if rest < SECOND_NS:
         unit = next(unit for unit in ("ms", "µs", "ns") if rest >= _UNITS_NS[unit])
         return f"{sign}{_decimal(rest, _UNITS_NS[unit])}{unit}"
-    minutes, left = divmod(rest, _UNITS_NS["m"])
+    minutes, remainder_ns = divmod(rest, _UNITS_NS["m"])
     hours, minutes = divmod(minutes, 60)
-    text = f"{_decimal(left, SECOND_NS)}s"
+    text = f"{_decimal(remainder_ns, SECOND_NS)}s"
     if hours:
         return f"{sign}{hours}h{minutes}m{text}"
     return f"{sign}{minutes}m{text}" if minutes else f"{sign}{text}"

@@ -14,7 +14,7 @@ def escape_controls(text: str) -> str:
     """Return one line of text with control characters written as JSON escapes."""
     if text.isprintable():
         return text
-    return re.sub(_CONTROL, lambda found: f"\\u{ord(found[0]):04x}", text)
+    return re.sub(_CONTROL, lambda match: f"\\u{ord(match[0]):04x}", text)
 
 
 def escape_lines(text: str) -> str:

@@ -6,7 +6,7 @@ from typing import Protocol
 class ProgressReporter(Protocol):
     """Receives frequent progress updates; implementations must be cheap and not block."""
 
-    def begin(self, doing: str) -> None:
+    def begin(self, phase: str) -> None:
         """Report the start of a phase, such as `Planning: step 3`."""
         ...
 
@@ -18,7 +18,7 @@ class ProgressReporter(Protocol):
 class NullProgress:
     """A progress reporter that discards all updates."""
 
-    def begin(self, doing: str) -> None:
+    def begin(self, phase: str) -> None:
         """Do nothing."""
 
     def placed(self, done: int, total: int) -> None:

@@ -158,9 +158,9 @@ def parse(text: str) -> Quantity:
     plain = _PLAIN.fullmatch(text)
     if plain is not None:
         digits, suffix = plain.groups()
-        nano_each, format_, scale, digits_max = _PLAIN_SUFFIXES[suffix]
+        nano_per_unit, format_, scale, digits_max = _PLAIN_SUFFIXES[suffix]
         if len(digits) <= digits_max:
-            return Quantity(nano=int(digits) * nano_each, format=format_, scale=scale)
+            return Quantity(nano=int(digits) * nano_per_unit, format=format_, scale=scale)
     return _parse_general(text)
 
 
@@ -212,15 +212,15 @@ def _parse_general(text: str) -> Quantity:
 
 
 def _decimal_exponent(text: str, suffix: str) -> tuple[int, QuantityFormat]:
-    named = _DECIMAL_SUFFIXES.get(suffix)
-    if named is not None:
-        return named, QuantityFormat.DECIMAL_SI
+    si_exponent = _DECIMAL_SUFFIXES.get(suffix)
+    if si_exponent is not None:
+        return si_exponent, QuantityFormat.DECIMAL_SI
     matched = _EXPONENT.fullmatch(suffix)
-    written = int(matched[1]) if matched is not None else INT64_MAX + 1
-    if not INT64_MIN <= written <= INT64_MAX:
+    raw_exponent = int(matched[1]) if matched is not None else INT64_MAX + 1
+    if not INT64_MIN <= raw_exponent <= INT64_MAX:
         raise MalformedQuantityError(text, _SUFFIX_ERROR)
     # Kubernetes reads 64 bits and keeps the lower 32, so 1e4294967297 is 10.
-    exponent = (written + 2**31) % 2**32 - 2**31
+    exponent = (raw_exponent + 2**31) % 2**32 - 2**31
     if abs(exponent) > EXPONENT_MAX:
         raise MalformedQuantityError(
             text,

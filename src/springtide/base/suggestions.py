@@ -5,11 +5,11 @@ from collections.abc import Sequence
 _SIMILARITY_MIN = 0.5
 
 
-def closest_match(word: str, known: Sequence[str]) -> str | None:
-    """Return the most similar known word, ignoring case, or None if none is close."""
+def closest_match(word: str, candidates: Sequence[str]) -> str | None:
+    """Return the most similar candidate, ignoring case, or None if none is close."""
     # Imported late to keep start-up fast.
     from difflib import get_close_matches  # noqa: PLC0415
 
-    by_lower = {each.lower(): each for each in reversed(known)}
-    close = get_close_matches(word.lower(), by_lower, n=1, cutoff=_SIMILARITY_MIN)
-    return by_lower[close[0]] if close else None
+    by_lower = {candidate.lower(): candidate for candidate in reversed(candidates)}
+    matches = get_close_matches(word.lower(), by_lower, n=1, cutoff=_SIMILARITY_MIN)
+    return by_lower[matches[0]] if matches else None

@@ -18,7 +18,7 @@ class LogLevel(IntEnum):
 
 
 class VerboseLogger(Protocol):
-    def __call__(self, level: LogLevel, event: str, **facts: str | float) -> None:
+    def __call__(self, level: LogLevel, event: str, **fields: str | float) -> None:
         """Log an event if its level is enabled."""
         ...
 
@@ -30,7 +30,7 @@ class VerboseLogger(Protocol):
 class NullLogger:
     """A logger that discards all events."""
 
-    def __call__(self, level: LogLevel, event: str, **facts: str | float) -> None:
+    def __call__(self, level: LogLevel, event: str, **fields: str | float) -> None:
         """Do nothing."""
 
     def hears(self, level: LogLevel) -> bool:

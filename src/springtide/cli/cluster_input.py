@@ -20,11 +20,11 @@ DRY_RUNS_MAX: Final = 1000
 
 
 def read(
-    cluster: ClusterOptions, resources: Sequence[ApiResource], *, onlooker: Reporter
+    cluster: ClusterOptions, resources: Sequence[ApiResource], *, reporter: Reporter
 ) -> kube.ClusterDump:
     """List these resources. Raises `CommandError`."""
-    onlooker.progress.begin("Reading the cluster")
-    progress = _KindProgress(len(resources), onlooker.progress)
+    reporter.progress.begin("Reading the cluster")
+    progress = _KindProgress(len(resources), reporter.progress)
     backoff = kube.ApiBackoff(rng=SeededRng(random_seed()))
     with translate_errors():
         return kube.dump_cluster(
@@ -32,7 +32,7 @@ def read(
             resources,
             patience=backoff,
             progress=progress,
-            tell=onlooker.tell,
+            tell=reporter.tell,
         )
 
 
@@ -74,30 +74,30 @@ def translate_errors() -> Iterator[None]:
         raise CommandError(str(error), UNREACHABLE) from error
 
 
-def notes(harvest: kube.ClusterDump) -> tuple[str, ...]:
+def notes(dump: kube.ClusterDump) -> tuple[str, ...]:
     """Return notes on the resources that are forbidden or not served."""
-    found = []
-    if harvest.denied:
-        names = ", ".join(dict.fromkeys(each.name for each in harvest.denied))
-        found.append(
+    messages = []
+    if dump.denied:
+        names = ", ".join(dict.fromkeys(resource.name for resource in dump.denied))
+        messages.append(
             f"Not read, because listing them cluster-wide is forbidden: {names}. Grant the list "
             "permission to include them."
         )
-    if harvest.unserved:
-        names = ", ".join(each.name for each in harvest.unserved)
-        found.append(f"Not read, because this cluster does not serve them: {names}.")
-    return tuple(found)
+    if dump.unserved:
+        names = ", ".join(resource.name for resource in dump.unserved)
+        messages.append(f"Not read, because this cluster does not serve them: {names}.")
+    return tuple(messages)
 
 
-def problems(harvest: kube.ClusterDump) -> tuple[InputProblem, ...]:
+def problems(dump: kube.ClusterDump) -> tuple[InputProblem, ...]:
     """Return a blocking problem if workloads that may be waiting could not be listed."""
-    names = ", ".join(each.name for each in harvest.denied if each in QUEUED_WORKLOADS)
+    names = ", ".join(resource.name for resource in dump.denied if resource in QUEUED_WORKLOADS)
     message = (
         "listing is forbidden, so workloads that have no pods yet are missing. "
         "Grant the list permission for all namespaces."
     )
     problem = InputProblem(
-        source=f"cluster {harvest.name}", object=names, message=message, is_blocking=True
+        source=f"cluster {dump.name}", object=names, message=message, is_blocking=True
     )
     return (problem,) if names else ()
 
@@ -112,5 +112,5 @@ class _KindProgress:
 
     def __call__(self, name: str) -> None:
         self._done += 1
-        far = f"{self._done} of {self._total} kinds, {name} last"
-        self._progress.begin(f"Reading the cluster: {far}")
+        status = f"{self._done} of {self._total} kinds, {name} last"
+        self._progress.begin(f"Reading the cluster: {status}")

@@ -49,13 +49,13 @@ class SectionedCommand(click.Command):
 class ProgramNameFormatter(click.HelpFormatter):
     """Replaces the program name in examples with the one that was invoked."""
 
-    called = PROGRAM
+    prog_name = PROGRAM
     commands: tuple[str, ...] = ()
 
     def write_text(self, text: str) -> None:
-        named = "|".join(map(re.escape, self.commands))
-        example = rf"(?<![\w./-]){PROGRAM}(?= (?:{named})\b)"
-        super().write_text(re.sub(example, self.called, text))
+        pattern = "|".join(map(re.escape, self.commands))
+        example = rf"(?<![\w./-]){PROGRAM}(?= (?:{pattern})\b)"
+        super().write_text(re.sub(example, self.prog_name, text))
 
 
 class HelpContext(click.Context):
@@ -63,12 +63,12 @@ class HelpContext(click.Context):
 
     def make_formatter(self) -> click.HelpFormatter:
         root = self.find_root()
-        called = root.info_name or PROGRAM
-        if called == PROGRAM or not isinstance(root.command, click.Group):
+        prog_name = root.info_name or PROGRAM
+        if prog_name == PROGRAM or not isinstance(root.command, click.Group):
             return super().make_formatter()
         formatter = ProgramNameFormatter(
             width=self.terminal_width, max_width=self.max_content_width
         )
-        formatter.called = called
+        formatter.prog_name = prog_name
         formatter.commands = tuple(root.command.list_commands(root))
         return formatter

@@ -19,7 +19,7 @@ def read_input(
     cluster: ClusterOptions | None,
     *,
     clock: Clock,
-    onlooker: Reporter,
+    reporter: Reporter,
     keeps_raws: bool = False,
     keeps_order: bool = False,
     with_preferences: bool = False,
@@ -29,22 +29,22 @@ def read_input(
     Nodes and pods are sorted as kubectl lists them, so that file order breaks no ties.
     """
     started_s = clock.monotonic_s()
-    found = _read(
-        paths, cluster, onlooker=onlooker, keeps_raws=keeps_raws, with_preferences=with_preferences
+    decoded = _read(
+        paths, cluster, reporter=reporter, keeps_raws=keeps_raws, with_preferences=with_preferences
     )
-    onlooker.tell(
+    reporter.tell(
         LogLevel.DEBUG,
         "input_read",
-        objects=sum(found.counts.values()),
-        problems=len(found.problems),
+        objects=sum(decoded.counts.values()),
+        problems=len(decoded.problems),
         seconds=round(clock.monotonic_s() - started_s, 3),
     )
     if keeps_order:
-        return found
+        return decoded
     return replace(
-        found,
-        nodes=tuple(sorted(found.nodes, key=attrgetter("name"))),
-        pods=tuple(sorted(found.pods, key=attrgetter("namespace", "name"))),
+        decoded,
+        nodes=tuple(sorted(decoded.nodes, key=attrgetter("name"))),
+        pods=tuple(sorted(decoded.pods, key=attrgetter("namespace", "name"))),
     )
 
 
@@ -69,11 +69,11 @@ def _read(
     paths: tuple[str, ...],
     cluster: ClusterOptions | None,
     *,
-    onlooker: Reporter,
+    reporter: Reporter,
     keeps_raws: bool,
     with_preferences: bool,
 ) -> DecodedInput:
-    progress = onlooker.progress
+    progress = reporter.progress
     progress.begin(READING)
     sources = read(paths, sys.stdin.buffer)
     if cluster is None:
@@ -83,16 +83,16 @@ def _read(
     from springtide.cli import cluster_input  # noqa: PLC0415
     from springtide.wire.k8s.api_resources import planning_resources  # noqa: PLC0415
 
-    dump = cluster_input.read(cluster, planning_resources(), onlooker=onlooker)
+    dump = cluster_input.read(cluster, planning_resources(), reporter=reporter)
     sources = [*sources, *dump.sources]
     progress.begin(reading_message(sources))
-    found = decode(sources, keeps_raws=keeps_raws, with_preferences=with_preferences)
-    found = replace(
-        found,
-        listed_kinds=found.listed_kinds | {each.kind for each in dump.listed},
-        notes=(*found.notes, *cluster_input.notes(dump)),
-        problems=(*found.problems, *cluster_input.problems(dump)),
+    decoded = decode(sources, keeps_raws=keeps_raws, with_preferences=with_preferences)
+    decoded = replace(
+        decoded,
+        listed_kinds=decoded.listed_kinds | {resource.kind for resource in dump.listed},
+        notes=(*decoded.notes, *cluster_input.notes(dump)),
+        problems=(*decoded.problems, *cluster_input.problems(dump)),
     )
     if not cluster.has_dry_run:
-        return found
-    return admit(found, dry_runs=cluster_input.dry_run(cluster, found, reporter=onlooker))
+        return decoded
+    return admit(decoded, dry_runs=cluster_input.dry_run(cluster, decoded, reporter=reporter))

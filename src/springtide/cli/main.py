@@ -20,7 +20,7 @@ from springtide.cli.options import SuggestingGroup
 from springtide.cli.output.stderr import write_error
 
 _PLUGIN: Final = "kubectl-springtide"
-_FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_DISK_FULL_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 _COMPLETE: Final = "_SPRINGTIDE_COMPLETE"
 _SERVERS: Final = frozenset({"autoscaler", "extender", "gang", "replicas", "ui"})
 """A crash of these may not be reproducible, so its traceback is always printed."""
@@ -96,9 +96,9 @@ def _report_internal_error(error: Exception, *, is_server: bool) -> None:
     if is_server or os.environ.get(_TRACEBACK):
         write_error("".join(traceback.format_exception(error)).rstrip())
     frame = traceback.extract_tb(error.__traceback__)[-1]
-    where = f"{frame.filename.rpartition('/springtide/')[2]}:{frame.lineno}"
+    location = f"{frame.filename.rpartition('/springtide/')[2]}:{frame.lineno}"
     write_error(
-        f"Internal error: {error!r:.200} at {where}. This is a bug in Springtide {__version__}. "
+        f"Internal error: {error!r:.200} at {location}. This is a bug in Springtide {__version__}. "
         f"Run the command with {_TRACEBACK}=1 and report the output.",
     )
 
@@ -131,7 +131,7 @@ def run(arguments: Sequence[str], *, prog_name: str | None = None) -> int:
         # click raises SystemExit on a broken pipe.
         return _on_broken_pipe()
     except OSError as error:
-        if error.errno not in _FULL:
+        if error.errno not in _DISK_FULL_ERRNOS:
             raise
         return _on_disk_full(error)
     return result if isinstance(result, int) else 0

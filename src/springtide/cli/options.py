@@ -44,7 +44,7 @@ class ClusterOptions(NamedTuple):
     timeout_s: float = 0.0
     has_dry_run: bool = False
 
-    def is_asked(self, *, has_paths: bool) -> bool:
+    def is_selected(self, *, has_paths: bool) -> bool:
         """Return whether to read the cluster.
 
         `--kubeconfig`, `--context` and `--server-dry-run` always select it; `-n` and `-A` only
@@ -52,33 +52,33 @@ class ClusterOptions(NamedTuple):
         """
         if self.kubeconfig or self.context or self.has_dry_run:
             return True
-        is_about_pods = bool(self.namespace) or self.has_all_namespaces
-        return is_about_pods and not has_paths and not is_piped()
+        selects_pods = bool(self.namespace) or self.has_all_namespaces
+        return selects_pods and not has_paths and not is_piped()
 
 
 def resolve_inputs(
     ctx: click.Context,
-    named: tuple[str, ...],
+    paths: tuple[str, ...],
     cluster: ClusterOptions,
     *,
-    how: str = "pass a file or directory",
+    hint: str = "pass a file or directory",
 ) -> tuple[tuple[str, ...], ClusterOptions | None]:
     """Return the paths to read, and the cluster if it is selected.
 
-    `how` is the error message's hint on passing a path.
+    `hint` is the advice on passing a path, for the error message.
     """
-    if cluster.is_asked(has_paths=bool(named)):
-        return named, cluster
-    return _sources(ctx, named, how=how), None
+    if cluster.is_selected(has_paths=bool(paths)):
+        return paths, cluster
+    return _sources(ctx, paths, hint=hint), None
 
 
-def _sources(ctx: click.Context, named: tuple[str, ...], *, how: str) -> tuple[str, ...]:
+def _sources(ctx: click.Context, paths: tuple[str, ...], *, hint: str) -> tuple[str, ...]:
     """Return the given paths, or standard input if it is not a terminal."""
-    if named:
-        return named
+    if paths:
+        return paths
     if sys.stdin is None or sys.stdin.isatty():
         ctx.fail(
-            f"No input: {how}, pipe in 'kubectl get nodes,pods,daemonsets -A -o json', or read the "
+            f"No input: {hint}, pipe in 'kubectl get nodes,pods,daemonsets -A -o json', or read the "
             "live cluster with -A."
         )
     return (STDIN,)
@@ -121,11 +121,11 @@ def cluster_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add the cluster options, including `--namespace`, as one `cluster` argument."""
 
     @wraps(command)
-    def with_cluster(*arguments: Any, namespace: str, **rest: Any) -> ResultT:
-        if namespace and rest["cluster"].has_all_namespaces:
+    def with_cluster(*args: Any, namespace: str, **kwargs: Any) -> ResultT:
+        if namespace and kwargs["cluster"].has_all_namespaces:
             raise click.UsageError("--namespace and --all-namespaces are mutually exclusive.")
-        rest["cluster"] = rest["cluster"]._replace(namespace=namespace)
-        return command(*arguments, **rest)
+        kwargs["cluster"] = kwargs["cluster"]._replace(namespace=namespace)
+        return command(*args, **kwargs)
 
     return whole_cluster_options(_NAMESPACE(with_cluster))
 
@@ -135,18 +135,18 @@ def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., Resu
 
     @wraps(command)
     def with_cluster(
-        *arguments: Any,
+        *args: Any,
         kubeconfig: str,
         context: str,
         all_namespaces: bool,
         request_timeout: float,
         server_dry_run: bool = False,
-        **rest: Any,
+        **kwargs: Any,
     ) -> ResultT:
         cluster = ClusterOptions(
             kubeconfig, context, "", all_namespaces, request_timeout, server_dry_run
         )
-        return command(*arguments, cluster=cluster, **rest)
+        return command(*args, cluster=cluster, **kwargs)
 
     if command.__name__ in _EVALUATES_MANIFESTS:
         with_cluster = _DRY_RUN(with_cluster)
@@ -217,8 +217,8 @@ class SuggestingGroup(click.Group):
         is_unknown = bool(args) and self.get_command(ctx, args[0]) is None
         # Never fail during shell completion.
         if is_unknown and not args[0].startswith("-") and not ctx.resilient_parsing:
-            known = self.list_commands(ctx)
-            ctx.fail(f"Unknown command {args[0]!r}.{did_you_mean(args[0], known)}")
+            commands = self.list_commands(ctx)
+            ctx.fail(f"Unknown command {args[0]!r}.{did_you_mean(args[0], commands)}")
         return super().resolve_command(ctx, args)
 
 
@@ -238,8 +238,8 @@ class ChoiceListParam(click.ParamType[tuple[str, ...]]):
 
     name = "chain"
 
-    def __init__(self, words: Sequence[str]) -> None:
-        self.words = tuple(words)
+    def __init__(self, choices: Sequence[str]) -> None:
+        self.choices = tuple(choices)
 
     def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str:
         return "NAME[,NAME]..."
@@ -252,11 +252,11 @@ class ChoiceListParam(click.ParamType[tuple[str, ...]]):
     ) -> tuple[str, ...]:
         if isinstance(value, tuple):
             return value
-        words = tuple(word.strip() for word in str(value).split(","))
-        for word in words:
-            if word not in self.words:
-                self.fail(_unknown(word, self.words), param, ctx)
-        return words
+        values = tuple(item.strip() for item in str(value).split(","))
+        for item in values:
+            if item not in self.choices:
+                self.fail(_unknown(item, self.choices), param, ctx)
+        return values
 
     def shell_complete(
         self, ctx: click.Context, param: click.Parameter, incomplete: str
@@ -264,12 +264,12 @@ class ChoiceListParam(click.ParamType[tuple[str, ...]]):
         """Complete the last item with the choices not yet used."""
         from click.shell_completion import CompletionItem  # noqa: PLC0415 - seldom needed
 
-        before, comma, begun = incomplete.rpartition(",")
-        given = before.split(",")
+        before, comma, prefix = incomplete.rpartition(",")
+        used = before.split(",")
         return [
-            CompletionItem(f"{before}{comma}{word}")
-            for word in self.words
-            if word.startswith(begun) and word not in given
+            CompletionItem(f"{before}{comma}{choice}")
+            for choice in self.choices
+            if choice.startswith(prefix) and choice not in used
         ]
 
 
@@ -294,25 +294,25 @@ class LimitParam(click.ParamType[tuple[str, int]]):
         if isinstance(value, tuple):
             return value
         # Device types are free-form text, so split at the last colon.
-        named, _, amount = str(value).rpartition(":")
+        name, _, amount = str(value).rpartition(":")
         try:
             limit = parse(amount.strip()).value()
         except MalformedQuantityError:
             limit = -1
-        if not named.strip() or limit < 0:
-            shape = f"Use {self._metavar}, such as {self._example}."
-            self.fail(f"{value!r} is not a valid limit. {shape}", param, ctx)
-        return named.strip(), limit
+        if not name.strip() or limit < 0:
+            hint = f"Use {self._metavar}, such as {self._example}."
+            self.fail(f"{value!r} is not a valid limit. {hint}", param, ctx)
+        return name.strip(), limit
 
 
-def did_you_mean(word: str, known: Sequence[str]) -> str:
+def did_you_mean(value: str, choices: Sequence[str]) -> str:
     """Return a suggestion with a leading space, or an empty string."""
-    close = closest_match(word, known)
-    return "" if close is None else f" Did you mean {close}?"
+    suggestion = closest_match(value, choices)
+    return "" if suggestion is None else f" Did you mean {suggestion}?"
 
 
-def _unknown(word: str, known: Sequence[str]) -> str:
-    return f"{word!r} is not one of {', '.join(known)}.{did_you_mean(word, known)}"
+def _unknown(value: str, choices: Sequence[str]) -> str:
+    return f"{value!r} is not one of {', '.join(choices)}.{did_you_mean(value, choices)}"
 
 
 output_option: Final = click.option(
@@ -364,18 +364,18 @@ def optimize_options(effect: str) -> Callable[[Callable[..., ResultT]], Callable
     def decorate(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
         @wraps(command)
         def with_limit(
-            *arguments: Any, optimize: str | None, optimize_timeout: float | None, **rest: Any
+            *args: Any, optimize: str | None, optimize_timeout: float | None, **kwargs: Any
         ) -> ResultT:
             if optimize_timeout is not None and not optimize:
                 raise click.UsageError("--optimize-timeout requires --optimize cost.")
             if optimize_timeout == 0:
                 raise click.UsageError("--optimize-timeout must be positive, for example 5s.")
             for name in ("balance_similar_groups", "balance_similar_node_groups"):
-                if optimize and rest.get(name):
+                if optimize and kwargs.get(name):
                     flag = name.replace("_", "-")
                     raise click.UsageError(f"--optimize and --{flag} are mutually exclusive.")
             seconds = (optimize_timeout or OPTIMIZE_S) if optimize else None
-            return command(*arguments, optimize_s=seconds, **rest)
+            return command(*args, optimize_s=seconds, **kwargs)
 
         return goal(timeout(with_limit))
 

@@ -20,12 +20,12 @@ T = TypeVar("T")
 def read_config_document(config: str) -> tuple[Origin, object]:
     """Read a file with exactly one document; return its origin and value."""
     source = files.read((config,), sys.stdin.buffer)[0]
-    found = yaml.load_documents(source.data, source.name)
-    if len(found) != 1:
+    documents = yaml.load_documents(source.data, source.name)
+    if len(documents) != 1:
         raise CommandError(
-            f"{config} contains {len(found)} documents; expected exactly one.", USAGE
+            f"{config} contains {len(documents)} documents; expected exactly one.", USAGE
         )
-    return Origin(source=source.name, document=found[0]), found[0].value
+    return Origin(source=source.name, document=documents[0]), documents[0].value
 
 
 def run_server(

@@ -27,8 +27,8 @@ def read_config_map(
     """Return the first of the named ConfigMaps that exists, or raise `CommandError`."""
 
     async def read() -> ConfigMap:
-        access = kube.ConnectionOptions(kubeconfig=kubeconfig, context=context, timeout_s=30.0)
-        async with await kube.connect(access) as connection:
+        options = kube.ConnectionOptions(kubeconfig=kubeconfig, context=context, timeout_s=30.0)
+        async with await kube.connect(options) as connection:
             timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(0))
             cluster = kube.KubeCluster(connection, waiting=timing)
             for name in names:

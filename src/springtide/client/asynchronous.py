@@ -34,9 +34,9 @@ class AsyncClient:
 
     async def __aexit__(
         self,
-        kind: type[BaseException] | None,
-        fault: BaseException | None,
-        trace: TracebackType | None,
+        exc_type: type[BaseException] | None,
+        exc: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
         await self.close()
 
@@ -89,7 +89,7 @@ class AsyncClient:
             started_s = loop.time()
             outcome: AttemptResult = ServiceUnreachableError("")
             if isinstance(step, SendStep):
-                outcome = await self._sent(call, step.timeout_s)
+                outcome = await self._send(call, step.timeout_s)
             else:
                 await asyncio.sleep(step.seconds)
             try:
@@ -98,7 +98,7 @@ class AsyncClient:
                 result: T = end.value
                 return result
 
-    async def _sent(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
+    async def _send(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
         try:
             response = await self._http.request(
                 call.method,
@@ -120,16 +120,16 @@ class AsyncSession:
 
     def __init__(self, client: AsyncClient, held: ClientSessionState) -> None:
         self._client = client
-        self._held = held
+        self._state = held
 
     @property
     def id(self) -> str:
-        return self._held.id
+        return self._state.id
 
     @property
     def revision(self) -> int:
         """Return the last known revision of the session."""
-        return self._held.revision
+        return self._state.revision
 
     async def evaluate(
         self,
@@ -139,37 +139,37 @@ class AsyncSession:
         allocations: bool = False,
     ) -> tuple[responses.PodEvaluation, ...]:
         """Return the nodes that fit each pod, without placing any."""
-        call = self._held.evaluation(pods, nodes, allocations=allocations)
+        call = self._state.evaluate_call(pods, nodes, allocations=allocations)
         return (await self._client.call(call)).evaluations
 
     async def place(
         self, pods: Sequence[PodOnNode], *, all_or_nothing: bool = False
     ) -> responses.PlaceAnswer:
         """Place (pod, node name) pairs in order."""
-        call = self._held.placement(pods, all_or_nothing=all_or_nothing)
-        return self._held.take(await self._client.call(call))
+        call = self._state.place_call(pods, all_or_nothing=all_or_nothing)
+        return self._state.update(await self._client.call(call))
 
     async def remove(self, uids: Sequence[str]) -> responses.RemoveAnswer:
         """Remove placed pods by UID."""
-        return self._held.take(await self._client.call(self._held.removal(uids)))
+        return self._state.update(await self._client.call(self._state.remove_call(uids)))
 
     async def add(self, nodes: Sequence[Object] = (), *, copies: Sequence[Copies] = ()) -> None:
         """Add nodes."""
-        self._held.take(await self._client.call(self._held.growth(nodes, copies)))
+        self._state.update(await self._client.call(self._state.add_nodes_call(nodes, copies)))
 
     async def remove_nodes(self, names: Sequence[str]) -> responses.RemoveAnswer:
         """Remove nodes and their pods."""
-        return self._held.take(await self._client.call(self._held.shrinking(names)))
+        return self._state.update(await self._client.call(self._state.remove_nodes_call(names)))
 
     @asynccontextmanager
     async def fork(self) -> AsyncIterator[None]:
         """Roll back the block's changes on exit, unless `commit` was called."""
         await self._step("fork")
-        level = self._held.forks
+        level = self._state.forks
         try:
             yield
         finally:
-            while self._held.forks >= level:
+            while self._state.forks >= level:
                 await self._step("revert")
 
     async def commit(self) -> None:
@@ -181,4 +181,4 @@ class AsyncSession:
         return (await self._client.call(calls.get_call(self.id))).content
 
     async def _step(self, verb: str) -> None:
-        self._held.take(await self._client.call(self._held.step(verb)))
+        self._state.update(await self._client.call(self._state.change_call(verb)))

@@ -32,7 +32,7 @@ _BY_STATUS: Final[Mapping[int, type[errors.ProblemFault]]] = {
     503: errors.OverloadedError,
     504: errors.DeadlineExceededError,
 }
-_MOVED: Final = "/revision-moved"
+_STALE_REVISION_TYPE: Final = "/revision-moved"
 _BY_CLASS: Final[Mapping[str, tuple[type[errors.ProblemFault], int]]] = {
     "Denied": (errors.AccessDeniedError, 403),
     "Overloaded": (errors.OverloadedError, 429),
@@ -43,12 +43,12 @@ _BAD_REQUEST: Final = 400
 
 
 class ApiCall(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
-    """A request. `answer` is the response type, or None for an empty response."""
+    """A request. `response_type` is None for an empty response."""
 
     method: str
     path: str
     body: bytes | None = None
-    answer: type[T] | None = None
+    response_type: type[T] | None = None
 
 
 class RawResponse(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,85 +69,89 @@ def new_operation_id() -> str:
 def filter_call(
     pod: Object, nodes: Sequence[Object], *, keeps_dynamic: bool
 ) -> ApiCall[SimulationResult]:
-    body = {"Pod": raw(pod), "Nodes": {"items": [raw(each) for each in nodes]}}
-    said = f"?dynamicFields={requests.DynamicFields.KEEP}" if keeps_dynamic else ""
+    body = {"Pod": raw(pod), "Nodes": {"items": [raw(node) for node in nodes]}}
+    query = f"?dynamicFields={requests.DynamicFields.KEEP}" if keeps_dynamic else ""
     return ApiCall(
         method="POST",
-        path=f"{FILTER}{said}",
+        path=f"{FILTER}{query}",
         body=msgspec.json.encode(body),
-        answer=SimulationResult,
+        response_type=SimulationResult,
     )
 
 
-def estimate_call(said: requests.Estimate) -> ApiCall[responses.EstimateAnswer]:
-    body = msgspec.json.encode(said)
-    return ApiCall(method="POST", path=ESTIMATE, body=body, answer=responses.EstimateAnswer)
+def estimate_call(request: requests.Estimate) -> ApiCall[responses.EstimateAnswer]:
+    body = msgspec.json.encode(request)
+    return ApiCall(method="POST", path=ESTIMATE, body=body, response_type=responses.EstimateAnswer)
 
 
-def open_call(said: requests.OpenSession) -> ApiCall[responses.SessionAnswer]:
-    body = msgspec.json.encode(said)
-    return ApiCall(method="POST", path=SESSIONS, body=body, answer=responses.SessionAnswer)
+def open_call(request: requests.OpenSession) -> ApiCall[responses.SessionAnswer]:
+    body = msgspec.json.encode(request)
+    return ApiCall(method="POST", path=SESSIONS, body=body, response_type=responses.SessionAnswer)
 
 
-def session_call(name: str, verb: str, said: msgspec.Struct, answer: type[T]) -> ApiCall[T]:
+def session_call(
+    name: str, verb: str, request: msgspec.Struct, response_type: type[T]
+) -> ApiCall[T]:
     path = f"{SESSIONS}/{name}:{verb}"
-    return ApiCall(method="POST", path=path, body=msgspec.json.encode(said), answer=answer)
+    return ApiCall(
+        method="POST", path=path, body=msgspec.json.encode(request), response_type=response_type
+    )
 
 
 def get_call(name: str) -> ApiCall[responses.SessionContent]:
-    return ApiCall(method="GET", path=f"{SESSIONS}/{name}", answer=responses.SessionContent)
+    return ApiCall(method="GET", path=f"{SESSIONS}/{name}", response_type=responses.SessionContent)
 
 
 def close_call(name: str) -> ApiCall[None]:
     return ApiCall(method="DELETE", path=f"{SESSIONS}/{name}")
 
 
-def decode_response(call: ApiCall[T], answer: RawResponse) -> T:
+def decode_response(call: ApiCall[T], response: RawResponse) -> T:
     """Decode a response. Raises `SimulationFault`."""
-    if answer.status >= _BAD_REQUEST:
-        raise _problem(answer)
-    if call.answer is None:
-        return None  # type: ignore[return-value]  # such a call is one of None
+    if response.status >= _BAD_REQUEST:
+        raise _problem_error(response)
+    if call.response_type is None:
+        return None  # type: ignore[return-value]  # such a call returns None
     try:
-        found = msgspec.json.decode(answer.body, type=call.answer)
+        result = msgspec.json.decode(response.body, type=call.response_type)
     except msgspec.MsgspecError as error:
         raise errors.ServiceUnreachableError(
             f"{call.path}: invalid response ({error}). Check that the URL points to the "
             "simulation service."
         ) from error
-    if isinstance(found, SimulationResult) and found.error:
-        raise _filter_error(found.error, answer)
-    return found
+    if isinstance(result, SimulationResult) and result.error:
+        raise _filter_error(result.error, response)
+    return result
 
 
-def _problem(answer: RawResponse) -> errors.ProblemFault:
+def _problem_error(response: RawResponse) -> errors.ProblemFault:
     try:
-        problem = msgspec.json.decode(answer.body, type=responses.Problem)
+        problem = msgspec.json.decode(response.body, type=responses.Problem)
     except msgspec.MsgspecError:
-        words = _error_text(answer)
+        detail = _error_text(response)
         problem = responses.Problem(
-            type="about:blank", title="", status=answer.status, detail=words
+            type="about:blank", title="", status=response.status, detail=detail
         )
-    kind = _BY_STATUS.get(answer.status, errors.BadRequestError)
-    if problem.type.endswith(_MOVED):
-        kind = errors.StaleRevisionError
-    return kind(problem, _retry_after_s(answer))
+    error_class = _BY_STATUS.get(response.status, errors.BadRequestError)
+    if problem.type.endswith(_STALE_REVISION_TYPE):
+        error_class = errors.StaleRevisionError
+    return error_class(problem, _retry_after_s(response))
 
 
-def _error_text(answer: RawResponse) -> str:
+def _error_text(response: RawResponse) -> str:
     """Return the error of a filter result, or else the raw body."""
     try:
-        return msgspec.json.decode(answer.body, type=SimulationResult).error
+        return msgspec.json.decode(response.body, type=SimulationResult).error
     except msgspec.MsgspecError:
-        return answer.body.decode("utf-8", "replace").strip() or f"code {answer.status}"
+        return response.body.decode("utf-8", "replace").strip() or f"code {response.status}"
 
 
-def _filter_error(error: str, answer: RawResponse) -> errors.ProblemFault:
+def _filter_error(error: str, response: RawResponse) -> errors.ProblemFault:
     name, _, detail = error.partition(": ")
-    kind, status = _BY_CLASS.get(name, (errors.BadRequestError, 400))
+    error_class, status = _BY_CLASS.get(name, (errors.BadRequestError, 400))
     problem = responses.Problem(type="about:blank", title=f"{name}.", status=status, detail=detail)
-    return kind(problem, _retry_after_s(answer))
+    return error_class(problem, _retry_after_s(response))
 
 
-def _retry_after_s(answer: RawResponse) -> float | None:
-    return float(answer.retry_after) if answer.retry_after.isdecimal() else None
+def _retry_after_s(response: RawResponse) -> float | None:
+    return float(response.retry_after) if response.retry_after.isdecimal() else None

@@ -38,26 +38,26 @@ def retry_steps(
     call: ApiCall[T], *, timeout_s: float, tries_max: int
 ) -> Generator[RetryStep, tuple[AttemptResult, float], T]:
     """Yield steps until the call ends. The caller sends back each result and duration."""
-    left_s = timeout_s
-    for tries in range(1, tries_max + 1):
-        outcome, took_s = yield SendStep(left_s)
-        left_s -= took_s
-        pause_s = backoff_delay(tries - 1, WAIT_FIRST_S)
+    remaining_s = timeout_s
+    for attempt in range(1, tries_max + 1):
+        outcome, elapsed_s = yield SendStep(remaining_s)
+        remaining_s -= elapsed_s
+        delay_s = backoff_delay(attempt - 1, WAIT_FIRST_S)
         try:
             if isinstance(outcome, ServiceUnreachableError):
                 raise outcome
             return decode_response(call, outcome)
         except SessionGoneError:
-            if call.answer is None and tries > 1:
-                return None  # type: ignore[return-value]  # such a call is one of None
+            if call.response_type is None and attempt > 1:
+                return None  # type: ignore[return-value]  # such a call returns None
             raise
         except OverloadedError as error:
-            pause_s = max(pause_s, error.retry_after_s or 0.0)
-            if tries == tries_max or pause_s >= left_s:
+            delay_s = max(delay_s, error.retry_after_s or 0.0)
+            if attempt == tries_max or delay_s >= remaining_s:
                 raise
         except ServiceUnreachableError:
-            if tries == tries_max or pause_s >= left_s:
+            if attempt == tries_max or delay_s >= remaining_s:
                 raise
-        yield WaitStep(pause_s)
-        left_s -= pause_s
+        yield WaitStep(delay_s)
+        remaining_s -= delay_s
     raise AssertionError("the last attempt returns or raises")

@@ -9,7 +9,7 @@ from typing import TypeVar
 from springtide.client.calls import ApiCall, Object, new_operation_id, raw, session_call
 from springtide.wire.simulation import requests, responses
 
-AnswerT = TypeVar("AnswerT", bound=responses.SessionAnswer)
+ResponseT = TypeVar("ResponseT", bound=responses.SessionAnswer)
 
 PodOnNode = tuple[Object, str]
 """A pod and the name of its target node."""
@@ -18,17 +18,17 @@ PodOnNode = tuple[Object, str]
 class ClientSessionState:
     """Tracks a session's revision and fork depth, and builds its requests."""
 
-    def __init__(self, opened: responses.SessionAnswer) -> None:
-        self.id = opened.id
-        self.revision = opened.revision
-        self.forks = opened.forks
+    def __init__(self, response: responses.SessionAnswer) -> None:
+        self.id = response.id
+        self.revision = response.revision
+        self.forks = response.forks
 
-    def take(self, answer: AnswerT) -> AnswerT:
+    def update(self, response: ResponseT) -> ResponseT:
         """Record the state from a mutation's response."""
-        self.revision, self.forks = answer.revision, answer.forks
-        return answer
+        self.revision, self.forks = response.revision, response.forks
+        return response
 
-    def evaluation(
+    def evaluate_call(
         self, pods: Sequence[Object], nodes: Sequence[str] | None, *, allocations: bool
     ) -> ApiCall[responses.EvaluationAnswer]:
         """Build an `evaluate` request."""
@@ -39,27 +39,27 @@ class ClientSessionState:
         )
         return session_call(self.id, "evaluate", request, responses.EvaluationAnswer)
 
-    def placement(
+    def place_call(
         self, pods: Sequence[PodOnNode], *, all_or_nothing: bool
     ) -> ApiCall[responses.PlaceAnswer]:
         """Build a `place` request."""
-        placings = tuple(requests.Placing(pod=raw(pod), node=node) for pod, node in pods)
+        placements = tuple(requests.Placing(pod=raw(pod), node=node) for pod, node in pods)
         request = requests.Place(
             operation_id=new_operation_id(),
             if_revision=self.revision,
-            pods=placings,
+            pods=placements,
             all_or_nothing=all_or_nothing,
         )
         return session_call(self.id, "place", request, responses.PlaceAnswer)
 
-    def removal(self, uids: Sequence[str]) -> ApiCall[responses.RemoveAnswer]:
+    def remove_call(self, uids: Sequence[str]) -> ApiCall[responses.RemoveAnswer]:
         """Build a `remove` request."""
         request = requests.Remove(
             operation_id=new_operation_id(), if_revision=self.revision, pods=tuple(uids)
         )
         return session_call(self.id, "remove", request, responses.RemoveAnswer)
 
-    def growth(
+    def add_nodes_call(
         self, nodes: Sequence[Object], copies: Sequence[requests.Copies]
     ) -> ApiCall[responses.SessionAnswer]:
         """Build an `addNodes` request."""
@@ -71,14 +71,14 @@ class ClientSessionState:
         )
         return session_call(self.id, "addNodes", request, responses.SessionAnswer)
 
-    def shrinking(self, nodes: Sequence[str]) -> ApiCall[responses.RemoveAnswer]:
+    def remove_nodes_call(self, nodes: Sequence[str]) -> ApiCall[responses.RemoveAnswer]:
         """Build a `removeNodes` request."""
         request = requests.RemoveNodes(
             operation_id=new_operation_id(), if_revision=self.revision, nodes=tuple(nodes)
         )
         return session_call(self.id, "removeNodes", request, responses.RemoveAnswer)
 
-    def step(self, verb: str) -> ApiCall[responses.SessionAnswer]:
+    def change_call(self, verb: str) -> ApiCall[responses.SessionAnswer]:
         """Build a `fork`, `revert` or `commit` request."""
         request = requests.Change(operation_id=new_operation_id(), if_revision=self.revision)
         return session_call(self.id, verb, request, responses.SessionAnswer)
@@ -108,7 +108,7 @@ def estimate_request(
     rules: requests.EstimateRules,
 ) -> requests.Estimate:
     return requests.Estimate(
-        templates=tuple(requests.EstimateTemplate(node=raw(each)) for each in templates),
+        templates=tuple(requests.EstimateTemplate(node=raw(template)) for template in templates),
         pods=tuple(requests.PodGroup(pod=raw(pod), count=count) for pod, count in pods),
         nodes_max=nodes_max,
         rules=rules,

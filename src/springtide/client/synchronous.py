@@ -33,9 +33,9 @@ class Client:
 
     def __exit__(
         self,
-        kind: type[BaseException] | None,
-        fault: BaseException | None,
-        trace: TracebackType | None,
+        exc_type: type[BaseException] | None,
+        exc: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
         self.close()
 
@@ -85,7 +85,7 @@ class Client:
             started_s = time.monotonic()
             outcome: AttemptResult = ServiceUnreachableError("")
             if isinstance(step, SendStep):
-                outcome = self._sent(call, step.timeout_s)
+                outcome = self._send(call, step.timeout_s)
             else:
                 time.sleep(step.seconds)
             try:
@@ -94,9 +94,9 @@ class Client:
                 result: T = end.value
                 return result
 
-    def _sent(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
+    def _send(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
         try:
-            came = self._http.request(
+            response = self._http.request(
                 call.method,
                 call.path,
                 content=call.body,
@@ -108,7 +108,7 @@ class Client:
             )
         except (httpx2.RequestError, OSError) as error:
             return unreachable_error(self._server, error)
-        return to_raw_response(came)
+        return to_raw_response(response)
 
 
 class Session:
@@ -116,16 +116,16 @@ class Session:
 
     def __init__(self, client: Client, held: ClientSessionState) -> None:
         self._client = client
-        self._held = held
+        self._state = held
 
     @property
     def id(self) -> str:
-        return self._held.id
+        return self._state.id
 
     @property
     def revision(self) -> int:
         """Return the last known revision of the session."""
-        return self._held.revision
+        return self._state.revision
 
     def evaluate(
         self,
@@ -135,37 +135,37 @@ class Session:
         allocations: bool = False,
     ) -> tuple[responses.PodEvaluation, ...]:
         """Return the nodes that fit each pod, without placing any."""
-        call = self._held.evaluation(pods, nodes, allocations=allocations)
+        call = self._state.evaluate_call(pods, nodes, allocations=allocations)
         return self._client.call(call).evaluations
 
     def place(
         self, pods: Sequence[PodOnNode], *, all_or_nothing: bool = False
     ) -> responses.PlaceAnswer:
         """Place (pod, node name) pairs in order."""
-        call = self._held.placement(pods, all_or_nothing=all_or_nothing)
-        return self._held.take(self._client.call(call))
+        call = self._state.place_call(pods, all_or_nothing=all_or_nothing)
+        return self._state.update(self._client.call(call))
 
     def remove(self, uids: Sequence[str]) -> responses.RemoveAnswer:
         """Remove placed pods by UID."""
-        return self._held.take(self._client.call(self._held.removal(uids)))
+        return self._state.update(self._client.call(self._state.remove_call(uids)))
 
     def add(self, nodes: Sequence[Object] = (), *, copies: Sequence[Copies] = ()) -> None:
         """Add nodes."""
-        self._held.take(self._client.call(self._held.growth(nodes, copies)))
+        self._state.update(self._client.call(self._state.add_nodes_call(nodes, copies)))
 
     def remove_nodes(self, names: Sequence[str]) -> responses.RemoveAnswer:
         """Remove nodes and their pods."""
-        return self._held.take(self._client.call(self._held.shrinking(names)))
+        return self._state.update(self._client.call(self._state.remove_nodes_call(names)))
 
     @contextmanager
     def fork(self) -> Iterator[None]:
         """Roll back the block's changes on exit, unless `commit` was called."""
         self._step("fork")
-        level = self._held.forks
+        level = self._state.forks
         try:
             yield
         finally:
-            while self._held.forks >= level:
+            while self._state.forks >= level:
                 self._step("revert")
 
     def commit(self) -> None:
@@ -177,21 +177,21 @@ class Session:
         return self._client.call(calls.get_call(self.id)).content
 
     def _step(self, verb: str) -> None:
-        self._held.take(self._client.call(self._held.step(verb)))
+        self._state.update(self._client.call(self._state.change_call(verb)))
 
 
-def to_raw_response(came: httpx2.Response) -> RawResponse:
+def to_raw_response(response: httpx2.Response) -> RawResponse:
     return RawResponse(
-        status=came.status_code,
-        body=came.content,
-        retry_after=came.headers.get("retry-after", ""),
+        status=response.status_code,
+        body=response.content,
+        retry_after=response.headers.get("retry-after", ""),
     )
 
 
-def unreachable_error(server: Server, fault: Exception) -> ServiceUnreachableError:
-    cause = str(fault) or type(fault).__name__
-    result = ServiceUnreachableError(
+def unreachable_error(server: Server, error: Exception) -> ServiceUnreachableError:
+    cause = str(error) or type(error).__name__
+    unreachable = ServiceUnreachableError(
         f"{server.url} did not respond: {cause}. Check the URL and certificates."
     )
-    result.__cause__ = fault
-    return result
+    unreachable.__cause__ = error
+    return unreachable

@@ -18,7 +18,7 @@ _ENCODER: Final = msgspec.json.Encoder(enc_hook=str)
 class Log(Protocol):
     """A structured logger. Implementations add the timestamp."""
 
-    def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
+    def __call__(self, event: str, *, is_fault: bool = False, **fields: object) -> None:
         """Log an event; `is_fault` selects the error level. Fields must not contain secrets.
 
         A field named `level` overrides the level, as in `level="warning"`.
@@ -26,9 +26,9 @@ class Log(Protocol):
         ...
 
 
-def log_exception(log: Log, where: str, error: BaseException, /, **facts: object) -> None:
+def log_exception(log: Log, where: str, error: BaseException, /, **fields: object) -> None:
     """Log an unexpected exception with its traceback."""
-    log("bug", is_fault=True, where=where, **facts, message=repr(error), **_traceback(error))
+    log("bug", is_fault=True, where=where, **fields, message=repr(error), **_traceback(error))
 
 
 def _traceback(error: BaseException | None) -> dict[str, str]:
@@ -42,18 +42,18 @@ class JsonLogger:
         self._wall_clock = calendar
         self._stream = stream
 
-    def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
+    def __call__(self, event: str, *, is_fault: bool = False, **fields: object) -> None:
         stream = sys.stderr if self._stream is None else self._stream
         if stream is None:
             return
-        line = {
+        entry = {
             "time": self._now(),
             "level": "error" if is_fault else "info",
             "event": event,
-            **facts,
+            **fields,
         }
         with suppress(OSError, ValueError):
-            stream.write(f"{escape_controls(_ENCODER.encode(line).decode())}\n")
+            stream.write(f"{escape_controls(_ENCODER.encode(entry).decode())}\n")
             stream.flush()
 
     def _now(self) -> str:
@@ -66,10 +66,10 @@ class JsonLogHandler(logging.Handler):
 
     def __init__(self, lines: JsonLogger) -> None:
         super().__init__(logging.WARNING)
-        self._lines = lines
+        self._logger = lines
 
     def emit(self, record: logging.LogRecord) -> None:
-        self._lines(
+        self._logger(
             "library",
             is_fault=record.levelno >= logging.ERROR,
             logger=record.name,

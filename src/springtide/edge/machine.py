@@ -5,7 +5,7 @@ import sys
 import time
 from typing import Final
 
-_WORD: Final = (1 << 64) - 1
+_MASK_64: Final = (1 << 64) - 1
 _NS: Final = 1_000_000_000
 _STEP: Final = 0x9E3779B97F4A7C15
 
@@ -64,15 +64,15 @@ class SeededRng:
     """A SplitMix64 generator, which is reproducible across Python versions."""
 
     def __init__(self, seed: int) -> None:
-        self._state = seed & _WORD
+        self._state = seed & _MASK_64
 
     def choice_index(self, count: int) -> int:
         """Return a random index below `count`."""
         return self._next() * count >> 64
 
     def _next(self) -> int:
-        self._state = (self._state + _STEP) & _WORD
+        self._state = (self._state + _STEP) & _MASK_64
         mixed = self._state
-        mixed = ((mixed ^ (mixed >> 30)) * 0xBF58476D1CE4E5B9) & _WORD
-        mixed = ((mixed ^ (mixed >> 27)) * 0x94D049BB133111EB) & _WORD
+        mixed = ((mixed ^ (mixed >> 30)) * 0xBF58476D1CE4E5B9) & _MASK_64
+        mixed = ((mixed ^ (mixed >> 27)) * 0x94D049BB133111EB) & _MASK_64
         return mixed ^ (mixed >> 31)

@@ -13,7 +13,7 @@ from springtide.base.backoff import backoff_delay
 
 WAIT_FIRST_S: Final = 1.0
 WAIT_MAX_S: Final = 60.0
-STEADY_S: Final = 60.0
+STABLE_UPTIME_S: Final = 60.0
 """Uptime after which the backoff resets."""
 GRACE_S: Final = 15.0
 """Time between SIGTERM and SIGKILL."""
@@ -22,16 +22,16 @@ ExitCallback = Callable[[int, float], None]
 """Receives the exit code and the restart delay."""
 
 
-async def supervise(command: Sequence[str], data: bytes, *, ended: ExitCallback) -> Never:
+async def supervise(command: Sequence[str], data: bytes, *, on_exit: ExitCallback) -> Never:
     """Keep the command running until cancelled."""
     crash_count = 0
     while True:
         started_s = asyncio.get_running_loop().time()
         code = await _run(command, data)
-        lived_s = asyncio.get_running_loop().time() - started_s
-        crash_count = 0 if lived_s >= STEADY_S else crash_count + 1
+        uptime_s = asyncio.get_running_loop().time() - started_s
+        crash_count = 0 if uptime_s >= STABLE_UPTIME_S else crash_count + 1
         wait_s = backoff_delay(crash_count, WAIT_FIRST_S, WAIT_MAX_S)
-        ended(code, wait_s)
+        on_exit(code, wait_s)
         await asyncio.sleep(wait_s)
 
 

@@ -17,7 +17,7 @@ _RESIDENT: Final = 1
 
 
 class ProcessUsage(Protocol):
-    """Resource usage. Each method returns None where the platform lacks the figure."""
+    """Resource usage. Each method returns None where the platform lacks the value."""
 
     def processor_s(self) -> float | None:
         """Return the user and system CPU time of the process."""

@@ -22,10 +22,10 @@ class WorkerError(SpringtideError):
     """The worker timed out, failed or wrote too much output."""
 
 
-async def run_worker(module: str, pieces: Iterable[bytes], *, time_s_max: float) -> bytes:
-    """Stream `pieces` to a module and return its output. Raises `WorkerError`.
+async def run_worker(module: str, chunks: Iterable[bytes], *, time_s_max: float) -> bytes:
+    """Stream `chunks` to a module and return its output. Raises `WorkerError`.
 
-    The pieces are produced lazily, yielding to the event loop after each.
+    The chunks are produced lazily, yielding to the event loop after each.
     """
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-P", "-m", module),
@@ -36,7 +36,7 @@ async def run_worker(module: str, pieces: Iterable[bytes], *, time_s_max: float)
     try:
         async with asyncio.timeout(time_s_max):
             with suppress(BrokenPipeError, ConnectionResetError):
-                await _feed(process, pieces)
+                await _feed(process, chunks)
             output = await _read(process)
             code = await process.wait()
     except TimeoutError as error:
@@ -50,13 +50,13 @@ async def run_worker(module: str, pieces: Iterable[bytes], *, time_s_max: float)
     return output
 
 
-async def _feed(process: Process, pieces: Iterable[bytes]) -> None:
+async def _feed(process: Process, chunks: Iterable[bytes]) -> None:
     assert process.stdin is not None
-    for piece in pieces:
+    for chunk in chunks:
         if process.stdin.is_closing():
             # The worker has exited. uvloop would raise RuntimeError.
             return
-        process.stdin.write(piece)
+        process.stdin.write(chunk)
         await process.stdin.drain()
         # drain() does not yield while the buffer has space.
         await asyncio.sleep(0)
@@ -66,8 +66,8 @@ async def _feed(process: Process, pieces: Iterable[bytes]) -> None:
 async def _read(process: Process) -> bytes:
     assert process.stdout is not None
     output = bytearray()
-    while part := await process.stdout.read(_READ_BYTES):
-        output += part
+    while chunk := await process.stdout.read(_READ_BYTES):
+        output += chunk
         if len(output) > OUTPUT_BYTES_MAX:
             raise WorkerError(f"The result is larger than {OUTPUT_BYTES_MAX >> 20} MiB.")
     return bytes(output)

@@ -117,7 +117,7 @@ def plain_accelerators(
 def has_accelerators(node: Node) -> bool:
     """Return whether a device plugin or a DRA driver provides accelerators on a template node."""
     return any(plain_accelerators(node.capacity, node.labels)) or any(
-        is_accelerator_driver(each.driver) for each in node.device_slices
+        is_accelerator_driver(device_slice.driver) for device_slice in node.device_slices
     )
 
 

@@ -38,87 +38,87 @@ class AffinityScoreIndex:
 
     def __init__(self, rows: int) -> None:
         self._rows = rows
-        self._leanings: Interner[WeightedAffinityTerm] = Interner()
+        self._terms: Interner[WeightedAffinityTerm] = Interner()
         self._counts: list[dict[int, int]] = []
-        self._answers: dict[IncomingPod, TopologyScores] = {}
-        self._answering: list[list[TopologyScores] | None] = []
+        self._cache: dict[IncomingPod, TopologyScores] = {}
+        self._cached_by_term: list[list[TopologyScores] | None] = []
 
     def grow(self, rows: int) -> None:
         self._rows = rows
-        self._answers = {
-            newcomer: {key: grow_array(planes, rows, axis=1) for key, planes in scores.items()}
-            for newcomer, scores in self._answers.items()
+        self._cache = {
+            incoming: {key: grow_array(planes, rows, axis=1) for key, planes in scores.items()}
+            for incoming, scores in self._cache.items()
         }
-        self._answering = [None] * len(self._leanings)
+        self._cached_by_term = [None] * len(self._terms)
 
-    def count(self, row: int, leanings: Sequence[WeightedAffinityTerm], sign: int) -> None:
+    def count(self, row: int, terms: Sequence[WeightedAffinityTerm], sign: int) -> None:
         """Add a pod's terms to a row (sign 1) or remove them (sign -1)."""
-        for term in leanings:
+        for term in terms:
             code = self._code(term)
             adjust_count(self._counts[code], row, sign)
-            for scores in self._answers_about(code):
-                _add(self._lines(scores, term), term, row, sign)
+            for scores in self._matching_scores(code):
+                _add(self._planes(scores, term), term, row, sign)
 
-    def answer(self, newcomer: IncomingPod) -> Mapping[str, Int64]:
+    def scores(self, incoming: IncomingPod) -> Mapping[str, Int64]:
         """Return the per-row scores of an incoming pod, by topology key."""
-        found = self._answers.get(newcomer)
-        if found is None:
-            if len(self._answers) >= INCOMING_PODS_MAX:
-                self._answers.clear()
-            found = self._answers[newcomer] = self._counted(newcomer)
-            self._answering = [None] * len(self._leanings)
-        return found
+        scores = self._cache.get(incoming)
+        if scores is None:
+            if len(self._cache) >= INCOMING_PODS_MAX:
+                self._cache.clear()
+            scores = self._cache[incoming] = self._compute_scores(incoming)
+            self._cached_by_term = [None] * len(self._terms)
+        return scores
 
     def content(self) -> dict[WeightedAffinityTerm, dict[int, int]]:
         """Return the pod count per row of each term."""
-        pairs = zip(self._leanings.values, self._counts, strict=True)
+        pairs = zip(self._terms.values, self._counts, strict=True)
         return {term: dict(rows) for term, rows in pairs if rows}
 
     def check(self, fresh: "AffinityScoreIndex") -> None:
         """Assert that the index equals one rebuilt from scratch."""
         assert self.content() == fresh.content(), "weighted terms have drifted"
-        for newcomer, scores in self._answers.items():
-            expected = fresh.answer(newcomer)
+        for incoming, scores in self._cache.items():
+            expected = fresh.scores(incoming)
             for key, planes in scores.items():
-                wanted = expected.get(key, np.zeros((3, 0), np.int64))
-                shared = min(planes.shape[1], wanted.shape[1])
-                assert (planes[:, :shared] == wanted[:, :shared]).all(), (
+                reference = expected.get(key, np.zeros((3, 0), np.int64))
+                shared = min(planes.shape[1], reference.shape[1])
+                assert (planes[:, :shared] == reference[:, :shared]).all(), (
                     "a cached result has drifted"
                 )
                 assert not planes[:, shared:].any(), "a cached result has drifted"
             assert expected.keys() <= scores.keys(), "a cached result has drifted"
 
     def _code(self, term: WeightedAffinityTerm) -> int:
-        code = self._leanings.code(term)
+        code = self._terms.code(term)
         if code == len(self._counts):
             self._counts.append({})
-            self._answering.append(None)
+            self._cached_by_term.append(None)
         return code
 
-    def _answers_about(self, code: int) -> list[TopologyScores]:
-        found = self._answering[code]
-        if found is None:
-            term = self._leanings.values[code]
-            found = self._answering[code] = [
+    def _matching_scores(self, code: int) -> list[TopologyScores]:
+        matching = self._cached_by_term[code]
+        if matching is None:
+            term = self._terms.values[code]
+            matching = self._cached_by_term[code] = [
                 scores
-                for newcomer, scores in self._answers.items()
-                if _matches(term, newcomer, dict(newcomer.labels))
+                for incoming, scores in self._cache.items()
+                if _matches(term, incoming, dict(incoming.labels))
             ]
-        return found
+        return matching
 
-    def _lines(self, scores: TopologyScores, term: WeightedAffinityTerm) -> Int64:
+    def _planes(self, scores: TopologyScores, term: WeightedAffinityTerm) -> Int64:
         planes = scores.get(term.topology_key)
         if planes is None:
             planes = scores[term.topology_key] = np.zeros((3, self._rows), np.int64)
         return planes
 
-    def _counted(self, newcomer: IncomingPod) -> TopologyScores:
+    def _compute_scores(self, incoming: IncomingPod) -> TopologyScores:
         scores: TopologyScores = {}
-        labels = dict(newcomer.labels)
-        for term, rows in zip(self._leanings.values, self._counts, strict=True):
-            if rows and _matches(term, newcomer, labels):
+        labels = dict(incoming.labels)
+        for term, rows in zip(self._terms.values, self._counts, strict=True):
+            if rows and _matches(term, incoming, labels):
                 counts = np.fromiter(rows.values(), np.int64, len(rows))
-                _add(self._lines(scores, term), term, list(rows), counts)
+                _add(self._planes(scores, term), term, list(rows), counts)
         return scores
 
 
@@ -131,8 +131,8 @@ def adjust_count(rows: dict[int, int], row: int, sign: int) -> None:
         del rows[row]
 
 
-def _matches(term: WeightedAffinityTerm, newcomer: IncomingPod, labels: Mapping[str, str]) -> bool:
-    return term.concerns(newcomer.namespace, labels, dict(newcomer.namespace_labels))
+def _matches(term: WeightedAffinityTerm, incoming: IncomingPod, labels: Mapping[str, str]) -> bool:
+    return term.matches(incoming.namespace, labels, dict(incoming.namespace_labels))
 
 
 def _add(

@@ -24,14 +24,14 @@ class ResolvedAffinityTerm(msgspec.Struct, frozen=True, kw_only=True, cache_hash
     namespaces: tuple[str, ...]
     namespace_selector: LabelSelector | None
 
-    def concerns(
+    def matches(
         self, namespace: str, labels: Mapping[str, str], namespace_labels: Mapping[str, str]
     ) -> bool:
         """Return whether the term matches a pod with this namespace and these labels."""
-        is_inside = namespace in self.namespaces or compile_selector(
+        in_namespace = namespace in self.namespaces or compile_selector(
             self.namespace_selector
         ).matches(namespace_labels)
-        return is_inside and compile_selector(self.selector).matches(labels)
+        return in_namespace and compile_selector(self.selector).matches(labels)
 
 
 class WeightedAffinityTerm(ResolvedAffinityTerm, frozen=True, kw_only=True, cache_hash=True):
@@ -61,14 +61,14 @@ def resolve_anti_affinity(
 
 @lru_cache(maxsize=TERMS_CACHE_ENTRIES)
 def resolve_weighted_terms(
-    asked: InterPodConstraints, preferences: Preferences, namespace: str
+    constraints: InterPodConstraints, preferences: Preferences, namespace: str
 ) -> tuple[WeightedAffinityTerm, ...]:
     """Return the required affinity terms and all preferred terms of a pod."""
-    required = _are_valid(asked.affinity)
+    is_valid = _are_valid(constraints.affinity)
     return (
         *(
             WeightedAffinityTerm(weight=None, **_resolve_fields(term, namespace))
-            for term in (asked.affinity if required else ())
+            for term in (constraints.affinity if is_valid else ())
         ),
         *_resolve_preferred(preferences.near, namespace, sign=1),
         *_resolve_preferred(preferences.away, namespace, sign=-1),
@@ -78,10 +78,10 @@ def resolve_weighted_terms(
 def _resolve_preferred(
     preferred: tuple[PreferredPods, ...], namespace: str, *, sign: int
 ) -> Iterator[WeightedAffinityTerm]:
-    if _are_valid(each.term for each in preferred):
-        for each in preferred:
+    if _are_valid(weighted.term for weighted in preferred):
+        for weighted in preferred:
             yield WeightedAffinityTerm(
-                weight=sign * each.weight, **_resolve_fields(each.term, namespace)
+                weight=sign * weighted.weight, **_resolve_fields(weighted.term, namespace)
             )
 
 
@@ -96,10 +96,10 @@ def _are_valid(terms: Iterable[AffinityTerm]) -> bool:
 
 
 def _resolve_fields(term: AffinityTerm, namespace: str) -> _TermFields:
-    is_own = not term.namespaces and term.namespace_selector is None
+    uses_own_namespace = not term.namespaces and term.namespace_selector is None
     return {
         "topology_key": term.topology_key,
         "selector": term.selector,
-        "namespaces": (namespace,) if is_own else term.namespaces,
+        "namespaces": (namespace,) if uses_own_namespace else term.namespaces,
         "namespace_selector": term.namespace_selector,
     }

@@ -58,9 +58,9 @@ class ChangeLog:
         assert position >= self.start, "these entries were discarded"
         return self._rows[position - self.start : self.position - self.start]
 
-    def forget(self, before: int) -> None:
+    def discard(self, before: int) -> None:
         """Discard the entries before this position."""
         if before > self.start:
-            kept = self._rows[before - self.start : self.position - self.start]
-            self._rows = np.concatenate([kept, np.zeros(INITIAL_CAPACITY, np.int32)])
+            retained = self._rows[before - self.start : self.position - self.start]
+            self._rows = np.concatenate([retained, np.zeros(INITIAL_CAPACITY, np.int32)])
             self.start = before

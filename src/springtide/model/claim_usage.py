@@ -16,19 +16,19 @@ Consumed = tuple[tuple[str, int], ...]
 
 
 class DevicePoolUsage(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """Exclusively `taken` devices, and `consumed` nano units by device and capacity."""
+    """Devices in `exclusive` use, and `consumed` nano units by device and capacity."""
 
-    taken: frozenset[str] = frozenset()
+    exclusive: frozenset[str] = frozenset()
     consumed: tuple[tuple[str, Consumed], ...] = ()
 
-    def consumed_of(self, device: str) -> Mapping[str, int]:
+    def consumed_capacity(self, device: str) -> Mapping[str, int]:
         """Return the capacity of a device consumed by all claims."""
         return dict(next((amounts for name, amounts in self.consumed if name == device), ()))
 
     @property
     def in_use(self) -> frozenset[str]:
         """Return the devices in exclusive or shared use."""
-        return self.taken | {name for name, _ in self.consumed}
+        return self.exclusive | {name for name, _ in self.consumed}
 
 
 UNUSED = DevicePoolUsage()
@@ -41,48 +41,48 @@ class ClaimUsage:
         self._users: dict[DeviceId, int] = {}
         self._consumed: dict[DeviceId, dict[str, int]] = {}
         self._sharers: dict[DeviceId, int] = {}
-        self._known: dict[PoolName, DevicePoolUsage] = {}
+        self._cache: dict[PoolName, DevicePoolUsage] = {}
         self._by_pool: dict[PoolName, set[str]] = {}
-        for each in allocations:
-            self.take(each)
+        for allocation in allocations:
+            self.add(allocation)
 
-    def take(self, allocation: ClaimAllocation, *, sign: int = 1) -> None:
+    def add(self, allocation: ClaimAllocation, *, sign: int = 1) -> None:
         """Add an allocation (sign 1) or release it (sign -1)."""
-        for use in allocation.devices:
-            if not use.admin_access:
-                self._take(use, sign)
+        for claimed in allocation.devices:
+            if not claimed.admin_access:
+                self._add_device(claimed, sign)
 
-    def of(self, pool: PoolName) -> DevicePoolUsage:
+    def for_pool(self, pool: PoolName) -> DevicePoolUsage:
         if pool not in self._by_pool:
             return UNUSED
-        known = self._known.get(pool)
-        if known is None:
-            known = self._known[pool] = self._pool_use(pool)
-        return known
+        usage = self._cache.get(pool)
+        if usage is None:
+            usage = self._cache[pool] = self._pool_usage(pool)
+        return usage
 
     def counts(self) -> object:
         """Return the non-zero usage, for consistency checks."""
         shared = {key: count for key, count in self._sharers.items() if count}
-        alone = {key: count for key, count in self._users.items() if count}
-        return alone, shared, {key: self._amounts(key) for key in shared}
+        exclusive = {key: count for key, count in self._users.items() if count}
+        return exclusive, shared, {key: self._amounts(key) for key in shared}
 
-    def _take(self, use: ClaimedDevice, sign: int) -> None:
-        pool = PoolName(use.driver, use.pool)
-        key = (use.driver, use.pool, use.device)
-        self._known.pop(pool, None)
-        self._by_pool.setdefault(pool, set()).add(use.device)
-        counts = self._users if use.consumed is None else self._sharers
+    def _add_device(self, claimed: ClaimedDevice, sign: int) -> None:
+        pool = PoolName(claimed.driver, claimed.pool)
+        key = (claimed.driver, claimed.pool, claimed.device)
+        self._cache.pop(pool, None)
+        self._by_pool.setdefault(pool, set()).add(claimed.device)
+        counts = self._users if claimed.consumed is None else self._sharers
         counts[key] = counts.get(key, 0) + sign
-        if use.consumed is not None:
+        if claimed.consumed is not None:
             amounts = self._consumed.setdefault(key, {})
-            for name, amount in use.consumed:
+            for name, amount in claimed.consumed:
                 amounts[name] = amounts.get(name, 0) + sign * amount.nano
 
-    def _pool_use(self, pool: PoolName) -> DevicePoolUsage:
+    def _pool_usage(self, pool: PoolName) -> DevicePoolUsage:
         keys = [(pool.driver, pool.pool, device) for device in sorted(self._by_pool[pool])]
         shared = [key for key in keys if self._sharers.get(key)]
         return DevicePoolUsage(
-            taken=frozenset(key[2] for key in keys if self._users.get(key)),
+            exclusive=frozenset(key[2] for key in keys if self._users.get(key)),
             consumed=tuple((key[2], self._amounts(key)) for key in shared),
         )
 
@@ -95,46 +95,46 @@ class HeldClaims:
 
     def __init__(self) -> None:
         self.usage = ClaimUsage()
-        self._given: dict[str, ClaimAllocation] = {}
+        self._allocations: dict[str, ClaimAllocation] = {}
         self._users: dict[str, int] = {}
 
-    def given(self, key: str) -> ClaimAllocation | None:
+    def allocation(self, key: str) -> ClaimAllocation | None:
         """Return a claim's allocation, or None if no placed pod uses it."""
-        return self._given.get(key)
+        return self._allocations.get(key)
 
     def count(self, claim: HeldClaim, *, sign: int = 1) -> None:
         """Add a consumer of a claim (sign 1) or remove one (sign -1)."""
         if not claim.key:
-            self.usage.take(claim.allocation, sign=sign)
+            self.usage.add(claim.allocation, sign=sign)
             return
         users = self._users.pop(claim.key, 0) + sign
         assert users >= 0, f"{claim.key} is released twice"
         if users:
             self._users[claim.key] = users
         if (users, sign) in {(1, 1), (0, -1)}:
-            self.usage.take(claim.allocation, sign=sign)
-            self._given.pop(claim.key, None)
+            self.usage.add(claim.allocation, sign=sign)
+            self._allocations.pop(claim.key, None)
             if users:
-                self._given[claim.key] = claim.allocation
+                self._allocations[claim.key] = claim.allocation
 
     def counts(self) -> object:
         """Return the full state, for consistency checks."""
-        return dict(self._given), dict(self._users), self.usage.counts()
+        return dict(self._allocations), dict(self._users), self.usage.counts()
 
 
-def merge_pool_usage(one: DevicePoolUsage, other: DevicePoolUsage) -> DevicePoolUsage:
-    if other is UNUSED:
-        return one
-    if one is UNUSED:
-        return other
+def merge_pool_usage(left: DevicePoolUsage, right: DevicePoolUsage) -> DevicePoolUsage:
+    if right is UNUSED:
+        return left
+    if left is UNUSED:
+        return right
     amounts: dict[str, dict[str, int]] = {}
-    for device, consumed in (*one.consumed, *other.consumed):
-        known = amounts.setdefault(device, {})
+    for device, consumed in (*left.consumed, *right.consumed):
+        totals = amounts.setdefault(device, {})
         for name, amount in consumed:
-            known[name] = known.get(name, 0) + amount
+            totals[name] = totals.get(name, 0) + amount
     return DevicePoolUsage(
-        taken=one.taken | other.taken,
+        exclusive=left.exclusive | right.exclusive,
         consumed=tuple(
-            (device, tuple(sorted(known.items()))) for device, known in sorted(amounts.items())
+            (device, tuple(sorted(totals.items()))) for device, totals in sorted(amounts.items())
         ),
     )

@@ -46,7 +46,7 @@ class Interner(Generic[KeyT]):
             self.values.append(value)
         return code
 
-    def known(self, value: KeyT) -> int | None:
+    def find(self, value: KeyT) -> int | None:
         """Return the value's code, or None if it was never seen."""
         return self._codes.get(value)
 
@@ -71,9 +71,9 @@ class ResourceColumns:
             self.used = np.concatenate([self.used, np.zeros_like(self.used)])
         return index
 
-    def known(self, name: str) -> int | None:
+    def find(self, name: str) -> int | None:
         """Return the resource's index in the matrices, or None if it is unknown."""
-        return self.names.known(name)
+        return self.names.find(name)
 
     def grow(self, rows: int) -> None:
         self.allocatable = grow_array(self.allocatable, rows, axis=1)
@@ -82,39 +82,39 @@ class ResourceColumns:
     def set_row(self, row: int, allocatable: AmountList) -> None:
         """Set a row's allocatable amounts and reset its usage."""
         # Resolve the indices first: adding a resource may reallocate the matrices.
-        indices, quantities, _ = self._lists.get(allocatable) or self._listed(allocatable)
+        indices, quantities, _ = self._lists.get(allocatable) or self._index_amounts(allocatable)
         self.allocatable[:, row] = 0
         self.used[:, row] = 0
         self.allocatable[indices, row] = quantities
 
-    def take(self, row: int, amounts: AmountList, *, sign: int = 1) -> None:
+    def add_usage(self, row: int, amounts: AmountList, *, sign: int = 1) -> None:
         """Add the amounts to a row's usage (sign 1) or subtract them (sign -1)."""
         # For so few cells, scalar updates are faster than fancy indexing.
-        pairs = (self._lists.get(amounts) or self._listed(amounts))[2]
+        pairs = (self._lists.get(amounts) or self._index_amounts(amounts))[2]
         used = self.used
         for index, quantity in pairs:
             used[index, row] += sign * quantity
 
     def free(self, row: int) -> dict[str, int]:
         """Return allocatable minus used; negative where the row is overcommitted."""
-        left = self.allocatable[:, row] - self.used[:, row]
-        return dict(zip(self.names.values, left.tolist(), strict=False))
+        free = self.allocatable[:, row] - self.used[:, row]
+        return dict(zip(self.names.values, free.tolist(), strict=False))
 
-    def take_all(self, rows: Sequence[int], amounts: AmountList, *, sign: int = 1) -> None:
+    def add_usage_bulk(self, rows: Sequence[int], amounts: AmountList, *, sign: int = 1) -> None:
         """Add the amounts to the usage of each row, once per occurrence."""
-        indices, quantities, _ = self._lists.get(amounts) or self._listed(amounts)
+        indices, quantities, _ = self._lists.get(amounts) or self._index_amounts(amounts)
         counts = np.bincount(rows, minlength=self.used.shape[1])
         self.used[indices] += sign * quantities[:, None] * counts
 
-    def _listed(self, amounts: AmountList) -> "_IndexedAmounts":
+    def _index_amounts(self, amounts: AmountList) -> "_IndexedAmounts":
         """Resolve and cache the resource indices of a list that many pods share."""
         if len(self._lists) >= AMOUNT_LISTS_MAX:
             self._lists.clear()
         pairs = tuple([(self.index(name), quantity) for name, quantity in amounts])
         indices = np.array([index for index, _ in pairs], np.int64)
         quantities = np.array([quantity for _, quantity in pairs], np.int64)
-        listed = self._lists[amounts] = indices, quantities, pairs
-        return listed
+        indexed = self._lists[amounts] = indices, quantities, pairs
+        return indexed
 
 
 _IndexedAmounts = tuple[Int64, Int64, tuple[tuple[int, int], ...]]

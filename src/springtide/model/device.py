@@ -91,7 +91,7 @@ def without_device_ids(inventory: Inventory) -> Inventory:
 
 
 def _with_new_id(device: Device, ids: dict[str, str]) -> Device:
-    links = tuple(sorted((ids[other], score) for other, score in device.links if other in ids))
+    links = tuple(sorted((ids[peer], score) for peer, score in device.links if peer in ids))
     return replace(device, id=ids[device.id], links=links)
 
 
@@ -141,24 +141,24 @@ class DeviceView(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=
     """
 
     inventory: Inventory
-    uses: tuple[DeviceUsage, ...]
+    usages: tuple[DeviceUsage, ...]
     kind: Inventory | None = None
 
     @property
-    def but_for_ids(self) -> Inventory:
+    def cache_key(self) -> Inventory:
         """Return the inventory to use as a cache key where device IDs do not matter."""
         return self.inventory if self.kind is None else self.kind
 
     def plus(self, shares: tuple[DeviceShare, ...]) -> "DeviceView":
-        uses = list(self.uses)
+        usages = list(self.usages)
         for share in shares:
-            uses[share.position] = uses[share.position].plus(share)
-        return DeviceView(inventory=self.inventory, uses=tuple(uses), kind=self.kind)
+            usages[share.position] = usages[share.position].plus(share)
+        return DeviceView(inventory=self.inventory, usages=tuple(usages), kind=self.kind)
 
 
 def empty_view(inventory: Inventory) -> DeviceView:
     """Return the view of an idle node."""
-    return DeviceView(inventory=inventory, uses=(DeviceUsage(),) * len(inventory.devices))
+    return DeviceView(inventory=inventory, usages=(DeviceUsage(),) * len(inventory.devices))
 
 
 class DeviceGrant(msgspec.Struct, frozen=True, kw_only=True, gc=False):

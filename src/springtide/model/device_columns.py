@@ -37,7 +37,6 @@ class DeviceColumns:
     - `used_sums` [3, rows]: memory, cores and slots per row; `load` is the resulting score.
     - `inventory[row]`: an index into `inventories`, or -1.
     - `model`, `mode`: indices into `types` and `modes`.
-    - `repeats[row]`: whether the inventory has duplicate IDs.
     - `kind[row]`: an index into `kinds`, the distinct inventories ignoring device IDs.
     - `kind_totals` [3, kinds]: capacities; infinite if any is zero, so that the load is 0.
     - `occupied`: the MIG placements in use, by (row, position).
@@ -51,7 +50,7 @@ class DeviceColumns:
         self.modes: Interner[str] = Interner()
         self.inventory: Int32 = np.full(rows, -1, np.int32)
         self.count: Int32 = np.zeros(rows, np.int32)
-        self.repeats: Bool = np.zeros(rows, np.bool_)
+        self.has_duplicate_ids: Bool = np.zeros(rows, np.bool_)
         self.kind: Int32 = np.full(rows, -1, np.int32)
         self.kinds: list[Inventory] = []
         self.kind_totals: Float32 = np.ones((3, 1), np.float32)
@@ -67,7 +66,7 @@ class DeviceColumns:
         self.tenants: dict[int, tuple[tuple[int, str], ...]] = {}
         """Sorted (position, tenant) pairs, for the rows that have any."""
         self.closed: dict[int, dict[str, str]] = {}
-        self._largest_mib = self._measured = 0
+        self._largest_mib = self._scanned_count = 0
         self._kind_codes: dict[tuple[object, ...], int] = {}
         self._kind_cells: list[Int32] = []
         self._totals: list[tuple[float, float, float]] = []
@@ -107,9 +106,9 @@ class DeviceColumns:
     @property
     def largest_mib(self) -> int:
         """Return the largest memory of any device or MIG profile seen so far."""
-        fresh = self.inventories.values[self._measured :]
-        self._measured += len(fresh)
-        for device in (device for inventory in fresh for device in inventory.devices):
+        unscanned = self.inventories.values[self._scanned_count :]
+        self._scanned_count += len(unscanned)
+        for device in (device for inventory in unscanned for device in inventory.devices):
             instances = (profile.memory_mib for profile in device.mig_profiles)
             self._largest_mib = max(self._largest_mib, device.memory_mib, *instances)
         return self._largest_mib
@@ -124,7 +123,7 @@ class DeviceColumns:
         self.used = grow_array(self.used, rows, axis=1)
         self.used_sums = grow_array(self.used_sums, rows, axis=1)
         self.load = grow_array(self.load, rows)
-        self.repeats = grow_array(self.repeats, rows, axis=0)
+        self.has_duplicate_ids = grow_array(self.has_duplicate_ids, rows, axis=0)
         for name in self._CELLS:
             setattr(self, name, grow_array(getattr(self, name), rows, axis=0))
 
@@ -149,7 +148,7 @@ class DeviceColumns:
         self.inventory[row] = self.inventories.code(inventory) if inventory else -1
         self.kind[row] = self._kind_of(inventory) if inventory else -1
         self.count[row] = len(devices)
-        self.repeats[row] = len({device.id for device in devices}) < len(devices)
+        self.has_duplicate_ids[row] = len({device.id for device in devices}) < len(devices)
         if len(devices) > self.width:
             self.widen(len(devices))
         if devices:
@@ -167,7 +166,7 @@ class DeviceColumns:
         self.inventory[target] = self.inventory[source]
         self.kind[target] = self.kind[source]
         self.count[target] = self.count[source]
-        self.repeats[target] = self.repeats[source]
+        self.has_duplicate_ids[target] = self.has_duplicate_ids[source]
         if source in self.tenants:
             self.tenants[target] = self.tenants[source]
         for position in range(self.width):
@@ -195,7 +194,7 @@ class DeviceColumns:
             self.kind_totals[:, code] = self._totals[code]
         return code
 
-    def take(self, row: int, shares: Sequence[DeviceShare], *, sign: int = 1) -> None:
+    def add_usage(self, row: int, shares: Sequence[DeviceShare], *, sign: int = 1) -> None:
         """Add the shares to a row's usage (sign 1) or subtract them (sign -1)."""
         used, sums = self.used, self.used_sums
         for share in shares:
@@ -215,25 +214,25 @@ class DeviceColumns:
                 self._count_tenant(row, share, sign)
         self.load[row] = node_load_score(sums[:, row].tolist(), self._totals[self.kind[row]])
 
-    def weigh(self, rows: Int64) -> None:
+    def update_load(self, rows: Int64) -> None:
         """Recompute the load of these rows, which must all have devices."""
         totals = self.kind_totals.take(self.kind.take(rows), axis=1)
         self.load[rows] = node_load_scores(self.used_sums.take(rows, axis=1), totals)
 
-    def take_all(self, taken: Sequence[tuple[int, DeviceShare]]) -> None:
+    def add_usage_bulk(self, shares: Sequence[tuple[int, DeviceShare]]) -> None:
         """Add (row, share) pairs to the usage in bulk."""
-        rows = np.array([row for row, _ in taken], np.intp)
-        positions = np.array([share.position for _, share in taken], np.intp)
+        rows = np.array([row for row, _ in shares], np.intp)
+        positions = np.array([share.position for _, share in shares], np.intp)
         amounts = np.array(
-            [(share.memory_mib, share.cores, share.slots, share.is_opaque) for _, share in taken],
+            [(share.memory_mib, share.cores, share.slots, share.is_opaque) for _, share in shares],
             np.int32,
         ).reshape(-1, 4)
-        for plane, each in enumerate(amounts.T):
-            np.add.at(self.used[plane], (rows, positions), each)
-        for plane, each in enumerate(amounts.T[:3]):
-            np.add.at(self.used_sums[plane], rows, each)
-        self.weigh(rows)
-        for row, share in taken:
+        for plane, column in enumerate(amounts.T):
+            np.add.at(self.used[plane], (rows, positions), column)
+        for plane, column in enumerate(amounts.T[:3]):
+            np.add.at(self.used_sums[plane], rows, column)
+        self.update_load(rows)
+        for row, share in shares:
             if share.occupied:
                 self._occupy((row, share.position), share.occupied, 1)
             if share.tenant:
@@ -268,13 +267,17 @@ class DeviceColumns:
         if inventory is None:
             return None
         count = len(inventory.devices)
-        uses = list(map(_interned_usage, *self.used[:, row, :count].tolist()))
+        usages = list(map(_interned_usage, *self.used[:, row, :count].tolist()))
         for position in range(count) if self.occupied else ():
             if placements := self.occupied.get((row, position)):
-                uses[position] = replace(uses[position], occupied=placements)
+                usages[position] = replace(usages[position], occupied=placements)
         for position, tenant in self.tenants.get(row, ()):
-            uses[position] = replace(uses[position], tenants=(*uses[position].tenants, tenant))
-        return DeviceView(inventory=inventory, uses=tuple(uses), kind=self.kinds[self.kind[row]])
+            usages[position] = replace(
+                usages[position], tenants=(*usages[position].tenants, tenant)
+            )
+        return DeviceView(
+            inventory=inventory, usages=tuple(usages), kind=self.kinds[self.kind[row]]
+        )
 
 
 @lru_cache(maxsize=4096)
@@ -284,9 +287,9 @@ def _interned_usage(memory_mib: int, cores: int, slots: int, opaque: int) -> Dev
 
 
 def _totals(devices: Sequence[Device]) -> tuple[float, float, float]:
-    memory = sum(each.memory_mib for each in devices)
-    cores = sum(each.cores for each in devices)
-    slots = sum(each.slots for each in devices)
+    memory = sum(device.memory_mib for device in devices)
+    cores = sum(device.cores for device in devices)
+    slots = sum(device.slots for device in devices)
     if not (memory and cores and slots):
         return np.inf, np.inf, np.inf
     return round_float32(memory), round_float32(cores), round_float32(slots)

@@ -54,28 +54,28 @@ class DeviceProfile(msgspec.Struct, frozen=True, kw_only=True):
     registration_timeout_s: float = 600.0
     degraded: str = ""
 
-    def describes(self, labels: Mapping[str, str]) -> bool:
+    def matches(self, labels: Mapping[str, str]) -> bool:
         return self.selector.matches(labels)
 
 
 def matching_profiles(
     profiles: Sequence[DeviceProfile], labels: Mapping[str, str]
 ) -> tuple[DeviceProfile, ...]:
-    return tuple(each for each in profiles if each.describes(labels))
+    return tuple(profile for profile in profiles if profile.matches(labels))
 
 
 def conflicting_profiles(profiles: Sequence[DeviceProfile]) -> tuple[tuple[str, str], ...]:
     """Return the name pairs of profiles that select one node but differ in devices."""
-    others = [each.name for each in profiles if each.devices != profiles[0].devices]
+    others = [profile.name for profile in profiles if profile.devices != profiles[0].devices]
     if not others:
         return ()
     first = profiles[0].name
     return ((first, others[0]), *((name, first) for name in others))
 
 
-def unknown_vendor_error(profile: DeviceProfile, known: Iterable[str]) -> str:
+def unknown_vendor_error(profile: DeviceProfile, known_families: Iterable[str]) -> str:
     """Return an error if the profile uses an unknown family, else an empty string."""
-    families = tuple(known)
+    families = tuple(known_families)
     unknown = next((name for name, _ in profile.devices if name not in families), None)
     if unknown is None:
         return ""
@@ -101,8 +101,8 @@ MODES: Final = ("hami-core", "mig", "mps")
 
 def unrepresentable_reason(devices: FamilyDevices) -> str:
     """Return why a profile cannot describe these devices, or an empty string."""
-    for family, own in devices:
-        for position, device in enumerate(own):
+    for family, family_devices in devices:
+        for position, device in enumerate(family_devices):
             sizes = (device.slots, device.memory_mib, device.cores)
             if device.mode not in ("", *MODES):
                 return f'{family} device {position} has the unknown sharing mode "{device.mode}"'
@@ -155,12 +155,12 @@ class ProfileStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StoredProfile(msgspec.Struct, frozen=True, kw_only=True):
-    """A DeviceProfile object. If it is invalid, `profile` is None and `fault` is set."""
+    """A DeviceProfile object. If it is invalid, `profile` is None and `error` is set."""
 
     name: str
     uid: str
     generation: int
     version: str
     profile: DeviceProfile | None
-    fault: str = ""
+    error: str = ""
     status: ProfileStatus = ProfileStatus()

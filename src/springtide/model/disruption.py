@@ -8,17 +8,17 @@ from springtide.base.selectors import LabelSelector
 
 
 class DisruptionBudget(msgspec.Struct, frozen=True, kw_only=True):
-    """A budget: `allowed` is its disruptionsAllowed, `going` its disruptedPods.
+    """A PodDisruptionBudget; `allowed` is its disruptionsAllowed.
 
-    If it `frees_unready`, pods that are not ready can be evicted without using it.
+    If it `always_evicts_unready`, pods that are not ready do not use the budget.
     """
 
     namespace: str
     name: str
     selector: LabelSelector | None = None
     allowed: int = 0
-    going: frozenset[str] = frozenset()
-    frees_unready: bool = False
+    disrupted_pods: frozenset[str] = frozenset()
+    always_evicts_unready: bool = False
 
     @property
     def key(self) -> str:

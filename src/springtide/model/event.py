@@ -14,7 +14,7 @@ class ObjectReference(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KubeEvent(msgspec.Struct, frozen=True, kw_only=True):
-    """An event that occurred `count` times between `first` and `last` (RFC 3339)."""
+    """An event that occurred `count` times. Timestamps are in RFC 3339 format."""
 
     name: str
     namespace: str
@@ -22,8 +22,8 @@ class KubeEvent(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
     message: str
     component: str
-    first: str
-    last: str
+    first_timestamp: str
+    last_timestamp: str
     count: int = 1
     is_warning: bool = False
 

@@ -32,7 +32,7 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
     """The gang requirements of a group of pods.
 
     Without `minimum` the pods are scheduled independently. `task_minimums` are additional minimums
-    by task name. `unread` lists fields that are set but not evaluated.
+    by task name. `unevaluated_fields` lists only those that are set.
     """
 
     api: str
@@ -40,7 +40,7 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     minimum: int | None = None
     task_minimums: tuple[tuple[str, int], ...] = ()
-    unread: tuple[str, ...] = ()
+    unevaluated_fields: tuple[str, ...] = ()
     kind: str = "PodGroup"
     uid: str = ""
     labels: Mapping[str, str] = {}
@@ -57,11 +57,11 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GangTask(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A task of a gang; `standing` counts its pods that are already scheduled."""
+    """A task of a gang, with the number of its pods that are already scheduled."""
 
     name: str
     minimum: int
-    standing: int = 0
+    scheduled_count: int = 0
 
 
 class GangMember(msgspec.Struct, frozen=True):
@@ -74,8 +74,8 @@ class GangMember(msgspec.Struct, frozen=True):
 class Gang(msgspec.Struct, frozen=True, kw_only=True):
     """Pods of which at least `minimum` must run, including the minimum of every task.
 
-    `standing` counts scheduled and completed pods. `waiting` holds the pending pods to plan, in
-    queue order. `apart` counts pods that are blocked by something other than capacity.
+    `scheduled_count` includes completed pods. `pending` holds the pods to plan, in queue order.
+    `blocked` counts pods that wait for something other than capacity.
     """
 
     api: str
@@ -83,9 +83,9 @@ class Gang(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     minimum: int
     tasks: tuple[GangTask, ...] = ()
-    standing: int = 0
-    waiting: tuple[GangMember, ...] = ()
-    apart: int = 0
+    scheduled_count: int = 0
+    pending: tuple[GangMember, ...] = ()
+    blocked: int = 0
 
     @property
     def identity(self) -> tuple[str, str, str]:
@@ -100,4 +100,4 @@ class Gang(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def pods(self) -> tuple[Pod, ...]:
         """Return the pending pods."""
-        return tuple(member.pod for member in self.waiting)
+        return tuple(member.pod for member in self.pending)

@@ -124,7 +124,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
 
     @property
-    def order(self) -> tuple[int, bool, str, str]:
+    def sort_key(self) -> tuple[int, bool, str, str]:
         """Return the sort key within a queue: by priority, then by age."""
         return -self.priority, not self.created, self.created, self.key
 

@@ -42,9 +42,9 @@ class Holding(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The resources (including `pods: 1`), ports and device shares of one pod on one row.
 
     - `claims`: its PersistentVolumeClaims, as `namespace/name`; `disks`: its inline disks.
-    - `presence`: its index entry; without one, inter-pod constraints ignore the pod.
+    - `indexed_pod`: without one, inter-pod constraints ignore the pod.
     - `device_claims`: the DRA claims allocated by this placement.
-    - `unstated`: the cpu and memory that scoring assumes for containers without requests.
+    - `default_requests`: the cpu and memory that scoring assumes for containers without requests.
     - `charges`: its usage of the quota of `namespace`, if there is one.
     """
 
@@ -55,9 +55,9 @@ class Holding(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     shares: tuple[tuple[str, tuple[DeviceShare, ...]], ...] = ()
     claims: tuple[str, ...] = ()
     disks: tuple[DiskVolume, ...] = ()
-    presence: IndexedPod | None = None
+    indexed_pod: IndexedPod | None = None
     device_claims: tuple[HeldClaim, ...] = ()
-    unstated: ScoringDefaults | None = None
+    default_requests: ScoringDefaults | None = None
     namespace: str = ""
     charges: AmountList = ()
 
@@ -68,13 +68,13 @@ class Ledger:
     Rows never move, and only the last of the `count` rows can be dropped. The creator sets
     `namespaces` (labels by namespace) and `quotas` before any query or holding.
 
-    - `born`: the change log position at which each row's node was set; `last_born`: the latest.
+    - `added_at`: the change log position at which each row's node was set.
     - `vacant`: rows whose node was removed and that can be reused.
-    - `named`: a counter of changes to the mapping of names to rows.
-    - `ports`, `claims`, `disks`: usage counts per row; `claimed`: users per claim on all rows.
+    - `names_version`: a counter of changes to the mapping of names to rows.
+    - `ports`, `claims`, `disks`: usage counts per row; `claim_users` counts over all rows.
     - `labelset` (without the hostname), `taintset`, `imageset`: interned codes, so that plugins
       evaluate each distinct set once. `hostname` is interned too; 0 means none.
-    - `unstated`: the summed default cpu and memory requests used in scoring.
+    - `default_requests`: the summed default cpu and memory requests used in scoring.
     - `held_claims`: the DRA claims of the holdings.
     - `hami_nodes`: by family, the nodes and templates that HAMi manages, registered or not.
     """
@@ -83,17 +83,17 @@ class Ledger:
         self.count = 0
         self.rows: dict[str, int] = {}
         self.vacant: set[int] = set()
-        self.named = 0
+        self.names_version = 0
         self.names: list[str] = []
         self.nodes: list[Node] = []
         self.hostnames: list[str | None] = []
-        self.born: Int64 = np.zeros(INITIAL_ROWS, np.int64)
-        self.last_born = 0
+        self.added_at: Int64 = np.zeros(INITIAL_ROWS, np.int64)
+        self.last_added_at = 0
         self.unschedulable: Bool = np.zeros(INITIAL_ROWS, np.bool_)
         self.taintset: Int32 = np.zeros(INITIAL_ROWS, np.int32)
         self.labelset: Int32 = np.zeros(INITIAL_ROWS, np.int32)
         self.imageset: Int32 = np.zeros(INITIAL_ROWS, np.int32)
-        self.unstated: Int64 = np.zeros((2, INITIAL_ROWS), np.int64)
+        self.default_requests: Int64 = np.zeros((2, INITIAL_ROWS), np.int64)
         self.hostname: Int32 = np.zeros(INITIAL_ROWS, np.int32)
         self.known_hostnames: Interner[str | None] = Interner((None,))
         self.taintsets: Interner[tuple[Taint, ...]] = Interner()
@@ -104,15 +104,15 @@ class Ledger:
         self.ports: dict[int, dict[HostPort, int]] = {}
         self.claims: dict[int, dict[str, int]] = {}
         self.disks: dict[int, dict[DiskVolume, int]] = {}
-        self.claimed: dict[str, int] = {}
+        self.claim_users: dict[str, int] = {}
         self.holdings: dict[str, Holding] = {}
         self.namespaces: Mapping[str, Mapping[str, str]] = {}
         self.hami_nodes: Mapping[str, frozenset[str]] = {}
-        self.presences = PodLabelIndex(INITIAL_ROWS)
+        self.pod_index = PodLabelIndex(INITIAL_ROWS)
         self.held_claims = HeldClaims()
         self.quotas = QuotaTracker()
         self.changes = ChangeLog()
-        self._namesakes: dict[int, int] = {}
+        self._shadowed_rows: dict[int, int] = {}
 
     # Nodes
 
@@ -124,10 +124,10 @@ class Ledger:
         self.names.append("")
         self.nodes.append(VACANT_NODE)
         self.hostnames.append(None)
-        self._seat(row, node, inventories or {}, name=name)
+        self._set_node(row, node, inventories or {}, name=name)
         return row
 
-    def renew_node(
+    def replace_node(
         self,
         row: int,
         node: Node,
@@ -139,43 +139,43 @@ class Ledger:
 
         Neither the old nor the new name may be in use by another row.
         """
-        self._unseat(row)
+        self._clear_node(row)
         assert (name or node.name) not in self.rows, name or node.name
-        self._seat(row, node, inventories or {}, name=name)
+        self._set_node(row, node, inventories or {}, name=name)
 
     def vacate(self, row: int) -> None:
         """Remove the node of an idle row, leaving the row for reuse."""
         assert row not in self.vacant, "the row has no node"
-        self._unseat(row)
-        self._seat(row, VACANT_NODE, {})
+        self._clear_node(row)
+        self._set_node(row, VACANT_NODE, {})
         del self.rows[VACANT_NODE.name]
         self.vacant.add(row)
 
-    def given_name(self, row: int) -> str:
+    def name_override(self, row: int) -> str:
         """Return the row's name override, or an empty string if it has none."""
         node, name = self.nodes[row], self.names[row]
-        is_own = name == node.name and self.hostnames[row] == node.labels.get(HOSTNAME_LABEL)
-        return "" if is_own else name
+        is_default = name == node.name and self.hostnames[row] == node.labels.get(HOSTNAME_LABEL)
+        return "" if is_default else name
 
     def inventories_at(self, row: int) -> dict[str, Inventory]:
-        found = ((name, columns.inventory_at(row)) for name, columns in self.devices.items())
-        return {name: inventory for name, inventory in found if inventory is not None}
+        inventories = ((name, columns.inventory_at(row)) for name, columns in self.devices.items())
+        return {name: inventory for name, inventory in inventories if inventory is not None}
 
-    def _seat(
+    def _set_node(
         self, row: int, node: Node, inventories: Mapping[str, Inventory], *, name: str = ""
     ) -> None:
         label = node.labels.get(HOSTNAME_LABEL)
-        earlier = self.rows.get(name or node.name)
-        if earlier is not None:
-            self._namesakes[row] = earlier
+        shadowed = self.rows.get(name or node.name)
+        if shadowed is not None:
+            self._shadowed_rows[row] = shadowed
         self.rows[name or node.name] = row
         if self.names[row] != (name or node.name):
-            self.named += 1
+            self.names_version += 1
         self.names[row] = name or node.name
         self.nodes[row] = node
         self.hostnames[row] = name or label
         self.hostname[row] = self.known_hostnames.code(name or label)
-        self.born[row] = self.last_born = self.changes.position
+        self.added_at[row] = self.last_added_at = self.changes.position
         self.unschedulable[row] = node.is_unschedulable
         self.taintset[row] = self.taintsets.code(node.taints)
         self.labelset[row] = self.labelsets.code(labels_without_hostname(node))
@@ -185,14 +185,14 @@ class Ledger:
             self.device_columns(family).set_row(row, inventory)
         self.changes.append(row)
 
-    def _unseat(self, row: int) -> None:
+    def _clear_node(self, row: int) -> None:
         """Remove a row's name mapping and devices."""
         self._assert_idle(row)
         if row in self.vacant:
             self.vacant.discard(row)
         else:
-            assert row not in self._namesakes, "another row has this name too"
-            assert row not in self._namesakes.values(), "another row has this name too"
+            assert row not in self._shadowed_rows, "another row has this name too"
+            assert row not in self._shadowed_rows.values(), "another row has this name too"
             del self.rows[self.names[row]]
         for columns in self.devices.values():
             columns.set_row(row, None)
@@ -206,12 +206,12 @@ class Ledger:
         """Remove the most recently added row, which must be idle."""
         row = self.count - 1
         assert row not in self.vacant, "the row has no node"
-        earlier = self._namesakes.pop(row, None)
-        if earlier is None:
+        shadowed = self._shadowed_rows.pop(row, None)
+        if shadowed is None:
             del self.rows[self.names[row]]
         else:
-            self.rows[self.names[row]] = earlier
-        self.named += 1
+            self.rows[self.names[row]] = shadowed
+        self.names_version += 1
         for per_row in (self.names, self.nodes, self.hostnames):
             per_row.pop()
         for columns in self.devices.values():
@@ -223,7 +223,7 @@ class Ledger:
         """Return the family's columns, creating them on first use."""
         columns = self.devices.get(family)
         if columns is None:
-            columns = self.devices[family] = DeviceColumns(family, len(self.born))
+            columns = self.devices[family] = DeviceColumns(family, len(self.added_at))
         return columns
 
     def is_registered(self, family: str, rows: npt.NDArray[np.intp]) -> Bool:
@@ -250,28 +250,28 @@ class Ledger:
         for holding in holdings:
             assert holding.uid not in self.holdings, holding.uid
             self.holdings[holding.uid] = holding
-            for family, taken in holding.shares:
+            for family, pod_shares in holding.shares:
                 pairs = shares.setdefault(family, [])
-                for share in taken:
+                for share in pod_shares:
                     pairs.append((holding.row, share))
         for family, pairs in shares.items():
-            self.device_columns(family).take_all(pairs)
+            self.device_columns(family).add_usage_bulk(pairs)
         self._count_all(holdings, 1)
 
     def _count_all(self, holdings: Sequence[Holding], sign: int) -> None:
         """Count everything but device shares."""
         by_amounts: dict[AmountList, list[int]] = {}
-        unstated: dict[ScoringDefaults, list[int]] = {}
+        default_requests: dict[ScoringDefaults, list[int]] = {}
         for holding in holdings:
             by_amounts.setdefault(holding.amounts, []).append(holding.row)
-            self._count_names(holding, sign)
-            if holding.unstated is not None:
-                unstated.setdefault(holding.unstated, []).append(holding.row)
-        for amounts_held, rows in by_amounts.items():
-            self.resources.take_all(rows, amounts_held, sign=sign)
-        for each, rows in unstated.items():
-            counts = np.bincount(rows, minlength=len(self.born))
-            self.unstated += sign * np.array(each, np.int64)[:, None] * counts
+            self._count_keyed_usage(holding, sign)
+            if holding.default_requests is not None:
+                default_requests.setdefault(holding.default_requests, []).append(holding.row)
+        for amounts, rows in by_amounts.items():
+            self.resources.add_usage_bulk(rows, amounts, sign=sign)
+        for requests, rows in default_requests.items():
+            counts = np.bincount(rows, minlength=len(self.added_at))
+            self.default_requests += sign * np.array(requests, np.int64)[:, None] * counts
         self.changes.extend(np.array([holding.row for holding in holdings], np.int32))
 
     def release(self, uid: str) -> Holding:
@@ -286,12 +286,12 @@ class Ledger:
         self._count_all(holdings, -1)
         for holding in holdings:
             for family, shares in holding.shares:
-                self.device_columns(family).take(holding.row, shares, sign=-1)
+                self.device_columns(family).add_usage(holding.row, shares, sign=-1)
         return holdings
 
-    def close(self, row: int, family: str, uid: str, why: str) -> None:
+    def close(self, row: int, family: str, uid: str, reason: str) -> None:
         """Block a row for this family while the allocation of pod `uid` is unknown."""
-        self.device_columns(family).closed.setdefault(row, {})[uid] = why
+        self.device_columns(family).closed.setdefault(row, {})[uid] = reason
         self.changes.append(row)
 
     def reopen(self, row: int, family: str, uid: str) -> None:
@@ -302,54 +302,54 @@ class Ledger:
             del closed[row]
         self.changes.append(row)
 
-    def log_quotas(self) -> None:
+    def mark_quotas_changed(self) -> None:
         """Invalidate caches after a quota change that is not tied to any row."""
         if self.count:
             self.changes.append(0)
 
     def _count(self, holding: Holding, *, sign: int) -> None:
         row = holding.row
-        self.resources.take(row, holding.amounts, sign=sign)
-        self._count_names(holding, sign)
-        if holding.unstated is not None:
-            self.unstated[:, row] += sign * np.array(holding.unstated, np.int64)
+        self.resources.add_usage(row, holding.amounts, sign=sign)
+        self._count_keyed_usage(holding, sign)
+        if holding.default_requests is not None:
+            self.default_requests[:, row] += sign * np.array(holding.default_requests, np.int64)
         for family, shares in holding.shares:
-            self.device_columns(family).take(row, shares, sign=sign)
+            self.device_columns(family).add_usage(row, shares, sign=sign)
         self.changes.append(row)
 
-    def _count_names(self, holding: Holding, sign: int) -> None:
+    def _count_keyed_usage(self, holding: Holding, sign: int) -> None:
         """Update the usage that is stored in dictionaries rather than columns."""
         if holding.ports:
             _tally(self.ports, holding.row, holding.ports, sign)
         if holding.claims or holding.disks or holding.device_claims:
             self._count_claims(holding, sign)
-        if holding.presence is not None:
-            self.presences.count(holding.row, holding.presence, sign=sign)
+        if holding.indexed_pod is not None:
+            self.pod_index.count(holding.row, holding.indexed_pod, sign=sign)
         if holding.charges:
             self.quotas.count(holding.namespace, holding.charges, sign=sign)
 
     def _count_claims(self, holding: Holding, sign: int) -> None:
-        for each in holding.device_claims:
-            self.held_claims.count(each, sign=sign)
+        for held in holding.device_claims:
+            self.held_claims.count(held, sign=sign)
         _tally(self.claims, holding.row, holding.claims, sign)
         _tally(self.disks, holding.row, holding.disks, sign)
         for claim in holding.claims:
-            users = self.claimed.pop(claim, 0) + sign
+            users = self.claim_users.pop(claim, 0) + sign
             if users:
-                self.claimed[claim] = users
+                self.claim_users[claim] = users
 
     def _new_row(self) -> int:
         row = self.count
-        if row == len(self.born):
+        if row == len(self.added_at):
             rows = 2 * row
-            self.born = grow_array(self.born, rows)
+            self.added_at = grow_array(self.added_at, rows)
             self.unschedulable = grow_array(self.unschedulable, rows)
             self.taintset = grow_array(self.taintset, rows)
             self.labelset = grow_array(self.labelset, rows)
             self.imageset = grow_array(self.imageset, rows)
-            self.unstated = grow_array(self.unstated, rows, axis=1)
+            self.default_requests = grow_array(self.default_requests, rows, axis=1)
             self.hostname = grow_array(self.hostname, rows)
-            self.presences.grow(rows)
+            self.pod_index.grow(rows)
             self.resources.grow(rows)
             for columns in self.devices.values():
                 columns.grow(rows)
@@ -360,25 +360,27 @@ class Ledger:
 
     def check(self) -> None:
         """Assert that the columns equal the sum of the holdings."""
-        fresh = self._recounted()
+        fresh = self._rebuild()
         assert (self.resources.used >= 0).all(), "a resource is released twice"
         width = len(fresh.resources.used)
         assert (self.resources.used[:width, : self.count] == fresh.resources.used).all()
         assert not self.resources.used[width:].any()
-        assert (self.unstated[:, : self.count] == fresh.unstated[:, : self.count]).all()
+        assert (
+            self.default_requests[:, : self.count] == fresh.default_requests[:, : self.count]
+        ).all()
         assert self.ports == fresh.ports
         assert self.claims == fresh.claims
         assert self.disks == fresh.disks
-        assert self.claimed == fresh.claimed
-        self.presences.check(fresh.presences)
+        assert self.claim_users == fresh.claim_users
+        self.pod_index.check(fresh.pod_index)
         assert self.held_claims.counts() == fresh.held_claims.counts()
         assert self.quotas.counts() == fresh.quotas.counts(), "quota usage has drifted"
         for family, columns in self.devices.items():
             _check_devices(columns, fresh.devices[family], self.count)
 
-    def _recounted(self) -> "Ledger":
+    def _rebuild(self) -> "Ledger":
         fresh = Ledger()
-        fresh.quotas = self.quotas.unheld()
+        fresh.quotas = self.quotas.copy_without_holdings()
         for name in self.resources.names.values:
             fresh.resources.index(name)
         for row, node in enumerate(self.nodes):
@@ -392,18 +394,18 @@ class Ledger:
 
     def overcommitted(self) -> list[str]:
         """List overcommitted items as `node/resource` or `node/family/position`."""
-        found = []
+        items = []
         resources = self.resources
         over = resources.used[:, : self.count] > resources.allocatable[:, : self.count]
         for index, row in zip(*np.nonzero(over), strict=True):
-            found.append(f"{self.names[row]}/{resources.names.values[index]}")
+            items.append(f"{self.names[row]}/{resources.names.values[index]}")
         for family, columns in self.devices.items():
             over = (columns.memory_used > columns.memory_total) | (
                 columns.slots_used > columns.slots_total
             )
             for row, position in zip(*np.nonzero(over), strict=True):
-                found.append(f"{self.names[row]}/{family}/{position}")
-        return found
+                items.append(f"{self.names[row]}/{family}/{position}")
+        return items
 
 
 def labels_without_hostname(node: Node) -> tuple[tuple[str, str], ...]:

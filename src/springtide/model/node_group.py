@@ -72,7 +72,7 @@ class PriorityRules(msgspec.Struct, frozen=True):
 
     rules: tuple[tuple[int, tuple[str, ...]], ...]
 
-    def of(self, name: str) -> int:
+    def priority_of(self, name: str) -> int:
         """Return the highest priority whose patterns match the name, or UNRANKED."""
         return max(
             (

@@ -98,7 +98,7 @@ class Overlay:
         self._record(_Added())
         return row
 
-    def renew_node(
+    def replace_node(
         self,
         row: int,
         node: Node,
@@ -106,12 +106,12 @@ class Overlay:
         *,
         name: str = "",
     ) -> None:
-        before = self._seated(row)
-        self.ledger.renew_node(row, node, inventories, name=name)
+        before = self._save_row(row)
+        self.ledger.replace_node(row, node, inventories, name=name)
         self._record(before)
 
     def vacate(self, row: int) -> None:
-        before = self._seated(row)
+        before = self._save_row(row)
         self.ledger.vacate(row)
         self._record(before)
 
@@ -135,12 +135,12 @@ class Overlay:
         self._record(_ReleasedAll(holdings))
         return holdings
 
-    def _seated(self, row: int) -> _Replaced:
+    def _save_row(self, row: int) -> _Replaced:
         ledger = self.ledger
         return _Replaced(
             row=row,
             node=None if row in ledger.vacant else ledger.nodes[row],
-            name=ledger.given_name(row),
+            name=ledger.name_override(row),
             inventories=ledger.inventories_at(row),
             closed=tuple(
                 (name, dict(columns.closed[row]))
@@ -149,12 +149,12 @@ class Overlay:
             ),
         )
 
-    def _reseat(self, before: _Replaced) -> None:
+    def _restore_row(self, before: _Replaced) -> None:
         ledger, row = self.ledger, before.row
         if before.node is None:
             ledger.vacate(row)
             return
-        ledger.renew_node(row, before.node, before.inventories, name=before.name)
+        ledger.replace_node(row, before.node, before.inventories, name=before.name)
         for family, reasons in before.closed:
             for uid, reason in reasons.items():
                 ledger.close(row, family, uid, reason)
@@ -176,6 +176,6 @@ class Overlay:
             case _ReleasedAll(holdings=holdings):
                 self.ledger.hold_all(holdings)
             case _Replaced():
-                self._reseat(entry)
+                self._restore_row(entry)
             case _:
                 assert_never(entry)

@@ -106,7 +106,7 @@ class NodeAffinityArgs(msgspec.Struct, frozen=True, rename="camel"):
         required = added.required_during_scheduling_ignored_during_execution
         if required is None:
             return None
-        return tuple(each.node_selector_term for each in required.node_selector_terms)
+        return tuple(term.node_selector_term for term in required.node_selector_terms)
 
 
 class SelectorRequirement(msgspec.Struct, frozen=True, rename="camel"):
@@ -174,8 +174,12 @@ PluginArguments: TypeAlias = (
 )
 
 
-def _requirements(read: tuple[NodeRequirementConfig, ...]) -> tuple[NodeSelectorRequirement, ...]:
+def _requirements(
+    configs: tuple[NodeRequirementConfig, ...],
+) -> tuple[NodeSelectorRequirement, ...]:
     return tuple(
-        NodeSelectorRequirement(key=each.key, operator=each.operator, values=each.values or ())
-        for each in read
+        NodeSelectorRequirement(
+            key=config.key, operator=config.operator, values=config.values or ()
+        )
+        for config in configs
     )

@@ -53,7 +53,7 @@ class InterPodConstraints(msgspec.Struct, frozen=True, kw_only=True, cache_hash=
 
     @property
     def hard_spread(self) -> tuple[SpreadConstraint, ...]:
-        return tuple(each for each in self.spread if each.is_hard)
+        return tuple(constraint for constraint in self.spread if constraint.is_hard)
 
     @property
     def may_exclude(self) -> bool:
@@ -75,4 +75,4 @@ NO_INTER_POD_CONSTRAINTS = InterPodConstraints()
 def _keys(selector: LabelSelector | None) -> Iterator[str]:
     if selector is not None:
         yield from (key for key, _ in selector.match_labels)
-        yield from (each.key for each in selector.match_expressions)
+        yield from (expression.key for expression in selector.match_expressions)

@@ -29,13 +29,13 @@ QUERIES_MAX: Final = 1024
 class IndexedPod(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=False):
     """The attributes of a scheduled pod that inter-pod constraints use.
 
-    `repulsions` are its required anti-affinity terms, `leanings` its terms used for scoring.
+    `anti_affinity` holds only required terms; `weighted_terms` are used for scoring.
     """
 
     namespace: str
     labels: Labels = ()
-    repulsions: tuple[ResolvedAffinityTerm, ...] = ()
-    leanings: tuple[WeightedAffinityTerm, ...] = ()
+    anti_affinity: tuple[ResolvedAffinityTerm, ...] = ()
+    weighted_terms: tuple[WeightedAffinityTerm, ...] = ()
     is_terminating: bool = False
 
 
@@ -46,8 +46,8 @@ class PodScope(msgspec.Struct, frozen=True):
     namespaces: frozenset[str] | None
 
     def contains(self, namespace: str, labels: Mapping[str, str]) -> bool:
-        is_inside = self.namespaces is None or namespace in self.namespaces
-        return is_inside and self.selector.matches(labels)
+        in_namespace = self.namespaces is None or namespace in self.namespaces
+        return in_namespace and self.selector.matches(labels)
 
 
 class PodQuery(msgspec.Struct, frozen=True, cache_hash=True):
@@ -56,11 +56,11 @@ class PodQuery(msgspec.Struct, frozen=True, cache_hash=True):
     scopes: tuple[PodScope, ...]
     with_terminating: bool = True
 
-    def contains(self, presence: IndexedPod, labels: Mapping[str, str]) -> bool:
+    def contains(self, pod: IndexedPod, labels: Mapping[str, str]) -> bool:
         """Return whether the pod matches; `labels` are its labels as a mapping."""
-        if presence.is_terminating and not self.with_terminating:
+        if pod.is_terminating and not self.with_terminating:
             return False
-        return all(each.contains(presence.namespace, labels) for each in self.scopes)
+        return all(scope.contains(pod.namespace, labels) for scope in self.scopes)
 
 
 def make_indexed_pod(
@@ -75,8 +75,8 @@ def make_indexed_pod(
     return IndexedPod(
         namespace=namespace,
         labels=labels,
-        repulsions=resolve_anti_affinity(spec.neighbours.anti_affinity, namespace),
-        leanings=()
+        anti_affinity=resolve_anti_affinity(spec.neighbours.anti_affinity, namespace),
+        weighted_terms=()
         if preferences is None
         else resolve_weighted_terms(spec.neighbours, preferences, namespace),
         is_terminating=is_terminating,
@@ -84,127 +84,125 @@ def make_indexed_pod(
 
 
 def to_indexed_pod(
-    pod: Pod, keys: frozenset[str] | None = None, *, with_leanings: bool = False
+    pod: Pod, keys: frozenset[str] | None = None, *, with_weighted_terms: bool = False
 ) -> IndexedPod:
     """Build the index entry of a pod, restricting its labels to `keys` if given.
 
-    `with_leanings` adds the scoring terms, which reduces sharing between pods. Scoring needs all
-    labels.
+    Weighted terms reduce sharing between pods. Scoring needs them, and all labels.
     """
     return make_indexed_pod(
         pod.namespace,
         select_labels(pod, keys),
         pod.spec,
         is_terminating=pod.is_terminating,
-        preferences=pod.preferences if with_leanings else None,
+        preferences=pod.preferences if with_weighted_terms else None,
     )
 
 
 def select_labels(pod: Pod, keys: frozenset[str] | None) -> Labels:
     """Return the pod's sorted labels, restricted to `keys` if given."""
     labels = pod.labels.items()
-    return tuple(sorted(each for each in labels if keys is None or each[0] in keys))
+    return tuple(sorted(label for label in labels if keys is None or label[0] in keys))
 
 
 class PodLabelIndex:
     """The pods of one ledger by row, with cached query results."""
 
     def __init__(self, rows: int) -> None:
-        self._kinds: Interner[IndexedPod] = Interner()
+        self._entries: Interner[IndexedPod] = Interner()
         self._labels: list[dict[str, str]] = []
         self._counts: list[dict[int, int]] = []
-        self._answers: dict[PodQuery, Int64] = {}
-        self._answering: list[list[Int64] | None] = []
+        self._cache: dict[PodQuery, Int64] = {}
+        self._cached_by_entry: list[list[Int64] | None] = []
         self._rows = rows
         self.version = 0
         """Incremented whenever a cached result or an anti-affinity term changes."""
-        self.repulsions: Interner[ResolvedAffinityTerm] = Interner()
-        self.repelling: dict[int, dict[int, int]] = {}
+        self.anti_affinity_terms: Interner[ResolvedAffinityTerm] = Interner()
+        self.anti_affinity_counts: dict[int, dict[int, int]] = {}
         """Pod counts per row for each anti-affinity term in use, by term code."""
-        self.leanings = AffinityScoreIndex(rows)
+        self.affinity_scores = AffinityScoreIndex(rows)
 
     def grow(self, rows: int) -> None:
         self._rows = rows
-        self._answers = {query: grow_array(each, rows) for query, each in self._answers.items()}
-        self._answering = [None] * len(self._kinds)
-        self.leanings.grow(rows)
+        self._cache = {query: grow_array(counts, rows) for query, counts in self._cache.items()}
+        self._cached_by_entry = [None] * len(self._entries)
+        self.affinity_scores.grow(rows)
 
-    def count(self, row: int, presence: IndexedPod, *, sign: int = 1) -> None:
+    def count(self, row: int, pod: IndexedPod, *, sign: int = 1) -> None:
         """Add a pod to a row (sign 1) or remove it (sign -1)."""
-        kind = self._kind(presence)
-        adjust_count(self._counts[kind], row, sign)
-        results = self._answers_about(kind)
+        entry = self._entry_code(pod)
+        adjust_count(self._counts[entry], row, sign)
+        results = self._matching_results(entry)
         for result in results:
             result[row] += sign
-        if results or presence.repulsions:
+        if results or pod.anti_affinity:
             self.version += 1
-        for term in presence.repulsions:
-            code = self.repulsions.code(term)
-            rows = self.repelling.setdefault(code, {})
+        for term in pod.anti_affinity:
+            code = self.anti_affinity_terms.code(term)
+            rows = self.anti_affinity_counts.setdefault(code, {})
             adjust_count(rows, row, sign)
             if not rows:
-                del self.repelling[code]
-        if presence.leanings:
-            self.leanings.count(row, presence.leanings, sign)
+                del self.anti_affinity_counts[code]
+        if pod.weighted_terms:
+            self.affinity_scores.count(row, pod.weighted_terms, sign)
 
-    def answer(self, query: PodQuery) -> Int64:
+    def match_counts(self, query: PodQuery) -> Int64:
         """Return the number of matching pods per row. Shared: do not modify."""
-        found = self._answers.get(query)
-        if found is None:
-            if len(self._answers) >= QUERIES_MAX:
-                self._answers.clear()
+        counts = self._cache.get(query)
+        if counts is None:
+            if len(self._cache) >= QUERIES_MAX:
+                self._cache.clear()
                 # Evicted results are no longer updated, so invalidate their users.
                 self.version += 1
-            found = self._answers[query] = self._counted(query)
-            self._answering = [None] * len(self._kinds)
-        return found
+            counts = self._cache[query] = self._compute_counts(query)
+            self._cached_by_entry = [None] * len(self._entries)
+        return counts
 
     def content(self) -> dict[IndexedPod, dict[int, int]]:
         """Return the pod count per row of each distinct entry."""
-        pairs = zip(self._kinds.values, self._counts, strict=True)
-        return {presence: dict(rows) for presence, rows in pairs if rows}
+        pairs = zip(self._entries.values, self._counts, strict=True)
+        return {pod: dict(rows) for pod, rows in pairs if rows}
 
-    def repelling_content(self) -> dict[ResolvedAffinityTerm, dict[int, int]]:
+    def anti_affinity_content(self) -> dict[ResolvedAffinityTerm, dict[int, int]]:
         """Return the pod count per row of each anti-affinity term."""
-        return {self.repulsions.values[code]: rows for code, rows in self.repelling.items()}
+        return {
+            self.anti_affinity_terms.values[code]: rows
+            for code, rows in self.anti_affinity_counts.items()
+        }
 
     def check(self, fresh: "PodLabelIndex") -> None:
         """Assert that the index equals one rebuilt from scratch."""
         assert self.content() == fresh.content(), "indexed pods have drifted"
-        assert self.repelling_content() == fresh.repelling_content(), (
+        assert self.anti_affinity_content() == fresh.anti_affinity_content(), (
             "anti-affinity terms have drifted"
         )
-        for query, result in self._answers.items():
-            expected = fresh.answer(query)
+        for query, result in self._cache.items():
+            expected = fresh.match_counts(query)
             shared = min(len(result), len(expected))
             assert (result[:shared] == expected[:shared]).all(), "a cached result has drifted"
             assert not result[shared:].any(), "a cached result has drifted"
-        self.leanings.check(fresh.leanings)
+        self.affinity_scores.check(fresh.affinity_scores)
 
-    def _kind(self, presence: IndexedPod) -> int:
-        kind = self._kinds.code(presence)
-        if kind == len(self._labels):
-            self._labels.append(dict(presence.labels))
+    def _entry_code(self, pod: IndexedPod) -> int:
+        entry = self._entries.code(pod)
+        if entry == len(self._labels):
+            self._labels.append(dict(pod.labels))
             self._counts.append({})
-            self._answering.append(None)
-        return kind
+            self._cached_by_entry.append(None)
+        return entry
 
-    def _answers_about(self, kind: int) -> list[Int64]:
-        found = self._answering[kind]
-        if found is None:
-            presence, labels = self._kinds.values[kind], self._labels[kind]
-            found = self._answering[kind] = [
-                result
-                for query, result in self._answers.items()
-                if query.contains(presence, labels)
+    def _matching_results(self, entry: int) -> list[Int64]:
+        results = self._cached_by_entry[entry]
+        if results is None:
+            pod, labels = self._entries.values[entry], self._labels[entry]
+            results = self._cached_by_entry[entry] = [
+                result for query, result in self._cache.items() if query.contains(pod, labels)
             ]
-        return found
+        return results
 
-    def _counted(self, query: PodQuery) -> Int64:
+    def _compute_counts(self, query: PodQuery) -> Int64:
         result: Int64 = np.zeros(self._rows, np.int64)
-        for presence, labels, rows in zip(
-            self._kinds.values, self._labels, self._counts, strict=True
-        ):
-            if rows and query.contains(presence, labels):
+        for pod, labels, rows in zip(self._entries.values, self._labels, self._counts, strict=True):
+            if rows and query.contains(pod, labels):
                 result[list(rows)] += list(rows.values())
         return result

@@ -52,28 +52,27 @@ class NamespaceQuota(msgspec.Struct, frozen=True, kw_only=True):
 class QuotaTracker:
     """Device limits and usage by namespace.
 
-    Pods on unknown nodes have no ledger row, so callers account for them with `stand` and
-    `unstand`.
+    Pods on unknown nodes have no ledger row, so callers add and remove their usage themselves.
     """
 
-    __slots__ = ("_standing", "_used", "limits")
+    __slots__ = ("_unknown_node_usage", "_used", "limits")
 
     def __init__(self, limits: NamespaceLimits = UNLIMITED) -> None:
         self.limits = limits
         self._used: dict[str, dict[str, int]] = {}
-        self._standing: Counter[tuple[str, AmountList]] = Counter()
+        self._unknown_node_usage: Counter[tuple[str, AmountList]] = Counter()
 
-    def limited(self, namespace: str) -> Mapping[str, int]:
+    def limits_of(self, namespace: str) -> Mapping[str, int]:
         """Return the limits of a namespace by resource."""
         return self.limits.get(namespace, {})
 
     def used(self, namespace: str, resource: str) -> int:
         return self._used.get(namespace, {}).get(resource, 0)
 
-    def left(self, namespace: str) -> dict[str, int]:
+    def remaining(self, namespace: str) -> dict[str, int]:
         """Return the remaining quota by resource; negative where it is exceeded."""
         used = self._used.get(namespace, {})
-        limits = self.limited(namespace).items()
+        limits = self.limits_of(namespace).items()
         return {resource: limit - used.get(resource, 0) for resource, limit in limits}
 
     def count(self, namespace: str, charges: AmountList, *, sign: int = 1) -> None:
@@ -82,30 +81,30 @@ class QuotaTracker:
         for resource, amount in charges:
             used[resource] = used.get(resource, 0) + sign * amount
 
-    def stand(self, namespace: str, charges: AmountList) -> None:
+    def add_on_unknown_node(self, namespace: str, charges: AmountList) -> None:
         """Add the usage of a pod on an unknown node."""
-        self._standing[namespace, charges] += 1
+        self._unknown_node_usage[namespace, charges] += 1
         self.count(namespace, charges)
 
-    def unstand(self, namespace: str, charges: AmountList) -> None:
+    def remove_on_unknown_node(self, namespace: str, charges: AmountList) -> None:
         """Subtract the usage of a pod on an unknown node."""
-        left = self._standing.pop((namespace, charges), 0) - 1
-        assert left >= 0, "this usage was never added"
-        if left:
-            self._standing[namespace, charges] = left
+        count = self._unknown_node_usage.pop((namespace, charges), 0) - 1
+        assert count >= 0, "this usage was never added"
+        if count:
+            self._unknown_node_usage[namespace, charges] = count
         self.count(namespace, charges, sign=-1)
 
-    def unheld(self) -> "QuotaTracker":
+    def copy_without_holdings(self) -> "QuotaTracker":
         """Return a copy with only the usage of pods on unknown nodes."""
         fresh = QuotaTracker(self.limits)
-        for namespace, charges in self._standing.elements():
-            fresh.stand(namespace, charges)
+        for namespace, charges in self._unknown_node_usage.elements():
+            fresh.add_on_unknown_node(namespace, charges)
         return fresh
 
     def counts(self) -> Mapping[str, Mapping[str, int]]:
         """Return the non-zero usage, for consistency checks."""
-        found = {
+        usage = {
             namespace: {resource: amount for resource, amount in used.items() if amount}
             for namespace, used in self._used.items()
         }
-        return {namespace: used for namespace, used in found.items() if used}
+        return {namespace: used for namespace, used in usage.items() if used}

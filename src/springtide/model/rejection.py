@@ -7,15 +7,15 @@ class Rejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The reasons why a filter plugin or device family (`rule`) rejects a node.
 
     `reasons` are the strings that other programs match, such as `2/2 CardInsufficientMemory`.
-    `detail` adds the figures for users. `is_unresolvable` means that preemption cannot help.
-    `is_fault` marks a plugin error, on which kube-scheduler aborts the scheduling attempt.
+    `detail` adds the numbers for users. `is_unresolvable` means that preemption cannot help.
+    `is_error` marks a plugin error, on which kube-scheduler aborts the scheduling attempt.
     """
 
     rule: str
     reasons: tuple[str, ...]
     is_unresolvable: bool = False
     detail: str = ""
-    is_fault: bool = False
+    is_error: bool = False
 
     @property
     def text(self) -> str:

@@ -4,7 +4,7 @@ import msgspec
 
 
 class WorkloadScale(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Desired (`wanted`) and `current` replicas; `current` includes pods about to stop."""
+    """Replica counts; `current` includes pods about to stop."""
 
-    wanted: int
+    desired: int
     current: int

@@ -29,7 +29,7 @@ class PluginSet(msgspec.Struct, frozen=True, rename="camel"):
     @property
     def disabled_names(self) -> frozenset[str]:
         """Return the names of disabled plugins; `*` means all."""
-        return frozenset(each.name for each in self.disabled)
+        return frozenset(plugin.name for plugin in self.disabled)
 
 
 class Plugins(msgspec.Struct, frozen=True, rename="camel"):
@@ -74,7 +74,7 @@ class SchedulerProfile(msgspec.Struct, frozen=True, rename="camel"):
     plugin_config: tuple[PluginConfig, ...] = ()
 
     def arguments(self, name: str) -> PluginArguments | None:
-        return next((each.args for each in self.plugin_config if each.name == name), None)
+        return next((config.args for config in self.plugin_config if config.name == name), None)
 
 
 class ManagedResource(msgspec.Struct, frozen=True, rename="camel"):
@@ -159,14 +159,14 @@ class SchedulerConfiguration(msgspec.Struct, frozen=True, rename="camel"):
     @property
     def extenders_in_order(self) -> tuple[Extender, ...]:
         """Return the extenders in call order, with ignorable ones last."""
-        return tuple(sorted(self.extenders, key=lambda each: each.ignorable))
+        return tuple(sorted(self.extenders, key=lambda extender: extender.ignorable))
 
     @property
     def ignored_by_scheduler(self) -> tuple[str, ...]:
         """Return the resources that kube-scheduler leaves to extenders."""
         return tuple(
-            each.name
+            resource.name
             for extender in self.extenders
-            for each in extender.managed_resources
-            if each.ignored_by_scheduler
+            for resource in extender.managed_resources
+            if resource.ignored_by_scheduler
         )

@@ -91,7 +91,7 @@ class PersistentVolume(msgspec.Struct, frozen=True, kw_only=True):
     def fits(self, claim: VolumeClaim) -> bool:
         """Return whether the volume can serve the claim, if it is reserved for it."""
         capacity, requested = (
-            each.nano if each else 0 for each in (self.capacity, claim.requested)
+            size.nano if size else 0 for size in (self.capacity, claim.requested)
         )
         return (
             capacity >= requested
@@ -100,7 +100,7 @@ class PersistentVolume(msgspec.Struct, frozen=True, kw_only=True):
             and not self.is_terminating
         )
 
-    def suits(self, claim: VolumeClaim) -> bool:
+    def matches(self, claim: VolumeClaim) -> bool:
         """Return whether the volume has the claim's access modes and matches its selector."""
         if not set(claim.access_modes) <= set(self.access_modes):
             return False

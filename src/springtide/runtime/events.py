@@ -28,7 +28,7 @@ WAIT_S: Final = 5.0
 """The longest that an event waits for other writes to finish."""
 CONCURRENCY_MAX: Final = 16
 """Enough to keep up with sustained binds; with fewer, the backlog grows until events are dropped."""
-WAITING_MAX: Final = 4096
+BACKLOG_MAX: Final = 4096
 """Backlog size; further events are dropped."""
 
 WithTimeout = Callable[[Coroutine[object, object, None]], Coroutine[object, object, None]]
@@ -38,13 +38,13 @@ WithTimeout = Callable[[Coroutine[object, object, None]], Coroutine[object, obje
 class EventWrite(msgspec.Struct, frozen=True):
     """An event to create (`is_new`) or update."""
 
-    occurrence: KubeEvent
+    kube_event: KubeEvent
     is_new: bool
 
 
 class _CachedEvent(msgspec.Struct):
-    occurrence: KubeEvent
-    told_s: float
+    kube_event: KubeEvent
+    written_s: float
 
 
 class EventAggregator:
@@ -54,24 +54,26 @@ class EventAggregator:
         self._component = component
         self._recent: OrderedDict[tuple[str, str, str], _CachedEvent] = OrderedDict()
 
-    def note(self, event: RecordEvent, *, now_s: float) -> EventWrite | None:
+    def observe(self, event: RecordEvent, *, now_s: float) -> EventWrite | None:
         """Count the event and return the write to make, or None for a recent repeat."""
         key = (event.uid, event.reason, event.message)
-        known = self._recent.get(key)
-        if known is None:
-            return self._begin(key, event, now_s=now_s)
+        cached = self._recent.get(key)
+        if cached is None:
+            return self._create(key, event, now_s=now_s)
         self._recent.move_to_end(key)
-        again = msgspec.structs.replace(
-            known.occurrence, count=known.occurrence.count + 1, last=format_timestamp(now_s)
+        repeated = msgspec.structs.replace(
+            cached.kube_event,
+            count=cached.kube_event.count + 1,
+            last_timestamp=format_timestamp(now_s),
         )
-        known.occurrence = again
-        if now_s - known.told_s < QUIET_S:
+        cached.kube_event = repeated
+        if now_s - cached.written_s < QUIET_S:
             return None
-        known.told_s = now_s
-        return EventWrite(again, is_new=False)
+        cached.written_s = now_s
+        return EventWrite(repeated, is_new=False)
 
-    def _begin(self, key: tuple[str, str, str], event: RecordEvent, *, now_s: float) -> EventWrite:
-        occurrence = KubeEvent(
+    def _create(self, key: tuple[str, str, str], event: RecordEvent, *, now_s: float) -> EventWrite:
+        kube_event = KubeEvent(
             # Like client-go, make the name unique with a nanosecond timestamp.
             name=f"{event.name}.{int(now_s * 1e9):x}{len(self._recent) & 0xFF:02x}",
             namespace=event.namespace or "default",
@@ -85,30 +87,30 @@ class EventAggregator:
             reason=event.reason,
             message=event.message,
             component=self._component,
-            first=format_timestamp(now_s),
-            last=format_timestamp(now_s),
+            first_timestamp=format_timestamp(now_s),
+            last_timestamp=format_timestamp(now_s),
             is_warning=event.is_warning,
         )
-        self._recent[key] = _CachedEvent(occurrence, now_s)
+        self._recent[key] = _CachedEvent(kube_event, now_s)
         if len(self._recent) > CACHE_SIZE:
             self._recent.popitem(last=False)
-        return EventWrite(occurrence, is_new=True)
+        return EventWrite(kube_event, is_new=True)
 
 
 class EventRecorder:
     """Writes events. `quiet` is set while no other write is pending."""
 
-    def __init__(self, cluster: Cluster, calendar: WallClock, *, component: str) -> None:
+    def __init__(self, cluster: Cluster, wall_clock: WallClock, *, component: str) -> None:
         self._cluster = cluster
-        self._wall_clock = calendar
-        self._occurrences = EventAggregator(component)
-        self._turns = asyncio.Semaphore(CONCURRENCY_MAX)
+        self._wall_clock = wall_clock
+        self._aggregator = EventAggregator(component)
+        self._slots = asyncio.Semaphore(CONCURRENCY_MAX)
         self.quiet = asyncio.Event()
         self.quiet.set()
 
-    async def announce(self, event: RecordEvent, in_time: WithTimeout) -> None:
+    async def record(self, event: RecordEvent, with_timeout: WithTimeout) -> None:
         """Write an event, or only count it if it is a recent repeat. Raises `ClusterError`."""
-        pending = self._occurrences.note(event, now_s=self._wall_clock.unix_s())
+        pending = self._aggregator.observe(event, now_s=self._wall_clock.unix_s())
         if pending is None:
             return
         if not self.quiet.is_set():
@@ -116,6 +118,6 @@ class EventRecorder:
                 await self.quiet.wait()
         write = self._cluster.record if pending.is_new else self._cluster.recount
         # The event already exists if the response to an earlier attempt was lost.
-        async with self._turns:
+        async with self._slots:
             with suppress(AlreadyExistsError):
-                await in_time(write(pending.occurrence))
+                await with_timeout(write(pending.kube_event))

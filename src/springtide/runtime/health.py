@@ -14,11 +14,11 @@ from springtide.wire.openapi import Endpoint
 Checks = Callable[[], Iterable[HealthCheck]]
 
 _PROBES: Final = tuple(
-    Endpoint(method="GET", path=path, summary="Health probe", replies={}, is_public=True)
+    Endpoint(method="GET", path=path, summary="Health probe", responses={}, is_public=True)
     for path in ("/healthz", "/livez", "/readyz")
 )
 _METRICS: Final = Endpoint(
-    method="GET", path="/metrics", summary="Prometheus metrics", replies={}, is_public=True
+    method="GET", path="/metrics", summary="Prometheus metrics", responses={}, is_public=True
 )
 
 

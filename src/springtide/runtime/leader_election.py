@@ -126,7 +126,7 @@ class LeaseContext(msgspec.Struct, frozen=True, kw_only=True):
     namespace: str
     name: str
     clock: Clock
-    calendar: WallClock
+    wall_clock: WallClock
     watchdog: Watchdog | None = None
 
 
@@ -136,7 +136,7 @@ def create_elector(
     *,
     on_change: LeadershipCallback,
     clock: Clock,
-    calendar: WallClock,
+    wall_clock: WallClock,
     log: Log,
     watchdog: Watchdog | None = None,
 ) -> LeaderElector:
@@ -148,21 +148,21 @@ def create_elector(
         name=config.name,
         watchdog=watchdog,
         clock=clock,
-        calendar=calendar,
+        wall_clock=wall_clock,
     )
     if config.is_beside:
-        return ColocatedElector(cluster, on_change, office=lease, host=config.identity, log=log)
-    return LeaseElector(cluster, on_change, office=lease, identity=config.identity, log=log)
+        return ColocatedElector(cluster, on_change, lease=lease, host=config.identity, log=log)
+    return LeaseElector(cluster, on_change, lease=lease, identity=config.identity, log=log)
 
 
 class _Candidate:
     """Base class that feeds lease and timer events to a state machine, one at a time."""
 
     def __init__(
-        self, cluster: Cluster, on_change: LeadershipCallback, *, office: LeaseContext, log: Log
+        self, cluster: Cluster, on_change: LeadershipCallback, *, lease: LeaseContext, log: Log
     ) -> None:
         self.cluster = cluster
-        self.office = office
+        self.lease = lease
         self._on_change = on_change
         self._log = log
         self._inbox: asyncio.Queue[ElectionEvent] = asyncio.Queue()
@@ -171,16 +171,16 @@ class _Candidate:
     async def run(self) -> Never:
         """Process events until cancelled."""
         scope = WatchScope(
-            namespace=self.office.namespace, fields=f"metadata.name={self.office.name}"
+            namespace=self.lease.namespace, fields=f"metadata.name={self.lease.name}"
         )
         async with asyncio.TaskGroup() as group:
-            group.create_task(self.cluster.follow(LEASE, self._hear, scope=scope))
+            group.create_task(self.cluster.follow(LEASE, self._on_event, scope=scope))
             group.create_task(self._drive(group))
-            if self.office.watchdog is not None:
-                group.create_task(self.office.watchdog.run())
+            if self.lease.watchdog is not None:
+                group.create_task(self.lease.watchdog.run())
         raise AssertionError("watches run until cancelled")
 
-    def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
+    def step(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
         """Advance the state machine and return its commands."""
         raise NotImplementedError
 
@@ -191,35 +191,35 @@ class _Candidate:
     def finish(self) -> None:
         """Handle the end of the state machine."""
 
-    def tell(self, event: ElectionEvent) -> None:
+    def enqueue(self, event: ElectionEvent) -> None:
         """Queue an event."""
         self._inbox.put_nowait(event)
 
     def now_s(self) -> float:
         """Return the monotonic time used for lease expiry."""
-        return self.office.clock.monotonic_s()
+        return self.lease.clock.monotonic_s()
 
-    async def _hear(self, change: InformerEvent[Lease]) -> None:
-        match change:
+    async def _on_event(self, event: InformerEvent[Lease]) -> None:
+        match event:
             case Added(record=lease) | Updated(record=lease):
                 self._observe(lease)
             case Deleted():
                 self._observe(None)
-            case Interrupted(fault=fault):
-                self._log("interrupted", is_fault=True, kind="leases", message=str(fault))
+            case Interrupted(fault=error):
+                self._log("interrupted", is_fault=True, kind="leases", message=str(error))
             case _:
                 pass
 
     def _observe(self, lease: Lease | None) -> None:
-        self.tell(LeaseSeen(lease, self.now_s()))
-        if self.office.watchdog is not None:
-            self.office.watchdog.observe(lease)
+        self.enqueue(LeaseSeen(lease, self.now_s()))
+        if self.lease.watchdog is not None:
+            self.lease.watchdog.observe(lease)
 
     async def _drive(self, group: asyncio.TaskGroup) -> Never:
         event: ElectionEvent = ElectionTick(self.now_s())
         while True:
-            for command in self.fold(event):
-                self._do(command, group)
+            for command in self.step(event):
+                self._execute(command, group)
             event = await self._next()
 
     async def _next(self) -> ElectionEvent:
@@ -231,29 +231,29 @@ class _Candidate:
             self._wake_s = None
             return ElectionTick(self.now_s())
 
-    def _do(self, command: ElectionCommand, group: asyncio.TaskGroup) -> None:
+    def _execute(self, command: ElectionCommand, group: asyncio.TaskGroup) -> None:
         match command:
             case ScheduleTick(at_s=at_s):
                 self._wake_s = at_s
             case StartedLeading():
                 self._on_change(is_leading=True)
-            case StoppedLeading(why=why):
-                self._log("lost", message=why)
+            case StoppedLeading(why=reason):
+                self._log("lost", message=reason)
                 self._on_change(is_leading=False)
             case ReadLease() | WriteLease():
-                group.create_task(self._performed(command))
+                group.create_task(self._perform_with_timeout(command))
             case ElectionFinished():
                 self.finish()
             case _:
                 assert_never(command)
 
-    async def _performed(self, command: ReadLease | WriteLease) -> None:
+    async def _perform_with_timeout(self, command: ReadLease | WriteLease) -> None:
         try:
             async with asyncio.timeout(command.within_s):
-                self.tell(await self.perform(command))
+                self.enqueue(await self.perform(command))
         except (ClusterError, TimeoutError) as error:
             self._log("lease_unknown", is_fault=True, message=str(error) or "the request timed out")
-            self.tell(LeaseRequestFailed(self.now_s()))
+            self.enqueue(LeaseRequestFailed(self.now_s()))
 
 
 class ColocatedElector(_Candidate):
@@ -264,18 +264,18 @@ class ColocatedElector(_Candidate):
         cluster: Cluster,
         on_change: LeadershipCallback,
         *,
-        office: LeaseContext,
+        lease: LeaseContext,
         host: str,
         log: Log,
     ) -> None:
-        super().__init__(cluster, on_change, office=office, log=log)
+        super().__init__(cluster, on_change, lease=lease, log=log)
         self._state = ColocatedState(host=host)
 
     def is_leader(self) -> bool:
         """Return whether the lease is held and has not expired."""
         return self._state.is_leading(self.now_s())
 
-    def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
+    def step(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
         assert isinstance(event, LeaseSeen | ElectionTick), event
         self._state, commands = colocated.step(self._state, event)
         return commands
@@ -293,13 +293,13 @@ class LeaseElector(_Candidate):
         cluster: Cluster,
         on_change: LeadershipCallback,
         *,
-        office: LeaseContext,
+        lease: LeaseContext,
         identity: str,
         log: Log,
     ) -> None:
-        super().__init__(cluster, on_change, office=office, log=log)
+        super().__init__(cluster, on_change, lease=lease, log=log)
         self._election = ElectionConfig(
-            namespace=office.namespace, name=office.name, identity=identity
+            namespace=lease.namespace, name=lease.name, identity=identity
         )
         self._state = CandidateState()
         self._finished = asyncio.Event()
@@ -308,7 +308,7 @@ class LeaseElector(_Candidate):
         """Return whether the lease is held and has not expired."""
         return self._state.is_leading(self._election, self.now_s())
 
-    def fold(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
+    def step(self, event: ElectionEvent) -> tuple[ElectionCommand, ...]:
         self._state, commands = candidate.step(self._election, self._state, event)
         return commands
 
@@ -323,19 +323,19 @@ class LeaseElector(_Candidate):
 
     async def release(self) -> None:
         """Release the lease, so that a successor need not wait for it to expire."""
-        self.tell(ElectionStopped(self.now_s()))
+        self.enqueue(ElectionStopped(self.now_s()))
         with suppress(TimeoutError):
             async with asyncio.timeout(RELEASE_S_MAX):
                 await self._finished.wait()
 
     async def _read(self) -> Lease | None:
         try:
-            return await self.cluster.read_lease(self.office.namespace, self.office.name)
+            return await self.cluster.read_lease(self.lease.namespace, self.lease.name)
         except NotFoundError:
             return None
 
     def _write(self, command: WriteLease) -> Coroutine[Any, Any, Lease]:
-        now = datetime.fromtimestamp(self.office.calendar.unix_s(), UTC)
+        now = datetime.fromtimestamp(self.lease.wall_clock.unix_s(), UTC)
         text = now.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         lease = msgspec.structs.replace(
             command.lease, renewed=text, acquired=text if command.takes else command.lease.acquired

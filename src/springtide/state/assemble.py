@@ -26,125 +26,137 @@ from springtide.state.namespace_quotas import charges_of, denied_by_device_quota
 from springtide.state.node_groups import add_node, registered_on, sized_groups, usable_profiles
 from springtide.state.pods import collect_pods, partition_pods, shares_of
 from springtide.state.quota_admission import denied_by_quota
-from springtide.state.registrations import close_stale_registrations, unbooked_note, unbooked_pods
+from springtide.state.registrations import (
+    close_stale_registrations,
+    unrecorded_note,
+    unrecorded_pods,
+)
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 
 
 def assemble(
-    found: DecodedInput,
+    decoded: DecodedInput,
     families: Mapping[str, DeviceFamily],
     *,
-    spreading: frozenset[str] = frozenset(),
+    default_spread_schedulers: frozenset[str] = frozenset(),
     probes: frozenset[str] = frozenset(),
     selector: DeviceModelSelector | None = None,
     with_preferences: bool = False,
 ) -> ClusterSnapshot:
     """Build the snapshot.
 
-    `spreading` names the schedulers with hard default topology spread constraints. `probes` are the
+    `default_spread_schedulers` have hard default topology spread constraints. `probes` are the
     UIDs of hypothetical pods, which use no quota.
     """
-    selector = selector or DeviceModelSelector(found, families)
+    selector = selector or DeviceModelSelector(decoded, families)
     families = selector.nodes.families
     problems: list[InputProblem] = []
     ledger = Ledger()
-    ledger.namespaces = found.namespaces
-    ledger.quotas = quotas_of(found.quotas, families, problems=problems)
-    registered = {node.name: add_node(ledger, node, families, problems) for node in found.nodes}
-    problems.extend(close_stale_registrations(ledger, families, found.pods))
-    for group in found.groups:
+    ledger.namespaces = decoded.namespaces
+    ledger.quotas = quotas_of(decoded.quotas, families, problems=problems)
+    registered = {node.name: add_node(ledger, node, families, problems) for node in decoded.nodes}
+    problems.extend(close_stale_registrations(ledger, families, decoded.pods))
+    for group in decoded.groups:
         if group.template is not None:
             registered[group.template.name] = registered_on(group.template, families)
-    pods, denied = collect_pods(found, families, problems, selector)
-    new = pods[len(found.pods) :]
-    new = queue_order(new, new)
-    unbound = queue_order((pod for pod in pods if not pod.node_name), new)
+    pods, denied = collect_pods(decoded, families, problems, selector)
+    new_pods = pods[len(decoded.pods) :]
+    new_pods = queue_order(new_pods, new_pods)
+    unbound = queue_order((pod for pod in pods if not pod.node_name), new_pods)
     pods = [*unbound, *(pod for pod in pods if pod.node_name)]
-    placed, waiting, deferred = partition_pods(pods, ledger.rows, found.device_objects)
-    defaults = DefaultSelectors(found.selecting, spreading) if spreading else None
-    read_keys = _read_keys(found, pods, waiting, defaults)
+    placed, pending, blocked = partition_pods(pods, ledger.rows, decoded.device_objects)
+    defaults = (
+        DefaultSelectors(decoded.pod_selectors, default_spread_schedulers)
+        if default_spread_schedulers
+        else None
+    )
+    label_keys = _label_keys(decoded, pods, pending, defaults)
     holdings, without_shares = [], []
-    pods_on: dict[str, list[Pod]] = defaultdict(list)
+    pods_by_node: dict[str, list[Pod]] = defaultdict(list)
     # One pass: the pods of a large cluster do not fit in the CPU's cache.
-    for pod, place in placed:
+    for pod, node_name in placed:
         if pod.is_daemon or pod.is_mirror:
-            pods_on[place].append(pod)
-        charges = charges_of(pod, families, quotas=ledger.quotas) if found.quotas else ()
-        if (row := ledger.rows.get(place)) is None:
-            ledger.quotas.stand(pod.namespace, charges)
+            pods_by_node[node_name].append(pod)
+        charges = charges_of(pod, families, quotas=ledger.quotas) if decoded.quotas else ()
+        if (row := ledger.rows.get(node_name)) is None:
+            ledger.quotas.add_on_unknown_node(pod.namespace, charges)
             continue
         shares = shares_of(ledger, pod, row, families, problems)
-        presence = None
-        if with_preferences or read_keys is not None:
-            presence = presence_of(pod, read_keys, with_preferences=with_preferences)
-        holdings.append(bound_holding(pod, row, shares=shares, presence=presence, charges=charges))
+        indexed_pod = None
+        if with_preferences or label_keys is not None:
+            indexed_pod = indexed_pod_of(pod, label_keys, with_preferences=with_preferences)
+        holdings.append(
+            bound_holding(pod, row, shares=shares, indexed_pod=indexed_pod, charges=charges)
+        )
         if not shares:
-            without_shares.append((pod, place))
+            without_shares.append((pod, node_name))
     ledger.hold_all(holdings)
-    unbooked = unbooked_pods(without_shares, ledger, selector)
-    problems.extend(unbooked)
-    over_quota = denied_by_device_quota(new, families, quotas=ledger.quotas)
-    new = [pod for pod in new if pod.uid not in over_quota]
-    over_quota |= denied_by_quota(found.quotas, found.pods, new, probes=probes)
+    unrecorded = unrecorded_pods(without_shares, ledger, selector)
+    problems.extend(unrecorded)
+    over_quota = denied_by_device_quota(new_pods, families, quotas=ledger.quotas)
+    new_pods = [pod for pod in new_pods if pod.uid not in over_quota]
+    over_quota |= denied_by_quota(decoded.quotas, decoded.pods, new_pods, probes=probes)
     denied.extend(over_quota.values())
-    waiting = [pod for pod in waiting if pod.uid not in over_quota]
-    deferred = [each for each in deferred if each[0].uid not in over_quota]
-    collected = collect_gangs(pods, found.pod_groups, placed=placed, waiting=waiting)
+    pending = [pod for pod in pending if pod.uid not in over_quota]
+    blocked = [entry for entry in blocked if entry[0].uid not in over_quota]
+    collected = collect_gangs(pods, decoded.pod_groups, placed=placed, pending=pending)
     problems.extend(collected.problems)
-    slices_on = slices_by_node(found.device_objects.slices.values())
-    fleet = TemplateInputs(
-        devices=found.device_objects,
-        slices_on=slices_on,
+    node_slices = slices_by_node(decoded.device_objects.slices.values())
+    template_inputs = TemplateInputs(
+        devices=decoded.device_objects,
+        slices_on=node_slices,
         registered=registered,
-        pods_on=pods_on,
-        daemons=daemon_sets(found.daemon_sets, pods),
-        profiles=usable_profiles(found.profiles, families, problems) if families else (),
+        pods_on=pods_by_node,
+        daemon_sets=daemon_sets(decoded.daemon_sets, pods),
+        profiles=usable_profiles(decoded.profiles, families, problems) if families else (),
         families=tuple(families),
     )
-    groups = sized_groups(found, fleet, problems)
+    groups = sized_groups(decoded, template_inputs, problems)
     ledger.hami_nodes = selector.nodes.with_templates(groups)
     return ClusterSnapshot(
         ledger=ledger,
         groups=groups,
-        waiting=tuple(waiting),
+        pending=tuple(pending),
         gangs=collected.gangs,
-        apart=tuple(deferred),
+        blocked=tuple(blocked),
         denied=tuple(denied),
-        problems=tuple(_with_source(problem, found.sources) for problem in problems),
-        device_notes=unbooked_note(unbooked),
-        read_keys=read_keys,
+        problems=tuple(_with_source(problem, decoded.sources) for problem in problems),
+        device_notes=unrecorded_note(unrecorded),
+        label_keys=label_keys,
         defaults=defaults,
-        evictable=EvictablePods(residents=_residents(placed, ledger.rows), budgets=found.budgets),
+        evictable=EvictablePods(
+            residents=_assigned_pods(placed, ledger.rows), budgets=decoded.budgets
+        ),
     )
 
 
-def presence_of(
+def indexed_pod_of(
     pod: Pod, keys: frozenset[str] | None, *, with_preferences: bool
 ) -> IndexedPod | None:
     if with_preferences:
-        return to_indexed_pod(pod, with_leanings=True)
+        return to_indexed_pod(pod, with_weighted_terms=True)
     return None if keys is None else to_indexed_pod(pod, keys)
 
 
-def _residents(placed: Iterable[tuple[Pod, str]], rows: Mapping[str, int]) -> PodsByNode:
+def _assigned_pods(placed: Iterable[tuple[Pod, str]], rows: Mapping[str, int]) -> PodsByNode:
     """Return the pods assigned to nodes, excluding those that are only nominated."""
     return PodsByNode(
-        (rows[place], pod)
-        for pod, place in placed
-        if place in rows and (pod.node_name or pod.nominated_node != place)
+        (rows[node_name], pod)
+        for pod, node_name in placed
+        if node_name in rows and (pod.node_name or pod.nominated_node != node_name)
     )
 
 
-def _read_keys(
-    found: DecodedInput,
+def _label_keys(
+    decoded: DecodedInput,
     pods: Sequence[Pod],
-    waiting: Sequence[Pod],
+    pending: Sequence[Pod],
     defaults: DefaultSelectors | None,
 ) -> frozenset[str] | None:
     """Return the label keys that inter-pod constraints read, or None if there are none."""
-    selectors = () if defaults is None else filter(None, map(defaults.of, waiting))
-    specs = [*(pod.spec for pod in pods), *(each.spec for each in found.daemon_sets)]
+    selectors = () if defaults is None else filter(None, map(defaults.of, pending))
+    specs = [*(pod.spec for pod in pods), *(daemon.spec for daemon in decoded.daemon_sets)]
     return referenced_label_keys(specs, selectors)
 
 
@@ -153,15 +165,14 @@ def _with_source(problem: InputProblem, sources: Mapping[str, str]) -> InputProb
     return replace(problem, source=sources.get(problem.object, problem.source))
 
 
-def queue_order(pods: Iterable[Pod], new: Sequence[Pod]) -> list[Pod]:
+def queue_order(pods: Iterable[Pod], new_pods: Sequence[Pod]) -> list[Pod]:
     """Sort by priority, then age, then name; never by position in the input.
 
-    The `new` pods do not exist yet, so they are the youngest. Among their workloads of equal age,
-    the one with fewer new pods goes first, so that one large job does not displace several small
-    ones.
+    `new_pods` do not exist yet, so they are the youngest. Among their workloads of equal age, the
+    one with fewer new pods goes first, so that one large job does not displace several small ones.
     """
-    counts = Counter(pod.owner or pod.uid for pod in new)
-    sizes = {pod.uid: counts[pod.owner or pod.uid] for pod in new}
+    counts = Counter(pod.owner or pod.uid for pod in new_pods)
+    sizes = {pod.uid: counts[pod.owner or pod.uid] for pod in new_pods}
 
     def key(pod: Pod) -> tuple[object, ...]:
         size, created, name = sizes.get(pod.uid, 0), pod.created, pod.name

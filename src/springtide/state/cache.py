@@ -29,7 +29,7 @@ from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS
 from springtide.model.rejection import Rejection
-from springtide.state.assemble import presence_of, queue_order
+from springtide.state.assemble import indexed_pod_of, queue_order
 from springtide.state.cluster_state import ClusterState, build_cluster_state
 from springtide.state.device_models import DeviceModelSelector
 from springtide.state.extenders.call_budget import ExtenderCallOptions
@@ -69,15 +69,15 @@ class ClusterCache:
         self.objects = replace(objects, has_all_kinds=True)
         self._policies = policies
         self.families = self._families_of(objects)
-        self._on: dict[str, dict[str, Pod]] = {}
+        self._pods_by_node: dict[str, dict[str, Pod]] = {}
         self._gang_pods: dict[str, Pod] = {}
-        self._constrained: Counter[PodSpec] = Counter()
+        self._constrained_specs: Counter[PodSpec] = Counter()
         self._label_keys: frozenset[str] | None = None
         self._reset_ledger()
 
     def pods_on(self, node: str) -> Collection[Pod]:
         """Return the unfinished pods that are bound, being bound or nominated to a node."""
-        return self._on.get(node, {}).values()
+        return self._pods_by_node.get(node, {}).values()
 
     def input(self) -> DecodedInput:
         """Return all objects, as the offline commands take them."""
@@ -131,17 +131,17 @@ class ClusterCache:
         if old is not None:
             self._remove_pod(key, old)
         if pod is None:
-            self._departures += 1
+            self._pod_deletions += 1
             return
         self.pods[key] = pod
         if pod.gang_links:
             self._gang_pods[key] = pod
         if pod.spec.neighbours is not NO_INTER_POD_CONSTRAINTS:
-            self._constrained[pod.spec] += 1
+            self._constrained_specs[pod.spec] += 1
         if not pod.node_name and not pod.is_finished:
             self.unbound[key] = pod
         if node := occupied_node(pod):
-            self._on.setdefault(node, {})[key] = pod
+            self._pods_by_node.setdefault(node, {})[key] = pod
             self._touched.add(node)
 
     def sized_groups(
@@ -157,7 +157,7 @@ class ClusterCache:
             slices_on=slices_by_node(objects.device_objects.slices.values()),
             registered=registered,
             pods_on={node.name: list(self.pods_on(node.name)) for node in nodes},
-            daemons=objects.daemon_sets,
+            daemon_sets=objects.daemon_sets,
             profiles=usable_profiles(objects.profiles, self.families, []),
             families=tuple(self.families),
         )
@@ -178,20 +178,20 @@ class ClusterCache:
         """
         if groups is None:
             groups = self.sized_groups(self.objects.groups, self.nodes.values())
-        found = self._input(self.nodes.values(), ())
+        decoded = self._input(self.nodes.values(), ())
         with ExitStack() as stack:
             try:
                 yield build_cluster_state(
-                    replace(found, groups=tuple(each.group for each in groups)),
+                    replace(decoded, groups=tuple(sized.group for sized in groups)),
                     policies=self._policies,
                     take_snapshot=partial(self._snapshot, groups),
                     connect=lambda _, snapshot, families: stack.enter_context(
                         # Scale-down also asks extenders about bound pods.
                         open_extenders(
-                            everything := self.input() if calls else found,
-                            replace(snapshot, waiting=everything.pods or snapshot.waiting),
+                            full_input := self.input() if calls else decoded,
+                            replace(snapshot, pending=full_input.pods or snapshot.pending),
                             families,
-                            allowed=calls,
+                            options=calls,
                             clock=clock,
                         )
                     ),
@@ -204,15 +204,22 @@ class ClusterCache:
         return replace(self.objects, nodes=tuple(nodes), pods=tuple(pods), raws=self.raws)
 
     def _snapshot(
-        self, groups: Sequence[SizedGroup], spreading: frozenset[str], selector: DeviceModelSelector
+        self,
+        groups: Sequence[SizedGroup],
+        default_spread_schedulers: frozenset[str],
+        selector: DeviceModelSelector,
     ) -> ClusterSnapshot:
         objects = self.objects
         unbound = queue_order(self.unbound.values(), ())
-        _, waiting, apart = partition_pods(unbound, self.nodes, objects.device_objects)
-        defaults = DefaultSelectors(objects.selecting, spreading) if spreading else None
+        _, pending, blocked = partition_pods(unbound, self.nodes, objects.device_objects)
+        defaults = (
+            DefaultSelectors(objects.pod_selectors, default_spread_schedulers)
+            if default_spread_schedulers
+            else None
+        )
         keys = referenced_label_keys(
-            (*self._constrained, *(each.spec for each in objects.daemon_sets)),
-            () if defaults is None else filter(None, map(defaults.of, waiting)),
+            (*self._constrained_specs, *(daemon.spec for daemon in objects.daemon_sets)),
+            () if defaults is None else filter(None, map(defaults.of, pending)),
         )
         if keys is not None and (self._label_keys is None or not keys <= self._label_keys):
             self._label_keys = keys.union(self._label_keys or ())
@@ -220,27 +227,27 @@ class ClusterCache:
         self.sync()
         self._ledger.namespaces = objects.namespaces
         self._ledger.hami_nodes = selector.nodes.with_templates(groups)
-        members = queue_order(self._gang_pods.values() if waiting else (), ())
+        members = queue_order(self._gang_pods.values() if pending else (), ())
         placed, _, _ = partition_pods(members, self.nodes, objects.device_objects)
-        gangs = collect_gangs(members, objects.pod_groups, placed=placed, waiting=waiting)
+        gangs = collect_gangs(members, objects.pod_groups, placed=placed, pending=pending)
         problems = list(gangs.problems)
         usable_profiles(objects.profiles if self.families else (), self.families, problems)
         return ClusterSnapshot(
             ledger=self._ledger,
             groups=tuple(groups),
-            waiting=tuple(waiting),
+            pending=tuple(pending),
             gangs=gangs.gangs,
-            apart=tuple(apart),
+            blocked=tuple(blocked),
             denied=(),
             problems=tuple(problems),
-            read_keys=self._label_keys,
+            label_keys=self._label_keys,
             defaults=defaults,
-            evictable=EvictablePods(residents=self._residents, budgets=objects.budgets),
+            evictable=EvictablePods(residents=self._assigned_pods, budgets=objects.budgets),
         )
 
     def sync(self) -> None:
         """Bring the ledger up to date. `open` does so too."""
-        if self._loads > REBUILD_AFTER_NODES or self._departures > REBUILD_AFTER_PODS:
+        if self._node_loads > REBUILD_AFTER_NODES or self._pod_deletions > REBUILD_AFTER_PODS:
             self._reset_ledger()
         ledger = self._ledger
         for name in sorted(self._unloaded.difference(self.nodes).intersection(ledger.rows)):
@@ -251,9 +258,11 @@ class ClusterCache:
         for name in self._touched.intersection(self.nodes):
             row, pods = ledger.rows[name], self.pods_on(name)
             holdings += [self._holding(pod, row) for pod in pods if pod.uid not in ledger.holdings]
-            self._residents.set(row, [pod for pod in pods if pod.node_name or assigned_node(pod)])
+            self._assigned_pods.set(
+                row, [pod for pod in pods if pod.node_name or assigned_node(pod)]
+            )
         ledger.hold_all(holdings)
-        ledger.changes.forget(ledger.changes.position)
+        ledger.changes.discard(ledger.changes.position)
         self._unloaded.clear()
         self._touched.clear()
 
@@ -267,8 +276,8 @@ class ClusterCache:
     def _reset_ledger(self) -> None:
         self._ledger = Ledger()
         self._ledger.quotas = quotas_of(self.objects.quotas, self.families, problems=[])
-        self._residents = PodsByNode()
-        self._loads = self._departures = 0
+        self._assigned_pods = PodsByNode()
+        self._node_loads = self._pod_deletions = 0
         # Nodes whose rows are out of date and hold nothing, and nodes whose pods have changed.
         self._unloaded = set(self.nodes)
         self._touched: set[str] = set()
@@ -277,14 +286,14 @@ class ClusterCache:
         del self.pods[key]
         self.unbound.pop(key, None)
         self._gang_pods.pop(key, None)
-        if (count := self._constrained.pop(pod.spec, 0)) > 1:
-            self._constrained[pod.spec] = count - 1
+        if (count := self._constrained_specs.pop(pod.spec, 0)) > 1:
+            self._constrained_specs[pod.spec] = count - 1
         if node := occupied_node(pod):
             self._release(pod)
             self._touched.add(node)
-            del self._on[node][key]
-            if not self._on[node]:
-                del self._on[node]
+            del self._pods_by_node[node][key]
+            if not self._pods_by_node[node]:
+                del self._pods_by_node[node]
 
     def _release(self, pod: Pod) -> None:
         if pod.uid in self._ledger.holdings:
@@ -304,29 +313,33 @@ class ClusterCache:
         row, last = ledger.rows[name], ledger.nodes[-1]
         self._unload(last.name)
         ledger.drop_last_node()
-        self._residents.set(ledger.count, [])
+        self._assigned_pods.set(ledger.count, [])
         if last.name != name:
-            ledger.renew_node(row, last)
+            ledger.replace_node(row, last)
 
     def _load(self, name: str, row: int | None) -> None:
         registered = self.registered[name]
-        usable = {key: each for key, each in registered.items() if isinstance(each, Inventory)}
+        inventories = {
+            key: result for key, result in registered.items() if isinstance(result, Inventory)
+        }
         if row is None:
-            row = self._ledger.add_node(self.nodes[name], usable)
+            row = self._ledger.add_node(self.nodes[name], inventories)
         else:
-            self._ledger.renew_node(row, self.nodes[name], usable)
-        for family, each in registered.items():
-            if isinstance(each, Rejection):
-                self._ledger.close(row, family, "", each.text)
+            self._ledger.replace_node(row, self.nodes[name], inventories)
+        for family, result in registered.items():
+            if isinstance(result, Rejection):
+                self._ledger.close(row, family, "", result.text)
         self._touched.add(name)
-        self._loads += 1
+        self._node_loads += 1
 
     def _holding(self, pod: Pod, row: int) -> Holding:
         return bound_holding(
             pod,
             row,
             shares=shares_of(self._ledger, pod, row, self.families, []) if pod.annotations else (),
-            presence=presence_of(pod, self._label_keys, with_preferences=self.with_preferences),
+            indexed_pod=indexed_pod_of(
+                pod, self._label_keys, with_preferences=self.with_preferences
+            ),
             charges=charges_of(pod, self.families, quotas=self._ledger.quotas),
         )
 

@@ -45,14 +45,13 @@ _DEFAULT_POLICIES: Final = PlacementPolicies()
 class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
     """A cluster, prepared for evaluation.
 
-    `picture` is the snapshot, `judges` the scheduler frameworks and `heard` the extender clients.
     `problems` are those of the input; `notes` describe excluded pods.
     """
 
     families: Mapping[str, DeviceFamily]
-    picture: ClusterSnapshot
-    judges: SchedulerFrameworks
-    heard: ExtenderClients
+    snapshot: ClusterSnapshot
+    frameworks: SchedulerFrameworks
+    extenders: ExtenderClients
     tables: ClassTables
     classifier: PodClassifier
     problems: tuple[InputProblem, ...]
@@ -64,7 +63,7 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_cluster_state(
-    found: DecodedInput,
+    decoded: DecodedInput,
     *,
     policies: PlacementPolicies = _DEFAULT_POLICIES,
     namespace: str = "",
@@ -80,20 +79,20 @@ def build_cluster_state(
     `take_snapshot` replaces `assemble` for a caller that maintains its own ledger.
     Raises `InvalidInputError` or `InvalidDocumentError` for an invalid device or scheduler configuration.
     """
-    kinds = families_of(found, policies)
+    families = families_of(decoded, policies)
     selectors = CelEvaluator()
-    claimable = ClaimObjects(
-        storage=found.storage, devices=found.device_objects, selectors=selectors
+    claim_objects = ClaimObjects(
+        storage=decoded.storage, devices=decoded.device_objects, selectors=selectors
     )
-    frameworks = build_schedulers(found.scheduler, kinds, claimable)
-    device_models = DeviceModelSelector(found, kinds, policies.device_model)
+    frameworks = build_schedulers(decoded.scheduler, families, claim_objects)
+    device_models = DeviceModelSelector(decoded, families, policies.device_model)
     snapshot = (
-        take_snapshot(frameworks.spreading, device_models)
+        take_snapshot(frameworks.default_spread_schedulers, device_models)
         if take_snapshot
         else assemble(
-            found,
-            kinds,
-            spreading=frameworks.spreading,
+            decoded,
+            families,
+            default_spread_schedulers=frameworks.default_spread_schedulers,
             selector=device_models,
             probes=probes,
             with_preferences=with_preferences,
@@ -102,45 +101,45 @@ def build_cluster_state(
     notes: tuple[str, ...] = ()
     if namespace:
         snapshot, notes = restrict_to_namespace(snapshot, namespace)
-    problems = found.problems
-    if found.custom_objects:
+    problems = decoded.problems
+    if decoded.custom_objects:
         # Imported late to keep start-up fast.
         from springtide.wire.k8s.unknown_workloads import unknown_manifests  # noqa: PLC0415
 
-        unknown, assumed = unknown_manifests(found.custom_objects, {p.object for p in problems})
+        unknown, assumed = unknown_manifests(decoded.custom_objects, {p.object for p in problems})
         problems, notes = (*problems, *unknown), (*notes, *assumed)
-    clients = connect(found, snapshot, kinds)
-    table = policy_table(kinds, policies)
-    seed_policies(table, snapshot, kinds, policies)
+    clients = connect(decoded, snapshot, families)
+    table = policy_table(families, policies)
+    seed_policies(table, snapshot, families, policies)
     return ClusterState(
-        families=kinds,
+        families=families,
         device_models=device_models,
-        picture=snapshot,
-        judges=frameworks,
-        heard=clients,
+        snapshot=snapshot,
+        frameworks=frameworks,
+        extenders=clients,
         tables=ClassTables(
             snapshot.ledger,
             frameworks.framework,
-            kinds,
+            families,
             by_scheduler=frameworks.by_name,
-            extenders=clients.extenders,
+            extenders=clients.chain,
             policies=table,
             is_strict=policies.is_strict,
         ),
         classifier=PodClassifier(
-            kinds,
-            keys=snapshot.read_keys,
-            appearance=clients.appearance,
-            devices=found.device_objects,
+            families,
+            keys=snapshot.label_keys,
+            extender_key=clients.pod_key,
+            devices=decoded.device_objects,
             defaults=snapshot.defaults,
             quotas=snapshot.ledger.quotas,
             device_model=device_models.select,
         ),
         problems=(
             *downgrade_other_namespaces(problems, namespace),
-            *validation.validate_input(found),
-            *validate_device_selectors(found, selectors),
-            *missing_geometries(found, snapshot.ledger),
+            *validation.validate_input(decoded),
+            *validate_device_selectors(decoded, selectors),
+            *missing_geometries(decoded, snapshot.ledger),
             *snapshot.problems,
             *frameworks.problems,
             *clients.problems,
@@ -152,13 +151,13 @@ def build_cluster_state(
 
 @contextmanager
 def open_cluster_state(
-    found: DecodedInput,
+    decoded: DecodedInput,
     *,
     policies: PlacementPolicies,
     calls: ExtenderCallOptions | None,
     clock: Clock,
     namespace: str = "",
-    onlooker: Reporter = NULL_REPORTER,
+    reporter: Reporter = NULL_REPORTER,
     probes: frozenset[str] = frozenset(),
 ) -> Iterator[ClusterState]:
     """Yield the cluster state, keeping extender clients open if `calls` is set.
@@ -166,16 +165,16 @@ def open_cluster_state(
     `namespace` restricts the pending pods. Raises `InvalidInputError` for an invalid device
     configuration, and a document error for an invalid scheduler configuration.
     """
-    onlooker.progress.begin(describe_input(found))
+    reporter.progress.begin(describe_input(decoded))
     with ExitStack() as stack:
         yield build_cluster_state(
-            found,
+            decoded,
             policies=policies,
             namespace=namespace,
             probes=probes,
-            connect=lambda records, snapshot, families: stack.enter_context(
+            connect=lambda decoded, snapshot, families: stack.enter_context(
                 open_extenders(
-                    records, snapshot, families, allowed=calls, clock=clock, tell=onlooker.tell
+                    decoded, snapshot, families, options=calls, clock=clock, log=reporter.tell
                 )
             ),
         )
@@ -183,7 +182,7 @@ def open_cluster_state(
 
 def seed_policies(
     table: PolicyTable,
-    picture: ClusterSnapshot,
+    snapshot: ClusterSnapshot,
     families: Mapping[str, DeviceFamily],
     policies: PlacementPolicies,
 ) -> None:
@@ -191,25 +190,27 @@ def seed_policies(
 
     This takes time, so it is skipped unless such a policy is in use.
     """
-    if not any(_is_workload_aware(word) for word in set(_policy_names(picture, policies))):
+    if not any(
+        _is_workload_aware(policy_name) for policy_name in set(_policy_names(snapshot, policies))
+    ):
         return
     classify = PodClassifier(families).classify
-    for pod in (*_running_pods(picture), *picture.waiting):
-        table.see(classify(pod))
+    for pod in (*_running_pods(snapshot), *snapshot.pending):
+        table.record_demand(classify(pod))
 
 
-def _is_workload_aware(word: str) -> bool:
-    return any(has_token(word, name) for name in POLICIES)
+def _is_workload_aware(policy_name: str) -> bool:
+    return any(has_token(policy_name, name) for name in POLICIES)
 
 
-def _policy_names(picture: ClusterSnapshot, policies: PlacementPolicies) -> Iterator[str]:
+def _policy_names(snapshot: ClusterSnapshot, policies: PlacementPolicies) -> Iterator[str]:
     """Yield the default and per-pod policy names, with repeats."""
     yield from (policies.node, policies.device)
-    for pod in picture.waiting:
+    for pod in snapshot.pending:
         yield pod.annotations.get(keys.NODE_POLICY, "")
         yield pod.annotations.get(keys.DEVICE_POLICY, "")
 
 
-def _running_pods(picture: ClusterSnapshot) -> Iterator[Pod]:
-    for row in range(picture.ledger.count):
-        yield from picture.evictable.residents.on(row)
+def _running_pods(snapshot: ClusterSnapshot) -> Iterator[Pod]:
+    for row in range(snapshot.ledger.count):
+        yield from snapshot.evictable.residents.on(row)

@@ -33,7 +33,9 @@ from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.workloads import namespace_of
 
 _WORKLOADS: Final = {"Deployment", "ReplicaSet", "StatefulSet", *(row.kind for row in TABLE)}
-_REQUEST_SETTLED: Final = frozenset({"Provisioned", "Failed", "BookingExpired", "CapacityRevoked"})
+_TERMINAL_CONDITIONS: Final = frozenset(
+    {"Provisioned", "Failed", "BookingExpired", "CapacityRevoked"}
+)
 
 
 class UnevaluatedPods(msgspec.Struct, frozen=True):
@@ -54,7 +56,7 @@ def unevaluated_pods(
     """Return those of `pods` that cannot be evaluated, by cause. They may be pending or running."""
     checks, pods = PodChecks(decoded, state), tuple(pods)
     return [
-        *(UnevaluatedPods(*each) for each in lost_pods(decoded, pods)),
+        *(UnevaluatedPods(*entry) for entry in lost_pods(decoded, pods)),
         *_by_cause(decoded, ((pod, gap) for pod in pods for gap in checks.gaps(pod))),
     ]
 
@@ -66,14 +68,14 @@ def pending_problems(
     yield from missing_cluster(decoded)
     yield from _problems(decoded, scheduler_rejections(state, fitting))
     yield from _problems(decoded, contradictions(decoded, state, pods))
-    yield from (each.problem for each in unevaluated_pods(decoded, state, pods))
+    yield from (group.problem for group in unevaluated_pods(decoded, state, pods))
     selector = state.device_models
     missed = (
         (pod, remedy)
         for pod in pods
         if (remedy := webhook_remedy(pod, selector)) and not selector.opts_out(pod)
     )
-    yield from (replace(each, is_blocking=False) for each in _problems(decoded, missed))
+    yield from (replace(problem, is_blocking=False) for problem in _problems(decoded, missed))
 
 
 def queued_problems(
@@ -82,7 +84,7 @@ def queued_problems(
     """Return what is missing to explain why a queue holds these pods. That it does is known."""
     checks = PodChecks(decoded, state)
     gaps = ((pod, gap) for pod in pods for gap in checks.gaps(pod) if gap.resources)
-    return [each.problem for each in _by_cause(decoded, gaps)]
+    return [group.problem for group in _by_cause(decoded, gaps)]
 
 
 def headroom_problems(
@@ -95,35 +97,35 @@ def headroom_problems(
     )
     # A running pod only lends its shape. A share that its resources do not show has no shape.
     running = [pod for pod in pods if pod.node_name]
-    shown = {pod.uid for pod in pods}
+    requested_uids = {pod.uid for pod in pods}
     hidden = [
         pod
         for pod in (*decoded.pods, *decoded.manifests)
-        if has_hidden_request(pod) and pod.uid not in shown and not pod.is_finished
+        if has_hidden_request(pod) and pod.uid not in requested_uids and not pod.is_finished
     ]
-    gaps = ((pod, gap) for pod in (*running, *hidden) for gap in checks.sharing(pod))
-    yield from (each.problem for each in _by_cause(decoded, gaps))
+    gaps = ((pod, gap) for pod in (*running, *hidden) for gap in checks.sharing_gaps(pod))
+    yield from (group.problem for group in _by_cause(decoded, gaps))
 
 
-def plannable(decoded: DecodedInput, state: ClusterState) -> ClusterState:
+def plannable_state(decoded: DecodedInput, state: ClusterState) -> ClusterState:
     """Return the state without the pending pods for which no node must be promised.
 
     These are the pods that a queue holds back, and those whose real request is unknown.
     """
     snapshot = without_held(
-        with_quoted_denials(decoded, state.picture), queue_holds(decoded, state)
+        with_quoted_denials(decoded, state.snapshot), queue_holds(decoded, state)
     )
-    unknown = {pod.uid: pod for pod in snapshot.waiting if has_hidden_request(pod)}
+    unknown = {pod.uid: pod for pod in snapshot.pending if has_hidden_request(pod)}
     if unknown:
         snapshot = replace(snapshot.without_pending(unknown), unevaluated=tuple(unknown.values()))
-    return replace(state, picture=snapshot)
+    return replace(state, snapshot=snapshot)
 
 
 def plan_problems(
     decoded: DecodedInput, state: ClusterState, plan: ScaleUpPlan, *, namespace: str
 ) -> Iterator[InputProblem]:
     """Yield the problems of the input and of a plan for the pending pods of `namespace`."""
-    snapshot = state.picture
+    snapshot = state.snapshot
 
     def covers(name: str) -> bool:
         return namespace in {"", name}
@@ -136,20 +138,24 @@ def plan_problems(
         if any(pod.uid in on_new_nodes for pod in gang.pods)
         for pod in gang.pods
     }
-    fitting = [pod for pod, _ in plan.fitting if pod.uid not in incomplete_gangs]
-    pods = (*snapshot.waiting, *snapshot.unevaluated)
+    fitting = [pod for pod, _ in plan.on_existing if pod.uid not in incomplete_gangs]
+    pods = (*snapshot.pending, *snapshot.unevaluated)
     yield from scope_problems(decoded, state.problems, covers)
     yield from pool_problems(
         decoded,
         snapshot,
-        unplaced=[*(pod for each in plan.obstacles for pod in each.pods), *snapshot.unevaluated],
+        unplaced=[
+            *(pod for obstacle in plan.obstacles for pod in obstacle.pods),
+            *snapshot.unevaluated,
+        ],
         scaled_up={step.group.name for step in plan.steps},
     )
     yield from pending_problems(decoded, state, pods, fitting=(*fitting, *snapshot.unevaluated))
     yield from queued_problems(decoded, state, (pod for pod, _ in snapshot.queued))
-    yield from unplanned_pods(snapshot.apart)
+    yield from unplanned_pods(snapshot.blocked)
     yield from _problems(
-        decoded, (each for each in stalled_binds(decoded, state) if covers(each[0].namespace))
+        decoded,
+        (stalled for stalled in stalled_binds(decoded, state) if covers(stalled[0].namespace)),
     )
     yield from _unplanned_requests(decoded, covers)
 
@@ -158,7 +164,7 @@ def scope_problems(
     decoded: DecodedInput, problems: Iterable[InputProblem], covers: Callable[[str], bool]
 ) -> Iterator[InputProblem]:
     """Yield the problems; a dropped workload blocks only if the command `covers` its namespace."""
-    kinds = _WORKLOADS | {item.read.kind for item in decoded.custom_objects}
+    kinds = _WORKLOADS | {item.resource.kind for item in decoded.custom_objects}
     for problem in problems:
         match problem.object.split("/"):
             case [kind, namespace, _] if kind in kinds and not covers(namespace):
@@ -167,15 +173,19 @@ def scope_problems(
                 yield problem
 
 
-def unplanned_pods(apart: Iterable[tuple[Pod, str]]) -> Iterator[InputProblem]:
+def unplanned_pods(blocked: Iterable[tuple[Pod, str]]) -> Iterator[InputProblem]:
     """Yield a blocking problem for the pods that will need a node once their gates or claims allow."""
-    held = [
+    unplanned = [
         (pod, reason)
-        for pod, reason in apart
+        for pod, reason in blocked
         if not (pod.is_terminating or pod.is_daemon or pod.nominated_node)
     ]
-    for pod, reason in held[:1]:
-        others = f" The plan also omits {pluralize(len(held) - 1, 'such pod')}." if held[1:] else ""
+    for pod, reason in unplanned[:1]:
+        others = (
+            f" The plan also omits {pluralize(len(unplanned) - 1, 'such pod')}."
+            if unplanned[1:]
+            else ""
+        )
         message = (
             f"it is not planned for, because it {reason}.{others} "
             f"`springtide why {pod.key}` evaluates it."
@@ -199,7 +209,10 @@ def missing_cluster(decoded: DecodedInput) -> Iterator[InputProblem]:
         return
     cause = f"No {'node' if has_pods else 'node and no pod'} was read."
     yield InputProblem(
-        source="", object="", message=f"{cause} {_supply(('nodes', 'pods'))}", is_blocking=True
+        source="",
+        object="",
+        message=f"{cause} {_kubectl_hint(('nodes', 'pods'))}",
+        is_blocking=True,
     )
 
 
@@ -210,23 +223,23 @@ def _unplanned_requests(
     causes = {
         (item.source, item.name): "its pods are not planned for; pass their template as a Job."
         for item in decoded.custom_objects
-        if item.read.kind == "ProvisioningRequest"
-        and covers(namespace_of(item.read.metadata))
-        and _REQUEST_SETTLED.isdisjoint(item.conditions("True"))
+        if item.resource.kind == "ProvisioningRequest"
+        and covers(namespace_of(item.resource.metadata))
+        and _TERMINAL_CONDITIONS.isdisjoint(item.conditions("True"))
     }
-    waiting = [
+    pending = [
         workload
         for workload in kueue.KueueObjects(decoded.custom_objects).workloads
         if not workload.is_admitted and covers(workload.namespace)
     ]
-    if waiting:
+    if pending:
         uids = {entry.uid for entry in decoded.workloads.values()}
         uids.update(pod.uid for pod in decoded.pods)
         causes |= {
             ("", f"Workload/{workload.namespace}/{workload.name}"): (
                 f"it waits for Kueue's queue {workload.queue}, and its job is not in the input."
             )
-            for workload in waiting
+            for workload in pending
             if uids.isdisjoint(workload.owner_uids)
         }
     for (source, name), message in causes.items():
@@ -235,7 +248,7 @@ def _unplanned_requests(
 
 def _problems(decoded: DecodedInput, causes: Iterable[tuple[Pod, str]]) -> list[InputProblem]:
     grouped = _by_cause(decoded, ((pod, Gap(message)) for pod, message in causes))
-    return [each.problem for each in grouped]
+    return [group.problem for group in grouped]
 
 
 def _by_cause(decoded: DecodedInput, gaps: Iterable[tuple[Pod, Gap]]) -> list[UnevaluatedPods]:
@@ -248,7 +261,7 @@ def _by_cause(decoded: DecodedInput, gaps: Iterable[tuple[Pod, Gap]]) -> list[Un
     for gap, pods in affected.items():
         name = f"Pod/{pods[0].key}"
         count = f" This affects {len(pods)} pods." if len(pods) > 1 else ""
-        remedy = f" {_supply(resources)}" if gap.resources else ""
+        remedy = f" {_kubectl_hint(resources)}" if gap.resources else ""
         problem = InputProblem(
             source="" if gap.resources else decoded.sources.get(name, ""),
             object=name,
@@ -259,5 +272,5 @@ def _by_cause(decoded: DecodedInput, gaps: Iterable[tuple[Pod, Gap]]) -> list[Un
     return results
 
 
-def _supply(resources: Collection[str]) -> str:
+def _kubectl_hint(resources: Collection[str]) -> str:
     return f"Add the output of `kubectl get {','.join(resources)} -A -o json` to the input."

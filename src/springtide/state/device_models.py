@@ -32,24 +32,26 @@ class DeviceModelSelector:
 
     def __init__(
         self,
-        found: DecodedInput,
+        decoded: DecodedInput,
         families: Mapping[str, DeviceFamily],
         option: DeviceModelOption = "auto",
     ) -> None:
         self.option = option
-        self.nodes = DeviceNodes(found, {} if option == "plain" else families)
+        self.nodes = DeviceNodes(decoded, {} if option == "plain" else families)
         self._families = families
-        self._namespaces = found.namespaces
+        self._namespaces = decoded.namespaces
         self._resources = frozenset(
-            name for each in families.values() for name in each.resource_names()
+            name for family in families.values() for name in family.resource_names()
         )
         self._annotations = frozenset(
-            name for each in families.values() for name in each.relevant_annotations()
+            name for family in families.values() for name in family.relevant_annotations()
         )
-        extenders = classify_extenders(found.scheduler, families)
+        extenders = classify_extenders(decoded.scheduler, families)
         self.profiles = extenders.schedulers
         self.managed = frozenset(
-            resource.name for _, each in extenders.own for resource in each.managed_resources
+            resource.name
+            for _, extender in extenders.simulated
+            for resource in extender.managed_resources
         )
         is_renamed = bool(self.managed) and HAMI_SCHEDULER not in self.profiles
         self.hami_scheduler = min(self.profiles) if is_renamed else HAMI_SCHEDULER
@@ -74,7 +76,7 @@ class DeviceModelSelector:
             return manifest
         if (
             self.managed
-            and self._has_stock_scheduler(manifest.spec)
+            and self._uses_plain_default_scheduler(manifest.spec)
             and not self.opts_out(manifest)
             and self.option != "plain"
         ):
@@ -100,7 +102,7 @@ class DeviceModelSelector:
 
     def bypasses_hami(self, pod: Pod) -> bool:
         """Return whether a device pod stays with a default scheduler that has no HAMi extender."""
-        if self.option != "auto" or not self._has_stock_scheduler(pod.spec):
+        if self.option != "auto" or not self._uses_plain_default_scheduler(pod.spec):
             return False
         names = self.device_resources(pod.spec)
         if not names or NODE in pod.annotations:
@@ -113,7 +115,7 @@ class DeviceModelSelector:
             for name in names.difference(self.nodes.family_of)
         )
 
-    def _has_stock_scheduler(self, spec: PodSpec) -> bool:
+    def _uses_plain_default_scheduler(self, spec: PodSpec) -> bool:
         return spec.scheduler_name == DEFAULT_SCHEDULER and DEFAULT_SCHEDULER not in self.profiles
 
     def _select_for_spec(self, spec: PodSpec) -> DeviceModel:

@@ -24,17 +24,20 @@ class DeviceNodes:
     are node names by family: the node or its group is registered or has a device profile.
     """
 
-    def __init__(self, found: DecodedInput, families: Mapping[str, DeviceFamily]) -> None:
+    def __init__(self, decoded: DecodedInput, families: Mapping[str, DeviceFamily]) -> None:
         self.families = families
-        self._profiles = found.profiles
-        kinds = [(name, kind) for name, each in families.items() for kind in each.registrations()]
-        self._family_by_source = {kind.source: name for name, kind in kinds}
-        self.family_of = {kind.count: name for name, kind in kinds}
+        self._profiles = decoded.profiles
+        sources = [
+            (name, entry) for name, family in families.items() for entry in family.registrations()
+        ]
+        self._family_by_source = {entry.source: name for name, entry in sources}
+        self.family_of = {entry.count: name for name, entry in sources}
         self.hami_nodes: dict[str, set[str]] = {name: set() for name in families}
         self.plain_resources = {
-            each.extended_resource for each in found.device_objects.classes.values()
+            device_class.extended_resource
+            for device_class in decoded.device_objects.classes.values()
         }
-        for node, hami_families in self._classify(found):
+        for node, hami_families in self._classify(decoded):
             for family in hami_families:
                 self.hami_nodes[family].add(node.name)
             self.plain_resources.update(
@@ -52,24 +55,24 @@ class DeviceNodes:
             (family, group.template.node.name)
             for group in groups
             if isinstance(group.template, NodeTemplate)
-            for family, rejection in group.template.refusals
+            for family, rejection in group.template.rejections
             if rejection.reasons != (NODE_UNREGISTERED,)
         ]
         return {
-            family: frozenset(names).union(name for each, name in unusable if each == family)
+            family: frozenset(names).union(name for other, name in unusable if other == family)
             for family, names in self.hami_nodes.items()
         }
 
-    def _classify(self, found: DecodedInput) -> Iterator[tuple[Node, set[str]]]:
+    def _classify(self, decoded: DecodedInput) -> Iterator[tuple[Node, set[str]]]:
         """Yield every node and group template with the families that HAMi manages on it."""
-        by_name = {node.name: self._evidence(node) for node in found.nodes}
+        by_name = {node.name: self._evidence(node) for node in decoded.nodes}
         is_mixed = any(by_name.values()) and any(
-            self._advertised(node) for node in found.nodes if not by_name[node.name]
+            self._advertised(node) for node in decoded.nodes if not by_name[node.name]
         )
-        for group in found.groups:
+        for group in decoded.groups:
             if is_mixed or group.profile or group.template is not None:
-                yield from self._inherit(group, group_nodes(group, found.nodes), by_name)
-        yield from ((node, by_name[node.name]) for node in found.nodes)
+                yield from self._inherit(group, group_nodes(group, decoded.nodes), by_name)
+        yield from ((node, by_name[node.name]) for node in decoded.nodes)
 
     def _inherit(
         self, group: NodeGroup, nodes: Sequence[Node], by_name: dict[str, set[str]]
@@ -97,10 +100,10 @@ class DeviceNodes:
 
     def _evidence(self, node: Node, profile_name: str = "") -> set[str]:
         """Return the families that the node registers or that its device profile describes."""
-        known = self._family_by_source
-        families = {known[key] for key in node.annotations if key in known}
-        families.update(known[name] for name, _ in node.capacity if name in known)
-        profile = profile_of(node, self._profiles, named=profile_name)
+        by_source = self._family_by_source
+        families = {by_source[key] for key in node.annotations if key in by_source}
+        families.update(by_source[name] for name, _ in node.capacity if name in by_source)
+        profile = profile_of(node, self._profiles, group_profile=profile_name)
         if profile is not None:
             families.update(
                 name for name in self.families if profile_inventory(name, profile) is not None

@@ -11,10 +11,10 @@ NO_EXTENDER: Final = "The pod uses default-scheduler, which does not call HAMi's
 
 
 def webhook_remedies(
-    stuck: Iterable[UnschedulablePods], selector: DeviceModelSelector
+    unschedulable: Iterable[UnschedulablePods], selector: DeviceModelSelector
 ) -> dict[int, str]:
     """Return `webhook_remedy` by position, for the classes of unschedulable pods that have one."""
-    remedies = (webhook_remedy(each.pods[0], selector) for each in stuck)
+    remedies = (webhook_remedy(group.pods[0], selector) for group in unschedulable)
     return {index: remedy for index, remedy in enumerate(remedies) if remedy}
 
 

@@ -57,7 +57,7 @@ def describe_reservation(pod: Pod, node: Node | None) -> str:
 
 def stalled_binds(decoded: DecodedInput, state: ClusterState) -> Iterator[tuple[Pod, str]]:
     """Yield the unbound pods that hold devices on a node and have failed to bind there."""
-    ledger = state.picture.ledger
+    ledger = state.snapshot.ledger
     for pod in decoded.pods:
         if pod.node_name or not pod.scheduled_reason or pod.nominated_node:
             continue
@@ -106,7 +106,7 @@ def with_quoted_denials(decoded: DecodedInput, snapshot: ClusterSnapshot) -> Clu
 
 def scheduler_rejections(state: ClusterState, fitting: Iterable[Pod]) -> Iterator[tuple[Pod, str]]:
     """Yield those pods that fit an existing node although their scheduler has rejected them."""
-    ledger = state.picture.ledger
+    ledger = state.snapshot.ledger
     verdicts: dict[object, bool] = {}
     for pod in fitting:
         # Schedulers always give a message. Without one, the condition only says "pending".
@@ -147,7 +147,7 @@ def _is_outdated(pod: Pod, fitting: Iterable[Node], node_count: int) -> bool:
 
 def _creation_failure(pod: Pod, owners: PodOwners) -> str:
     workload = owners.workload(pod)
-    for condition in conditions_of(workload.read) if workload else ():
+    for condition in conditions_of(workload.workload) if workload else ():
         if workload and (condition.type, condition.status) == ("ReplicaFailure", "True"):
             status = quote(condition.reason, condition.message)
             return f"{workload.key.label} cannot create its pods; it reports {status}."
@@ -157,9 +157,13 @@ def _creation_failure(pod: Pod, owners: PodOwners) -> str:
 def _stalled_workload(pod: Pod, owners: PodOwners, schedulers: SchedulerActivity) -> str:
     """Describe a stored Job or StatefulSet without any pod. These kinds have no condition for it."""
     workload = owners.workload(pod)
-    if workload is None or workload.is_manifest or not workload.read.metadata.creation_timestamp:
+    if (
+        workload is None
+        or workload.is_manifest
+        or not workload.workload.metadata.creation_timestamp
+    ):
         return ""
-    match workload.read:
+    match workload.workload:
         case schema.Job(spec=spec, status=status):
             is_due = not (spec.suspend or status.active or status.succeeded or status.failed)
         case other:

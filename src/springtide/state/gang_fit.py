@@ -19,71 +19,71 @@ if TYPE_CHECKING:
     from springtide.state.policy_jobs import PolicyJobs
 
 
-def find_policy_jobs(found: DecodedInput, state: ClusterState) -> "PolicyJobs | None":
+def find_policy_jobs(decoded: DecodedInput, state: ClusterState) -> "PolicyJobs | None":
     """Return the jobs with gang policies, or None if the input uses none."""
     if not (
-        found.config_maps
-        or found.queues
-        or any(pod.scheduled_reason in HELD_REASONS for pod in state.picture.waiting)
-        or any(names_policy(each.annotations) for each in found.pod_groups)
-        or any(names_policy(pod.annotations) for pod in state.picture.waiting)
+        decoded.config_maps
+        or decoded.queues
+        or any(pod.scheduled_reason in HELD_REASONS for pod in state.snapshot.pending)
+        or any(names_policy(group.annotations) for group in decoded.pod_groups)
+        or any(names_policy(pod.annotations) for pod in state.snapshot.pending)
     ):
         return None
     # Imported late to keep start-up fast.
     from springtide.state.policy_jobs import PolicyJobs  # noqa: PLC0415
 
-    return PolicyJobs(found, state)
+    return PolicyJobs(decoded, state)
 
 
 class GangFitCache:
     """Places each gang at most once and caches the result."""
 
     def __init__(
-        self, gangs: Iterable[Gang], ground: ExistingNodes, policies: "PolicyJobs | None" = None
+        self, gangs: Iterable[Gang], existing: ExistingNodes, policies: "PolicyJobs | None" = None
     ) -> None:
         self._policies = policies
         self._gangs = tuple(gangs)
         self._by_uid = {pod.uid: gang for gang in self._gangs for pod in gang.pods}
-        self._ground = ground
-        self._known: dict[tuple[str, str, str], GangPlaces] = {}
+        self._existing = existing
+        self._cache: dict[tuple[str, str, str], GangPlaces] = {}
 
-    def of(self, pod: Pod) -> GangPlaces | None:
+    def for_pod(self, pod: Pod) -> GangPlaces | None:
         """Return the result for the pod's gang. Without one, only a policy's rejection is returned."""
         gang = self._by_uid.get(pod.uid)
         if gang is not None:
-            return self._placed(gang)
-        places = self._by_policy(pod)
-        return places if places and places.short_by else None
+            return self._evaluate(gang)
+        result = self._by_policy(pod)
+        return result if result and result.short_by else None
 
     def all(self) -> Iterator[GangPlaces]:
         """Yield the result for every gang with pending pods, in input order."""
-        return map(self._placed, self._gangs)
+        return map(self._evaluate, self._gangs)
 
     def _by_policy(self, pod: Pod) -> GangPlaces | None:
         return None if self._policies is None else self._policies.places(pod)
 
-    def _placed(self, gang: Gang) -> GangPlaces:
-        known = self._known.get(gang.identity)
-        if known is None:
-            known = self._by_policy(gang.waiting[0].pod) or _place_gang(gang, self._ground)
-            self._known[gang.identity] = known
-        return known
+    def _evaluate(self, gang: Gang) -> GangPlaces:
+        result = self._cache.get(gang.identity)
+        if result is None:
+            result = self._by_policy(gang.pending[0].pod) or _place_gang(gang, self._existing)
+            self._cache[gang.identity] = result
+        return result
 
 
 def describe_gang(gang: GangPlaces) -> str:
     if gang.constraint:
         return f"Its job {gang.name} cannot be placed: {gang.constraint}."
-    places = f"{gang.running} of at least {gang.minimum} pods fit the existing nodes"
+    summary = f"{gang.running} of at least {gang.minimum} pods fit the existing nodes"
     if not gang.short_by:
-        return f"In its gang {gang.name}, {places}."
+        return f"In its gang {gang.name}, {summary}."
     return (
-        f"Its gang {gang.name} is short by {gang.short_by}: {places}, and none starts until the "
+        f"Its gang {gang.name} is short by {gang.short_by}: {summary}, and none starts until the "
         "minimum fits."
     )
 
 
-def _place_gang(gang: Gang, ground: ExistingNodes) -> GangPlaces:
-    tally = shortfall(gang, ground).tally
+def _place_gang(gang: Gang, existing: ExistingNodes) -> GangPlaces:
+    tally = shortfall(gang, existing).tally
     return GangPlaces(
         name=gang.key, minimum=gang.minimum, running=tally.running, short_by=tally.missing
     )

@@ -35,7 +35,7 @@ class _NodeEntry(msgspec.Struct, frozen=True):
 
 
 def build_gang_input(
-    found: DecodedInput,
+    decoded: DecodedInput,
     state: ClusterState,
     *,
     config: GangConfig | None = None,
@@ -43,10 +43,10 @@ def build_gang_input(
 ) -> GangInput:
     """Return the input of one cycle, as `GangInputBuilder.build`. Pods may be manifests."""
     # Pending manifests are taken from the snapshot, where admission has filled in defaults.
-    admitted = {pod.uid: pod for pod in state.picture.waiting}
-    pods = with_unique_uids([*found.pods, *found.manifests], [])
-    found = replace(found, pods=tuple(admitted.get(pod.uid, pod) for pod in pods))
-    return GangInputBuilder().build(found, state, config=config, scheduler_name=scheduler_name)
+    admitted = {pod.uid: pod for pod in state.snapshot.pending}
+    pods = with_unique_uids([*decoded.pods, *decoded.manifests], [])
+    decoded = replace(decoded, pods=tuple(admitted.get(pod.uid, pod) for pod in pods))
+    return GangInputBuilder().build(decoded, state, config=config, scheduler_name=scheduler_name)
 
 
 class GangInputBuilder:
@@ -58,7 +58,7 @@ class GangInputBuilder:
 
     def build(
         self,
-        found: DecodedInput,
+        decoded: DecodedInput,
         state: ClusterState,
         *,
         config: GangConfig | None = None,
@@ -70,51 +70,56 @@ class GangInputBuilder:
         pods that name it form jobs; the chips of all pods count.
         """
         problems: list[InputProblem] = []
-        config = config or _read_config(found.config_maps, problems)
-        pods_on: dict[str, list[Pod]] = defaultdict(list)
-        ours = []
-        for pod in found.pods:
-            pods_on[pod.node_name].append(pod)
+        config = config or _read_config(decoded.config_maps, problems)
+        pods_by_node: dict[str, list[Pod]] = defaultdict(list)
+        managed = []
+        for pod in decoded.pods:
+            pods_by_node[pod.node_name].append(pod)
             if scheduler_name in {"", pod.spec.scheduler_name} and not pod.is_daemon:
-                ours.append(pod)
-        reports = HealthReports(found.config_maps, uses_clusterd=config.uses_clusterd)
+                managed.append(pod)
+        reports = HealthReports(decoded.config_maps, uses_clusterd=config.uses_clusterd)
         self._nodes.advance()
         entries = [
             self._nodes.get(
-                node.name, _node_entry, node, pods_on[node.name], reports.of(node.name), config
+                node.name,
+                _node_entry,
+                node,
+                pods_by_node[node.name],
+                reports.for_node(node.name),
+                config,
             )
-            for node in found.nodes
+            for node in decoded.nodes
         ]
-        problems += [problem for each in entries for problem in each.problems]
+        problems += [problem for entry in entries for problem in entry.problems]
         return GangInput(
             config=config,
             jobs=collect_jobs(
-                ours,
-                found.pod_groups,
-                priorities=dict(found.priority_classes),
-                schedulable={pod.uid for pod in state.picture.waiting},
+                managed,
+                decoded.pod_groups,
+                priorities=dict(decoded.priority_classes),
+                schedulable={pod.uid for pod in state.snapshot.pending},
                 classifier=state.classifier,
                 cache=self._jobs,
             ),
-            npu_nodes={each.npu.name: each.npu for each in entries if each.npu},
-            grants={uid: grant for each in entries for uid, grant in each.grants.items()},
-            queues=found.queues,
-            budgets=found.budgets,
+            npu_nodes={entry.npu.name: entry.npu for entry in entries if entry.npu},
+            grants={uid: grant for entry in entries for uid, grant in entry.grants.items()},
+            queues=decoded.queues,
+            budgets=decoded.budgets,
             problems=tuple(
-                replace(each, source=found.sources.get(each.object, ""))
-                for each in (*problems, *reports.problems)
+                replace(problem, source=decoded.sources.get(problem.object, ""))
+                for problem in (*problems, *reports.problems)
             ),
         )
 
 
 def _read_config(config_maps: Iterable[ConfigMap], problems: list[InputProblem]) -> GangConfig:
     config = None
-    for each in config_maps:
-        if VOLCANO_CONFIG_KEY in each.data:
-            name = f"ConfigMap/{each.namespace}/{each.name}"
-            read, errors = read_volcano_config(each.data[VOLCANO_CONFIG_KEY])
-            config = config or read
-            if read != config:
+    for config_map in config_maps:
+        if VOLCANO_CONFIG_KEY in config_map.data:
+            name = f"ConfigMap/{config_map.namespace}/{config_map.name}"
+            parsed, errors = read_volcano_config(config_map.data[VOLCANO_CONFIG_KEY])
+            config = config or parsed
+            if parsed != config:
                 errors = [MalformedObjectError("", "an earlier Volcano configuration differs.")]
             problems.extend(_problem(name, error, "It is ignored.") for error in errors)
     return config or GangConfig()
@@ -136,7 +141,7 @@ def _read_node(
     node: Node, resource: str, pods: Sequence[Pod], reports: NodeReports, config: GangConfig
 ) -> _NodeEntry:
     grants: dict[str, ChipGrant] = {}
-    held, idle = [], amounts(node.allocatable).get(resource, 0)
+    active, free_count = [], amounts(node.allocatable).get(resource, 0)
     for pod in pods:
         requested, count = accelerator_request(pod.spec)
         if requested not in {resource, NPU_CORE}:
@@ -149,15 +154,15 @@ def _read_node(
             raise MalformedObjectError(f"pod {pod.key}, {error.field}", error.reason) from error
         grants[pod.uid] = grant
         if not pod.is_finished:
-            held.append(grant)
-            idle -= count
-    in_use = chip_mask(chip for grant in held for chip in grant.chips)
+            active.append(grant)
+            free_count -= count
+    in_use = chip_mask(chip for grant in active for chip in grant.chips)
     npu = read_npu_node(
         node, resource, reports, in_use=in_use, tracks_free_chips=config.tracks_free_chips
     )
-    if not all(grant.chips for grant in held):
+    if not all(grant.chips for grant in active):
         npu = replace(npu, error="a pod holds chips that its annotations do not name")
-    elif not npu.cores_per_chip and free_mask(npu, held).bit_count() > max(idle, 0):
+    elif not npu.cores_per_chip and free_mask(npu, active).bit_count() > max(free_count, 0):
         npu = replace(npu, error="the device list and the kubelet disagree on the free chips")
     return _NodeEntry(npu, grants)
 

@@ -61,20 +61,20 @@ def collect_jobs(
     cache: GenerationCache[Job],
 ) -> tuple[Job, ...]:
     """Return the jobs, oldest first. `schedulable` has the uids of pods that wait for a node."""
-    known = {(each.api, each.namespace, each.name): each for each in groups}
+    groups_by_key = {(group.api, group.namespace, group.name): group for group in groups}
     by_name: dict[tuple[str, str], _Members] = {}
     resolved: dict[Hashable, _Members] = {}
     for pod in pods:
         origin = pod.namespace, pod.gang_links or pod.owner or pod.name
         if (members := resolved.get(origin)) is None:
-            link, group = _resolve_link(pod, known)
+            link, group = _resolve_link(pod, groups_by_key)
             members = resolved[origin] = by_name.setdefault(_name(pod, link), _Members(link, group))
             members.priority = priorities.get(group.priority_class) if group else None
         members.pods.append(pod)
         if pod.uid in schedulable:
             members.pending.add(pod.uid)
             # The device model depends on the nodes, so it can change for the same pods.
-            members.uses_hami |= bool(classifier.classify(pod).asks)
+            members.uses_hami |= bool(classifier.classify(pod).device_requests)
     names = Counter(name for name, _ in by_name)
     cache.advance()
     jobs = [
@@ -113,7 +113,7 @@ def _build_job(key: str, members: _Members) -> Job:
     workers = [task for task in live if task.count]
     first = (workers or [task for task in tasks if task.count] or tasks)[0].pod
     resource, _ = accelerator_request(first.spec)
-    done = [task.role for task in tasks if task.pod.phase == "Succeeded"]
+    succeeded_roles = [task.role for task in tasks if task.pod.phase == "Succeeded"]
     ended = [task for task in tasks if task.pod.phase == "Failed" or task.pod.is_terminating]
     priority = max(task.pod.spec.priority for task in live or tasks)
     job = Job(
@@ -121,7 +121,7 @@ def _build_job(key: str, members: _Members) -> Job:
         owner=_owner(key, first, members),
         group=group,
         role_minimums=tuple(
-            (role, max(count - done.count(role), 0))
+            (role, max(count - succeeded_roles.count(role), 0))
             for role, count in (group.task_minimums if group else ())
         ),
         queue=(group and group.queue) or first.annotations.get(QUEUE_ANNOTATION) or DEFAULT_QUEUE,
@@ -138,7 +138,7 @@ def _build_job(key: str, members: _Members) -> Job:
         running=tuple([task for task in live if task.pod.node_name]),
         terminating=tuple([task for task in ended if task.pod.is_terminating]),
         failed=tuple([task for task in ended if not task.pod.is_terminating]),
-        succeeded=len(done),
+        succeeded=len(succeeded_roles),
         is_distributed=members.link is not None and len(workers) > 1,
     )
     try:
@@ -194,9 +194,9 @@ def _validate(job: Job, members: _Members) -> None:
     if group is None and link is not None and not link.has_minimum:
         reason = f"the PodGroup {job.key} of {link.api} was not found; add it."
         raise MalformedObjectError("", reason)
-    if group is not None and group.unread:
+    if group is not None and group.unevaluated_fields:
         reason = "the constraint is not supported; use the multilevel policy instead."
-        raise MalformedObjectError(group.unread[0], reason)
+        raise MalformedObjectError(group.unevaluated_fields[0], reason)
     if job.labels.get("tor-affinity", "null") != "null":
         reason = "switch affinity is not supported; use the multilevel policy instead."
         raise MalformedObjectError('metadata.labels["tor-affinity"]', reason)

@@ -47,21 +47,21 @@ def collect_gangs(
     groups: Iterable[PodGroup],
     *,
     placed: Iterable[tuple[Pod, str]],
-    waiting: Iterable[Pod],
+    pending: Iterable[Pod],
 ) -> CollectedGangs:
     """Return the gangs in the order of their first pods."""
     linked = [pod for pod in pods if pod.gang_links]
     if not linked:
         return CollectedGangs()
     collector = _GangCollector(
-        {(each.api, each.namespace, each.name): each for each in groups},
+        {(group.api, group.namespace, group.name): group for group in groups},
         placed={pod.uid for pod, _ in placed},
-        waiting={pod.uid for pod in waiting},
+        pending={pod.uid for pod in pending},
     )
     for pod in linked:
         # Failed and terminating pods do not count towards the minimum.
         if pod.phase != FAILED and not pod.is_terminating:
-            collector.take(pod)
+            collector.add_pod(pod)
     return CollectedGangs(tuple(collector.gangs()), tuple(collector.problems))
 
 
@@ -73,19 +73,19 @@ class _GangCollector:
         groups: Mapping[Key, PodGroup],
         *,
         placed: Collection[str],
-        waiting: Collection[str],
+        pending: Collection[str],
     ) -> None:
         self._groups = groups
         self._placed = placed
-        self._waiting = waiting
+        self._pending = pending
         self._members: dict[Key, list[GangMember]] = defaultdict(list)
         self._links: dict[Key, GangLink] = {}
         self._minimums: dict[Key, int] = {}
-        self._absent: dict[tuple[Key, bool], list[Pod]] = defaultdict(list)
+        self._missing_groups: dict[tuple[Key, bool], list[Pod]] = defaultdict(list)
         self._reported: set[Key] = set()
         self.problems: list[InputProblem] = []
 
-    def take(self, pod: Pod) -> None:
+    def add_pod(self, pod: Pod) -> None:
         """Add the pod to the gang of its first resolvable reference, if any."""
         for link in pod.gang_links:
             group = self._groups.get((link.api, pod.namespace, link.name))
@@ -96,7 +96,7 @@ class _GangCollector:
         annotated = [link for link in pod.gang_links if link.has_minimum]
         if annotated:
             self._add(pod, annotated[0])
-            self._take_minimum(pod, annotated[0])
+            self._record_minimum(pod, annotated[0])
         link = pod.gang_links[0]
         if (
             link.api != ANNOTATION_API
@@ -104,21 +104,21 @@ class _GangCollector:
             and not pod.is_finished
         ):
             key = (link.api, pod.namespace, link.name)
-            self._absent[key, bool(annotated)].append(pod)
+            self._missing_groups[key, bool(annotated)].append(pod)
 
     def gangs(self) -> Iterator[Gang]:
         """Yield the gangs that have pending pods."""
         for key, members in self._members.items():
             group = self._groups.get((key[0], key[1], self._links[key].name))
             gang = self._gang(key, members, group)
-            if not gang.waiting:
+            if not gang.pending:
                 continue
-            if group is not None and group.unread:
+            if group is not None and group.unevaluated_fields:
                 self.problems.append(_unsupported_fields(group))
             yield gang
         self.problems.extend(
             _missing_group(key, pods, is_annotated=is_annotated)
-            for (key, is_annotated), pods in self._absent.items()
+            for (key, is_annotated), pods in self._missing_groups.items()
         )
 
     def _add(self, pod: Pod, link: GangLink) -> None:
@@ -126,7 +126,7 @@ class _GangCollector:
         self._links.setdefault(key, link)
         self._members[key].append(GangMember(pod, link.task))
 
-    def _take_minimum(self, pod: Pod, link: GangLink) -> None:
+    def _record_minimum(self, pod: Pod, link: GangLink) -> None:
         """Record the gang size from a pod's annotation; the largest value wins."""
         key, size = _key(pod, link), _size(link.minimum)
         if size is not None:
@@ -137,24 +137,24 @@ class _GangCollector:
 
     def _gang(self, key: Key, members: Sequence[GangMember], group: PodGroup | None) -> Gang:
         api, namespace, name = key
-        running = [each for each in members if self._is_there(each.pod)]
+        scheduled = [member for member in members if self._is_scheduled(member.pod)]
         if group is not None:
             minimum = group.minimum or sum(count for _, count in group.task_minimums)
         else:
             minimum = self._minimums.get(key, len(members))
-        waiting = tuple(each for each in members if each.pod.uid in self._waiting)
+        pending = tuple(member for member in members if member.pod.uid in self._pending)
         return Gang(
             api=api,
             namespace=namespace,
             name=name,
             minimum=minimum,
-            tasks=() if group is None else tuple(_tasks(group, running)),
-            standing=len(running),
-            waiting=waiting,
-            apart=len(members) - len(running) - len(waiting),
+            tasks=() if group is None else tuple(_tasks(group, scheduled)),
+            scheduled_count=len(scheduled),
+            pending=pending,
+            blocked=len(members) - len(scheduled) - len(pending),
         )
 
-    def _is_there(self, pod: Pod) -> bool:
+    def _is_scheduled(self, pod: Pod) -> bool:
         """Return whether the pod is placed or has succeeded."""
         return pod.phase == SUCCEEDED or pod.uid in self._placed
 
@@ -164,10 +164,10 @@ def _key(pod: Pod, link: GangLink) -> Key:
     return link.api, pod.namespace, name
 
 
-def _tasks(group: PodGroup, running: Sequence[GangMember]) -> Iterator[GangTask]:
+def _tasks(group: PodGroup, scheduled: Sequence[GangMember]) -> Iterator[GangTask]:
     for name, minimum in group.task_minimums:
-        count = sum(each.task == name for each in running)
-        yield GangTask(name=name, minimum=minimum, standing=count)
+        count = sum(member.task == name for member in scheduled)
+        yield GangTask(name=name, minimum=minimum, scheduled_count=count)
 
 
 def _size(text: str) -> int | None:
@@ -189,15 +189,15 @@ def _malformed_size(pod: Pod, link: GangLink) -> InputProblem:
 
 def _missing_group(key: Key, pods: Sequence[Pod], *, is_annotated: bool) -> InputProblem:
     api, namespace, name = key
-    also = len(pods) - 1
+    other_count = len(pods) - 1
     others = (
         ""
-        if not also
+        if not other_count
         else " This also affects 1 other pod."
-        if also == 1
-        else f" This also affects {also} other pods."
+        if other_count == 1
+        else f" This also affects {other_count} other pods."
     )
-    how = "according to its annotations" if is_annotated else "individually"
+    mode = "according to its annotations" if is_annotated else "individually"
     remedy = (
         ""
         if is_annotated
@@ -209,16 +209,16 @@ def _missing_group(key: Key, pods: Sequence[Pod], *, is_annotated: bool) -> Inpu
         object=f"Pod/{pods[0].key}",
         field="",
         message=f"it belongs to the {kind} {namespace}/{name} of {api}, which is not in the input, "
-        f"so it is planned {how}.{others} Add the object{remedy}.",
+        f"so it is planned {mode}.{others} Add the object{remedy}.",
     )
 
 
 def _unsupported_fields(group: PodGroup) -> InputProblem:
-    what = " and ".join(group.unread)
+    fields = " and ".join(group.unevaluated_fields)
     return InputProblem(
         source="",
         object=f"{group.kind}/{group.namespace}/{group.name}",
-        field=group.unread[0],
-        message=f"The plan does not evaluate {what}, so it may place the pods farther apart than "
+        field=group.unevaluated_fields[0],
+        message=f"The plan does not evaluate {fields}, so it may place the pods farther apart than "
         "allowed. Check their placement.",
     )

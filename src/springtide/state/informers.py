@@ -74,12 +74,12 @@ class _Unreadable(msgspec.Struct, frozen=True):
 def watched_resources() -> tuple[ApiResource, ...]:
     """Return the resources that planning reads, without workloads, pools and autoscaler status."""
     return tuple(
-        each
-        for each in planning_resources()
-        if each not in (*QUEUED_WORKLOADS, *REPORT_RESOURCES)
-        and each.kind not in _SELECTOR_KINDS
-        and (each.group, each.kind) not in CUSTOM_KINDS | POOL_KINDS
-        and not each.field_selector
+        resource
+        for resource in planning_resources()
+        if resource not in (*QUEUED_WORKLOADS, *REPORT_RESOURCES)
+        and resource.kind not in _SELECTOR_KINDS
+        and (resource.group, resource.kind) not in CUSTOM_KINDS | POOL_KINDS
+        and not resource.field_selector
     )
 
 
@@ -106,16 +106,18 @@ class ClusterInformers:
         self.synced = asyncio.Event()
         self.changed = asyncio.Event()
         self.on_pod: Callable[[Pod], None] = lambda _: None
-        self.keeps_raws = bool(classify_extenders(files.scheduler, self.cache.families).others)
+        self.keeps_raws = bool(classify_extenders(files.scheduler, self.cache.families).external)
         self._cluster = cluster
         self._files = files
         self._log = log
         self._resources = tuple(watched_resources() if resources is None else resources)
         self._stale = dict.fromkeys(self._resources, "not listed yet")
         self._unreadable: dict[str, str] = {}
-        self._unreadable_on: dict[str, str] = {}
+        self._unreadable_nodes: dict[str, str] = {}
         self.unreadable_pods: Mapping[str, str] = {}
-        self._buffers: dict[ApiResource, dict[str, Any]] = {each: {} for each in self._resources}
+        self._buffers: dict[ApiResource, dict[str, Any]] = {
+            resource: {} for resource in self._resources
+        }
         self._documents: dict[str, dict[tuple[ApiResource, str], bytes]] = {}
         self._decoded: dict[str, DecodedInput] = {}
         self._decode_cache, self._decodes = DecodeCache(with_preferences=with_preferences), 0
@@ -129,7 +131,7 @@ class ClusterInformers:
     @property
     def stale_reason(self) -> str:
         """Return which watch is stale and why, or an empty string."""
-        return next((f"{each.name}: {why}" for each, why in self._stale.items()), "")
+        return next((f"{resource.name}: {reason}" for resource, reason in self._stale.items()), "")
 
     @property
     def unreadable(self) -> Mapping[str, str]:
@@ -146,7 +148,7 @@ class ClusterInformers:
     def flush(self) -> ClusterCache:
         """Apply the buffered events and return the cache."""
         self.changed.clear()
-        self.unreadable_pods = dict(self._unreadable_on)
+        self.unreadable_pods = dict(self._unreadable_nodes)
         sections = set()
         for resource, buffer in self._buffers.items():
             if resource == NODES:
@@ -190,21 +192,27 @@ class ClusterInformers:
     def _decode_section(self, section: str) -> None:
         items = b",".join(self._documents[section].values())
         try:
-            found = decode([InputSource("the cluster", b'{"kind":"List","items":[%b]}' % items)])
-            decoded = self._decoded | {section: found}
+            section_input = decode(
+                [InputSource("the cluster", b'{"kind":"List","items":[%b]}' % items)]
+            )
+            decoded = self._decoded | {section: section_input}
             self.cache.set_objects(_merge([self._files, *decoded.values()]))
         except SpringtideError as error:
             self._mark_unreadable(section, str(error))
             return
         self._decoded = decoded
-        blocking = (f"{each.object}: {each.message}" for each in found.problems if each.is_blocking)
+        blocking = (
+            f"{problem.object}: {problem.message}"
+            for problem in section_input.problems
+            if problem.is_blocking
+        )
         self._mark_unreadable(section, next(blocking, ""))
 
-    def _mark_unreadable(self, name: str, why: str) -> None:
-        if why not in {self._unreadable.pop(name, ""), ""}:
-            self._log("skipped", level="warning", object=name, message=why)
-        if why:
-            self._unreadable[name] = why
+    def _mark_unreadable(self, name: str, reason: str) -> None:
+        if reason not in {self._unreadable.pop(name, ""), ""}:
+            self._log("skipped", level="warning", object=name, message=reason)
+        if reason:
+            self._unreadable[name] = reason
 
     async def _watch(self, resource: ApiResource) -> Never:
         reader = {NODES: decode_node, PODS: decode_pod}.get(resource)
@@ -238,9 +246,9 @@ class ClusterInformers:
         error = entry.error if isinstance(entry, _Unreadable) else ""
         if error or self._unreadable:
             self._mark_unreadable(name := f"{resource.kind}/{event.key}", error)
-            self._unreadable_on.pop(name, None)
+            self._unreadable_nodes.pop(name, None)
             if isinstance(entry, _Unreadable) and entry.node:
-                self._unreadable_on[name] = entry.node
+                self._unreadable_nodes[name] = entry.node
         if not error:
             buffer[event.key] = entry
             if entry is not None and resource.kind == "Pod":
@@ -251,12 +259,12 @@ class ClusterInformers:
             case Interrupted(fault=NotServedError()) if not resource.is_essential:
                 self._stale.pop(resource, None)
             case Interrupted(fault=error):
-                why = str(error)
+                reason = str(error)
                 if isinstance(error, ForbiddenError) and not isinstance(error, UnauthorizedError):
-                    why += f" Grant list and watch on {resource.name} to continue."
-                if self._stale.get(resource) != why:
-                    self._log("interrupted", level="error", kind=resource.name, message=why)
-                self._stale[resource] = why
+                    reason += f" Grant list and watch on {resource.name} to continue."
+                if self._stale.get(resource) != reason:
+                    self._log("interrupted", level="error", kind=resource.name, message=reason)
+                self._stale[resource] = reason
             case Synced() | Resumed():
                 self._stale.pop(resource, None)
             case _:
@@ -289,8 +297,8 @@ def _merge(parts: Iterable[DecodedInput]) -> DecodedInput:
         for field in set(DecodedInput.__struct_fields__) - _UNMERGED:
             value = getattr(part, field)
             if field in {"groups", "profiles"}:
-                names = {each.name for each in merged.get(field, ())}
-                value = tuple(each for each in value if each.name not in names)
+                names = {item.name for item in merged.get(field, ())}
+                value = tuple(item for item in value if item.name not in names)
             if isinstance(value, tuple):
                 merged[field] = merged.get(field, ()) + value
             elif value != getattr(_EMPTY, field):

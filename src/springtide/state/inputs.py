@@ -19,61 +19,63 @@ class InvalidInputError(SpringtideError):
     """The input decodes but is invalid; the message names file, field and remedy."""
 
 
-def families_of(found: DecodedInput, policies: PlacementPolicies) -> dict[str, DeviceFamily]:
+def families_of(decoded: DecodedInput, policies: PlacementPolicies) -> dict[str, DeviceFamily]:
     """Build the device families from the input's configuration, or raise `InvalidInputError`."""
     try:
-        families = build_families(found.device_config, policies)
+        families = build_families(decoded.device_config, policies)
     except DeviceConfigError as error:
         raise InvalidInputError(
-            f"{found.sources.get(DEVICE_CONFIG, DEVICE_CONFIG)}: {error}"
+            f"{decoded.sources.get(DEVICE_CONFIG, DEVICE_CONFIG)}: {error}"
         ) from error
     if policies.device_model == "hami":
         return families
     hami_specs = {
         pod.spec
-        for pod in (*found.pods, *found.manifests)
+        for pod in (*decoded.pods, *decoded.manifests)
         if pod.spec.scheduler_name == HAMI_SCHEDULER or NODE in pod.annotations
     }
     requested = {name for spec in hami_specs for name in resource_names(spec)}
     # AWS ships its own extender for Neuron devices. Only HAMi's also manages shared GPU memory.
-    for extender in found.scheduler.configuration.extenders if found.scheduler else ():
-        managed = {each.name for each in extender.managed_resources}
+    for extender in decoded.scheduler.configuration.extenders if decoded.scheduler else ():
+        managed = {resource.name for resource in extender.managed_resources}
         if not managed.isdisjoint(families[nvidia.FAMILY.name].quota_factors()):
             requested |= managed
     return {
         name: type(family)(())
-        if isinstance(family, StandardFamily) and _is_stock(family, found, requested)
+        if isinstance(family, StandardFamily) and _is_plain_family(family, decoded, requested)
         else family
         for name, family in families.items()
     }
 
 
-def _is_stock(family: StandardFamily, found: DecodedInput, requested: set[str]) -> bool:
+def _is_plain_family(family: StandardFamily, decoded: DecodedInput, requested: set[str]) -> bool:
     """Return whether a family's resources are ordinary extended resources in this cluster.
 
     Nodes look the same with and without HAMi if it derives their devices from the capacity that a
     stock device plugin advertises. Such a family applies only if something else points to HAMi.
     """
-    if not family.has_stock_plugin or not any(each.capacity for each in family.registrations()):
+    if not family.has_stock_plugin or not any(entry.capacity for entry in family.registrations()):
         return False
-    if found.device_config or any(family.name in dict(each.devices) for each in found.profiles):
+    if decoded.device_config or any(
+        family.name in dict(profile.devices) for profile in decoded.profiles
+    ):
         return False
     return family.resource_names().isdisjoint(requested)
 
 
-def input_report(found: DecodedInput, notes: tuple[str, ...]) -> InputReport:
+def input_report(decoded: DecodedInput, notes: tuple[str, ...]) -> InputReport:
     """Summarize the input, appending the caller's notes."""
     return InputReport(
-        objects=sum(found.counts.values()),
-        kinds=dict(sorted(found.counts.items())),
-        nodes=len(found.nodes),
-        pods=len(found.pods) + len(found.manifests),
-        skipped=len(found.problems),
+        objects=sum(decoded.counts.values()),
+        kinds=dict(sorted(decoded.counts.items())),
+        nodes=len(decoded.nodes),
+        pods=len(decoded.pods) + len(decoded.manifests),
+        skipped=len(decoded.problems),
         notes=(
-            *found.notes,
-            *validation.missing_node_notes(found),
+            *decoded.notes,
+            *validation.missing_node_notes(decoded),
             *notes,
-            *found.admission.notes,
-            *toleration_notes(found),
+            *decoded.admission.notes,
+            *toleration_notes(decoded),
         ),
     )

@@ -15,21 +15,21 @@ _SHARED = frozenset(
 
 
 def restrict_to_namespace(
-    picture: ClusterSnapshot, namespace: str
+    snapshot: ClusterSnapshot, namespace: str
 ) -> tuple[ClusterSnapshot, tuple[str, ...]]:
     """Drop the pending pods of other namespaces; return the snapshot and notes.
 
     Running pods of all namespaces keep their resources.
     """
-    chosen = replace(
-        picture,
-        waiting=tuple(pod for pod in picture.waiting if pod.namespace == namespace),
-        gangs=tuple(gang for gang in picture.gangs if gang.namespace == namespace),
-        apart=_in_namespace(picture.apart, namespace),
-        denied=_in_namespace(picture.denied, namespace),
+    restricted = replace(
+        snapshot,
+        pending=tuple(pod for pod in snapshot.pending if pod.namespace == namespace),
+        gangs=tuple(gang for gang in snapshot.gangs if gang.namespace == namespace),
+        blocked=_in_namespace(snapshot.blocked, namespace),
+        denied=_in_namespace(snapshot.denied, namespace),
     )
-    omitted = len(picture.waiting) - len(chosen.waiting)
-    return chosen, (_note(omitted, namespace),) if omitted else ()
+    omitted = len(snapshot.pending) - len(restricted.pending)
+    return restricted, (_note(omitted, namespace),) if omitted else ()
 
 
 def downgrade_other_namespaces(
@@ -38,7 +38,9 @@ def downgrade_other_namespaces(
     """Yield the problems; those about the workloads of other namespaces become warnings."""
     for problem in problems:
         match problem.object.split("/"):
-            case [kind, own, _] if namespace not in {"", own} and kind not in _SHARED:
+            case [kind, object_namespace, _] if (
+                namespace not in {"", object_namespace} and kind not in _SHARED
+            ):
                 yield replace(problem, is_blocking=False)
             case _:
                 yield problem

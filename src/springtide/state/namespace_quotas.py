@@ -22,7 +22,7 @@ _INT64_MAX: Final = 2**63 - 1
 
 
 def quotas_of(
-    found: Iterable[NamespaceQuota],
+    quotas: Iterable[NamespaceQuota],
     families: Mapping[str, DeviceFamily],
     *,
     problems: list[InputProblem],
@@ -34,10 +34,10 @@ def quotas_of(
         for name, factor in family.quota_factors().items()
     }
     collector = _LimitCollector(factors, problems)
-    for quota in sorted(found, key=lambda each: each.key):
+    for quota in sorted(quotas, key=lambda quota: quota.key):
         for resource, quantity in quota.limits:
             if resource in factors:
-                collector.take(quota, resource, quantity=quantity)
+                collector.set_limit(quota, resource, quantity=quantity)
     return QuotaTracker(collector.limits)
 
 
@@ -50,7 +50,7 @@ class _LimitCollector:
         self._defined_by: dict[tuple[str, str], str] = {}
         self.limits: dict[str, dict[str, int]] = {}
 
-    def take(self, quota: NamespaceQuota, resource: str, *, quantity: Quantity) -> None:
+    def set_limit(self, quota: NamespaceQuota, resource: str, *, quantity: Quantity) -> None:
         """Set a limit, overriding any earlier one."""
         amount = _as_integer(quantity)
         if amount is None:
@@ -59,18 +59,18 @@ class _LimitCollector:
         if amount > INT32_MAX:
             self._problems.append(_too_large(quota, resource, quantity))
         key = quota.namespace, resource
-        own = self.limits.setdefault(quota.namespace, {})
+        limits = self.limits.setdefault(quota.namespace, {})
         limit = amount * self._factors[resource]
-        if own.get(resource, limit) != limit:
+        if limits.get(resource, limit) != limit:
             self._problems.append(_conflicting(quota, resource, self._defined_by[key]))
-        own[resource], self._defined_by[key] = limit, quota.name
+        limits[resource], self._defined_by[key] = limit, quota.name
 
 
 def charges_of(
     pod: Pod, families: Mapping[str, DeviceFamily], *, quotas: QuotaTracker
 ) -> AmountList:
     """Return a running pod's quota usage; empty if its namespace has no quota."""
-    if not quotas.limited(pod.namespace):
+    if not quotas.limits_of(pod.namespace):
         return ()
     results = ((family, family.decode(pod)) for family in recorded_on(pod, families).values())
     return tuple(
@@ -85,7 +85,7 @@ def denied_by_device_quota(
     manifests: Iterable[Pod], families: Mapping[str, DeviceFamily], *, quotas: QuotaTracker
 ) -> dict[str, tuple[Pod, str]]:
     """Return, by UID, the pods that HAMi's webhook would deny at the current usage."""
-    refused = (
+    rejected = (
         (pod, rejection)
         for pod in manifests
         if not pod.node_name
@@ -93,7 +93,7 @@ def denied_by_device_quota(
     )
     return {
         pod.uid: (pod, f"would be denied at admission: {with_detail(rejection)}")
-        for pod, rejection in refused
+        for pod, rejection in rejected
     }
 
 

@@ -37,7 +37,7 @@ def add_node(
     """Add a node and its devices to the ledger, and return its registrations."""
     registered = registered_on(node, families)
     row = ledger.add_node(
-        node, {name: found for name, found in registered.items() if isinstance(found, Inventory)}
+        node, {name: result for name, result in registered.items() if isinstance(result, Inventory)}
     )
     for name, result in registered.items():
         if isinstance(result, Rejection):
@@ -71,11 +71,11 @@ def usable_profiles(
     problems: list[InputProblem],
 ) -> tuple[DeviceProfile, ...]:
     """Drop and report profiles with an unknown vendor, so that none is used in part."""
-    found = []
+    usable = []
     for profile in profiles:
         error = unknown_vendor_error(profile, families)
         if not error:
-            found.append(profile)
+            usable.append(profile)
             continue
         problems.append(
             InputProblem(
@@ -85,32 +85,32 @@ def usable_profiles(
                 message=f"{error} The profile is ignored.",
             )
         )
-    return tuple(found)
+    return tuple(usable)
 
 
 def sized_groups(
-    found: DecodedInput, fleet: TemplateInputs, problems: list[InputProblem]
+    decoded: DecodedInput, inputs: TemplateInputs, problems: list[InputProblem]
 ) -> tuple[SizedGroup, ...]:
     """Resolve sizes and templates. A node belongs to the first group that selects it."""
     owners: dict[str, str] = {}
     sized = []
-    for group in found.groups:
-        own = []
-        for node in group_nodes(group, found.nodes):
+    for group in decoded.groups:
+        members = []
+        for node in group_nodes(group, decoded.nodes):
             first = owners.setdefault(node.name, group.name)
             if first == group.name:
-                own.append(node)
+                members.append(node)
             else:
-                problems.append(_claimed_twice(node, first, group.name))
-        size = len(own) if group.size is None else group.size
-        ranked = _with_priority(group, found.priorities)
-        own.sort(key=lambda node: _sample_rank(node, fleet))
-        template = build_template(ranked, own, fleet)
+                problems.append(_overlap_problem(node, first, group.name))
+        size = len(members) if group.size is None else group.size
+        ranked = _with_priority(group, decoded.priorities)
+        members.sort(key=lambda node: _sample_rank(node, inputs))
+        template = build_template(ranked, members, inputs)
         if isinstance(template, Rejection):
-            template = replace(template, detail=_why_empty(group, found.nodes))
-        closed = _scale_up_rejection(group, own)
-        sized.append(SizedGroup(group=ranked, size=size, template=template, closed=closed))
-    _check_forced_nodes(sized, found.sources)
+            template = replace(template, detail=_empty_reason(group, decoded.nodes))
+        rejection = _scale_up_rejection(group, members)
+        sized.append(SizedGroup(group=ranked, size=size, template=template, blocked_by=rejection))
+    _check_forced_nodes(sized, decoded.sources)
     return tuple(sized)
 
 
@@ -124,25 +124,25 @@ def _scale_up_rejection(group: NodeGroup, nodes: Sequence[Node]) -> Rejection | 
     return Rejection(rule=LIMIT, reasons=(reason,), is_unresolvable=True) if reason else None
 
 
-def _sample_rank(node: Node, fleet: TemplateInputs) -> tuple[int, int, int, str]:
+def _sample_rank(node: Node, inputs: TemplateInputs) -> tuple[int, int, int, str]:
     """Order nodes as template candidates: a node that has just joined lacks devices and daemons."""
     devices = sum(amount.nano for name, amount in node.allocatable if "/" in name)
-    daemons = sum(pod.is_daemon for pod in fleet.pods_on.get(node.name, ()))
+    daemons = sum(pod.is_daemon for pod in inputs.pods_on.get(node.name, ()))
     return -devices, len(node.taints), -daemons, node.name
 
 
-def _why_empty(group: NodeGroup, nodes: Sequence[Node]) -> str:
+def _empty_reason(group: NodeGroup, nodes: Sequence[Node]) -> str:
     if group_nodes(group, nodes):
         return "all of its nodes belong to earlier groups"
     if group.template is not None:
         return "the size of its nodes is unknown"
     if group.selector is not None:
-        keys = {each.key for each in group.selector.requirements}
+        keys = {requirement.key for requirement in group.selector.requirements}
         labels = {
             f"{key}={node.labels[key]}" for node in nodes for key in keys if key in node.labels
         }
-        close = closest_match(str(group.selector), sorted(labels))
-        hint = f"; did you mean {close}?" if close else ""
+        suggestion = closest_match(str(group.selector), sorted(labels))
+        hint = f"; did you mean {suggestion}?" if suggestion else ""
         return f"the selector {group.selector} matches no node{hint}"
     if group.provider_id_pattern:
         return f"the providerIdPattern {group.provider_id_pattern} matches no node"
@@ -168,10 +168,10 @@ def _check_forced_nodes(groups: Sequence[SizedGroup], sources: Mapping[str, str]
 
 def _with_priority(group: NodeGroup, rules: PriorityRules | None) -> NodeGroup:
     """Apply the priority expander's rules, if any."""
-    return group if rules is None else replace(group, priority=rules.of(group.name))
+    return group if rules is None else replace(group, priority=rules.priority_of(group.name))
 
 
-def _claimed_twice(node: Node, first: str, second: str) -> InputProblem:
+def _overlap_problem(node: Node, first: str, second: str) -> InputProblem:
     return InputProblem(
         source="",
         object=f"NodeGroup/{second}",

@@ -88,7 +88,9 @@ class PodChecks:
         self._volumes = VolumeChecks(decoded, state)
         self._schedulers = SchedulerActivity(decoded, state)
         self._extenders = classify_extenders(decoded.scheduler, state.families)
-        self._groups = {(each.api, each.namespace, each.name): each for each in decoded.pod_groups}
+        self._groups = {
+            (group.api, group.namespace, group.name): group for group in decoded.pod_groups
+        }
         self._has_kueue = any(item.group == kueue.GROUP for item in decoded.custom_objects)
         self._cache: dict[Hashable, tuple[Gap, ...]] = {}
 
@@ -108,7 +110,7 @@ class PodChecks:
             gaps = self._cache[key] = tuple(self._check(pod))
         return gaps
 
-    def sharing(self, pod: Pod) -> Iterator[Gap]:
+    def sharing_gaps(self, pod: Pod) -> Iterator[Gap]:
         """Yield a gap if the pod shares a device in a way that is not modelled."""
         for key, product in _SHARING.items():
             if key in pod.annotations:
@@ -126,7 +128,7 @@ class PodChecks:
             yield _counted_only("Volcano vGPU", volcano)
         elif selector.calls_hami(pod.spec) and (hami := sorted(selector.managed & {*names})):
             yield _counted_only("These HAMi", hami)
-        elif self._state.heard.extenders is None and (
+        elif self._state.extenders.chain is None and (
             parts := [name for name in names if _PART_OF_CARD.search(name)]
         ):
             yield _counted_only("These shared", parts)
@@ -135,26 +137,26 @@ class PodChecks:
         yield from _field_gaps(pod)
         if pod.spec.volumes and not pod.node_name:
             yield from map(Gap, self._volumes.problems(pod))
-        yield from self.sharing(pod)
-        yield from self._several_shares(pod)
-        yield from self._scheduler(pod)
-        yield from self._kueue_queue(pod)
-        yield from self._gang(pod)
-        yield from self._topology(pod)
-        yield from self._namespace_selectors(pod)
+        yield from self.sharing_gaps(pod)
+        yield from self._multi_share_gaps(pod)
+        yield from self._scheduler_gaps(pod)
+        yield from self._kueue_gaps(pod)
+        yield from self._gang_gaps(pod)
+        yield from self._topology_gaps(pod)
+        yield from self._namespace_selector_gaps(pod)
 
-    def _several_shares(self, pod: Pod) -> Iterator[Gap]:
+    def _multi_share_gaps(self, pod: Pod) -> Iterator[Gap]:
         """Yield a gap if the pod may land where a device plugin grants one share per container."""
         containers = (*pod.spec.containers, *pod.spec.init_containers)
         requests = [pair for container in containers for pair in container.requests]
         name = next((n for n, amount in requests if n in _REPLICATED and amount.value() > 1), "")
         if not name or not self._has_single_shares:
             return
-        snapshot, tables = self._state.picture, self._state.tables
+        snapshot, tables = self._state.snapshot, self._state.tables
         rows = tables.candidates(self._state.classifier.classify(pod)).tolist()
         nodes = [snapshot.ledger.nodes[row] for row in rows] or self._templates
         for node in nodes:
-            if label := next((each for each in _ONE_SHARE if each in node.labels.items()), None):
+            if label := next((pair for pair in _ONE_SHARE if pair in node.labels.items()), None):
                 yield Gap(
                     f"a container requests several {name}, which the device plugin rejects on "
                     f"nodes with {'='.join(label)}. Request 1, or exclude those nodes."
@@ -163,7 +165,7 @@ class PodChecks:
 
     @cached_property
     def _templates(self) -> list[Node]:
-        templates = (group.template for group in self._state.picture.groups)
+        templates = (group.template for group in self._state.snapshot.groups)
         return [template.node for template in templates if isinstance(template, NodeTemplate)]
 
     @cached_property
@@ -171,7 +173,7 @@ class PodChecks:
         nodes = (*self._decoded.nodes, *self._templates)
         return any(label in node.labels.items() for node in nodes for label in _ONE_SHARE)
 
-    def _scheduler(self, pod: Pod) -> Iterator[Gap]:
+    def _scheduler_gaps(self, pod: Pod) -> Iterator[Gap]:
         name, schedulers = pod.spec.scheduler_name, self._schedulers
         if not schedulers.is_modelled(name):
             yield Gap(
@@ -184,15 +186,15 @@ class PodChecks:
                 f'nothing in the input shows that its scheduler "{name}" is installed. '
                 "Check that it runs, or remove spec.schedulerName."
             )
-        if self._state.heard.extenders is None:
-            for _, extender in self._extenders.others:
+        if self._state.extenders.chain is None:
+            for _, extender in self._extenders.external:
                 if self._extenders.is_interested(extender, pod.spec):
                     yield Gap(
                         f"the scheduler extender {extender.url_prefix} may reject nodes, but was "
                         "not called. `springtide plan --call-extenders` calls it."
                     )
 
-    def _kueue_queue(self, pod: Pod) -> Iterator[Gap]:
+    def _kueue_gaps(self, pod: Pod) -> Iterator[Gap]:
         queue = self._kueue.awaited_queue(pod)
         if not queue:
             return
@@ -212,11 +214,11 @@ class PodChecks:
                 "The result assumes that it is admitted unchanged."
             )
 
-    def _gang(self, pod: Pod) -> Iterator[Gap]:
+    def _gang_gaps(self, pod: Pod) -> Iterator[Gap]:
         group = self._group(pod)
-        if group is not None and group.unread:
+        if group is not None and group.unevaluated_fields:
             yield Gap(
-                f"its {group.kind} {group.namespace}/{group.name} sets {join_words(group.unread)}, "
+                f"its {group.kind} {group.namespace}/{group.name} sets {join_words(group.unevaluated_fields)}, "
                 "which is not evaluated, so the pods may not all fit where they are allowed to."
             )
         links = pod.gang_links
@@ -234,7 +236,7 @@ class PodChecks:
             message = f"its Volcano queue {queue} is not in the input."
             yield Gap(message, (f"queues.{GangApi.VOLCANO}",))
 
-    def _topology(self, pod: Pod) -> Iterator[Gap]:
+    def _topology_gaps(self, pod: Pod) -> Iterator[Gap]:
         for key in (*_TOPOLOGY, *(_KUEUE_PLACED if pod.node_name else ())):
             # Kueue releases a pod only after it has added the selector of the pod's domain.
             is_released = key.startswith(kueue.GROUP) and not (
@@ -246,7 +248,7 @@ class PodChecks:
                     "the pods may not all fit where they are allowed to."
                 )
 
-    def _namespace_selectors(self, pod: Pod) -> Iterator[Gap]:
+    def _namespace_selector_gaps(self, pod: Pod) -> Iterator[Gap]:
         constraints = pod.spec.neighbours
         selectors = (
             term.namespace_selector for term in (*constraints.affinity, *constraints.anti_affinity)

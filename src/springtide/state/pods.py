@@ -33,18 +33,18 @@ _DRA_KINDS: Final = frozenset(
 
 
 def collect_pods(
-    found: DecodedInput,
+    decoded: DecodedInput,
     families: Mapping[str, DeviceFamily],
     problems: list[InputProblem],
     selector: DeviceModelSelector | None = None,
 ) -> tuple[list[Pod], list[tuple[Pod, str]]]:
     """Return the existing and admitted pods, and the manifests that admission denies."""
-    selector = selector or DeviceModelSelector(found, families)
-    pods = [*found.pods]
+    selector = selector or DeviceModelSelector(decoded, families)
+    pods = [*decoded.pods]
     denied: list[tuple[Pod, str]] = []
-    admission = found.admission
+    admission = decoded.admission
     problems.extend(admission.problems)
-    for manifest in tolerate_extended_resources(found, problems):
+    for manifest in tolerate_extended_resources(decoded, problems):
         if reason := admission.denials.get(manifest.key):
             denied.append((manifest, reason))
             continue
@@ -54,12 +54,12 @@ def collect_pods(
         else:
             pods.append(result)
     pods = with_unique_uids(pods, problems)
-    if found.has_all_kinds:
+    if decoded.has_all_kinds:
         return pods, denied
-    if any(pod.spec.volumes for pod in pods) and _lacks_storage_objects(found, problems):
-        pods = _without_volume_claims(pods, found.storage.new_claims)
-    lists_devices = found.listed_kinds >= _DRA_KINDS
-    if not (lists_devices or can_evaluate_device_claims(pods, found.device_objects, problems)):
+    if any(pod.spec.volumes for pod in pods) and _lacks_storage_objects(decoded, problems):
+        pods = _without_volume_claims(pods, decoded.storage.new_claims)
+    lists_devices = decoded.listed_kinds >= _DRA_KINDS
+    if not (lists_devices or can_evaluate_device_claims(pods, decoded.device_objects, problems)):
         pods = without_device_claims(pods)
     return pods, denied
 
@@ -69,7 +69,7 @@ def with_unique_uids(pods: list[Pod], problems: list[InputProblem]) -> list[Pod]
     if len({pod.uid for pod in pods}) == len(pods):
         return pods
     seen: set[str] = set()
-    apart = []
+    unique_pods = []
     for pod in pods:
         if pod.uid in seen:
             problems.append(
@@ -80,10 +80,10 @@ def with_unique_uids(pods: list[Pod], problems: list[InputProblem]) -> list[Pod]
                     message=f"another pod also has the UID {pod.uid}; both are included",
                 )
             )
-        own = pod if pod.uid not in seen else replace(pod, uid=f"{pod.uid} of {pod.key}")
-        seen.add(own.uid)
-        apart.append(own)
-    return apart
+        unique = pod if pod.uid not in seen else replace(pod, uid=f"{pod.uid} of {pod.key}")
+        seen.add(unique.uid)
+        unique_pods.append(unique)
+    return unique_pods
 
 
 def _lacks_storage_objects(decoded: DecodedInput, problems: list[InputProblem]) -> bool:
@@ -122,17 +122,17 @@ def _without_volume_claims(pods: Iterable[Pod], new_claims: frozenset[str]) -> l
     """Remove the pods' volume claims, unless all are new, and mark the field as not evaluated."""
     unclaimed: dict[PodSpec, PodSpec] = {}
     shared: dict[PodSpec, PodSpec] = {}
-    found = []
+    result = []
     for pod in pods:
         if not pod.spec.volumes or (new_claims and new_claims.issuperset(held_claims(pod))):
-            found.append(pod)
+            result.append(pod)
             continue
         spec = unclaimed.get(pod.spec)
         if spec is None:
-            made = _strip_volume_claims(pod.spec)
-            spec = unclaimed[pod.spec] = shared.setdefault(made, made)
-        found.append(replace(pod, spec=spec))
-    return found
+            stripped = _strip_volume_claims(pod.spec)
+            spec = unclaimed[pod.spec] = shared.setdefault(stripped, stripped)
+        result.append(replace(pod, spec=spec))
+    return result
 
 
 def _strip_volume_claims(spec: PodSpec) -> PodSpec:
@@ -146,36 +146,36 @@ def _strip_volume_claims(spec: PodSpec) -> PodSpec:
 def partition_pods(
     pods: Iterable[Pod], rows: Container[str], devices: DraObjects
 ) -> tuple[list[tuple[Pod, str]], list[Pod], list[tuple[Pod, str]]]:
-    """Return the placed pods with their nodes, the pending pods, and the deferred ones.
+    """Return the placed pods with their nodes, the pending pods, and the blocked ones.
 
-    Deferred pods come with a reason. Finished pods are dropped. A nominated pod is both placed and
-    deferred: as in Cluster Autoscaler, its capacity stays reserved.
+    Blocked pods come with a reason. Finished pods are dropped. A nominated pod is both placed and
+    blocked: as in Cluster Autoscaler, its capacity stays reserved.
     """
     placed: list[tuple[Pod, str]] = []
-    waiting: list[Pod] = []
-    apart: list[tuple[Pod, str]] = []
+    pending: list[Pod] = []
+    blocked: list[tuple[Pod, str]] = []
     for pod in pods:
         if pod.is_finished:
             continue
-        if place := assigned_node(pod):
-            placed.append((pod, place))
-        elif reason := _waits_for(pod) or (
-            pod.spec.device_claims and waits_for_claims(pod, devices)
+        if node_name := assigned_node(pod):
+            placed.append((pod, node_name))
+        elif reason := _blocked_reason(pod) or (
+            pod.spec.device_claims and missing_claim_reason(pod, devices)
         ):
-            apart.append((pod, reason))
-        elif (place := pod.nominated_node) in rows:
-            placed.append((pod, place))
-            apart.append((pod, f"is nominated to node {place}"))
+            blocked.append((pod, reason))
+        elif (node_name := pod.nominated_node) in rows:
+            placed.append((pod, node_name))
+            blocked.append((pod, f"is nominated to node {node_name}"))
         else:
-            waiting.append(pod)
-    return placed, waiting, apart
+            pending.append(pod)
+    return placed, pending, blocked
 
 
 def occupied_node(pod: Pod) -> str:
     """Return the node whose capacity a pod holds or has reserved, or an empty string."""
     if pod.is_finished:
         return ""
-    return assigned_node(pod) or ("" if _waits_for(pod) else pod.nominated_node)
+    return assigned_node(pod) or ("" if _blocked_reason(pod) else pod.nominated_node)
 
 
 def assigned_node(pod: Pod) -> str:
@@ -186,14 +186,14 @@ def assigned_node(pod: Pod) -> str:
     """
     if pod.node_name:
         return pod.node_name
-    fell_back = (
+    is_requeued = (
         pod.annotations.get(keys.BIND_PHASE) == keys.BIND_FAILED
         or pod.scheduled_reason == "Unschedulable"
     )
-    return "" if fell_back else pod.annotations.get(keys.NODE, "")
+    return "" if is_requeued else pod.annotations.get(keys.NODE, "")
 
 
-def _waits_for(pod: Pod) -> str:
+def _blocked_reason(pod: Pod) -> str:
     """Return what blocks an unbound pod other than capacity, or an empty string."""
     if pod.is_terminating:
         return "is being deleted"
@@ -225,12 +225,12 @@ def shares_of(
     return tuple(shares)
 
 
-def _unreadable(pod: Pod, family: str, place: str, rejection: Rejection) -> InputProblem:
+def _unreadable(pod: Pod, family: str, node_name: str, rejection: Rejection) -> InputProblem:
     return InputProblem(
         source="",
         object=f"Pod/{pod.key}",
         field="metadata.annotations",
-        message=f"{rejection.text}. Node {place} accepts no {family} pods while this pod runs.",
+        message=f"{rejection.text}. Node {node_name} accepts no {family} pods while this pod runs.",
     )
 
 
@@ -263,30 +263,30 @@ def can_evaluate_device_claims(
 def without_device_claims(pods: Iterable[Pod]) -> list[Pod]:
     """Remove the pods' device claims and mark the field as not evaluated."""
     unclaimed: dict[PodSpec, PodSpec] = {}
-    found = []
+    result = []
     for pod in pods:
         if not pod.spec.device_claims:
-            found.append(pod)
+            result.append(pod)
             continue
         spec = unclaimed.get(pod.spec)
         if spec is None:
             fields = tuple(dict.fromkeys((*pod.spec.fields, RESOURCE_CLAIMS)))
             spec = unclaimed[pod.spec] = replace(pod.spec, device_claims=(), fields=fields)
-        found.append(replace(pod, spec=spec))
-    return found
+        result.append(replace(pod, spec=spec))
+    return result
 
 
-def waits_for_claims(pod: Pod, objects: DraObjects) -> str:
+def missing_claim_reason(pod: Pod, objects: DraObjects) -> str:
     """Describe the missing claim that blocks the pod, or return an empty string."""
-    error = resolve_claims(pod, objects).fault
+    error = resolve_claims(pod, objects).error
     return f"is waiting for its claims: {error}" if error else ""
 
 
 def _missing_dra_kinds(pods: Sequence[Pod], objects: DraObjects) -> Iterable[str]:
-    named = [(pod, claim) for pod in pods for claim in pod.spec.device_claims]
-    if not objects.claims and any(_claim_exists(pod, claim) for pod, claim in named):
+    claims = [(pod, claim) for pod in pods for claim in pod.spec.device_claims]
+    if not objects.claims and any(_claim_exists(pod, claim) for pod, claim in claims):
         yield "ResourceClaim"
-    if not objects.templates and any(not _claim_exists(pod, claim) for pod, claim in named):
+    if not objects.templates and any(not _claim_exists(pod, claim) for pod, claim in claims):
         yield "ResourceClaimTemplate"
     if not objects.classes:
         yield "DeviceClass"

@@ -38,12 +38,13 @@ _NO_CHIPS: Final = Rejection(rule="NPU", reasons=("too few usable NPU chips",))
 class PolicyJobs:
     """The `jobs` to which a policy applies, and a `session` in which to try them."""
 
-    def __init__(self, found: DecodedInput, state: ClusterState) -> None:
-        self._snapshot = state.picture
-        self.session = _open_session(found, state)
+    def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
+        self._snapshot = state.snapshot
+        self.session = _open_session(decoded, state)
         gang_input = self.session.input
         has_reports = any(
-            is_health_config_map(each.namespace, each.name) for each in found.config_maps
+            is_health_config_map(config_map.namespace, config_map.name)
+            for config_map in decoded.config_maps
         )
         selected = [
             job
@@ -55,7 +56,7 @@ class PolicyJobs:
         ]
         self.problems = (
             *gang_input.problems,
-            *(_not_applied(job, found) for job in selected if job.error and job.pending),
+            *(_not_applied(job, decoded) for job in selected if job.error and job.pending),
         )
         self._tasks = {task.pod.uid: (job, task) for job in self.jobs for task in job.tasks}
         self._places: dict[str, GangPlaces] = {}
@@ -87,22 +88,22 @@ class PolicyJobs:
     def unhealthy_chips(self) -> dict[str, Int64]:
         """Count, by resource and row, the unhealthy chips that Kubernetes considers free."""
         ledger, grants = self._snapshot.ledger, self.session.input.grants
-        found: dict[str, Int64] = {}
+        by_resource: dict[str, Int64] = {}
         for row, node in enumerate(ledger.nodes):
             npu = self.session.input.npu_nodes.get(node.name)
             is_shared = bool(ledger.inventories_at(row))  # HAMi reports the health of its devices.
             if npu is None or is_shared or not (npu.is_unhealthy or npu.unhealthy):
                 continue
             pods = self._snapshot.evictable.residents.on(row)
-            held = [grants[pod.uid] for pod in pods if pod.uid in grants]
+            pod_grants = [grants[pod.uid] for pod in pods if pod.uid in grants]
             healthy = 0 if npu.is_unhealthy else ~npu.unhealthy
-            usable = npu.chips & ~free_mask(replace(npu, unavailable=healthy), held)
+            usable = npu.chips & ~free_mask(replace(npu, unavailable=healthy), pod_grants)
             # The kubelet may have subtracted them from `allocatable` already.
             cell = ledger.resources.index(npu.resource), row
             remaining = max(usable.bit_count(), ledger.resources.used[cell])
-            counts = found.setdefault(npu.resource, np.zeros(len(ledger.nodes), np.int64))
+            counts = by_resource.setdefault(npu.resource, np.zeros(len(ledger.nodes), np.int64))
             counts[row] = max(ledger.resources.allocatable[cell] - remaining, 0)
-        return found
+        return by_resource
 
     def limit_headroom(self, pod: Pod, headroom: ClassHeadroom) -> ClassHeadroom:
         """Return a pod's headroom, reduced to what chip health and its policy allow."""
@@ -152,7 +153,7 @@ class PolicyJobs:
         if isinstance(result, Waiting):
             constraint = describe_waiting(result)
             result = self.allocate_partly(job) if self.is_node_level(job) else ()
-            short_by = max(missing_pods(job, [each.task for each in result]), 1)
+            short_by = max(missing_pods(job, [assignment.task for assignment in result]), 1)
         return GangPlaces(
             name=job.key,
             minimum=job.minimum,
@@ -213,7 +214,7 @@ def _is_queued(job: Job) -> bool:
     )
 
 
-def _not_applied(job: Job, found: DecodedInput) -> InputProblem:
+def _not_applied(job: Job, decoded: DecodedInput) -> InputProblem:
     name = f"Pod/{job.pending[0].pod.key}"
     message = f"{job.error} The topology of {job.key} is not evaluated."
-    return InputProblem(source=found.sources.get(name, ""), object=name, message=message)
+    return InputProblem(source=decoded.sources.get(name, ""), object=name, message=message)

@@ -76,7 +76,7 @@ def _renamed_devices(item: SizedGroup, nodes: Sequence[Node]) -> str:
     offered = {name for node in siblings for name, amount in node.allocatable if amount.nano}
     for name, _ in template.node.allocatable:
         family = accelerator_family(name)
-        others = sorted(each for each in offered if accelerator_family(each) == family)
+        others = sorted(other for other in offered if accelerator_family(other) == family)
         if family and others and name not in others:
             return (
                 f"A new node of group {item.group.name} is assumed to offer {name}, but the "
@@ -92,7 +92,7 @@ def _dra_gap(decoded: DecodedInput, groups: Sequence[SizedGroup], spec: PodSpec)
     may_hide = bool(decoded.pool_objects) or not decoded.device_objects.slices
     names = [
         template.group.name
-        for template in _open_templates(groups)
+        for template in _scalable_templates(groups)
         if template.source is TemplateSource.INPUT
         and not template.node.device_slices
         # The catalog lists hardware, but a written template lists what a device plugin offers.
@@ -101,12 +101,12 @@ def _dra_gap(decoded: DecodedInput, groups: Sequence[SizedGroup], spec: PodSpec)
             if template.group.instance_type
             else may_hide and not has_accelerators(template.node)
         )
-        and _suits(template, spec)
+        and _is_suitable(template, spec)
     ]
     if not names:
         return ""
     return (
-        f"its device claims were not evaluated for group {join_truncated(names, most=3)}, because a group without "
+        f"its device claims were not evaluated for group {join_truncated(names, limit=3)}, because a group without "
         "nodes has no ResourceSlices. Start one node of the group, and add the output of "
         "`kubectl get nodes,resourceslices -o json` to the input."
     )
@@ -135,7 +135,7 @@ class _UnknownNodes:
             for item in self._groups
             if isinstance(item.template, NodeTemplate)
             and (item.template.node.device_slices or not spec.device_claims)
-            and _suits(item.template, spec)
+            and _is_suitable(item.template, spec)
         ]
         if not suitable:
             return (
@@ -164,7 +164,7 @@ class _UnknownNodes:
             _catalog_gap(template, spec)
             if template.source is TemplateSource.INPUT
             else _device_plugin_gap(template, spec)
-            for template in _open_templates(self._groups)
+            for template in _scalable_templates(self._groups)
         )
         return next(filter(None, gaps), "")
 
@@ -176,7 +176,9 @@ class _UnknownNodes:
             if node is None or isinstance(item.template, NodeTemplate):
                 continue
             labels = node.labels
-            is_exhausted = any(labels.items() <= each.node.labels.items() for each in exhausted)
+            is_exhausted = any(
+                labels.items() <= template.node.labels.items() for template in exhausted
+            )
             if (labels and is_exhausted) or not _may_accept(node, pod.spec):
                 continue
             if GKE_COMPUTE_CLASS not in labels:
@@ -189,7 +191,7 @@ class _UnknownNodes:
         if not names:
             return ""
         return (
-            f"it was not evaluated on a new node of group {join_truncated(names, most=3)}, whose size is unknown. "
+            f"it was not evaluated on a new node of group {join_truncated(names, limit=3)}, whose size is unknown. "
             f"{DESCRIBE_GROUP}"
         )
 
@@ -224,8 +226,10 @@ def _catalog_gap(template: NodeTemplate, spec: PodSpec) -> str:
     def is_unknown(key: str) -> bool:
         return key not in node.labels and instance.may_have_label(key)
 
-    may_suit = _suits(template, spec, unknown_resources=resources, is_unknown_label=is_unknown)
-    if not may_suit or _suits(template, spec):
+    may_suit = _is_suitable(
+        template, spec, unknown_resources=resources, is_unknown_label=is_unknown
+    )
+    if not may_suit or _is_suitable(template, spec):
         return ""
     lacking = [name for name in _shortages(template, spec) if name in resources]
     subject = f"a new {instance.name} node of group {group.name}"
@@ -252,9 +256,9 @@ def _device_plugin_gap(template: NodeTemplate, spec: PodSpec) -> str:
     if has_accelerators(node) or template.inventories:
         return ""
     families = (accelerator_family(name) for name in _shortages(template, spec))
-    family = next((each for each in families if each and accelerator_evidence(node, each)), "")
+    family = next((name for name in families if name and accelerator_evidence(node, name)), "")
     devices = list(filter(accelerator_family, pod_requests(spec)))
-    if not family or not _suits(template, spec, unknown_resources=devices):
+    if not family or not _is_suitable(template, spec, unknown_resources=devices):
         return ""
     return (
         f"the number of {family} devices on a new node of group {template.group.name} is unknown, "
@@ -263,7 +267,7 @@ def _device_plugin_gap(template: NodeTemplate, spec: PodSpec) -> str:
     )
 
 
-def _suits(
+def _is_suitable(
     template: NodeTemplate,
     spec: PodSpec,
     *,
@@ -300,7 +304,7 @@ def _selects(spec: PodSpec, labels: Mapping[str, str], is_unknown: Callable[[str
         return False
     terms = (
         replace(
-            term, expressions=tuple(each for each in term.expressions if not is_unknown(each.key))
+            term, expressions=tuple(expr for expr in term.expressions if not is_unknown(expr.key))
         )
         for term in spec.required_node_terms or ()
         if term.expressions or term.fields
@@ -312,10 +316,10 @@ def _selects(spec: PodSpec, labels: Mapping[str, str], is_unknown: Callable[[str
 
 
 def _may_scale_up(item: SizedGroup) -> bool:
-    return item.closed is None and item.size < item.group.max_size
+    return item.blocked_by is None and item.size < item.group.max_size
 
 
-def _open_templates(groups: Sequence[SizedGroup]) -> Iterator[NodeTemplate]:
+def _scalable_templates(groups: Sequence[SizedGroup]) -> Iterator[NodeTemplate]:
     for item in filter(_may_scale_up, groups):
         if isinstance(item.template, NodeTemplate):
             yield item.template

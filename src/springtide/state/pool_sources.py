@@ -1,4 +1,4 @@
-"""Tells from a cluster's nodes which pool definitions the input lacks, and how to get them."""
+"""Infers from a cluster's nodes which pool definitions the input lacks, and how to get them."""
 
 from typing import Final
 

@@ -7,7 +7,7 @@ from springtide.wire.documents import DecodedInput
 
 def scoring_input(decoded: DecodedInput, state: ClusterState) -> ScoringInput:
     return ScoringInput(
-        configs=state.judges.scoring,
-        selectors=decoded.selecting,
-        residents=state.picture.evictable.residents,
+        configs=state.frameworks.scoring,
+        selectors=decoded.pod_selectors,
+        running_pods=state.snapshot.evictable.residents,
     )

@@ -45,11 +45,11 @@ class KueueView:
         if (workload := self.workload(pod)) is not None:
             return "" if workload.is_admitted else workload.queue or kueue.DEFAULT_QUEUE
         owner = self._owners.workload(pod)
-        stored = owner.read if owner and not owner.is_manifest else None
+        stored = owner.workload if owner and not owner.is_manifest else None
         # Kueue resumes a Job when it admits it.
         if isinstance(stored, schema.Job) and not stored.spec.suspend:
             return ""
-        labels = {**pod.labels, **owner.read.metadata.labels} if owner else pod.labels
+        labels = {**pod.labels, **owner.workload.metadata.labels} if owner else pod.labels
         has_default = (pod.namespace, kueue.DEFAULT_QUEUE) in self.objects.local_queues
         return labels.get(kueue.QUEUE_LABEL, kueue.DEFAULT_QUEUE if has_default else "")
 
@@ -73,19 +73,19 @@ class KueueView:
     def _hold(self, queue: str, pods: Sequence[Pod]) -> QueueHold | None:
         pod = pods[0]
         cluster_queue = self.objects.cluster_queue(pod.namespace, queue)
-        waits = f"waits for Kueue's queue {pod.namespace}/{queue}"
+        reason = f"waits for Kueue's queue {pod.namespace}/{queue}"
         workload = self.workload(pod)
         quote = f' Kueue reports: "{workload.message}"' if workload and workload.message else ""
         if cluster_queue is not None and (excess := self._excess(cluster_queue, pods)):
             return QueueHold(
-                f"{waits}, which can never admit it: {excess}{'.' if quote else ''}{quote}",
+                f"{reason}, which can never admit it: {excess}{'.' if quote else ''}{quote}",
                 f"Raise the quota of ClusterQueue {cluster_queue.name}, or request less.",
             )
         if workload is None and not self._is_gated(pod):
             return None
-        waits += f" (ClusterQueue {cluster_queue.name})" if cluster_queue else ""
+        reason += f" (ClusterQueue {cluster_queue.name})" if cluster_queue else ""
         return QueueHold(
-            f"{waits}{'.' if quote else ''}{quote}",
+            f"{reason}{'.' if quote else ''}{quote}",
             f"`kubectl get workloads.{kueue.GROUP} -n {pod.namespace}` shows what the queue holds.",
         )
 
@@ -94,7 +94,8 @@ class KueueView:
         if queue.has_cohort:
             return ""
         if owner and (
-            owner.key.kind in _SERVING or kueue.PARTIAL_ADMISSION in owner.read.metadata.annotations
+            owner.key.kind in _SERVING
+            or kueue.PARTIAL_ADMISSION in owner.workload.metadata.annotations
         ):
             pods = pods[:1]
         total: Counter[str] = Counter()
@@ -116,12 +117,12 @@ class KueueView:
 
 def queue_holds(decoded: DecodedInput, state: ClusterState) -> dict[str, QueueHold]:
     """Return the holds of the unscheduled pods, by UID."""
-    snapshot = state.picture
+    snapshot = state.snapshot
     holds: dict[str, QueueHold] = {}
-    gated = [pod for pod, _ in snapshot.apart if pod.spec.scheduling_gates]
+    gated = [pod for pod, _ in snapshot.blocked if pod.spec.scheduling_gates]
     if gated or any(item.group == kueue.GROUP for item in decoded.custom_objects):
-        holds.update(KueueView(decoded).holds((*snapshot.waiting, *gated)))
-    if decoded.queues and snapshot.waiting:
+        holds.update(KueueView(decoded).holds((*snapshot.pending, *gated)))
+    if decoded.queues and snapshot.pending:
         # Imported late to keep start-up fast.
         from springtide.state.policy_jobs import volcano_holds  # noqa: PLC0415
 
@@ -133,10 +134,10 @@ def without_held(snapshot: ClusterSnapshot, holds: Mapping[str, QueueHold]) -> C
     """Move the held pods to `queued`, so that no node is planned for them."""
     if not holds:
         return snapshot
-    unscheduled = (*snapshot.waiting, *(pod for pod, _ in snapshot.apart))
+    unscheduled = (*snapshot.pending, *(pod for pod, _ in snapshot.blocked))
     return replace(
         snapshot.without_pending(holds),
-        apart=tuple(entry for entry in snapshot.apart if entry[0].uid not in holds),
+        blocked=tuple(entry for entry in snapshot.blocked if entry[0].uid not in holds),
         queued=tuple(
             (pod, f"{hold.reason}. {hold.remedy}")
             for pod in unscheduled

@@ -41,11 +41,11 @@ def denied_by_quota(
     accounts = _open_accounts(quotas, existing, {pod.namespace for pod in new})
     denied = {}
     for pod in sorted(new, key=lambda pod: pod.uid not in probes):
-        own = accounts.get(pod.namespace, ())
-        if reason := next(filter(None, (each.denial(pod) for each in own)), ""):
+        applicable = accounts.get(pod.namespace, ())
+        if reason := next(filter(None, (account.denial(pod) for account in applicable)), ""):
             denied[pod.uid] = pod, reason
         elif pod.uid not in probes:
-            for account in own:
+            for account in applicable:
                 account.charge(pod)
     return denied
 
@@ -55,7 +55,9 @@ def quota_allowance(
 ) -> tuple[int, str] | None:
     """Return how many pods like this one the quotas admit, and the limit; None if unlimited."""
     accounts = _open_accounts(quotas, existing, {pod.namespace}).get(pod.namespace, ())
-    return min((each for account in accounts for each in account.allowances(pod)), default=None)
+    return min(
+        (allowance for account in accounts for allowance in account.allowances(pod)), default=None
+    )
 
 
 class _Account:
@@ -83,12 +85,12 @@ class _Account:
         for name, hard in self.quota.hard:
             requested, used = usage.get(name, 0), self.used.get(name, 0)
             if requested and used + requested > hard.nano:
-                wanted, held = (
-                    Quantity(nano=each, format=hard.format) for each in (requested, used)
+                requested_quantity, used_quantity = (
+                    Quantity(nano=nano, format=hard.format) for nano in (requested, used)
                 )
                 return (
                     f"{DENIED}: exceeded quota {self.quota.key} on {name} "
-                    f"(requested {wanted}, used {held}, limited to {hard}); raise the quota"
+                    f"(requested {requested_quantity}, used {used_quantity}, limited to {hard}); raise the quota"
                 )
         return ""
 
@@ -109,7 +111,7 @@ def _open_accounts(
 ) -> dict[str, list[_Account]]:
     """Return the quotas of these namespaces with their current usage."""
     accounts: dict[str, list[_Account]] = defaultdict(list)
-    for quota in sorted(quotas, key=lambda each: each.key):
+    for quota in sorted(quotas, key=lambda quota: quota.key):
         if quota.hard and quota.namespace in namespaces:
             accounts[quota.namespace].append(_Account(quota))
     if not accounts:
@@ -117,8 +119,8 @@ def _open_accounts(
     for pod in existing:
         for account in accounts.get(pod.namespace, ()):
             account.charge(pod)
-    every = [account for each in accounts.values() for account in each]
-    for account in every:
+    all_accounts = [account for group in accounts.values() for account in group]
+    for account in all_accounts:
         # The input may lack some of the namespace's pods.
         raise_to(account.used, nanos(account.quota.used))
     return accounts
@@ -128,10 +130,12 @@ def _open_accounts(
 def _usage(spec: PodSpec) -> Nanos:
     """Return what one pod counts for, under the names that quotas use. Do not modify it."""
     overhead = nanos(spec.overhead)
-    requests = aggregate_containers(spec, lambda each: each.requests) | at_pod_level(
+    requests = aggregate_containers(spec, lambda container: container.requests) | at_pod_level(
         nanos(spec.requests)
     )
-    limits = aggregate_containers(spec, lambda each: each.limits) | at_pod_level(nanos(spec.limits))
+    limits = aggregate_containers(spec, lambda container: container.limits) | at_pod_level(
+        nanos(spec.limits)
+    )
     add(requests, overhead)
     return {
         **{name: amount for name, amount in requests.items() if "/" not in name},
@@ -148,11 +152,11 @@ def _unspecified(spec: PodSpec, mandatory: tuple[str, ...]) -> str:
     if spec.requests or spec.limits:
         return ""
     for container in (*spec.containers, *spec.init_containers):
-        stated = {f"limits.{name}" for name, _ in container.limits}
-        stated.update(
+        specified = {f"limits.{name}" for name, _ in container.limits}
+        specified.update(
             prefix + name for name, _ in container.requests for prefix in ("", "requests.")
         )
-        if names := [name for name in mandatory if name not in stated]:
+        if names := [name for name in mandatory if name not in specified]:
             return f"{', '.join(names)}, which container {container.name} does not specify"
     return ""
 
@@ -170,6 +174,6 @@ def _in_scope(pod: Pod, scope: QuotaScope) -> bool:
             return bool(pod.priority_class) == (scope.operator == "Exists")
         case "CrossNamespacePodAffinity":
             terms = (*pod.spec.neighbours.affinity, *pod.spec.neighbours.anti_affinity)
-            return any(each.namespaces or each.namespace_selector is not None for each in terms)
+            return any(term.namespaces or term.namespace_selector is not None for term in terms)
         case _:
             return False

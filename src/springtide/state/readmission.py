@@ -53,12 +53,12 @@ def _quota_denials(decoded: DecodedInput, pods: Sequence[Pod]) -> Iterator[tuple
     uids = {pod.uid for pod in pods}
     unbound = [pod for pod in decoded.pods if pod.uid not in uids]
     exceeded = {pod.namespace for pod, _ in denied_by_quota(quotas, unbound, pods).values()}
-    alike: dict[tuple[object, ...], list[Pod]] = defaultdict(list)
+    equivalent: dict[tuple[object, ...], list[Pod]] = defaultdict(list)
     for pod in pods:
         if pod.namespace in exceeded:
-            alike[pod.namespace, pod.spec, pod.priority_class, pod.has_deadline].append(pod)
+            equivalent[pod.namespace, pod.spec, pod.priority_class, pod.has_deadline].append(pod)
     existing = [pod for pod in (*pods, *unbound) if pod.namespace in exceeded]
-    for replicas in alike.values():
+    for replicas in equivalent.values():
         others = (pod for pod in existing if pod is not replicas[0])
         for _, reason in denied_by_quota(quotas, others, replicas[:1]).values():
             yield from ((pod.uid, reason.removeprefix(f"{DENIED}: ")) for pod in replicas)

@@ -26,10 +26,10 @@ def close_stale_registrations(
     for family in families.values():
         if family.name not in ledger.devices:
             continue
-        kinds = family.registrations()
+        registrations = family.registrations()
         for row, node in enumerate(ledger.nodes):
             stale = [
-                kind for kind in kinds if kind.is_on(node) and is_down(kind, node, now_s=now_s)
+                reg for reg in registrations if reg.is_on(node) and is_down(reg, node, now_s=now_s)
             ]
             if stale:
                 problems.append(_remove_devices(ledger, row, family, stale))
@@ -39,10 +39,10 @@ def close_stale_registrations(
 def without_stale_registrations(node: Node, families: Mapping[str, DeviceFamily]) -> Node:
     """Return a live node without the registrations of device plugins that have stopped."""
     stale = {
-        kind.annotations[0]
+        reg.annotations[0]
         for family in families.values()
-        for kind in family.registrations()
-        if is_down(kind, node, now_s=inf) and kind.annotations[0] in node.annotations
+        for reg in family.registrations()
+        if is_down(reg, node, now_s=inf) and reg.annotations[0] in node.annotations
     }
     if not stale:
         return node
@@ -62,11 +62,11 @@ def _remove_devices(
     ledger: Ledger, row: int, family: DeviceFamily, stale: list[DeviceRegistration]
 ) -> InputProblem:
     node = ledger.nodes[row]
-    keys = {kind.source for kind in stale}
+    keys = {reg.source for reg in stale}
     annotations = {key: value for key, value in node.annotations.items() if key not in keys}
     remaining = family.inventory(replace(node, annotations=annotations))
     cause = (
-        f"the kubelet counts no {' or '.join(kind.count for kind in stale)} and the device plugin "
+        f"the kubelet counts no {' or '.join(reg.count for reg in stale)} and the device plugin "
         "has not answered HAMi's handshake"
     )
     ledger.device_columns(family.name).set_row(
@@ -82,38 +82,38 @@ def _remove_devices(
     )
 
 
-def unbooked_pods(
+def unrecorded_pods(
     placed: Iterable[tuple[Pod, str]], ledger: Ledger, selector: DeviceModelSelector
 ) -> list[InputProblem]:
     """Report pods that use the devices of a HAMi node without an allocation annotation."""
     problems = []
     nodes = selector.nodes
     for pod, _ in placed:
-        held = ledger.holdings.get(pod.uid)
-        if held is None or held.shares or not pod.node_name:
+        holding = ledger.holdings.get(pod.uid)
+        if holding is None or holding.shares or not pod.node_name:
             continue
-        for name, amount in held.amounts:
+        for name, amount in holding.amounts:
             family = nodes.family_of.get(name)
             if (
                 family
                 and amount
-                and family in ledger.inventories_at(held.row)
+                and family in ledger.inventories_at(holding.row)
                 and nodes.families[family].decode(pod) is None
             ):
-                problems.append(_unbooked(pod, name))
+                problems.append(_unrecorded(pod, name))
     return problems
 
 
-def unbooked_note(problems: Sequence[InputProblem]) -> tuple[str, ...]:
-    """Return a summary of `unbooked_pods` that is printed without --warnings."""
+def unrecorded_note(problems: Sequence[InputProblem]) -> tuple[str, ...]:
+    """Return a summary of `unrecorded_pods` that is printed without --warnings."""
     if not problems:
         return ()
-    first = min(problems, key=lambda each: each.object)
+    first = min(problems, key=lambda problem: problem.object)
     others = f" --warnings lists all {len(problems)} such pods." if len(problems) > 1 else ""
     return (f"{first.object}: {first.message}{others}",)
 
 
-def _unbooked(pod: Pod, resource: str) -> InputProblem:
+def _unrecorded(pod: Pod, resource: str) -> InputProblem:
     return InputProblem(
         source="",
         object=f"Pod/{pod.key}",

@@ -103,9 +103,9 @@ def default_device_config() -> dict[str, object]:
     config: dict[str, object] = {"nvidia": {}}
     families: list[type[StandardFamily]] = [ascend.Ascend, *STANDARD_FAMILIES]
     for family in families:
-        own, shared = family.default_section(), config.get(family.section)
+        section, shared = family.default_section(), config.get(family.section)
         config[family.section] = (
-            own | shared if isinstance(own, dict) and isinstance(shared, dict) else own
+            section | shared if isinstance(section, dict) and isinstance(shared, dict) else section
         )
     return config
 
@@ -117,8 +117,8 @@ def build_families(
     return {name: make(config or {}, policies) for name, make in FAMILIES.items()}
 
 
-def policy_table(kinds: Mapping[str, DeviceFamily], policies: PlacementPolicies) -> PolicyTable:
+def policy_table(families: Mapping[str, DeviceFamily], policies: PlacementPolicies) -> PolicyTable:
     """Return the policies that pods can select, with the scheduler's default."""
     return PolicyTable(
-        {name: make(kinds) for name, make in POLICIES.items()}, by_default=policies.node
+        {name: make(families) for name, make in POLICIES.items()}, default=policies.node
     )

@@ -18,58 +18,64 @@ from springtide.state.snapshot import ClusterSnapshot
 
 
 def remedies(
-    stuck: Iterable[UnschedulablePods],
-    judges: SchedulerFrameworks,
+    unschedulable: Iterable[UnschedulablePods],
+    frameworks: SchedulerFrameworks,
     families: Mapping[str, DeviceFamily],
-    picture: ClusterSnapshot,
+    snapshot: ClusterSnapshot,
 ) -> dict[int, str]:
-    """Return the remedies by index in `stuck`, for the entries that have one."""
-    stuck = tuple(stuck)
+    """Return the remedies by index in `unschedulable`, for the entries that have one."""
+    unschedulable = tuple(unschedulable)
     quotas = {
-        index: quota_remedy(item.shortages) for index, item in enumerate(stuck) if item.shortages
+        index: quota_remedy(item.shortages)
+        for index, item in enumerate(unschedulable)
+        if item.shortages
     }
-    return {**quotas, **_config_remedies(stuck, judges, families, picture)}
+    return {**quotas, **_config_remedies(unschedulable, frameworks, families, snapshot)}
 
 
-def quota_remedy(short: Sequence[QuotaShortage]) -> str:
-    lacks = " and ".join(
-        f"{each.asked} {each.resource}, and {each.used} of {each.limit} are used" for each in short
+def quota_remedy(shortages: Sequence[QuotaShortage]) -> str:
+    needs = " and ".join(
+        f"{shortage.requested} {shortage.resource}, and {shortage.used} of {shortage.limit} are used"
+        for shortage in shortages
     )
-    limits = " and ".join(f"{each.name} to at least {each.enough}" for each in short)
+    limits = " and ".join(
+        f"{shortage.name} to at least {shortage.required_quota}" for shortage in shortages
+    )
     return (
-        f"Blocked by the quota of namespace {short[0].namespace}, not by capacity: the pod needs "
-        f"{lacks}. Raise {limits}, or reduce the pod's request."
+        f"Blocked by the quota of namespace {shortages[0].namespace}, not by capacity: the pod needs "
+        f"{needs}. Raise {limits}, or reduce the pod's request."
     )
 
 
 def _config_remedies(
-    stuck: Iterable[UnschedulablePods],
-    judges: SchedulerFrameworks,
+    unschedulable: Iterable[UnschedulablePods],
+    frameworks: SchedulerFrameworks,
     families: Mapping[str, DeviceFamily],
-    picture: ClusterSnapshot,
+    snapshot: ClusterSnapshot,
 ) -> dict[int, str]:
-    if judges.managed is None:
+    if frameworks.managed is None:
         return {}
-    devices = frozenset(name for each in families.values() for name in each.resource_names())
-    unadvertised = devices.difference(_present(picture))
-    found = (
-        (index, _missing(item.pod_class, judges, unadvertised)) for index, item in enumerate(stuck)
+    devices = frozenset(name for family in families.values() for name in family.resource_names())
+    unadvertised = devices.difference(_advertised_resources(snapshot))
+    missing = (
+        (index, _missing(item.pod_class, frameworks, unadvertised))
+        for index, item in enumerate(unschedulable)
     )
-    return {index: _remedy(names, judges.managed) for index, names in found if names}
+    return {index: _remedy(names, frameworks.managed) for index, names in missing if names}
 
 
 def config_remedy(
     pod_class: PodClass,
-    judges: SchedulerFrameworks,
+    frameworks: SchedulerFrameworks,
     families: Mapping[str, DeviceFamily],
-    picture: ClusterSnapshot,
+    snapshot: ClusterSnapshot,
 ) -> str:
     """Return the configuration change that a pod class needs, or an empty string."""
-    if judges.managed is None:
+    if frameworks.managed is None:
         return ""
-    devices = frozenset(name for each in families.values() for name in each.resource_names())
-    names = _missing(pod_class, judges, devices.difference(_present(picture)))
-    return _remedy(names, judges.managed) if names else ""
+    devices = frozenset(name for family in families.values() for name in family.resource_names())
+    names = _missing(pod_class, frameworks, devices.difference(_advertised_resources(snapshot)))
+    return _remedy(names, frameworks.managed) if names else ""
 
 
 def accelerator_remedy(
@@ -78,7 +84,9 @@ def accelerator_remedy(
     """Return the remedy for a pod whose accelerator no node or group has, or an empty string."""
     short = {name for rejection in rejections for name in short_accelerators(rejection)}
     absent = [
-        name for name in sorted(short.difference(_present(snapshot))) if not causes.faults(name)
+        name
+        for name in sorted(short.difference(_advertised_resources(snapshot)))
+        if not causes.faults(name)
     ]
     if not absent:
         return ""
@@ -88,41 +96,43 @@ def accelerator_remedy(
     )
 
 
-def _present(picture: ClusterSnapshot) -> Iterator[str]:
+def _advertised_resources(snapshot: ClusterSnapshot) -> Iterator[str]:
     """Yield the resources that any node or template advertises."""
-    resources, count = picture.ledger.resources, picture.ledger.count
+    resources, count = snapshot.ledger.resources, snapshot.ledger.count
     for name, amounts in zip(resources.names.values, resources.allocatable, strict=False):
         if amounts[:count].any():
             yield name
-    for item in picture.groups:
+    for item in snapshot.groups:
         if isinstance(item.template, NodeTemplate):
             yield from (name for name, _ in item.template.node.allocatable)
 
 
 def _missing(
-    pod_class: PodClass, judges: SchedulerFrameworks, unadvertised: frozenset[str]
+    pod_class: PodClass, frameworks: SchedulerFrameworks, unadvertised: frozenset[str]
 ) -> list[str]:
     """Return the requested device resources that the scheduler checks but no node has."""
-    if not pod_class.framework.device_model.requires_hami:
+    if not pod_class.info.device_model.requires_hami:
         return []
-    scheduler = pod_class.framework.spec.scheduler_name
-    framework = judges.by_name.get(scheduler, judges.framework)
+    scheduler = pod_class.info.spec.scheduler_name
+    framework = frameworks.by_name.get(scheduler, frameworks.framework)
     return [
         name
         for name, amount in pod_class.amounts
-        if amount and name in unadvertised and framework.counts(name)
+        if amount and name in unadvertised and framework.checks_resource(name)
     ]
 
 
 def _remedy(names: list[str], managed: frozenset[str]) -> str:
-    what, it = " and ".join(names), "it" if len(names) == 1 else "them"
-    why = f"Blocked by the scheduler configuration, not by capacity: no node has {what}, and "
+    resources, pronoun = " and ".join(names), "it" if len(names) == 1 else "them"
+    cause = (
+        f"Blocked by the scheduler configuration, not by capacity: no node has {resources}, and "
+    )
     if managed.issuperset(names):
         return (
-            f"{why}the scheduler does not ignore {it}. Set ignoredByScheduler: true for {it} in "
+            f"{cause}the scheduler does not ignore {pronoun}. Set ignoredByScheduler: true for {pronoun} in "
             "managedResources of the extender."
         )
     return (
-        f"{why}no extender manages {it}. Add {it} to managedResources of the extender, with "
+        f"{cause}no extender manages {pronoun}. Add {pronoun} to managedResources of the extender, with "
         "ignoredByScheduler: true."
     )

@@ -19,7 +19,7 @@ class Reporter(msgspec.Struct, frozen=True):
 NULL_REPORTER: Final = Reporter()
 
 
-def describe_input(found: DecodedInput) -> str:
+def describe_input(decoded: DecodedInput) -> str:
     """Return the progress message for an input."""
-    pods = len(found.pods) + len(found.manifests)
-    return f"Evaluating {len(found.nodes):,} nodes and {pods:,} pods"
+    pods = len(decoded.pods) + len(decoded.manifests)
+    return f"Evaluating {len(decoded.nodes):,} nodes and {pods:,} pods"

@@ -70,8 +70,10 @@ def _affected_specs(decoded: DecodedInput) -> dict[PodSpec, list[Taint]]:
     affected = {}
     for spec in specs:
         names = _extended_resources(spec)
-        own = [taint for taint in taints if taint.key in names]
-        if blocking := [t for t in own if first_untolerated([t], spec.tolerations) is not None]:
+        matching = [taint for taint in taints if taint.key in names]
+        if blocking := [
+            t for t in matching if first_untolerated([t], spec.tolerations) is not None
+        ]:
             affected[spec] = blocking
     return affected
 

@@ -19,7 +19,7 @@ def scale_down_input(state: ClusterState, decoded: DecodedInput) -> ScaleDownInp
 
     Its running pods have the requests that their replacements would get.
     """
-    groups, evictable = state.picture.groups, state.picture.evictable
+    groups, evictable = state.snapshot.groups, state.snapshot.evictable
     denials: Mapping[str, str] = {}
     if (
         decoded.quotas
@@ -40,13 +40,14 @@ def scale_down_input(state: ClusterState, decoded: DecodedInput) -> ScaleDownInp
         evictable=evictable,
         denials=denials,
         groups={
-            each.group.name: ProviderGroup(group=each.group, target=each.size) for each in groups
+            sized.group.name: ProviderGroup(group=sized.group, target=sized.size)
+            for sized in groups
         },
         # A node belongs to the first group that selects it.
         group_of={
-            node.name: each.group.name
-            for each in reversed(groups)
-            for node in group_nodes(each.group, decoded.nodes)
+            node.name: sized.group.name
+            for sized in reversed(groups)
+            for node in group_nodes(sized.group, decoded.nodes)
         },
         pod_groups=decoded.pod_groups,
         devices=decoded.device_objects,

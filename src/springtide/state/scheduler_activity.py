@@ -27,7 +27,7 @@ class SchedulerActivity:
 
     def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
         self._decoded = decoded
-        self._profiles = state.judges.by_name.keys()
+        self._profiles = state.frameworks.by_name.keys()
 
     def is_modelled(self, name: str) -> bool:
         """Return whether the scheduler's rules are known. HAMi's is recognized under any name."""

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from springtide.engine.scheduler.dra.selectors import DeviceSelectors
     from springtide.engine.scheduler.scoring.config import ScoringConfig
 
-UNSELECTED: Final = (
+NO_SELECTORS_NOTE: Final = (
     "The scheduler has default topology spread constraints, but the input has no Service, "
     "ReplicaSet, StatefulSet or Deployment to select pods; add them to apply the constraints."
 )
@@ -45,30 +45,33 @@ class ClaimObjects(msgspec.Struct, frozen=True, kw_only=True):
 class SchedulerFrameworks(msgspec.Struct, frozen=True, kw_only=True):
     """The framework of each profile, and the default `framework`.
 
-    `managed` are the extenders' resources, or None without a configuration. `spreading` names the
-    profiles with hard default topology spread constraints. `scoring` has each profile's score plugins.
+    `managed` are the extenders' resources, or None without a configuration.
+    `default_spread_schedulers` are the profiles with hard default topology spread constraints.
+    `scoring` has each profile's score plugins.
     """
 
     framework: Framework
     by_name: Mapping[str, Framework] = {}
     managed: frozenset[str] | None = None
-    spreading: frozenset[str] = frozenset()
+    default_spread_schedulers: frozenset[str] = frozenset()
     scoring: Mapping[str, "ScoringConfig"] = {}
     problems: tuple[InputProblem, ...] = ()
 
 
 def build_schedulers(
-    given: LoadedSchedulerConfig | None, families: Mapping[str, DeviceFamily], objects: ClaimObjects
+    config: LoadedSchedulerConfig | None,
+    families: Mapping[str, DeviceFamily],
+    objects: ClaimObjects,
 ) -> SchedulerFrameworks:
     """Build the frameworks; raise a document error if kube-scheduler would not start."""
     managed = [name for family in families.values() for name in family.resource_names()]
-    if given is None:
+    if config is None:
         return SchedulerFrameworks(framework=default_framework(managed, objects))
-    return schedulers_from_config(given, objects, managed)
+    return schedulers_from_config(config, objects, managed)
 
 
 def schedulers_from_config(
-    given: LoadedSchedulerConfig, objects: ClaimObjects, device_resources: Iterable[str] = ()
+    config: LoadedSchedulerConfig, objects: ClaimObjects, device_resources: Iterable[str] = ()
 ) -> SchedulerFrameworks:
     """Build the profiles; raise a document error if kube-scheduler would not start."""
     # Imported late to keep start-up fast: few inputs have a scheduler configuration.
@@ -80,40 +83,40 @@ def schedulers_from_config(
     from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS, startup_error  # noqa: PLC0415
 
     try:
-        scheduler = build_scheduler(given.configuration, CONSTRUCTION_VALIDATORS)
+        scheduler = build_scheduler(config.configuration, CONSTRUCTION_VALIDATORS)
     except SchedulerSetupError as error:
-        raise startup_error(given, error.path, error.text) from error
+        raise startup_error(config, error.path, error.text) from error
     by_name = {profile.name: objects.framework(profile.framework) for profile in scheduler.profiles}
     return SchedulerFrameworks(
         framework=default_framework(
-            (*device_resources, *given.configuration.ignored_by_scheduler), objects
+            (*device_resources, *config.configuration.ignored_by_scheduler), objects
         ),
         by_name=by_name,
         scoring={profile.name: profile.scoring for profile in scheduler.profiles},
         managed=frozenset(
-            each.name
-            for extender in given.configuration.extenders
-            for each in extender.managed_resources
+            resource.name
+            for extender in config.configuration.extenders
+            for resource in extender.managed_resources
         ),
-        spreading=frozenset(
-            each.name
-            for each in scheduler.profiles
-            if any(constraint.is_hard for constraint in each.framework.default_spread)
-            and TOPOLOGY_SPREAD in (each.framework.filters or (TOPOLOGY_SPREAD,))
+        default_spread_schedulers=frozenset(
+            profile.name
+            for profile in scheduler.profiles
+            if any(constraint.is_hard for constraint in profile.framework.default_spread)
+            and TOPOLOGY_SPREAD in (profile.framework.filters or (TOPOLOGY_SPREAD,))
         ),
         problems=tuple(
-            _overridden_resources(given, index, each.replaced)
-            for index, each in enumerate(scheduler.profiles)
-            if each.replaced
+            _overridden_resources(config, index, profile.replaced)
+            for index, profile in enumerate(scheduler.profiles)
+            if profile.replaced
         ),
     )
 
 
 def _overridden_resources(
-    given: LoadedSchedulerConfig, index: int, names: Iterable[str]
+    config: LoadedSchedulerConfig, index: int, names: Iterable[str]
 ) -> InputProblem:
     return InputProblem(
-        source=given.origin.label,
+        source=config.origin.label,
         object=SCHEDULER_KIND,
         field=f"profiles[{index}].pluginConfig",
         message=f"ignoredResources of NodeResourcesFit has no effect for {', '.join(names)}, because "
@@ -128,23 +131,27 @@ def default_framework(ignored: Iterable[str], objects: ClaimObjects) -> Framewor
 
 
 def scheduler_notes(
-    judges: SchedulerFrameworks, pods: Sequence[Pod], selecting: PodSelectors
+    frameworks: SchedulerFrameworks, pods: Sequence[Pod], selectors: PodSelectors
 ) -> tuple[str, ...]:
     """Return notes on unknown scheduler names and missing objects for default spread."""
     unknown = Counter(
         pod.spec.scheduler_name
         for pod in pods
-        if judges.by_name and pod.spec.scheduler_name not in judges.by_name
+        if frameworks.by_name and pod.spec.scheduler_name not in frameworks.by_name
     )
     notes = [_note(name, count) for name, count in sorted(unknown.items())]
-    if judges.spreading and not selecting.services and not selecting.controllers:
-        notes.append(UNSELECTED)
+    if (
+        frameworks.default_spread_schedulers
+        and not selectors.services
+        and not selectors.controllers
+    ):
+        notes.append(NO_SELECTORS_NOTE)
     return tuple(notes)
 
 
 def _note(name: str, count: int) -> str:
-    who, whom = ("1 pod uses", "it is") if count == 1 else (f"{count} pods use", "they are")
+    subject, pronoun = ("1 pod uses", "it is") if count == 1 else (f"{count} pods use", "they are")
     return (
-        f'{who} the scheduler "{name}", which has no profile in the scheduler configuration; '
-        f"{whom} evaluated with the default plugins."
+        f'{subject} the scheduler "{name}", which has no profile in the scheduler configuration; '
+        f"{pronoun} evaluated with the default plugins."
     )

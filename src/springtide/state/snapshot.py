@@ -17,25 +17,25 @@ from springtide.model.problem import InputProblem
 class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     """The ledger, node groups and unscheduled pods of a cluster.
 
-    - `waiting`: the pending pods to plan for, including those of `gangs`
-    - `apart`: pods blocked by something other than capacity, with the reason
+    - `pending`: the pods to plan for, including those of `gangs`
+    - `blocked`: pods that wait for something other than capacity, with the reason
     - `denied`: manifests that admission would reject, with the reason
     - `queued`: pods that their queue holds back, with the reason; set only for plans
     - `unevaluated`: pods whose devices are unknown; set only for plans
-    - `read_keys`: the labels that inter-pod constraints read, or None without any
+    - `label_keys`: the labels that inter-pod constraints read, or None without any
     - `defaults`: the selectors for default topology spread, if it is configured
     - `evictable`: the running pods
     """
 
     ledger: Ledger
     groups: tuple[SizedGroup, ...]
-    waiting: tuple[Pod, ...]
+    pending: tuple[Pod, ...]
     gangs: tuple[Gang, ...] = ()
-    apart: tuple[tuple[Pod, str], ...]
+    blocked: tuple[tuple[Pod, str], ...]
     denied: tuple[tuple[Pod, str], ...]
     problems: tuple[InputProblem, ...]
     device_notes: tuple[str, ...] = ()
-    read_keys: frozenset[str] | None = None
+    label_keys: frozenset[str] | None = None
     defaults: DefaultSelectors | None = None
     evictable: EvictablePods
     queued: tuple[tuple[Pod, str], ...] = ()
@@ -45,9 +45,9 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
         """Return the snapshot in which these pods are no longer to be planned for."""
         gangs = []
         for gang in self.gangs:
-            members = tuple(member for member in gang.waiting if member.pod.uid not in uids)
+            members = tuple(member for member in gang.pending if member.pod.uid not in uids)
             if members:
-                blocked = gang.apart + len(gang.waiting) - len(members)
-                gangs.append(replace(gang, waiting=members, apart=blocked))
-        pending = tuple(pod for pod in self.waiting if pod.uid not in uids)
-        return replace(self, waiting=pending, gangs=tuple(gangs))
+                blocked = gang.blocked + len(gang.pending) - len(members)
+                gangs.append(replace(gang, pending=members, blocked=blocked))
+        pending = tuple(pod for pod in self.pending if pod.uid not in uids)
+        return replace(self, pending=pending, gangs=tuple(gangs))

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from springtide.model.rejection import Rejection
 
 
-def with_detail(refusal: Rejection) -> str:
+def with_detail(rejection: Rejection) -> str:
     """Format a rejection with its details."""
-    text, detail = refusal.text, refusal.detail
+    text, detail = rejection.text, rejection.detail
     if not detail:
         return text
     return f"{text} ({detail})" if ": " in text else f"{text}: {detail}"
@@ -18,13 +18,13 @@ def pluralize(count: int, noun: str) -> str:
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
-def are(count: int, noun: str) -> str:
+def pluralize_is(count: int, noun: str) -> str:
     """Return `1 pod is` or `2 pods are`."""
     return f"{pluralize(count, noun)} {'is' if count == 1 else 'are'}"
 
 
-def fit(count: int) -> str:
-    """Return `fits` or `fit`."""
+def conjugate_fit(count: int) -> str:
+    """Return `fits` or `conjugate_fit`."""
     return "fits" if count == 1 else "fit"
 
 

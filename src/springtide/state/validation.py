@@ -34,37 +34,39 @@ SelectorField = tuple[str, str, Sequence[str]]
 BINDING_MODES: Final = ("Immediate", WAIT_FOR_FIRST_CONSUMER)
 
 
-def validate_input(found: DecodedInput) -> Iterator[InputProblem]:
+def validate_input(decoded: DecodedInput) -> Iterator[InputProblem]:
     """Yield the problems of the input, each with its source file."""
-    for name, errors in _objects(found):
+    for name, errors in _objects(decoded):
         for field, message in errors:
-            source = found.sources.get(name, "")
+            source = decoded.sources.get(name, "")
             yield InputProblem(source=source, object=name, field=field, message=message)
 
 
-def missing_node_notes(found: DecodedInput) -> tuple[str, ...]:
+def missing_node_notes(decoded: DecodedInput) -> tuple[str, ...]:
     """Return a note on pods whose nodes are missing from the input."""
-    known = {node.name for node in found.nodes}
+    node_names = {node.name for node in decoded.nodes}
     count = sum(
-        bool(pod.node_name) and pod.node_name not in known and not pod.is_finished
-        for pod in found.pods
+        bool(pod.node_name) and pod.node_name not in node_names and not pod.is_finished
+        for pod in decoded.pods
     )
     if not count:
         return ()
-    what = "1 pod runs on a node that is" if count == 1 else f"{count} pods run on nodes that are"
-    return (f"{what} not in the input. Add the Node objects.",)
+    subject = (
+        "1 pod runs on a node that is" if count == 1 else f"{count} pods run on nodes that are"
+    )
+    return (f"{subject} not in the input. Add the Node objects.",)
 
 
-def _objects(found: DecodedInput) -> Iterator[tuple[str, Iterator[FieldProblem]]]:
-    denied = found.admission.denials
-    pods = (*found.pods, *(pod for pod in found.manifests if pod.key not in denied))
+def _objects(decoded: DecodedInput) -> Iterator[tuple[str, Iterator[FieldProblem]]]:
+    denied = decoded.admission.denials
+    pods = (*decoded.pods, *(pod for pod in decoded.manifests if pod.key not in denied))
     yield from _check_pods(pods)
-    for each in found.daemon_sets:
-        yield f"DaemonSet/{each.key}", _with_prefix("spec.template.spec", check_spec(each.spec))
-    storage = found.storage
-    waiting = [pod for pod in pods if not pod.node_name and not pod.is_finished]
+    for daemon in decoded.daemon_sets:
+        yield f"DaemonSet/{daemon.key}", _with_prefix("spec.template.spec", check_spec(daemon.spec))
+    storage = decoded.storage
+    pending = [pod for pod in pods if not pod.node_name and not pod.is_finished]
     if storage.claims:
-        yield from _check_references(waiting, storage)
+        yield from _check_references(pending, storage)
     yield from _check_storage(storage)
 
 
@@ -80,12 +82,12 @@ def _check_pods(pods: Iterable[Pod]) -> Iterator[tuple[str, Iterator[FieldProble
 def _with_prefix(
     path: str, errors: Iterable[FieldProblem], *, others: int = 0
 ) -> Iterator[FieldProblem]:
-    also = (
+    suffix = (
         f" This also affects {others} other pods."
         if others > 1
         else " This also affects 1 other pod." * others
     )
-    return ((f"{path}.{field}", f"{message}{also}") for field, message in errors)
+    return ((f"{path}.{field}", f"{message}{suffix}") for field, message in errors)
 
 
 def _check_references(
@@ -124,8 +126,8 @@ def _check_storage(storage: StorageObjects) -> Iterator[tuple[str, Iterator[Fiel
     for name, volume in storage.volumes.items():
         path = "spec.nodeAffinity.required.nodeSelectorTerms"
         yield f"PersistentVolume/{name}", check_node_terms(volume.node_terms or (), path)
-    for name, each in storage.classes.items():
-        yield f"StorageClass/{name}", _check_binding_mode(each.binding_mode)
+    for name, storage_class in storage.classes.items():
+        yield f"StorageClass/{name}", _check_binding_mode(storage_class.binding_mode)
     for capacity in storage.capacities:
         name = f"CSIStorageCapacity/{capacity.namespace}/{capacity.name}"
         yield name, check_selector(capacity.nodes, "nodeTopology")
@@ -133,14 +135,14 @@ def _check_storage(storage: StorageObjects) -> Iterator[tuple[str, Iterator[Fiel
 
 def _check_binding_mode(mode: str | None) -> Iterator[FieldProblem]:
     if mode not in BINDING_MODES:
-        what = "it is missing" if mode is None else f"{mode!r} is not allowed"
-        yield "volumeBindingMode", f"{what}; use {' or '.join(BINDING_MODES)}."
+        cause = "it is missing" if mode is None else f"{mode!r} is not allowed"
+        yield "volumeBindingMode", f"{cause}; use {' or '.join(BINDING_MODES)}."
 
 
-def missing_geometries(found: DecodedInput, ledger: Ledger) -> Iterator[InputProblem]:
+def missing_geometries(decoded: DecodedInput, ledger: Ledger) -> Iterator[InputProblem]:
     """Yield one problem for all nodes whose cards depend on `knownMigGeometries`."""
     columns = ledger.devices.get(FAMILY_NAME)
-    if found.device_config is not None or columns is None or columns.modes.known(mig.MODE) is None:
+    if decoded.device_config is not None or columns is None or columns.modes.find(mig.MODE) is None:
         return
     names = sorted(
         name
@@ -151,7 +153,7 @@ def missing_geometries(found: DecodedInput, ledger: Ledger) -> Iterator[InputPro
     if names:
         first = f"Node/{names[0]}"
         yield InputProblem(
-            source=found.sources.get(first, ""),
+            source=decoded.sources.get(first, ""),
             object=first,
             message=f"{geometries.MISSING}. Add it to the input to evaluate {join_truncated(names)}.",
             is_blocking=True,
@@ -159,25 +161,25 @@ def missing_geometries(found: DecodedInput, ledger: Ledger) -> Iterator[InputPro
 
 
 def validate_device_selectors(
-    found: DecodedInput, selectors: CelEvaluator
+    decoded: DecodedInput, selectors: CelEvaluator
 ) -> Iterator[InputProblem]:
     """Report each CEL selector that does not compile, once instead of per device."""
-    if not any(each.spec.device_claims for each in (*found.pods, *found.manifests)):
+    if not any(pod.spec.device_claims for pod in (*decoded.pods, *decoded.manifests)):
         return
-    for name, path, expressions in _device_selectors(found):
+    for name, path, expressions in _device_selectors(decoded):
         for index, expression in enumerate(expressions):
-            error = selectors.fault_of(expression)
+            error = selectors.compile_error(expression)
             if error is not None:
                 yield InputProblem(
-                    source=found.sources.get(name, ""),
+                    source=decoded.sources.get(name, ""),
                     object=name,
                     field=f"{path}.selectors[{index}].cel.expression",
                     message=f"{error}. The API server would reject this; correct it.",
                 )
 
 
-def _device_selectors(found: DecodedInput) -> Iterator[SelectorField]:
-    objects = found.device_objects
+def _device_selectors(decoded: DecodedInput) -> Iterator[SelectorField]:
+    objects = decoded.device_objects
     for name, device_class in objects.classes.items():
         yield f"DeviceClass/{name}", "spec", device_class.selectors
     for key, claim in objects.claims.items():
@@ -192,5 +194,5 @@ def _claim_selectors(name: str, path: str, content: ClaimContent) -> Iterator[Se
         if isinstance(entry, ExactRequest):
             yield name, f"{request}.exactly", entry.request.selectors
             continue
-        for place, each in enumerate(entry.alternatives):
-            yield name, f"{request}.firstAvailable[{place}]", each.selectors
+        for position, alternative in enumerate(entry.alternatives):
+            yield name, f"{request}.firstAvailable[{position}]", alternative.selectors

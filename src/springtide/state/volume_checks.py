@@ -29,7 +29,7 @@ class VolumeChecks:
             if (claim := self._storage.claims.get(key)) is None:
                 continue
             if self._may_split(pod, claim):
-                holder = next((each for each in self._users[key] if each.node_name), None)
+                holder = next((user for user in self._users[key] if user.node_name), None)
                 other = f"{holder.key} on node {holder.node_name}" if holder else "other pods"
                 yield (
                     f"it shares the ReadWriteOnce claim {key} with {other}, and cannot start on "
@@ -55,9 +55,9 @@ class VolumeChecks:
             return False
         state = self._state
         rows = state.tables.candidates(state.classifier.classify(pod)).tolist()
-        nodes = {state.picture.ledger.names[row] for row in rows}
+        nodes = {state.snapshot.ledger.names[row] for row in rows}
         # Without a feasible node, the pod may get a new one.
-        return len({each.node_name for each in users if each.node_name} | (nodes or {""})) > 1
+        return len({user.node_name for user in users if user.node_name} | (nodes or {""})) > 1
 
     def _excess(self, claim: VolumeClaim) -> str:
         """Describe a quota that the namespace's new claims exceed together, or return ''."""
@@ -90,7 +90,7 @@ class VolumeChecks:
 
 
 def _claim_keys(pod: Pod) -> list[str]:
-    names = {each.claim for each in pod.spec.volumes if isinstance(each, ClaimVolume)}
+    names = {volume.claim for volume in pod.spec.volumes if isinstance(volume, ClaimVolume)}
     return [f"{pod.namespace}/{name}" for name in sorted(names)]
 
 

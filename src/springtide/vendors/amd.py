@@ -57,7 +57,7 @@ class AmdGpu(StandardFamily):
     section = "amd"
     chips = (
         ChipConfig(
-            word=name,
+            common_word=name,
             count_name="amd.com/gpu",
             memory_name="amd.com/gpumem",
             cores_name="amd.com/gpucores",

@@ -36,7 +36,7 @@ class BirenGpu(StandardFamily):
     name = "Biren"
     title = "Biren GPU"
     section = "biren"
-    chips = (ChipConfig(word=name, count_name="birentech.com/gpu"),)
+    chips = (ChipConfig(common_word=name, count_name="birentech.com/gpu"),)
     has_stock_plugin = True
     reader = AnnotationReader("hami.io/node-biren-register", register.decode)
     handshake = "hami.io/node-handshake-biren"
@@ -46,4 +46,4 @@ class BirenGpu(StandardFamily):
     fit = BirenFit
 
     def read_devices(self, node: Node, chip: ChipConfig) -> Sequence[Device]:
-        return [replace(each, cores=PERCENT) for each in super().read_devices(node, chip)]
+        return [replace(device, cores=PERCENT) for device in super().read_devices(node, chip)]

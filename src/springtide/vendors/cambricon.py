@@ -43,7 +43,7 @@ class CambriconMlu(StandardFamily):
     section = "cambricon"
     chips = (
         ChipConfig(
-            word=name,
+            common_word=name,
             count_name="cambricon.com/vmlu",
             memory_name="cambricon.com/mlu.smlu.vmemory",
             cores_name="cambricon.com/mlu.smlu.vcore",

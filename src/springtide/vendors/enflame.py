@@ -93,7 +93,7 @@ class EnflameGcu(StandardFamily):
     title = "Enflame GCU"
     section = "enflame"
     config_keys = ("resourceNameGCU",)
-    chips = (ChipConfig(word=name, count_name="enflame.com/gcu"),)
+    chips = (ChipConfig(common_word=name, count_name="enflame.com/gcu"),)
     default_cores = 100
     has_stock_plugin = True
     reader = CapacityReader(name, slots=1, memory_mib=100)
@@ -114,12 +114,15 @@ class DrsProfile(msgspec.Struct, frozen=True, order=True):
 @lru_cache(maxsize=1024)
 def _profiles(attributes: Attributes) -> list[DrsProfile]:
     """Return a device's profiles, the smallest first."""
-    found = sorted(
+    profiles = sorted(
         DrsProfile(int(size[1]), int(size[2] or 0), name=name, id=value)
         for name, value in attributes
         if (size := _PROFILE_NAME.match(name.lower())) and int(size[1])
     )
-    return [replace(each, cores=-(-each.slices * PERCENT // found[-1].slices)) for each in found]
+    return [
+        replace(profile, cores=-(-profile.slices * PERCENT // profiles[-1].slices))
+        for profile in profiles
+    ]
 
 
 def _decode(text: str) -> Iterator[Device]:
@@ -128,7 +131,7 @@ def _decode(text: str) -> Iterator[Device]:
     profiles = _profiles(attributes)
     if not profiles:
         raise MalformedAnnotationError("profiles has no name of the form 3g.20gb")
-    memory_gib = max(each.memory_gib for each in profiles) or profiles[-1].slices
+    memory_gib = max(profile.memory_gib for profile in profiles) or profiles[-1].slices
     for position, fields in enumerate(document.elements("devices")):
         index, slices = (
             _number(fields.text("index"), position),
@@ -139,7 +142,7 @@ def _decode(text: str) -> Iterator[Device]:
                 f"devices[{position}].capacity is not a positive integer"
             )
         minor = fields.text("minor").strip()
-        own = () if minor in {"", str(index)} else (("minor", minor),)
+        minor_attribute = () if minor in {"", str(index)} else (("minor", minor),)
         yield Device(
             id=f"enflame-drs-{index}",
             index=index,
@@ -148,7 +151,7 @@ def _decode(text: str) -> Iterator[Device]:
             cores=PERCENT,
             type=EnflameDrs.name,
             is_healthy=True,
-            attributes=tuple(sorted(attributes + own)),
+            attributes=tuple(sorted(attributes + minor_attribute)),
         )
 
 
@@ -172,15 +175,21 @@ class DrsRequest(ChipRequest, frozen=True, kw_only=True):
 @lru_cache(maxsize=4096)
 def _profile_for(request: DrsRequest, attributes: Attributes) -> DrsProfile:
     """Return the profile that serves a request, or an empty one."""
-    profiles = [each for each in _profiles(attributes) if each.memory_gib]
+    profiles = [profile for profile in _profiles(attributes) if profile.memory_gib]
     if request.slices or not profiles:
-        return next((each for each in profiles if each.slices == request.slices), DrsProfile())
+        return next(
+            (profile for profile in profiles if profile.slices == request.slices), DrsProfile()
+        )
     # The memory resource is in GiB, unless the amount is too large for that.
     gib = request.memory_mib
     if gib > 2 * profiles[-1].memory_gib:
         gib = -(-gib // _GIB)
-    large = (each for each in profiles if each.memory_gib >= gib and each.cores >= request.cores)
-    return next(large, DrsProfile())
+    sufficient = (
+        profile
+        for profile in profiles
+        if profile.memory_gib >= gib and profile.cores >= request.cores
+    )
+    return next(sufficient, DrsProfile())
 
 
 class DrsFit(StandardFit):
@@ -224,7 +233,7 @@ class EnflameDrs(StandardFamily):
     config_keys = ("resourceNameDRSGCU", "resourceNameGCUMemory", "resourceNameGCUCore")
     chips = (
         ChipConfig(
-            word=name,
+            common_word=name,
             count_name="enflame.com/drs-gcu",
             memory_name="enflame.com/gcu-memory",
             cores_name="enflame.com/gcu-core",
@@ -252,7 +261,7 @@ class EnflameDrs(StandardFamily):
 
     def read_devices(self, node: Node, chip: ChipConfig) -> Sequence[Device]:
         devices = super().read_devices(node, chip)
-        return [replace(each, id=f"{node.name}-{each.id}") for each in devices]
+        return [replace(device, id=f"{node.name}-{device.id}") for device in devices]
 
     def claims(self, container: Container, chip: ChipConfig) -> bool:
         return bool(_requested(container, chip))
@@ -266,8 +275,8 @@ class EnflameDrs(StandardFamily):
             if quantity.value() <= 0:
                 return self.reject(f"{name} must be greater than 0")
             limits, requests = (
-                with_quantity(each, name, quantity)
-                for each in (container.limits, container.requests)
+                with_quantity(resources, name, quantity)
+                for resources in (container.limits, container.requests)
             )
             container = replace(container, limits=limits, requests=requests)
         return container
@@ -291,7 +300,7 @@ class EnflameDrs(StandardFamily):
             cores=amounts[chip.cores_name],
         )
 
-    def spell(self, portion: DevicePortion) -> PodResources | Rejection:
+    def to_resources(self, portion: DevicePortion) -> PodResources | Rejection:
         if portion.count != 1 or not self.chips:
             return self.reject("a container gets exactly one Enflame DRS instance")
         (chip,) = self.chips
@@ -300,7 +309,7 @@ class EnflameDrs(StandardFamily):
         return PodResources(tuple((name, from_int(n)) for name, n in sorted(amounts.items()) if n))
 
     def explain(self, pod: StandardPodRequest, devices: tuple[Device, ...]) -> dict[str, str]:
-        names = ", ".join(each.name for each in _profiles(devices[0].attributes)) or "none"
+        names = ", ".join(profile.name for profile in _profiles(devices[0].attributes)) or "none"
         texts = super().explain(pod, devices)
         texts[DeviceReason.MODE_NOT_FIT] += f"; the node has {names}"
         return texts
@@ -315,12 +324,12 @@ class EnflameDrs(StandardFamily):
         containers = {
             name: {
                 "allocated": False,
-                "request": int(each["slices"]),
-                "profileID": each["profileID"],
-                "profileName": each["profileName"],
+                "request": int(instance["slices"]),
+                "profileID": instance["profileID"],
+                "profileName": instance["profileName"],
             }
-            for name, each in zip(allocation.container_names, instances, strict=False)
-            if each
+            for name, instance in zip(allocation.container_names, instances, strict=False)
+            if instance
         }
         return {
             _ASSIGNED: "false",
@@ -332,6 +341,8 @@ class EnflameDrs(StandardFamily):
 
 def _requested(container: Container, chip: ChipConfig) -> dict[str, Quantity]:
     """Return the container's slices, or else its memory and cores."""
-    given = dict(container.requests + container.limits)
-    names = [chip.count_name] if chip.count_name in given else [chip.memory_name, chip.cores_name]
-    return {name: given[name] for name in names if name in given}
+    quantities = dict(container.requests + container.limits)
+    names = (
+        [chip.count_name] if chip.count_name in quantities else [chip.memory_name, chip.cores_name]
+    )
+    return {name: quantities[name] for name in names if name in quantities}

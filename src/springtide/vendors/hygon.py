@@ -19,7 +19,7 @@ class HygonDcu(StandardFamily):
     section = "hygon"
     chips = (
         ChipConfig(
-            word=name,
+            common_word=name,
             count_name="hygon.com/dcunum",
             memory_name="hygon.com/dcumem",
             cores_name="hygon.com/dcucores",
@@ -35,4 +35,4 @@ class HygonDcu(StandardFamily):
     @classmethod
     def read_chips(cls, section: object) -> Sequence[ChipConfig]:
         """Read the whole section, which also has `memoryFactor`."""
-        return (replace(read_section(section, ChipConfig, name=cls.section), word=cls.name),)
+        return (replace(read_section(section, ChipConfig, name=cls.section), common_word=cls.name),)

@@ -36,13 +36,13 @@ class IluvatarGpu(StandardFamily):
     section = "iluvatars"
     chips = tuple(
         ChipConfig(
-            word=word,
-            count_name=f"iluvatar.ai/{word}-vgpu",
-            memory_name=f"iluvatar.ai/{word}.vMem",
-            cores_name=f"iluvatar.ai/{word}.vCore",
+            common_word=model,
+            count_name=f"iluvatar.ai/{model}-vgpu",
+            memory_name=f"iluvatar.ai/{model}.vMem",
+            cores_name=f"iluvatar.ai/{model}.vCore",
             memory_factor=_MEMORY_UNIT_MIB,
         )
-        for word in ("MR-V100", "MR-V50", "BI-V150", "BI-V100")
+        for model in ("MR-V100", "MR-V50", "BI-V150", "BI-V100")
     )
     reader = AnnotationReader("hami.io/node-{word}-register", colon.decode)
     handshake = "hami.io/node-handshake-{word}"
@@ -62,5 +62,5 @@ class IluvatarGpu(StandardFamily):
 
     def extra_additions(self, pod: Pod, claimed: Sequence[Container]) -> AdmissionAdditions:
         # The vendor's runtime reads this spelling.
-        names = tuple((each.name, "SOL_CONTINER_NAME", each.name) for each in claimed if each.name)
+        names = tuple((c.name, "SOL_CONTINER_NAME", c.name) for c in claimed if c.name)
         return AdmissionAdditions(default_environment=names)

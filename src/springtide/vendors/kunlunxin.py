@@ -80,9 +80,11 @@ class WingFit(IndexedFit):
             if request.count == _BOARD == len(free.intersection(board)):
                 return sorted(board, key=index.__getitem__)
             if request.count in {1, _PAIR, _WING}:
-                by_index = {index[each] - start: each for each in board if each in free}
+                by_index = {
+                    index[position] - start: position for position in board if position in free
+                }
                 picked = _within_wing(board, free, request.count) or [
-                    by_index[each] for each in _across_wings(list(by_index), request.count)
+                    by_index[offset] for offset in _across_wings(list(by_index), request.count)
                 ]
                 if picked:
                     return picked
@@ -91,7 +93,9 @@ class WingFit(IndexedFit):
     def rejection(self, request: ChipRequest, trial: StandardTrial, order: list[int]) -> Rejection:
         """Return HAMi's reason, which names excluded IDs or else the topology."""
         check = IdCheck(self.pod, request)
-        excluded = sum(bool(check.scalar(trial, each)) for each in order) if check.applies() else 0
+        excluded = (
+            sum(bool(check.scalar(trial, position)) for position in order) if check.applies() else 0
+        )
         if not excluded:
             return checks.no_topology(self.pod.family, len(order))
         counts = {checks.OTHER_ID: excluded}
@@ -100,10 +104,15 @@ class WingFit(IndexedFit):
 
 
 def _within_wing(board: list[int], free: set[int], count: int) -> list[int]:
-    wings = [[each for each in wing if each in free] for wing in (board[:_WING], board[_WING:])]
-    large = [wing for wing in wings if len(wing) >= count]
+    wings = [
+        [position for position in wing if position in free]
+        for wing in (board[:_WING], board[_WING:])
+    ]
+    sufficient = [wing for wing in wings if len(wing) >= count]
     # A single device comes from a wing with an odd number free, which keeps pairs intact.
-    best = min(large, key=lambda wing: (count == 1 and len(wing) % 2 == 0, len(wing)), default=[])
+    best = min(
+        sufficient, key=lambda wing: (count == 1 and len(wing) % 2 == 0, len(wing)), default=[]
+    )
     return best[:count]
 
 
@@ -125,8 +134,12 @@ class KunlunFit(WingFit):
 
     def bonus(self, view: DeviceView, chosen: list[list[int]]) -> float:
         devices = view.inventory.devices
-        used = {each.index for each, use in zip(devices, view.uses, strict=True) if use.slots}
-        change = _fragments({devices[each].index for each in chain(*chosen)}) - _fragments(used)
+        used = {
+            device.index for device, usage in zip(devices, view.usages, strict=True) if usage.slots
+        }
+        change = _fragments({devices[position].index for position in chain(*chosen)}) - _fragments(
+            used
+        )
         return {-1: 3000, 0: 2000, 2: 0}.get(change, 1000)
 
 
@@ -157,9 +170,9 @@ class VirtualXpuFit(WingFit):
     def rejection(self, request: ChipRequest, trial: StandardTrial, order: list[int]) -> Rejection:
         if self.pod.is_mutex:
             memory = MemoryCheck(self.pod, request), EqualShareCheck(self.pod, request)
-            used = [each for each in order if trial.slots[each] and trial.devices[each].is_healthy]
+            used = [pos for pos in order if trial.slots[pos] and trial.devices[pos].is_healthy]
             if count := sum(
-                not any(check.scalar(trial, each) for check in memory) for each in used
+                not any(check.scalar(trial, position) for check in memory) for position in used
             ):
                 counts = {checks.MUTEX_TAKEN: count}
                 return checks.rejection_of(self.pod.family, counts, picked=0, total=len(order))
@@ -184,7 +197,7 @@ class KunlunXpu(_Kunlunxin):
 
     name = "kunlun"
     title = "Kunlunxin XPU"
-    chips = (ChipConfig(word=name, count_name="kunlunxin.com/xpu"),)
+    chips = (ChipConfig(common_word=name, count_name="kunlunxin.com/xpu"),)
     default_cores = 100
     has_stock_plugin = True
     reader = CapacityReader(name, slots=100, memory_mib=_DEVICE_MIB)
@@ -195,7 +208,7 @@ class KunlunXpu(_Kunlunxin):
 
     def read_devices(self, node: Node, chip: ChipConfig) -> Sequence[Device]:
         devices = super().read_devices(node, chip)
-        return [replace(each, numa=int(each.index >= len(devices) // 2)) for each in devices]
+        return [replace(device, numa=int(device.index >= len(devices) // 2)) for device in devices]
 
     def extra_annotations(
         self, chip: ChipConfig, allocation: Allocation, at_s: int | None
@@ -212,7 +225,9 @@ class KunlunVirtualXpu(_Kunlunxin):
     config_keys = ("resourceVCountName", "resourceVMemoryName")
     chips = (
         ChipConfig(
-            word=name, count_name="kunlunxin.com/vxpu", memory_name="kunlunxin.com/vxpu-memory"
+            common_word=name,
+            count_name="kunlunxin.com/vxpu",
+            memory_name="kunlunxin.com/vxpu-memory",
         ),
     )
     reader = AnnotationReader("hami.io/node-register-xpu", register.decode)

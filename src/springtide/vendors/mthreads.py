@@ -56,7 +56,7 @@ class MooreThreadsGpu(StandardFamily):
     section = "mthreads"
     chips = (
         ChipConfig(
-            word=name,
+            common_word=name,
             count_name="mthreads.com/vgpu",
             memory_name="mthreads.com/sgpu-memory",
             cores_name="mthreads.com/sgpu-core",
@@ -90,7 +90,7 @@ class MooreThreadsGpu(StandardFamily):
         )
 
     def extra_additions(self, pod: Pod, claimed: Sequence[Container]) -> AdmissionAdditions:
-        counts = (_count(each, self.chips[0]) for each in claimed)
+        counts = (_count(container, self.chips[0]) for container in claimed)
         keyed = [("mthreads.com/request-gpu-num", str(count)) for count in counts if count > 1]
         return AdmissionAdditions(annotations=tuple(keyed[-1:]))
 
@@ -103,14 +103,14 @@ class MooreThreadsGpu(StandardFamily):
         count = total.count
         return replace(total, memory_mib=total.memory_mib // count, cores=total.cores // count)
 
-    def spell(self, portion: DevicePortion) -> PodResources | Rejection:
+    def to_resources(self, portion: DevicePortion) -> PodResources | Rejection:
         if portion.count > 1 and (portion.memory_mib or portion.cores):
             return self.reject("a container with several Moore Threads GPUs gets them whole")
         sizes = (size * _MEMORY_UNIT_MIB for size in (0, *_MEMORY_SIZES))
         memory_mib = next(
             (size for size in sizes if size >= portion.memory_mib), portion.memory_mib
         )
-        return super().spell(replace(portion, memory_mib=memory_mib))
+        return super().to_resources(replace(portion, memory_mib=memory_mib))
 
     def extra_annotations(
         self, chip: ChipConfig, allocation: Allocation, at_s: int | None

@@ -99,7 +99,7 @@ class NeuronFit(StandardFit):
         count = request.count
         if count == 1:
             return super().search(request, trial, order)
-        free = {each for each in self.passing(request, trial, order, {}) if not trial.slots[each]}
+        free = {pos for pos in self.passing(request, trial, order, {}) if not trial.slots[pos]}
         # Inferentia devices form a ring, and Trainium devices a torus of aligned blocks.
         is_ring = "inf" in trial.devices[0].attribute("instanceType").lower()
         if is_ring or count in _ALIGNED_COUNTS:
@@ -112,13 +112,13 @@ class NeuronFit(StandardFit):
         assert isinstance(request, NeuronRequest)
         device, used = trial.devices[position], trial.cores[position]
         free = [core for core in range(_DEVICE_CORES_MAX) if not used >> core & 1]
-        taken = free[: request.core_count(device)]
+        granted = free[: request.core_count(device)]
         ids = [device.index]
         if request.is_by_core:
-            ids = [device.index * device.slots + core for core in taken[: request.cores]]
+            ids = [device.index * device.slots + core for core in granted[: request.cores]]
         return replace(
             super().grant(request, trial, position),
-            cores=sum(1 << core for core in taken),
+            cores=sum(1 << core for core in granted),
             profile=request.chip.cores_name if request.is_by_core else "",
             attributes=(("index", ",".join(map(str, ids))),),
         )
@@ -132,7 +132,9 @@ class AwsNeuron(StandardFamily):
     section = "awsneuron"
     chips = (
         ChipConfig(
-            word=name, count_name="aws.amazon.com/neuron", cores_name="aws.amazon.com/neuroncore"
+            common_word=name,
+            count_name="aws.amazon.com/neuron",
+            cores_name="aws.amazon.com/neuroncore",
         ),
     )
     has_stock_plugin = True
@@ -156,7 +158,9 @@ class AwsNeuron(StandardFamily):
                 f"{cores} cores per device; the limit is {_DEVICE_CORES_MAX}"
             )
         mask, attributes = (1 << cores) - 1, (("instanceType", node.labels.get(INSTANCE_TYPE, "")),)
-        return [replace(each, slots=cores, cores=mask, attributes=attributes) for each in devices]
+        return [
+            replace(device, slots=cores, cores=mask, attributes=attributes) for device in devices
+        ]
 
     def claims(self, container: Container, chip: ChipConfig) -> bool:
         return self.parse_request(container, chip) is not None

@@ -39,15 +39,15 @@ from springtide.wire.hami.json_fields import elements, parse
 
 def _decode(text: str) -> list[Device]:
     devices = register.decode(text)
-    infos = [each.nested("custominfo") for each in elements(parse(text) or [], "")]
-    cards = sorted({each.as_text("AIC") for each in infos} - {""})
-    found = []
+    infos = [fields.nested("custominfo") for fields in elements(parse(text) or [], "")]
+    cards = sorted({info.as_text("AIC") for info in infos} - {""})
+    result = []
     for device, info in zip(devices, infos, strict=True):
         card, strategy = info.as_text("AIC"), info.as_text("DeviceStrategy")
         network = cards.index(card) if card else None
         attributes = (("strategy", strategy),) if card and strategy != "die" else ()
-        found.append(replace(device, cores=PERCENT, network=network, attributes=attributes))
-    return found
+        result.append(replace(device, cores=PERCENT, network=network, attributes=attributes))
+    return result
 
 
 def _is_die(device: Device) -> bool:
@@ -56,7 +56,7 @@ def _is_die(device: Device) -> bool:
 
 def _has_dies(trial: StandardTrial) -> bool:
     """As in HAMi, the least preferred device decides for the whole node."""
-    return _is_die(trial.devices[trial.listed[0] if trial.listed else 0])
+    return _is_die(trial.devices[trial.last_order[0] if trial.last_order else 0])
 
 
 class IdleCardCheck(ScalarCheck):
@@ -67,7 +67,9 @@ class IdleCardCheck(ScalarCheck):
 
     def scalar(self, trial: StandardTrial, position: int) -> int:
         card = trial.devices[position].network
-        busy = (each.network for each, used in zip(trial.devices, trial.slots, strict=True) if used)
+        busy = (
+            device.network for device, used in zip(trial.devices, trial.slots, strict=True) if used
+        )
         return checks.MUTEX_TAKEN if card is not None and _has_dies(trial) and card in busy else 0
 
 
@@ -91,7 +93,7 @@ class VastaiFit(StandardFit):
 
     def bonus(self, view: DeviceView, chosen: list[list[int]]) -> float:
         devices = view.inventory.devices
-        has_cards = any(devices[each].attribute("strategy") for each in chain(*chosen))
+        has_cards = any(devices[position].attribute("strategy") for position in chain(*chosen))
         return 0.0 if has_cards else locality(devices, chosen)
 
 
@@ -101,7 +103,7 @@ class VastaiVa(StandardFamily):
     name = "Vastai"
     title = "Vastai VA"
     section = "vastai"
-    chips = (ChipConfig(word=name, count_name="vastaitech.com/va"),)
+    chips = (ChipConfig(common_word=name, count_name="vastaitech.com/va"),)
     has_stock_plugin = True
     reader = AnnotationReader("hami.io/node-va-register", _decode)
     handshake = "hami.io/node-handshake-va"

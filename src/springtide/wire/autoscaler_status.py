@@ -104,8 +104,8 @@ def describe_activity(status: AutoscalerStatus) -> Iterator[str]:
             until = (
                 f" until {datetime.fromtimestamp(stored.until, UTC):%H:%M} UTC" if stored else ""
             )
-            why = info.get("errorMessage") or info.get("errorCode", "")
-            yield f"{group.name} is in backoff{until}: {why.removesuffix('.')}."
+            reason = info.get("errorMessage") or info.get("errorCode", "")
+            yield f"{group.name} is in backoff{until}: {reason.removesuffix('.')}."
         if activity.status == "InProgress":
             detail = f" ({activity.waiting_for})" if activity.waiting_for else ""
             yield f"{group.name} is scaling up to size {group.health.cloud_provider_target}{detail}."

@@ -1,4 +1,4 @@
-"""Tells from the text of a file that does not parse whether a result could depend on it."""
+"""Decides from the text of a file that does not parse whether a result could depend on it."""
 
 import re
 from typing import Final
@@ -10,7 +10,7 @@ from springtide.wire.k8s.pool_kinds import POOL_KINDS, is_pool_kind
 from springtide.wire.k8s.unknown_workloads import misspelling
 
 _USED: Final = supported_kinds().union(
-    POOL_KINDS, ((each.group, each.kind) for each in RESOURCES), {(SCHEDULER_GROUP, SCHEDULER_KIND)}
+    POOL_KINDS, ((api.group, api.kind) for api in RESOURCES), {(SCHEDULER_GROUP, SCHEDULER_KIND)}
 )
 _USED_CUSTOM_GROUPS: Final = frozenset(group for group, _ in _USED if "." in group)
 _REFERENCE: Final = rb"(?:ownerReferences|involvedObject|regarding|related|subjects|[a-z]\w*Ref)"

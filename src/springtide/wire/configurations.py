@@ -31,7 +31,7 @@ class LoadedSchedulerConfig(msgspec.Struct, frozen=True, kw_only=True):
 def is_device_config(value: Mapping[str, object]) -> bool:
     """Return whether a document without a kind is HAMi's device configuration."""
     return "kind" not in value and any(
-        isinstance(value.get(mark), dict | list) for mark in _DEVICE_SECTIONS
+        isinstance(value.get(section), dict | list) for section in _DEVICE_SECTIONS
     )
 
 

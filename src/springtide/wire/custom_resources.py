@@ -30,35 +30,35 @@ class CustomResourceCollector:
         self.problems: list[InputProblem] = []
         self.sources: dict[str, str] = {}
 
-    def take(self, value: object, kind: str, origin: Origin) -> None:
+    def add(self, value: object, kind: str, origin: Origin) -> None:
         """Add one document, or raise InvalidDocumentError."""
         if kind == nodegroups.KIND:
-            self._take_groups(value, origin)
+            self._add_groups(value, origin)
         elif kind == profile_schema.KIND:
-            self._take_profile(value, origin)
+            self._add_profile(value, origin)
         else:
-            known = strict.suggest_name(kind, list(KINDS))
-            raise origin.fault(("kind",), f'"{kind}" is not a kind of {GROUP}; {known}')
+            hint = strict.suggest_name(kind, list(KINDS))
+            raise origin.error(("kind",), f'"{kind}" is not a kind of {GROUP}; {hint}')
 
     def usable_profiles(
         self, nodes: Iterable[Node]
     ) -> tuple[tuple[DeviceProfile, ...], tuple[InputProblem, ...]]:
         """Return the profiles without conflicts, and the problems found."""
         all_profiles = tuple(self.profiles.values())
-        templates = (each.template for each in self.groups.values() if each.template is not None)
+        templates = (group.template for group in self.groups.values() if group.template is not None)
         conflicts: dict[str, InputProblem] = {}
         for node in chain(nodes, templates) if len(all_profiles) > 1 else ():
             _record_conflicts(
                 matching_profiles(all_profiles, node.labels), node, self.sources, conflicts
             )
-        usable = tuple(each for each in all_profiles if each.name not in conflicts)
-        return usable, (*conflicts.values(), *self._dangling())
+        usable = tuple(profile for profile in all_profiles if profile.name not in conflicts)
+        return usable, (*conflicts.values(), *self._dangling_references())
 
-    def _take_groups(self, value: object, origin: Origin) -> None:
+    def _add_groups(self, value: object, origin: Origin) -> None:
         for index, group in enumerate(nodegroups.read_node_groups(value, origin=origin)):
             if group.name in self.groups:
                 reason = f'the name "{group.name}" is duplicated; group names must be unique.'
-                raise origin.fault(("groups", index, "name"), reason)
+                raise origin.error(("groups", index, "name"), reason)
             self.groups[group.name] = group
             self.sources[f"NodeGroup/{group.name}"] = origin.label
             if group.size is not None and group.size > group.max_size:
@@ -69,14 +69,14 @@ class CustomResourceCollector:
                     "cannot scale up. Check both numbers.",
                 )
 
-    def _take_profile(self, value: object, origin: Origin) -> None:
+    def _add_profile(self, value: object, origin: Origin) -> None:
         # Imported late to keep start-up fast.
         from springtide.wire.config import profiles  # noqa: PLC0415
 
         try:
             profile = profiles.read_device_profile(value, origin=origin)
             if profile.name in self.profiles:
-                raise origin.fault(
+                raise origin.error(
                     ("metadata", "name"), f'"{profile.name}" is duplicated; remove one of them.'
                 )
         except InvalidDocumentError as error:
@@ -89,7 +89,7 @@ class CustomResourceCollector:
         self.profiles[profile.name] = profile
         self.sources[f"DeviceProfile/{profile.name}"] = origin.label
 
-    def _dangling(self) -> list[InputProblem]:
+    def _dangling_references(self) -> list[InputProblem]:
         return [
             InputProblem(
                 source=self.sources[f"NodeGroup/{group.name}"],
@@ -112,11 +112,11 @@ def _record_conflicts(
     matching: Sequence[DeviceProfile],
     node: Node,
     sources: dict[str, str],
-    found: dict[str, InputProblem],
+    conflicts: dict[str, InputProblem],
 ) -> None:
     for profile, other in conflicting_profiles(matching):
         name = f"DeviceProfile/{profile}"
-        found.setdefault(
+        conflicts.setdefault(
             profile,
             InputProblem(
                 source=sources[name],
@@ -133,7 +133,7 @@ def _display_name(value: Any, origin: Origin) -> str:
     name = value["metadata"].get("name")
     if isinstance(name, str) and name:
         return f"DeviceProfile/{name}"
-    return f"DeviceProfile at {origin.place}" if origin.place else "DeviceProfile"
+    return f"DeviceProfile at {origin.field_path}" if origin.field_path else "DeviceProfile"
 
 
 def _is_stored(value: object) -> bool:

@@ -76,7 +76,7 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     custom_objects: tuple[CustomObject, ...] = ()
     storage: StorageObjects = StorageObjects()
     device_objects: DraObjects = DraObjects()
-    selecting: PodSelectors = PodSelectors()
+    pod_selectors: PodSelectors = PodSelectors()
     namespaces: Mapping[str, Mapping[str, str]] = {}
     budgets: tuple[DisruptionBudget, ...] = ()
     quotas: tuple[NamespaceQuota, ...] = ()
@@ -166,11 +166,11 @@ class _InputDecoder:
     """Accumulates documents into a `DecodedInput`."""
 
     def __init__(self, *, keeps_raws: bool, with_preferences: bool) -> None:
-        self.reader = DocumentReader(self._document)
+        self.reader = DocumentReader(self._add_document)
         self._keeps_raws = keeps_raws
         self._objects = ObjectCollector(keeps_raws=keeps_raws, with_preferences=with_preferences)
         self._config_maps: list[ConfigMap] = []
-        self._ours = CustomResourceCollector()
+        self._custom = CustomResourceCollector()
         self._pool_objects: list[pool_kinds.PoolObject] = []
         self._device_config: Mapping[str, object] | None = None
         self._scheduler: configurations.LoadedSchedulerConfig | None = None
@@ -178,7 +178,7 @@ class _InputDecoder:
         self._listed_kinds: set[str] = set()
 
     def finish(self) -> DecodedInput:
-        objects, custom = self._objects, self._ours
+        objects, custom = self._objects, self._custom
         objects.finish()
         nodes = tuple(objects.nodes.values())
         profiles, problems = custom.usable_profiles(nodes)
@@ -192,7 +192,7 @@ class _InputDecoder:
             custom_objects=tuple(objects.custom_objects),
             storage=objects.storage,
             device_objects=objects.device_objects,
-            selecting=objects.selecting,
+            pod_selectors=objects.pod_selectors,
             namespaces=objects.namespaces,
             budgets=tuple(objects.budgets.values()),
             quotas=tuple(objects.quotas.values()),
@@ -210,12 +210,12 @@ class _InputDecoder:
             sources={**objects.sources, **custom.sources},
             problems=(*self.reader.problems, *objects.problems, *custom.problems, *problems),
             notes=(*self.reader.notes, *objects.notes, *_notes(objects.ignored)),
-            counts=dict(sorted((objects.read + objects.ignored).items())),
+            counts=dict(sorted((objects.read_counts + objects.ignored).items())),
             ignored=dict(sorted(objects.ignored.items())),
             listed_kinds=frozenset(self._listed_kinds - {""}),
         )
 
-    def _document(self, data: bytes, origin: Origin) -> None:
+    def _add_document(self, data: bytes, origin: Origin) -> None:
         """Decode a list in one pass if possible, else dispatch by kind."""
         if _ARRAY.match(data):
             for index, item in enumerate(_ITEMS.decode(data)):
@@ -238,24 +238,24 @@ class _InputDecoder:
             self._route(data, origin)
 
     def _route(
-        self, data: bytes | msgspec.Raw, origin: Origin, *, assumed: _Header = _EMPTY_HEADER
+        self, data: bytes | msgspec.Raw, origin: Origin, *, inherited: _Header = _EMPTY_HEADER
     ) -> None:
         header = self._header(data, origin)
-        kind, version = header.kind or assumed.kind, header.api_version or assumed.api_version
+        kind, version = header.kind or inherited.kind, header.api_version or inherited.api_version
         group = group_of(version)
         if kind.endswith("List") and bytes(header.items):
-            self._take_items(header, origin)
+            self._add_items(header, origin)
         elif is_supported_kind(group, kind):
             self._objects.add_raw(
-                data, group=group, kind=kind, source=origin.label, at=origin.place
+                data, group=group, kind=kind, source=origin.label, at=origin.field_path
             )
         elif group == GROUP or (kind in KINDS and not version):
-            self._objects.read[kind] += 1
-            self._ours.take(
+            self._objects.read_counts[kind] += 1
+            self._custom.add(
                 _with_type_meta(without_nulls(decode_untyped(data)), kind, version), kind, origin
             )
         else:
-            self._take_configuration(data, group, kind, origin)
+            self._add_other_kind(data, group, kind, origin)
 
     def _header(self, data: bytes | msgspec.Raw, origin: Origin) -> _Header:
         try:
@@ -264,55 +264,55 @@ class _InputDecoder:
             if _may_be_unrelated(origin):
                 return _EMPTY_HEADER
             reason = "expected an object with a kind, or a List of such objects."
-            raise origin.fault((), reason) from error
+            raise origin.error((), reason) from error
 
-    def _take_items(self, header: _Header, origin: Origin) -> None:
+    def _add_items(self, header: _Header, origin: Origin) -> None:
         # The items of a NodeList carry no kind of their own.
         kind = header.kind.removesuffix("List")
         self._listed_kinds.add(kind)
-        assumed = _Header(api_version=header.api_version if kind else "", kind=kind)
+        inherited = _Header(api_version=header.api_version if kind else "", kind=kind)
         items = _ITEMS.decode(header.items) if is_present(header.items) else ()
         for index, item in enumerate(items):
-            self._route(item, origin.item(index), assumed=assumed)
+            self._route(item, origin.item(index), inherited=inherited)
 
-    def _take_configuration(
+    def _add_other_kind(
         self, data: bytes | msgspec.Raw, group: str, kind: str, origin: Origin
     ) -> None:
         match group, kind:
             case configurations.SCHEDULER_GROUP, configurations.SCHEDULER_KIND:
-                self._objects.read[kind] += 1
+                self._objects.read_counts[kind] += 1
                 self._add_scheduler(bytes(data), origin)
             case _ if pool_kinds.is_pool_kind(group, kind):
-                self._objects.read[kind] += 1
+                self._objects.read_counts[kind] += 1
                 self._pool_objects.append((kind, decode_untyped(data), origin))
-            case "", "ConfigMap" if self._take_config_map(decode_untyped(data), origin):
-                self._objects.read[kind] += 1
+            case "", "ConfigMap" if self._add_config_map(decode_untyped(data), origin):
+                self._objects.read_counts[kind] += 1
             case _, "":
-                self._take_kindless(decode_untyped(data), origin)
+                self._add_kindless(decode_untyped(data), origin)
             case _:
                 self._objects.add_unknown(
-                    data, group=group, kind=kind, source=origin.label, at=origin.place
+                    data, group=group, kind=kind, source=origin.label, at=origin.field_path
                 )
 
-    def _take_kindless(self, value: object, origin: Origin) -> None:
+    def _add_kindless(self, value: object, origin: Origin) -> None:
         if isinstance(value, dict) and configurations.is_device_config(value):
             self._add_device_config(value, origin)
         elif _may_be_unrelated(origin) and not may_hold_workload(msgspec.json.encode(value)):
             self.reader.skip(origin.source)
         elif origin.path or origin.is_discovered:
             message = f"{_NO_KIND} The object is skipped."
-            self.reader.block(origin.label, origin.place or "document", message, field="kind")
+            self.reader.block(origin.label, origin.field_path or "document", message, field="kind")
         else:
-            raise origin.fault((), _NO_KIND)
+            raise origin.error((), _NO_KIND)
 
-    def _take_config_map(self, value: Any, origin: Origin) -> bool:
+    def _add_config_map(self, value: Any, origin: Origin) -> bool:
         """Decode the configurations in a ConfigMap, and return whether it had any."""
         if pool_kinds.is_autoscaler_status(value):
             self._pool_objects.append(("ConfigMap", value, origin))
             return True
-        name = raw_object_name("ConfigMap", value, origin.place)
-        has_found = self._take_priorities(value, name, origin)
-        has_found |= self._take_gang_config_map(value, name, origin)
+        name = raw_object_name("ConfigMap", value, origin.field_path)
+        has_config = self._add_priorities(value, name, origin)
+        has_config |= self._add_gang_config_map(value, name, origin)
         for key, text in configurations.embedded_configs(value):
             inner = f"{origin.label} ({name}, {key})"
             try:
@@ -323,10 +323,10 @@ class _InputDecoder:
                 )
                 continue
             for document in embedded:
-                has_found |= self._take_embedded(document, inner)
-        return has_found
+                has_config |= self._add_embedded(document, inner)
+        return has_config
 
-    def _take_gang_config_map(self, value: Any, name: str, origin: Origin) -> bool:
+    def _add_gang_config_map(self, value: Any, name: str, origin: Origin) -> bool:
         if not is_gang_config_map(value):
             return False
         try:
@@ -336,7 +336,7 @@ class _InputDecoder:
             self._objects.problem(origin.label, name, error)
         return True
 
-    def _take_priorities(self, value: Any, name: str, origin: Origin) -> bool:
+    def _add_priorities(self, value: Any, name: str, origin: Origin) -> bool:
         text = priorities.text_of(value)
         if text is None:
             return False
@@ -355,7 +355,7 @@ class _InputDecoder:
             )
         return True
 
-    def _take_embedded(self, document: yaml.YamlDocument, source: str) -> bool:
+    def _add_embedded(self, document: yaml.YamlDocument, source: str) -> bool:
         origin, value = Origin(source=source, document=document), document.value
         if not isinstance(value, dict):
             return False
@@ -371,10 +371,10 @@ class _InputDecoder:
         # Imported late to keep start-up fast.
         from springtide.wire import kubescheduler  # noqa: PLC0415
 
-        given = kubescheduler.read(data, origin=origin)
+        loaded = kubescheduler.read(data, origin=origin)
         if self._scheduler is None:
-            self._scheduler = given
-        elif self._scheduler.configuration != given.configuration:
+            self._scheduler = loaded
+        elif self._scheduler.configuration != loaded.configuration:
             reason = (
                 "a second scheduler configuration differs; the first one is used, from "
                 f"{self._scheduler.origin.label}. Pass only one."
@@ -406,5 +406,5 @@ def _notes(ignored: Mapping[str, int]) -> tuple[str, ...]:
     count = ignored.get("CronJob", 0)
     if not count:
         return ()
-    what = "1 CronJob is" if count == 1 else f"{count} CronJobs are"
-    return (f"{what} ignored; to plan for a run, pass its Job.",)
+    subject = "1 CronJob is" if count == 1 else f"{count} CronJobs are"
+    return (f"{subject} ignored; to plan for a run, pass its Job.",)

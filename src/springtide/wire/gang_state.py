@@ -64,9 +64,9 @@ def config_map_name(scheduler_name: str, key: str) -> str:
 def encode_cache(nodes: Mapping[str, dict[int, str]], seen_s: Mapping[str, float]) -> str:
     """Return the most recently seen owners that fit into a ConfigMap."""
     # Times are rounded up to ten minutes, so that a quiet cluster rarely causes a write.
-    entries = [CacheEntry(each, -(-seen_s[each] // 600) * 600, nodes[each]) for each in nodes]
+    entries = [CacheEntry(owner, -(-seen_s[owner] // 600) * 600, nodes[owner]) for owner in nodes]
     parts, size = [], 0
-    for entry in sorted(entries, key=lambda each: (-each.seen, each.owner)):
+    for entry in sorted(entries, key=lambda item: (-item.seen, item.owner)):
         part = msgspec.json.encode(entry)
         if entry.nodes and size + len(part) < CACHE_BYTES_MAX:
             parts.append(part)

@@ -7,15 +7,15 @@ import msgspec
 
 from springtide.wire.errors import MalformedDocumentError
 
-_AT: Final = re.compile(r"JSON is malformed: (?P<what>.*) \(byte (?P<byte>\d+)\)")
+_MALFORMED: Final = re.compile(r"JSON is malformed: (?P<what>.*) \(byte (?P<byte>\d+)\)")
 _TRUNCATED: Final = "Input data was truncated"
 _TRAILING: Final = "trailing characters"
 _REMEDY: Final = "Export it again, for example with kubectl get nodes,pods -A -o json."
 
 
-def end_of_first(fault: Exception) -> int | None:
+def end_of_first(error: Exception) -> int | None:
     """Return the offset of trailing data, or None for any other error."""
-    matched = _AT.fullmatch(str(fault))
+    matched = _MALFORMED.fullmatch(str(error))
     if matched is None or matched["what"] != _TRAILING:
         return None
     # Only this error's offset includes the offending character.
@@ -23,21 +23,21 @@ def end_of_first(fault: Exception) -> int | None:
 
 
 def malformed_json(
-    fault: Exception, data: bytes, *, source: str, first_line: int = 1
+    error: Exception, data: bytes, *, source: str, first_line: int = 1
 ) -> MalformedDocumentError:
     """Convert a decoder error, adding its line in the source."""
-    matched = _AT.fullmatch(str(fault))
-    if str(fault) == _TRUNCATED:
+    matched = _MALFORMED.fullmatch(str(error))
+    if str(error) == _TRUNCATED:
         offset = len(data)
         reason = f"the JSON is truncated at byte {offset}, where {_expected(data)} was expected."
     elif matched is not None:
-        offset = end_of_first(fault) or int(matched["byte"])
+        offset = end_of_first(error) or int(matched["byte"])
         reason = f"invalid JSON at byte {offset}: {matched['what']}."
-    elif isinstance(fault, RecursionError):
+    elif isinstance(error, RecursionError):
         offset, reason = 0, "the JSON is nested too deeply to be a Kubernetes object."
     else:
         offset = _first_undecodable(data)
-        reason = f"invalid JSON at byte {offset}: {fault}."
+        reason = f"invalid JSON at byte {offset}: {error}."
     line = first_line + data.count(b"\n", 0, offset)
     return MalformedDocumentError(source, line=line, reason=reason, remedy=_REMEDY)
 
@@ -56,7 +56,7 @@ def _expected(data: bytes) -> str:
     try:
         msgspec.json.decode(data + b" x", type=msgspec.Raw)
     except msgspec.DecodeError as error:
-        matched = _AT.fullmatch(str(error))
+        matched = _MALFORMED.fullmatch(str(error))
         if matched is not None:
             return _EXPECTATIONS.get(matched["what"], "the rest of a value")
     return "a closing quote"

@@ -19,9 +19,9 @@ Schemas = Mapping[Any, Schema]
 
 
 class Content(msgspec.Struct, frozen=True, kw_only=True):
-    """A request or response body of the type `holds`."""
+    """A request or response body."""
 
-    holds: Any = str
+    body_type: Any = str
     media_type: str = JSON
     description: str = ""
 
@@ -34,7 +34,7 @@ class Parameter(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     description: str
-    place: Literal["path", "query", "header"] = "query"
+    location: Literal["path", "query", "header"] = "query"
     is_flag: bool = False
     pattern: str = ""
     choices: tuple[str, ...] = ()
@@ -51,7 +51,7 @@ class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
     summary: str
     description: str = ""
     body: Content | None = None
-    replies: Mapping[int, Content | None]
+    responses: Mapping[int, Content | None]
     parameters: tuple[Parameter, ...] = ()
     is_public: bool = False
 
@@ -64,21 +64,21 @@ class ApiInfo(msgspec.Struct, frozen=True, kw_only=True):
     description: str
 
 
-def build_openapi(about: ApiInfo, endpoints: Sequence[Endpoint]) -> dict[str, Any]:
+def build_openapi(info: ApiInfo, endpoints: Sequence[Endpoint]) -> dict[str, Any]:
     schemas, components = _schemas(endpoints)
     paths: dict[str, Schema] = {}
-    for each in endpoints:
-        paths.setdefault(each.path, {})[each.method.lower()] = _operation(each, schemas)
+    for endpoint in endpoints:
+        paths.setdefault(endpoint.path, {})[endpoint.method.lower()] = _operation(endpoint, schemas)
     return {
         "openapi": OPENAPI,
-        "info": msgspec.to_builtins(about),
+        "info": msgspec.to_builtins(info),
         "paths": paths,
         "components": {"schemas": {name: components[name] for name in sorted(components)}},
     }
 
 
 def _schemas(endpoints: Iterable[Endpoint]) -> tuple[Schemas, dict[str, Schema]]:
-    types = list(dict.fromkeys(each.holds for each in _contents(endpoints)))
+    types = list(dict.fromkeys(content.body_type for content in _contents(endpoints)))
     result, components = msgspec.json.schema_components(
         types, ref_template="#/components/schemas/{name}"
     )
@@ -86,32 +86,32 @@ def _schemas(endpoints: Iterable[Endpoint]) -> tuple[Schemas, dict[str, Schema]]
 
 
 def _contents(endpoints: Iterable[Endpoint]) -> Iterator[Content]:
-    for each in endpoints:
-        yield from (content for content in each.replies.values() if content is not None)
-        if each.body is not None:
-            yield each.body
+    for endpoint in endpoints:
+        yield from (content for content in endpoint.responses.values() if content is not None)
+        if endpoint.body is not None:
+            yield endpoint.body
 
 
-def _operation(each: Endpoint, schemas: Schemas) -> Schema:
-    result: Schema = {"summary": each.summary}
-    if each.description:
-        result["description"] = each.description
-    if each.parameters:
-        result["parameters"] = [_parameter(parameter) for parameter in each.parameters]
-    if each.body is not None:
-        result["requestBody"] = {"required": True, **_content(each.body, schemas)}
+def _operation(endpoint: Endpoint, schemas: Schemas) -> Schema:
+    result: Schema = {"summary": endpoint.summary}
+    if endpoint.description:
+        result["description"] = endpoint.description
+    if endpoint.parameters:
+        result["parameters"] = [_parameter(parameter) for parameter in endpoint.parameters]
+    if endpoint.body is not None:
+        result["requestBody"] = {"required": True, **_content(endpoint.body, schemas)}
     result["responses"] = {
         str(status): {
             "description": HTTPStatus(status).phrase,
             **({} if content is None else _content(content, schemas)),
         }
-        for status, content in sorted(each.replies.items())
+        for status, content in sorted(endpoint.responses.items())
     }
     return result
 
 
 def _content(content: Content, schemas: Schemas) -> Schema:
-    result: Schema = {"content": {content.media_type: {"schema": schemas[content.holds]}}}
+    result: Schema = {"content": {content.media_type: {"schema": schemas[content.body_type]}}}
     if content.description:
         result["description"] = content.description
     return result
@@ -120,8 +120,8 @@ def _content(content: Content, schemas: Schemas) -> Schema:
 def _parameter(parameter: Parameter) -> Schema:
     result: Schema = {
         "name": parameter.name,
-        "in": parameter.place,
-        "required": parameter.place == "path",
+        "in": parameter.location,
+        "required": parameter.location == "path",
         "description": parameter.description,
         "schema": {"type": "string"},
     }

@@ -2,11 +2,13 @@
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.validation import FieldPath, format_path
 from springtide.wire.yaml import LineMap, YamlDocument
 
 
+@deprecated_aliases(place="field_path", fault="error")
 class Origin(msgspec.Struct, frozen=True, kw_only=True):
     """The location of an object: its source, and its `path` from the document root.
 
@@ -26,7 +28,7 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.source}:{self.document.line}"
 
     @property
-    def place(self) -> str:
+    def field_path(self) -> str:
         """Return the formatted path, empty for the document root."""
         return format_path(self.path)
 
@@ -34,7 +36,7 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
         """Return the origin of one item of a list."""
         return msgspec.structs.replace(self, path=(*self.path, "items", index))
 
-    def fault(self, path: FieldPath, reason: str) -> InvalidDocumentError:
+    def error(self, path: FieldPath, reason: str) -> InvalidDocumentError:
         """Return an error for the field at this path within the object."""
         line = self.document.line_of(self.path + path) if self.document is not None else 0
         return InvalidDocumentError(self.source, line=line, field=format_path(path), reason=reason)

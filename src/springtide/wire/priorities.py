@@ -29,13 +29,13 @@ def text_of(config_map: Mapping[str, object]) -> str | None:
 def read(text: str) -> PriorityRules:
     """Parse the priority rules, or raise MalformedObjectError."""
     try:
-        found = yaml.load_documents(text.encode(), "", repeated=[])
+        documents = yaml.load_documents(text.encode(), "", repeated=[])
     except MalformedDocumentError as error:
         raise MalformedObjectError(FIELD, f"line {error.line}: {error.reason}") from error
-    value = found[0].value if found else {}
+    value = documents[0].value if documents else {}
     if not isinstance(value, dict):
         raise MalformedObjectError(FIELD, f"the value is not a map; {_SHAPE}")
-    return PriorityRules(tuple(_rule(key, each) for key, each in value.items()))
+    return PriorityRules(tuple(_rule(key, entry) for key, entry in value.items()))
 
 
 def _rule(key: str, value: object) -> tuple[int, tuple[str, ...]]:
@@ -45,7 +45,7 @@ def _rule(key: str, value: object) -> tuple[int, tuple[str, ...]]:
         reason = f"{key!r} is not an integer priority; {_SHAPE}"
         raise MalformedObjectError(FIELD, reason) from None
     patterns = [] if value is None else value
-    if not isinstance(patterns, list) or not all(isinstance(each, str) for each in patterns):
+    if not isinstance(patterns, list) or not all(isinstance(item, str) for item in patterns):
         raise MalformedObjectError(FIELD, f"priority {priority} has no list of patterns; {_SHAPE}")
     for pattern in patterns:
         try:

@@ -59,7 +59,7 @@ def load(data: bytes, origin: Origin) -> object:
         if not level:
             return value
     reason = f"maps and lists are nested more than {DEPTH_MAX} deep. Flatten the document."
-    raise origin.fault((), reason)
+    raise origin.error((), reason)
 
 
 class DocumentReader:
@@ -91,8 +91,10 @@ class DocumentReader:
     def read_completely(self, sources: Iterable[InputSource]) -> None:
         """Like `read`, but raise the first problem, for callers whose result cannot carry it."""
         self.read(sources)
-        for each in self.problems:
-            raise InvalidDocumentError(each.source, line=0, field=each.object, reason=each.message)
+        for problem in self.problems:
+            raise InvalidDocumentError(
+                problem.source, line=0, field=problem.object, reason=problem.message
+            )
 
     def skip(self, name: str) -> None:
         """Record a file whose content is unrelated to Kubernetes."""
@@ -152,22 +154,22 @@ class DocumentReader:
                 raise
             except msgspec.DecodeError:
                 pass
-        for document, place in self._split(self._strip_messages(data, origin.source), origin):
-            self._consume(document, place)
+        for document, location in self._split(self._strip_messages(data, origin.source), origin):
+            self._consume(document, location)
         return None
 
     def _split(self, data: bytes, origin: Origin) -> Iterator[tuple[bytes, Origin]]:
         start = 0
         while is_json(data, start):
             try:
-                end, following = _json_extent(data, start, origin.source)
+                end, next_start = _json_extent(data, start, origin.source)
             except MalformedDocumentError:
                 # A flow mapping starts like JSON.
                 if origin.source.endswith(_YAML_NAMES):
                     break
                 raise
             yield data[start:end], origin
-            start = following
+            start = next_start
         if start < len(data):
             rest = b"\n" * data.count(b"\n", 0, start) + data[start:]
             for document, lines in self._from_yaml(rest, origin.source):
@@ -186,19 +188,19 @@ class DocumentReader:
     def _strip_messages(self, data: bytes, source: str) -> bytes:
         """Replace logs and kubectl's messages with empty lines, so that line numbers stay right."""
 
-        def strip_logs(found: re.Match[bytes]) -> bytes:
-            if found["truncated"] is not None:
+        def strip_logs(match: re.Match[bytes]) -> bytes:
+            if match["truncated"] is not None:
                 self.block(source, "truncated", "it ends inside a container log. Dump it again.")
             note = (
                 f"{source} comes from `kubectl cluster-info dump`, which lists all pods only with "
                 "--all-namespaces."
             )
             self._notes[note] = None
-            return b"\n" * found[0].count(b"\n")
+            return b"\n" * match[0].count(b"\n")
 
-        def strip_message(found: re.Match[bytes]) -> bytes:
-            if found["error"]:
-                text = found[0].strip().decode(errors="replace")
+        def strip_message(match: re.Match[bytes]) -> bytes:
+            if match["error"]:
+                text = match[0].strip().decode(errors="replace")
                 message = f'kubectl reported "{text}". Fix that and dump the cluster again.'
                 self.block(source, "incomplete", message)
             return b"\n"
@@ -223,8 +225,8 @@ def _json_extent(data: bytes, start: int, source: str) -> tuple[int, int]:
         _RAW.decode(memoryview(data)[start:])
     except msgspec.DecodeError as error:
         size = end_of_first(error)
-        if size is not None and (following := next_document(data, start + size)) is not None:
-            return start + size, following
+        if size is not None and (next_start := next_document(data, start + size)) is not None:
+            return start + size, next_start
         line = data.count(b"\n", 0, start) + 1
         raise malformed_json(error, data[start:], source=source, first_line=line) from error
     return len(data), len(data)

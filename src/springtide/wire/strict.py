@@ -22,12 +22,12 @@ _UNKNOWN: Final = re.compile(r"Object contains unknown field `(?P<name>.*)`")
 _CHOICE: Final = re.compile(r"Invalid enum value '(?P<value>.*)'")
 
 
-def read(value: object, of: type[T], *, origin: Origin) -> T:
+def read(value: object, schema: type[T], *, origin: Origin) -> T:
     """Convert plain data to a record, or raise InvalidDocumentError."""
     try:
-        return msgspec.convert(value, type=of)
+        return msgspec.convert(value, type=schema)
     except msgspec.ValidationError as error:
-        raise _invalid(error, value, of, origin) from error
+        raise _invalid(error, value, schema, origin) from error
 
 
 def suggest_name(name: str, known: list[str]) -> str:
@@ -39,60 +39,60 @@ def suggest_name(name: str, known: list[str]) -> str:
 
 
 def _invalid(
-    error: msgspec.ValidationError, value: object, of: type[object], origin: Origin
+    error: msgspec.ValidationError, value: object, schema: type[object], origin: Origin
 ) -> InvalidDocumentError:
-    what, text = split_error(error)
-    path = resolve_path(text, what, value)
-    unknown, choice = _UNKNOWN.fullmatch(what), _CHOICE.fullmatch(what)
+    message, text = split_error(error)
+    path = resolve_path(text, message, value)
+    unknown, choice = _UNKNOWN.fullmatch(message), _CHOICE.fullmatch(message)
     if unknown is not None:
-        known = _fields(_type_at(inspect.type_info(of), path[:-1]))
-        return origin.fault(path, f"unknown field; {suggest_name(unknown['name'], known)}")
+        known = _fields(_type_at(inspect.type_info(schema), path[:-1]))
+        return origin.error(path, f"unknown field; {suggest_name(unknown['name'], known)}")
     if choice is not None:
-        known = _choices(_type_at(inspect.type_info(of), path))
+        known = _choices(_type_at(inspect.type_info(schema), path))
         name = choice["value"]
-        return origin.fault(path, f'"{name}" is not a supported value; {suggest_name(name, known)}')
-    return origin.fault(path, explain_error(what))
+        return origin.error(path, f'"{name}" is not a supported value; {suggest_name(name, known)}')
+    return origin.error(path, explain_error(message))
 
 
-def _type_at(of: inspect.Type, path: FieldPath) -> inspect.Type:
+def _type_at(schema: inspect.Type, path: FieldPath) -> inspect.Type:
     """Return the type at a path that the decoder reported."""
     for step in path:
-        of = _child(of, step)
-    return of
+        schema = _child(schema, step)
+    return schema
 
 
-def _child(of: inspect.Type, step: str | int) -> inspect.Type:
-    match of:
+def _child(schema: inspect.Type, step: str | int) -> inspect.Type:
+    match schema:
         case inspect.Metadata():
-            return _child(of.type, step)
+            return _child(schema.type, step)
         case inspect.UnionType():
-            return _child(next(each for each in of.types if isinstance(each, _CONTAINERS)), step)
+            return _child(next(arm for arm in schema.types if isinstance(arm, _CONTAINERS)), step)
         case inspect.StructType():
-            return next(each.type for each in of.fields if each.encode_name == step)
+            return next(field.type for field in schema.fields if field.encode_name == step)
         case inspect.VarTupleType():
-            return of.item_type
+            return schema.item_type
         case inspect.DictType():
-            return of.value_type
+            return schema.value_type
         case _:
-            raise AssertionError(f"{of} has no fields")
+            raise AssertionError(f"{schema} has no fields")
 
 
-def _fields(of: inspect.Type) -> list[str]:
-    structs = (each for each in _alternatives(of) if isinstance(each, inspect.StructType))
-    return [field.encode_name for each in structs for field in each.fields]
+def _fields(schema: inspect.Type) -> list[str]:
+    structs = (option for option in _alternatives(schema) if isinstance(option, inspect.StructType))
+    return [field.encode_name for option in structs for field in option.fields]
 
 
-def _choices(of: inspect.Type) -> list[str]:
+def _choices(schema: inspect.Type) -> list[str]:
     choices: list[str] = []
-    for each in _alternatives(of):
-        if isinstance(each, inspect.EnumType):
-            choices += (str(member.value) for member in each.cls)
-        elif isinstance(each, inspect.LiteralType):
-            choices += (str(value) for value in each.values)
+    for option in _alternatives(schema):
+        if isinstance(option, inspect.EnumType):
+            choices += (str(member.value) for member in option.cls)
+        elif isinstance(option, inspect.LiteralType):
+            choices += (str(value) for value in option.values)
     return choices
 
 
-def _alternatives(of: inspect.Type) -> tuple[inspect.Type, ...]:
-    if isinstance(of, inspect.Metadata):
-        return _alternatives(of.type)
-    return of.types if isinstance(of, inspect.UnionType) else (of,)
+def _alternatives(schema: inspect.Type) -> tuple[inspect.Type, ...]:
+    if isinstance(schema, inspect.Metadata):
+        return _alternatives(schema.type)
+    return schema.types if isinstance(schema, inspect.UnionType) else (schema,)

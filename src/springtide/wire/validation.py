@@ -34,29 +34,31 @@ class MapKey(str):
     __slots__ = ()
 
 
-def to_object_error(fault: msgspec.ValidationError, value: object) -> MalformedObjectError:
+def to_object_error(error: msgspec.ValidationError, value: object) -> MalformedObjectError:
     """Convert an error raised while decoding the plain `value`."""
-    what, path = split_error(fault)
-    return MalformedObjectError(format_path(resolve_path(path, what, value)), explain_error(what))
+    message, path = split_error(error)
+    return MalformedObjectError(
+        format_path(resolve_path(path, message, value)), explain_error(message)
+    )
 
 
-def split_error(fault: msgspec.ValidationError) -> tuple[str, str]:
+def split_error(error: msgspec.ValidationError) -> tuple[str, str]:
     """Split an error into its message and its msgspec path."""
-    matched = _ERROR.fullmatch(str(fault))
+    matched = _ERROR.fullmatch(str(error))
     assert matched is not None
     return matched["what"], matched["path"] or ""
 
 
-def resolve_path(path: str, what: str, value: object) -> FieldPath:
+def resolve_path(path: str, message: str, value: object) -> FieldPath:
     """Parse a msgspec path, replacing `[...]` with the actual keys."""
     steps: list[str | int] = []
     matches = list(_STEP.finditer(path))
     for matched in matches:
         is_last = matched is matches[-1]
-        step = _step(matched, value, found=_found(what) if is_last else "")
+        step = _step(matched, value, actual=_actual_type(message) if is_last else "")
         steps.append(step)
         value = _child(value, step)
-    named = _FIELD.fullmatch(what)
+    named = _FIELD.fullmatch(message)
     if named is not None:
         steps.append(named["name"])
     return tuple(steps)
@@ -75,54 +77,54 @@ def format_path(path: FieldPath) -> str:
     return text
 
 
-def explain_error(what: str) -> str:
+def explain_error(message: str) -> str:
     """Rewrite a msgspec message and add a remedy."""
-    types = _TYPES.fullmatch(what)
+    types = _TYPES.fullmatch(message)
     if types is not None and types["found"]:
         return _wrong_type(types["expected"].split(" | "), types["found"])
     if types is not None:
         return f"expected {_format_types(types['expected'].split(' | '))}; correct it."
-    named = _FIELD.fullmatch(what)
+    named = _FIELD.fullmatch(message)
     if named is None:
-        return f"{what[:1].lower()}{what[1:].replace('`', '')}; correct it."
+        return f"{message[:1].lower()}{message[1:].replace('`', '')}; correct it."
     if named["kind"].startswith("missing"):
         return "required field is missing; add it."
     return "unknown field; remove it."
 
 
-def _wrong_type(expected: list[str], found: str) -> str:
-    remedy = "put it in quotes" if "str" in expected and found in _QUOTABLE else "correct it"
-    return f"expected {_format_types(expected)}, got {_format_types([found])}; {remedy}."
+def _wrong_type(expected: list[str], actual: str) -> str:
+    remedy = "put it in quotes" if "str" in expected and actual in _QUOTABLE else "correct it"
+    return f"expected {_format_types(expected)}, got {_format_types([actual])}; {remedy}."
 
 
 def _format_types(types: list[str]) -> str:
     if "float" in types:
-        types = [each for each in types if each != "int"]
+        types = [name for name in types if name != "int"]
     return " or ".join(
-        _TYPE_NAMES.get(each, each) for each in types if each != "null" or len(types) == 1
+        _TYPE_NAMES.get(name, name) for name in types if name != "null" or len(types) == 1
     )
 
 
-def _found(what: str) -> str:
-    types = _TYPES.fullmatch(what)
+def _actual_type(message: str) -> str:
+    types = _TYPES.fullmatch(message)
     return (types["found"] or "") if types is not None else ""
 
 
-def _step(matched: re.Match[str], value: object, *, found: str) -> str | int:
+def _step(matched: re.Match[str], value: object, *, actual: str) -> str | int:
     if matched["index"] is not None:
         return int(matched["index"])
     if matched["name"] is not None:
         return matched["name"]
     # msgspec omits the key; use the first whose value has the reported type.
     entries = value if isinstance(value, dict) else {}
-    if not found:
+    if not actual:
         return MapKey(_only_container(entries))
-    return MapKey(next((key for key, each in entries.items() if _type(each) == found), "..."))
+    return MapKey(next((key for key, item in entries.items() if _type(item) == actual), "..."))
 
 
 def _only_container(entries: dict[str, object]) -> str:
     """Return the key of the only nested collection, or `...` if it is ambiguous."""
-    keys = [key for key, each in entries.items() if isinstance(each, dict | list)]
+    keys = [key for key, item in entries.items() if isinstance(item, dict | list)]
     return keys[0] if len(keys) == 1 else "..."
 
 
@@ -150,8 +152,8 @@ def without_nulls(value: object) -> object:
     """Remove null fields recursively."""
     match value:
         case dict():
-            return {key: without_nulls(each) for key, each in value.items() if each is not None}
+            return {key: without_nulls(item) for key, item in value.items() if item is not None}
         case list():
-            return [without_nulls(each) for each in value]
+            return [without_nulls(item) for item in value]
         case _:
             return value

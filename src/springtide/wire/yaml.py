@@ -95,8 +95,8 @@ def load_documents(
 
     check_size(data, source, ALL_SEPARATORS)
     try:
-        found = _documents(data, source, repeated, limits or YamlLimits())
-        return [each for each in found if each.value is not None]
+        documents = _documents(data, source, repeated, limits or YamlLimits())
+        return [document for document in documents if document.value is not None]
     except yaml.reader.ReaderError as error:
         line = data[: error.position].count(b"\n") + 1
         reason = f"invalid YAML: {error.reason}."
@@ -124,7 +124,7 @@ def _documents(
         line = event.start_mark.line + 1
         match event:
             case yaml.ScalarEvent():
-                builder.take_scalar(event, line)
+                builder.add_scalar(event, line)
             case yaml.MappingStartEvent():
                 builder.enter({}, event.anchor, line)
             case yaml.SequenceStartEvent():
@@ -133,7 +133,7 @@ def _documents(
                 builder.leave()
             case yaml.AliasEvent():
                 assert event.anchor is not None
-                builder.take_alias(event.anchor, line)
+                builder.add_alias(event.anchor, line)
             case yaml.DocumentEndEvent():
                 yield builder.document()
                 builder = _Builder(source, repeated, limits)
@@ -195,7 +195,7 @@ class _Builder:
         if self._open:
             self._open[-1].height = max(self._open[-1].height, height + 1)
 
-    def take_alias(self, anchor: str, line: int) -> None:
+    def add_alias(self, anchor: str, line: int) -> None:
         if anchor not in self._anchors:
             reason = f'the alias "*{anchor}" refers to an undefined anchor.'
             raise _malformed(self._source, line, reason, f'Define "&{anchor}" first.')
@@ -215,7 +215,7 @@ class _Builder:
         self._nest(height, line)
         self._put(value, line)
 
-    def take_scalar(self, event: "yaml.ScalarEvent", line: int) -> None:
+    def add_scalar(self, event: "yaml.ScalarEvent", line: int) -> None:
         size = _VALUE_BYTES + len(event.value.encode())
         self._size += size
         is_key = self._expects_key()
@@ -273,25 +273,25 @@ class _Builder:
 
     def _merge(self, into: dict[str, Plain], value: Plain, line: int) -> None:
         # Earlier maps take precedence, so apply them last.
-        for each in reversed(value) if isinstance(value, list) else [value]:
-            if not isinstance(each, dict):
+        for mapping in reversed(value) if isinstance(value, list) else [value]:
+            if not isinstance(mapping, dict):
                 reason = 'the merge key "<<" takes a map or a list of maps.'
                 raise _malformed(self._source, line, reason, "Use an alias of a map.")
-            into.update(each)
-            for key in each:
-                self._lines[id(into), key] = self._lines.get((id(each), key), line)
+            into.update(mapping)
+            for key in mapping:
+                self._lines[id(into), key] = self._lines.get((id(mapping), key), line)
 
     def _scalar(self, event: "yaml.ScalarEvent", line: int) -> Scalar:
         tag = (event.tag or "").removeprefix(_TAG)
         value = _resolve(event.value, tag=tag, is_plain=event.implicit[0])
         if isinstance(value, _TypeMismatch):
-            reason = f'"{event.value}" is not {value.what}.'
+            reason = f'"{event.value}" is not {value.expected}.'
             raise _malformed(self._source, line, reason, "Correct the value, or put it in quotes.")
         return value
 
 
 class _TypeMismatch(Struct, frozen=True):
-    what: str
+    expected: str
 
 
 def _in_json(value: Plain) -> Plain:
@@ -350,8 +350,8 @@ def _not_yaml(error: "yaml.MarkedYAMLError", data: bytes, source: str) -> Malfor
     return _malformed(source, line, f"invalid YAML: {error.problem}.", remedy)
 
 
-def _too_many(source: str, line: int, what: str) -> MalformedDocumentError:
-    reason = f"the YAML has more than {what}."
+def _too_many(source: str, line: int, limit: str) -> MalformedDocumentError:
+    reason = f"the YAML has more than {limit}."
     return _malformed(source, line, reason, "Split it, or convert it to JSON.")
 
 

@@ -36,7 +36,7 @@ _MAP_ITEM: Final = re.compile(rb" *- %s" % _KEY)
 _ENTRY_START: Final = re.compile(rb"""( *)(?:(- )|[\w./"'])""")
 _COMMENTS: Final = re.compile(rb"(?:(?:#[ -~]*)?\n)*+")
 # Other line breaks and the byte order mark change what a column is.
-_LAYOUT_CHARACTERS: Final = tuple(each.encode() for each in "\r\x85\u2028\u2029\ufeff")
+_LAYOUT_CHARACTERS: Final = tuple(char.encode() for char in "\r\x85\u2028\u2029\ufeff")
 
 
 class LazyLines:
@@ -71,12 +71,12 @@ def to_json(
         return list(_documents(data))
     except (_NeedsFullParserError, MalformedDocumentError):
         pass
-    return ((encode(each.value), each) for each in yaml.load_documents(data, source, limits=limits))
+    return ((encode(doc.value), doc) for doc in yaml.load_documents(data, source, limits=limits))
 
 
 def _documents(data: bytes) -> Iterator[tuple[bytes, yaml.LineMap]]:
     data = data.replace(b"\r\n", b"\n")
-    if any(each in data for each in _LAYOUT_CHARACTERS):
+    if any(char in data for char in _LAYOUT_CHARACTERS):
         raise _NeedsFullParserError
     line = 1
     for part in re.split(rb"---\n(?<![^\n]---\n)", data):
@@ -125,11 +125,11 @@ def _boundaries(indent: int, *, is_list: bool) -> re.Pattern[bytes]:
 
 def _entry(text: bytes) -> tuple[bytes, bytes]:
     """Return the key and the value of an entry as JSON; a list item has an empty key."""
-    if (found := _SCALAR_ENTRY.fullmatch(text)) and (key := _string(found[1])):
-        if value := found[3] or _scalar(found[2]):
+    if (match := _SCALAR_ENTRY.fullmatch(text)) and (key := _string(match[1])):
+        if value := match[3] or _scalar(match[2]):
             return key, value
-    elif (found := _BLOCK_ENTRY.match(text)) and (key := _string(found[1])):
-        return key, _block(text[found.end() :])
+    elif (match := _BLOCK_ENTRY.match(text)) and (key := _string(match[1])):
+        return key, _block(text[match.end() :])
     elif _MAP_ITEM.match(text):
         return b"", _block(text.replace(b"-", b" ", 1))
     match _parse(text):
@@ -145,15 +145,15 @@ def _entry(text: bytes) -> tuple[bytes, bytes]:
 _cached_entry: Final = lru_cache(maxsize=_CACHE_ENTRIES)(_entry)
 
 
-def _string(word: bytes) -> bytes | None:
+def _string(token: bytes) -> bytes | None:
     """Return a plain scalar as JSON if it is a string."""
-    value = resolve_scalar(word.decode())
+    value = resolve_scalar(token.decode())
     return encode(value) if isinstance(value, str) else None
 
 
-def _scalar(word: bytes) -> bytes | None:
+def _scalar(token: bytes) -> bytes | None:
     """Return a plain scalar as JSON, unless it is infinite or not a number."""
-    value = resolve_scalar(word.decode())
+    value = resolve_scalar(token.decode())
     return None if isinstance(value, float) and not math.isfinite(value) else encode(as_json(value))
 
 
@@ -161,7 +161,7 @@ def _parse(text: bytes) -> yaml.Plain:
     if len(text) > _FRAGMENT_BYTES_MAX:
         raise _NeedsFullParserError
     limits = yaml.YamlLimits(depth=_FRAGMENT_DEPTH_MAX, alias_bytes=0)
-    found = yaml.load_documents(text, "", limits=limits)
-    if len(found) != 1:
+    documents = yaml.load_documents(text, "", limits=limits)
+    if len(documents) != 1:
         raise _NeedsFullParserError
-    return found[0].value
+    return documents[0].value

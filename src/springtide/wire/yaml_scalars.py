@@ -19,7 +19,7 @@ _WHOLE_BELOW: Final = 1e21
 
 
 def _spellings(*words: str) -> list[str]:
-    return [each for word in words for each in (word, word.capitalize(), word.upper())]
+    return [form for word in words for form in (word, word.capitalize(), word.upper())]
 
 
 _WORDS: Final[dict[str, Scalar]] = {
@@ -27,8 +27,8 @@ _WORDS: Final[dict[str, Scalar]] = {
     **dict.fromkeys(_spellings("n", "no", "false", "off"), False),
     **dict.fromkeys(["", "~", *_spellings("null")], None),
     **dict.fromkeys([".nan", ".NaN", ".NAN"], math.nan),
-    **dict.fromkeys([sign + each for sign in ("", "+") for each in _spellings(".inf")], math.inf),
-    **dict.fromkeys(["-" + each for each in (".inf", ".Inf", ".INF")], -math.inf),
+    **dict.fromkeys([sign + form for sign in ("", "+") for form in _spellings(".inf")], math.inf),
+    **dict.fromkeys(["-" + form for form in (".inf", ".Inf", ".INF")], -math.inf),
 }
 _INTEGER: Final = re.compile(
     r"(?P<sign>[+-]?)(?:0[bB](?P<binary>[01]+)|0[oO]?(?P<octal>[0-7]+)|0[xX](?P<hex>[0-9a-fA-F]+)"

@@ -19,8 +19,8 @@ def has_more_values(data: bytes, limit: int, separators: bytes) -> bool:
     """Return whether more than `limit` values follow these separators."""
     if len(data) <= limit or sum(map(data.count, separators)) <= limit:
         return False
-    marks = re.escape(separators)
-    between = rb"""(?:[^%s"'#]++|[%s]%s|%s)*+""" % (marks, marks, _NO_VALUE, _TEXT)
+    escaped = re.escape(separators)
+    between = rb"""(?:[^%s"'#]++|[%s]%s|%s)*+""" % (escaped, escaped, _NO_VALUE, _TEXT)
     # One match does the counting, because a Python loop over the values takes ten times as long.
-    values = rb"(?s)(?:%s[%s]\s*+){%d}+" % (between, marks, limit + 1)
+    values = rb"(?s)(?:%s[%s]\s*+){%d}+" % (between, escaped, limit + 1)
     return re.match(values, re.sub(_BLOCK_SCALAR, b"", data)) is not None

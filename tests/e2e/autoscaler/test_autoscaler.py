@@ -27,7 +27,7 @@ pytestmark = pytest.mark.timeout(900)
 
 L4 = {"pool": "l4"}
 EXTERNAL = L4 | {"simulated-plugin": "l4"}
-NUMBERS = itertools.count()
+COUNTER = itertools.count()
 
 
 @dataclass
@@ -43,30 +43,30 @@ class Provider:
 
 
 @pytest.fixture(scope="module")
-def shared(tmp_path_factory):
-    with running_sandbox(tmp_path_factory.mktemp("sandbox")) as found:
-        files = decoded(device_profile("l4"))
+def shared_sandbox(tmp_path_factory):
+    with running_sandbox(tmp_path_factory.mktemp("sandbox")) as sandbox:
+        decoded_input = decoded(device_profile("l4"))
         plugins = SimulatedPlugins(
-            found.cluster,
+            sandbox.cluster,
             "simulated-plugin",
-            {"l4": SimulatedDevices(files.profiles[0], 1)},
-            families=families_of(files, PlacementPolicies()),
+            {"l4": SimulatedDevices(decoded_input.profiles[0], 1)},
+            families=families_of(decoded_input, PlacementPolicies()),
             log=lambda *_, **__: None,
         )
-        running = found.loop.start(plugins.run())
-        yield found
+        running = sandbox.loop.start(plugins.run())
+        yield sandbox
         running.cancel()
 
 
 @pytest.fixture(scope="module")
-def plane(shared):
-    return shared.plane
+def plane(shared_sandbox):
+    return shared_sandbox.plane
 
 
 @pytest.fixture
-def sandbox(shared, plane):
-    yield shared
-    shared.reset()
+def sandbox(shared_sandbox, plane):
+    yield shared_sandbox
+    shared_sandbox.reset()
 
 
 @pytest.fixture(scope="module")
@@ -81,16 +81,16 @@ def karpenter_plane(plane):
     return plane
 
 
-def files(sandbox, *documents):
-    return f"--filename={sandbox.write(f'{next(NUMBERS)}.yaml', *documents)}"
+def filename_flag(sandbox, *documents):
+    return f"--filename={sandbox.write(f'{next(COUNTER)}.yaml', *documents)}"
 
 
-def kwok_flags(sandbox, *groups, **faults):
-    config = sandbox.write("kwok.yaml", {"registrationDelay": "500ms", "groups": faults})
+def kwok_flags(sandbox, *groups, **group_settings):
+    config = sandbox.write("kwok.yaml", {"registrationDelay": "500ms", "groups": group_settings})
     return [
         "--cloud-provider=kwok",
         f"--cloud-config={config}",
-        files(sandbox, node_groups(*groups)),
+        filename_flag(sandbox, node_groups(*groups)),
     ]
 
 
@@ -103,7 +103,7 @@ def kwok(sandbox):
 
 @pytest.fixture
 def clusterapi(capi_plane):
-    name = f"l4-{next(NUMBERS)}"
+    name = f"l4-{next(COUNTER)}"
     spec = create_group(capi_plane, "MachineDeployment", name, EXTERNAL)
     yield Provider(
         ["--cloud-provider=clusterapi", f"--node-group-auto-discovery={spec}"],
@@ -111,20 +111,23 @@ def clusterapi(capi_plane):
         [("PATCH", "/machines/"), ("PATCH", "/scale")],
         f"{CORE}/machines",
     )
-    capi_plane.ask("DELETE", f"{CORE}/machinedeployments/{name}")
+    capi_plane.request("DELETE", f"{CORE}/machinedeployments/{name}")
 
 
 @pytest.fixture
 def karpenter(sandbox, karpenter_plane):
-    labels = create_node_pool(karpenter_plane, f"l4-{next(NUMBERS)}", EXTERNAL)
+    labels = create_node_pool(karpenter_plane, f"l4-{next(COUNTER)}", EXTERNAL)
     yield Provider(
-        ["--cloud-provider=karpenter", files(sandbox, node_groups(node_group("l4", labels | L4)))],
+        [
+            "--cloud-provider=karpenter",
+            filename_flag(sandbox, node_groups(node_group("l4", labels | L4))),
+        ],
         [("POST", "/nodeclaims")],
         [("PATCH", "/api/v1/nodes/")],
         CLAIMS,
         protection="karpenter.sh/do-not-disrupt",
     )
-    karpenter_plane.ask("DELETE", POOLS)
+    karpenter_plane.request("DELETE", POOLS)
 
 
 @pytest.fixture
@@ -152,7 +155,7 @@ def placeholder_provider(sandbox, **settings):
         [
             "--cloud-provider=placeholder",
             f"--cloud-config={config}",
-            files(sandbox, node_groups(group)),
+            filename_flag(sandbox, node_groups(group)),
         ],
         [("POST", pods), ("DELETE", pods)],
         [("PATCH", "/api/v1/nodes/")],
@@ -168,13 +171,13 @@ def provider(request, sandbox):
 
 def add_pods(sandbox, count, memory_mib=10_000):
     for _ in range(count):
-        pod = shared_gpu_pod(f"pod-{next(NUMBERS)}", memory_mib=memory_mib, cores=30)
+        pod = shared_gpu_pod(f"pod-{next(COUNTER)}", memory_mib=memory_mib, cores=30)
         sandbox.plane.create(PODS, pod)
 
 
 def assert_back_to_zero(sandbox, provider, *, created):
     sandbox.wait_for_nodes(0)
-    eventually(lambda: list(by_name(sandbox.plane, provider.objects)), lambda found: not found)
+    eventually(lambda: list(by_name(sandbox.plane, provider.objects)), lambda names: not names)
     assert len(sandbox.created) == created
 
 
@@ -195,8 +198,10 @@ ONE, MANY = (1, 20_000, 1), (4, 10_000, 2)
     ],
     indirect=["provider"],
 )
-def test_from_zero_then_from_a_warm_group_and_back(sandbox, provider, pods, memory_mib, nodes):
-    sandbox.start_autoscaler(*provider.flags, files(sandbox, device_profile("l4")))
+def test_scales_up_from_zero_then_from_a_warm_group_then_back_to_zero(
+    sandbox, provider, pods, memory_mib, nodes
+):
+    sandbox.start_autoscaler(*provider.flags, filename_flag(sandbox, device_profile("l4")))
     add_pods(sandbox, pods, memory_mib)
     sandbox.wait_for_pods(pods)
     assert len(sandbox.nodes()) == nodes
@@ -209,8 +214,8 @@ def test_from_zero_then_from_a_warm_group_and_back(sandbox, provider, pods, memo
     sandbox.wait_for_pods(2 * pods)
     if provider.protection:
         eventually(
-            lambda: [each["metadata"]["annotations"] for each in sandbox.nodes().values()],
-            lambda found: all(provider.protection in each for each in found),
+            lambda: [node["metadata"]["annotations"] for node in sandbox.nodes().values()],
+            lambda annotations: all(provider.protection in keys for keys in annotations),
         )
 
     sandbox.delete_pods()
@@ -221,18 +226,18 @@ def test_from_zero_then_from_a_warm_group_and_back(sandbox, provider, pods, memo
     "provider", ["kwok", *map(soak, ("clusterapi", "karpenter", "placeholder"))], indirect=True
 )
 def test_a_kill_around_each_write_leaves_no_duplicate_or_orphan(sandbox, plane, provider):
-    flags = [*provider.flags, files(sandbox, device_profile("l4"))]
+    flags = [*provider.flags, filename_flag(sandbox, device_profile("l4"))]
     with intercepting_proxy(plane) as proxy:
         through_proxy = kubeconfig(
-            plane.site.file("intercepted.json"),
+            plane.layout.file("intercepted.json"),
             f"https://127.0.0.1:{proxy.port}",
             user={"token": "admin-token"},
-            cluster={"certificate-authority": str(plane.site.file("ca.pem"))},
+            cluster={"certificate-authority": str(plane.layout.file("ca.pem"))},
         )
 
         def crash_around(writes):
             for (method, path), is_after in itertools.product(writes, (False, True)):
-                held = proxy.hold(RequestMatcher(method=method, path=path, is_answered=is_after))
+                held = proxy.hold(RequestMatcher(method=method, path=path, holds_response=is_after))
                 sandbox.start_autoscaler(*flags, f"--kubeconfig={through_proxy}")
                 held.wait()
                 sandbox.kill_autoscaler()
@@ -251,7 +256,7 @@ def test_a_kill_around_each_write_leaves_no_duplicate_or_orphan(sandbox, plane, 
 
 def test_a_late_registration_causes_no_second_scale_up(sandbox):
     flags = kwok_flags(sandbox, node_group("l4", L4), l4={"registrationDelay": "4s"})
-    sandbox.start_autoscaler(*flags, files(sandbox, device_profile("l4")))
+    sandbox.start_autoscaler(*flags, filename_flag(sandbox, device_profile("l4")))
 
     add_pods(sandbox, 2)
 
@@ -260,14 +265,16 @@ def test_a_late_registration_causes_no_second_scale_up(sandbox):
 
 
 @pytest.mark.parametrize(
-    ("fault", "timeout", "reason", "wasted"),
+    ("failure", "timeout", "reason", "wasted"),
     [
         ({"registrationDelay": "1h"}, "2s", "DeviceRegistrationTimeout", 1),
         ({"profile": "small"}, "5m", "DeviceProfileMismatch", 1),
         soak({"outOfStock": True}, "5m", "FailedToScaleUpGroup", 0),
     ],
 )
-def test_a_faulty_group_is_reported_and_the_next_one_used(sandbox, fault, timeout, reason, wasted):
+def test_a_faulty_group_is_reported_and_the_next_one_used(
+    sandbox, failure, timeout, reason, wasted
+):
     groups = node_group("faulty", {"pool": "faulty"}, priority=2), node_group("l4", L4, priority=1)
     profiles = (
         device_profile("l4"),
@@ -275,8 +282,8 @@ def test_a_faulty_group_is_reported_and_the_next_one_used(sandbox, fault, timeou
         device_profile("small", device={"memoryMiB": 8000}),
     )
     sandbox.start_autoscaler(
-        *kwok_flags(sandbox, *groups, faulty=fault),
-        files(sandbox, *profiles),
+        *kwok_flags(sandbox, *groups, faulty=failure),
+        filename_flag(sandbox, *profiles),
         "--expander=priority",
     )
 
@@ -291,7 +298,7 @@ def test_a_faulty_group_is_reported_and_the_next_one_used(sandbox, fault, timeou
 @pytest.mark.soak
 def test_karpenter_leaves_busy_nodes_that_it_would_consolidate(sandbox, karpenter):
     """Each pod takes a whole card, which Karpenter counts as one of ten shares."""
-    sandbox.start_autoscaler(*karpenter.flags, files(sandbox, device_profile("l4")))
+    sandbox.start_autoscaler(*karpenter.flags, filename_flag(sandbox, device_profile("l4")))
     for name in ("a", "b"):
         sandbox.plane.create(PODS, a_pod(name, limits=({"nvidia.com/gpu": "1"},)))
     sandbox.wait_for_pods(2)

@@ -20,7 +20,9 @@ SHAPES = (Shape(9, 5000), Shape(9, 10000, 50), Shape(10, 18000, 50), Shape(4, 30
 
 @pytest.mark.timeout(400)
 def test_the_running_nodes_cost_what_was_planned(tmp_path):
-    groups = group_documents(TYPES, **{each.name: {"profile": each.name} for each in TYPES})
+    groups = group_documents(
+        TYPES, **{instance.name: {"profile": instance.name} for instance in TYPES}
+    )
     pods = pending_pods(SHAPES)
     flags = ("--optimize=cost", "--optimize-timeout=1m")
     planned = report_of("plan", groups + pods, *flags)
@@ -28,18 +30,21 @@ def test_the_running_nodes_cost_what_was_planned(tmp_path):
     assert planned["optimization"]["greedyPrice"] > 1.05 * planned["price"]
     random.Random(0).shuffle(pods)
     delays = {
-        each.name: {"registrationDelay": f"{5 - 2 * rank}s"} for rank, each in enumerate(TYPES)
+        instance.name: {"registrationDelay": f"{5 - 2 * rank}s"}
+        for rank, instance in enumerate(TYPES)
     }
 
     with running_sandbox(tmp_path) as sandbox:
         for pod in pods:
-            sandbox.plane.ask("POST", PODS, pod | {"metadata": {"name": pod["metadata"]["name"]}})
+            sandbox.plane.request(
+                "POST", PODS, pod | {"metadata": {"name": pod["metadata"]["name"]}}
+            )
         eventually(
             lambda: [
-                "conditions" in each["status"] for each in sandbox.plane.ask("GET", PODS)["items"]
+                "conditions" in pod["status"] for pod in sandbox.plane.request("GET", PODS)["items"]
             ],
             all,
-            limit_s=WAIT_S,
+            timeout_s=WAIT_S,
         )
         sandbox.start_autoscaler(
             "--cloud-provider=kwok",
@@ -51,4 +56,7 @@ def test_the_running_nodes_cost_what_was_planned(tmp_path):
         created = [name.partition("-")[0] for name in sandbox.created]
         sandbox.reset()
 
-    assert sum(each.price * created.count(each.name) for each in TYPES) <= 1.05 * planned["price"]
+    assert (
+        sum(instance.price * created.count(instance.name) for instance in TYPES)
+        <= 1.05 * planned["price"]
+    )

@@ -25,12 +25,15 @@ pytestmark = [
 def test_the_webhook_works_with_an_issued_certificate(planes):
     with helm_cluster(planes) as cluster, running_fleet(cluster.plane, [gpu_node("gpu-a")]):
         kubectl(cluster, "admin", "create", f"--filename={FOLDER}/crds").check_returncode()
-        access = cluster.plane.kubeconfig("admin")
+        kubeconfig = cluster.plane.kubeconfig("admin")
         common = ["--leader-elect=false", "--metrics-listen-address=127.0.0.1:0"]
-        own = [f"--kubeconfig={access}", "--internal-healthz-listen-address=127.0.0.1:0"]
+        controller_flags = [
+            f"--kubeconfig={kubeconfig}",
+            "--internal-healthz-listen-address=127.0.0.1:0",
+        ]
         start = cluster.plane.processes.start
-        start("controller", [f"{FOLDER}/controller", *common, *own])
-        start("cainjector", [f"{FOLDER}/cainjector", *common], environ={"KUBECONFIG": access})
+        start("controller", [f"{FOLDER}/controller", *common, *controller_flags])
+        start("cainjector", [f"{FOLDER}/cainjector", *common], environ={"KUBECONFIG": kubeconfig})
 
         values = "--set=image.repository=springtide,certificates.mode=certManager"
         cluster.helm("install", "springtide", CHART, values)

@@ -48,7 +48,9 @@ def test_no_card_is_overbooked_with_pods_in_flight(planes):
         cluster.helm("upgrade", "hami", CHART, "--no-hooks", "--reuse-values", *image)
         interrupt(cluster, "hami")
         assert start(cluster) == SCHEDULER
-        eventually(lambda: set(phases(plane).values()), lambda found: found == {"Running"})
+        eventually(
+            lambda: set(phases(plane).values()), lambda pod_phases: pod_phases == {"Running"}
+        )
         assert doctor(plane) == []
 
         cluster.helm("rollback", "hami", "--no-hooks")
@@ -57,8 +59,8 @@ def test_no_card_is_overbooked_with_pods_in_flight(planes):
         submit(plane, "back", 30)
 
         # HAMi binds one pod per node and backoff period, after up to 5 minutes for a leftover lock.
-        eventually(lambda: bound(plane), lambda count: count == CAPACITY, limit_s=600)
-        consistently(lambda: bound(plane), lambda count: count == CAPACITY, for_s=5)
+        eventually(lambda: bound_count(plane), lambda count: count == CAPACITY, timeout_s=600)
+        consistently(lambda: bound_count(plane), lambda count: count == CAPACITY, for_s=5)
 
 
 def issue_certificate(cluster):
@@ -92,17 +94,17 @@ def submit(plane, prefix, count):
 def interrupt(cluster, prefix):
     """Kill the scheduler's pod after it has bound some, but not all, of a burst of pods."""
     plane = cluster.plane
-    before = bound(plane)
+    before = bound_count(plane)
     scheduler = plane.processes.process_id("kube-scheduler")
     os.kill(scheduler, signal.SIGSTOP)
     submit(plane, prefix, 20)
     os.kill(scheduler, signal.SIGCONT)
-    eventually(lambda: bound(plane), lambda count: count > before)
-    cluster.stop(NAME, how=signal.SIGKILL)
-    assert bound(plane) < before + 20
+    eventually(lambda: bound_count(plane), lambda count: count > before)
+    cluster.stop(NAME, sig=signal.SIGKILL)
+    assert bound_count(plane) < before + 20
 
 
-def bound(plane):
+def bound_count(plane):
     """Return the number of bound pods, asserting that no card is overbooked."""
     usage = usage_from_annotations(plane).values()
     assert all(memory_mib <= 81_920 for _, memory_mib, _ in usage)

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.e2e
 RULES = CHART / "files/alerts.yaml"
 ALERTS = [rule for group in yaml.safe_load(RULES.read_text())["groups"] for rule in group["rules"]]
 PANELS = json.loads((CHART / "files/dashboard.json").read_text())["panels"]
-QUERIES = [each["expr"] for panel in PANELS for each in panel["targets"]]
+QUERIES = [target["expr"] for panel in PANELS for target in panel["targets"]]
 JOB = 'job="springtide-autoscaler"'
 # The series that triggers each alert, with its healthy and its failing values.
 CASES = {
@@ -43,7 +43,7 @@ def promtool(verb, document, folder):
     return subprocess.run(["promtool", verb, "rules", path], check=False).returncode
 
 
-@pytest.mark.parametrize("alert", [each["alert"] for each in ALERTS])
+@pytest.mark.parametrize("alert", [rule["alert"] for rule in ALERTS])
 def test_an_alert_fires_alone_after_a_delay_and_has_a_runbook(alert, tmp_path):
     series, _, bad = CASES[alert.removeprefix("Springtide")]
     firing = 'count by (alertname) (ALERTS{alertstate="firing"})'
@@ -77,7 +77,7 @@ def test_queries_use_only_exported_metrics_and_labels():
     reference = "\n".join(metrics.pages()["reference/metrics.md"])
     exported = dict(re.findall(r"^\| `(\w+)` \|[^|]*\|([^|]*)\|", reference, re.MULTILINE))
 
-    for query in (*QUERIES, *(each["expr"] for each in ALERTS)):
+    for query in (*QUERIES, *(rule["expr"] for rule in ALERTS)):
         names = re.findall(r"\b((?:springtide|hami|cluster)_\w+?)(?:_bucket)?\b", query)
         labels = {*re.findall(r"by \((\w+)\)", query), *re.findall(r'(\w+)=~?"', query)}
         assert set(names) <= exported.keys()

@@ -38,10 +38,10 @@ RBAC = "/apis/rbac.authorization.k8s.io/v1"
 
 @pytest.fixture(scope="module")
 def cluster(planes):
-    with helm_cluster(planes) as found, running_fleet(found.plane, [gpu_node("gpu-a")]):
-        install_monitoring_crds(found.plane)
-        found.plane.create(DEFINITIONS, definition("ServiceMonitor", "servicemonitors"))
-        yield found
+    with helm_cluster(planes) as cluster, running_fleet(cluster.plane, [gpu_node("gpu-a")]):
+        install_monitoring_crds(cluster.plane)
+        cluster.plane.create(DEFINITIONS, definition("ServiceMonitor", "servicemonitors"))
+        yield cluster
 
 
 def test_install_upgrade_rollback_and_uninstall(cluster):
@@ -115,7 +115,7 @@ def simulate(cluster):
             headers={"Authorization": f"Bearer {cluster.token('springtide-why', name)}"},
             extensions={"sni_hostname": f"{name}.{NAMESPACE}.svc"},
         )
-    assert [each["metadata"]["name"] for each in response.json()["Nodes"]["items"]] == ["gpu-a"]
+    assert [node["metadata"]["name"] for node in response.json()["Nodes"]["items"]] == ["gpu-a"]
 
 
 def scale_up(cluster):
@@ -190,15 +190,15 @@ def upgrade_and_roll_back(cluster):
 
 
 def diagnose_broken_installation(cluster):
-    cluster.plane.ask("DELETE", f"{RBAC}/clusterrolebindings/springtide-gang")
+    cluster.plane.request("DELETE", f"{RBAC}/clusterrolebindings/springtide-gang")
     (hook,) = cluster.get(f"{WEBHOOKS}/{EXTENDER}")["webhooks"]
     hook["clientConfig"]["caBundle"] = base64.b64encode(cluster.plane.ca_pem).decode()
     cluster.patch(f"{WEBHOOKS}/{EXTENDER}", {"webhooks": [{**hook, "failurePolicy": "Ignore"}]})
 
-    found = {each["check"]: each["message"] for each in doctor(cluster.plane)}
+    messages = {finding["check"]: finding["message"] for finding in doctor(cluster.plane)}
 
-    assert "create pods/binding" in found["permissions"]
-    assert "kept default-scheduler" in found["webhook"]
+    assert "create pods/binding" in messages["permissions"]
+    assert "kept default-scheduler" in messages["webhook"]
     binding = ("clusterrolebinding", "reader", "--clusterrole=system:node", "--user=nobody")
     kubectl(cluster, "admin", "create", *binding)
-    assert {each["check"] for each in doctor(cluster.plane, "nobody")} == {"incomplete"}
+    assert {finding["check"] for finding in doctor(cluster.plane, "nobody")} == {"incomplete"}

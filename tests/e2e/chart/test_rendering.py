@@ -62,9 +62,9 @@ def test_a_wrong_value_fails_with_its_key(setting):
 def test_images_follow_the_package_and_the_cluster(suffix):
     objects = render(f"--kube-version=v1.33.4{suffix}")
 
-    images = [each["image"] for each in pod_spec(objects, "extender")["containers"]]
+    images = [container["image"] for container in pod_spec(objects, "extender")["containers"]]
 
-    assert [each.partition(":")[2] for each in images] == [__version__, "v1.33.4"]
+    assert [image.partition(":")[2] for image in images] == [__version__, "v1.33.4"]
 
 
 @pytest.mark.parametrize("vendors", [["nvidia"], list(default_device_config())])
@@ -74,8 +74,8 @@ def test_kube_scheduler_leaves_exactly_the_configured_resources_to_the_extender(
     families = build_families(yaml.safe_load(files["device-config.yaml"]), PlacementPolicies())
     managed = yaml.safe_load(files["scheduler.yaml"])["extenders"][0]["managedResources"]
 
-    names = {name for each in families.values() for name in each.resource_names()}
-    assert {each["name"] for each in managed} == names
+    names = {name for family in families.values() for name in family.resource_names()}
+    assert {resource["name"] for resource in managed} == names
 
 
 def test_cert_manager_issues_every_secret_and_injects_every_ca():

@@ -90,14 +90,14 @@ def prepare(plane, name, case):
             # No controller runs to initialize the usage.
             hard = created["spec"]["hard"]
             status = {"status": {"hard": hard, "used": dict.fromkeys(hard, "0")}}
-            plane.ask(
+            plane.request(
                 "PUT", f"/api/v1/namespaces/{name}/resourcequotas/team/status", created | status
             )
     return in_namespace(api_object("v1", "Pod", "p", spec=case.spec), name)
 
 
 def denied_namespaces(plan):
-    return {each["pod"].split("/")[0] for each in plan["apart"] if each.get("isDenied")}
+    return {entry["pod"].split("/")[0] for entry in plan["apart"] if entry.get("isDenied")}
 
 
 def test_offline_admission_and_dry_run_agree_with_creation(plane, command):
@@ -105,18 +105,18 @@ def test_offline_admission_and_dry_run_agree_with_creation(plane, command):
     cases = {name: case for name, case in CASES.items() if name != "account-missing"}
     pods = {name: prepare(plane, name, case) for name, case in cases.items()}
     paths = (*CLASS_PATHS, "/api/v1/limitranges", "/api/v1/namespaces", "/api/v1/resourcequotas")
-    files = [*(json.dumps(plane.ask("GET", path)) for path in paths), as_list(pods.values())]
+    files = [*(json.dumps(plane.request("GET", path)) for path in paths), as_list(pods.values())]
     decoded = decode([InputSource(str(n), text.encode()) for n, text in enumerate(files)])
 
-    offline = {pod.namespace for pod, _ in build_cluster_state(decoded).picture.denied}
+    offline = {pod.namespace for pod, _ in build_cluster_state(decoded).snapshot.denied}
     _, dry_run = command("plan", pods.values(), "--server-dry-run")
-    assert plane.ask("GET", "/api/v1/pods")["items"] == []
+    assert plane.request("GET", "/api/v1/pods")["items"] == []
     created = {name: create(plane, pod) for name, pod in pods.items()}
     plane_pods = decode(
         [InputSource("pods", as_list(filter(None, created.values())).encode())]
     ).pods
     for pod in plane_pods:
-        plane.ask("DELETE", f"/api/v1/namespaces/{pod.namespace}/pods/p")
+        plane.request("DELETE", f"/api/v1/namespaces/{pod.namespace}/pods/p")
 
     rejected = {name for name, pod in created.items() if pod is None}
     assert rejected == {name for name, case in cases.items() if case.denial}
@@ -136,7 +136,7 @@ def test_namespace_annotations_agree_with_creation(planes):
     pods = {name: prepare(plane, name, case) for name, case in NAMESPACE_CASES.items()}
 
     def read(*paths, manifests=()):
-        files = [*(json.dumps(plane.ask("GET", path)) for path in paths), as_list(manifests)]
+        files = [*(json.dumps(plane.request("GET", path)) for path in paths), as_list(manifests)]
         return decode([InputSource(str(n), text.encode()) for n, text in enumerate(files)])
 
     offline = read(CLASS_PATHS[1], "/api/v1/nodes", "/api/v1/namespaces", manifests=pods.values())
@@ -146,8 +146,10 @@ def test_namespace_annotations_agree_with_creation(planes):
     assert offline.admission.denials.keys() == rejected
     predicted = {pod.key: pod.spec for pod in offline.manifests}
     for pod in read("/api/v1/pods").pods:
-        own = tuple(t for t in pod.spec.tolerations if not t.key.startswith("node.kubernetes.io/"))
-        assert predicted[pod.key] == replace(pod.spec, tolerations=own)
+        tolerations = tuple(
+            t for t in pod.spec.tolerations if not t.key.startswith("node.kubernetes.io/")
+        )
+        assert predicted[pod.key] == replace(pod.spec, tolerations=tolerations)
 
     # Without the node's label, a stored pod shows the plugin.
     create(plane, in_namespace(api_object("v1", "Pod", "q", spec=sized({"cpu": 1})), "defaults"))
@@ -166,7 +168,7 @@ def test_live_cluster_shows_a_missing_service_account(plane, command):
     code, plan = command("plan", pods, "-A")
 
     assert code == 1
-    assert [each["pod"] for each in plan["apart"]] == ["default/absent"]
+    assert [entry["pod"] for entry in plan["apart"]] == ["default/absent"]
 
 
 @pytest.mark.parametrize("name", WORKLOAD_CASES)
@@ -180,16 +182,16 @@ def test_server_rejects_the_workloads_that_offline_admission_rejects(plane, name
         collection = (
             f"/apis/{manifest['apiVersion']}/namespaces/w-{name}/{manifest['kind'].lower()}s"
         )
-        plane.ask("DELETE", f"{collection}/w?propagationPolicy=Background")
+        plane.request("DELETE", f"{collection}/w?propagationPolicy=Background")
 
     assert (created is None) == bool(denial)
 
 
 def test_dry_run_uses_the_mutated_pod(command):
-    mounting = container(None, {GPU: 1}, volumeMounts=[{"name": "data", "mountPath": "/data"}])
+    with_mount = container(None, {GPU: 1}, volumeMounts=[{"name": "data", "mountPath": "/data"}])
     claim = {"metadata": {"name": "data"}, "spec": {}}
     deployment = workload("Deployment", sized(None, {GPU: 1}), replicas=2)
-    stateful_set = workload("StatefulSet", spec(mounting), volumeClaimTemplates=[claim])
+    stateful_set = workload("StatefulSet", spec(with_mount), volumeClaimTemplates=[claim])
 
     offline_code, offline = command("plan", [deployment])
     code, plan = command("plan", [deployment], "--server-dry-run")
@@ -198,7 +200,7 @@ def test_dry_run_uses_the_mutated_pod(command):
     assert offline_code == 1
     assert "ExtendedResourceToleration" in offline["problems"][0]["message"]
     assert (code, len(plan["fitting"])) == (0, 2)
-    assert [each["more"] for each in headroom["asks"] if each["source"] == "Given"] == [8]
+    assert [entry["more"] for entry in headroom["asks"] if entry["source"] == "Given"] == [8]
     assert not denied_namespaces(command("plan", [stateful_set], "--server-dry-run")[1])
 
 

@@ -50,13 +50,13 @@ def plane(planes, port, tmp_path_factory):
         )
     )
     plane.kubeconfig("scheduler")
-    commands.write_scheduler_configuration(plane.site, PlaneOptions())
-    plane.run("kube-scheduler", commands.scheduler(plane.site))
-    site = replace(plane.site, ports=replace(plane.site.ports, scheduler=free_port()))
+    commands.write_scheduler_configuration(plane.layout, PlaneOptions())
+    plane.run("kube-scheduler", commands.scheduler(plane.layout))
+    layout = replace(plane.layout, ports=replace(plane.layout.ports, scheduler=free_port()))
     commands.write_scheduler_configuration(
-        site, PlaneOptions(profiles=HAMI_CONFIG["profiles"], extenders=(extender_config(port),))
+        layout, PlaneOptions(profiles=HAMI_CONFIG["profiles"], extenders=(extender_config(port),))
     )
-    plane.processes.start(HAMI, commands.scheduler(site))
+    plane.processes.start(HAMI, commands.scheduler(layout))
     log = tmp_path_factory.mktemp("extender") / "extender.log"
     with extender(plane, port, log, options=(f"--scheduler-name={HAMI}",)):
         yield plane
@@ -64,7 +64,7 @@ def plane(planes, port, tmp_path_factory):
 
 def create_nodes(plane, port, kind, rng):
     delete_all_pods(plane)
-    plane.ask("DELETE", NODES)
+    plane.request("DELETE", NODES)
     wait_for_devices(port, 0)
     nodes, cards = [plain_node("cpu-1")], []
     if kind != "hami":
@@ -102,18 +102,18 @@ def generate_pod(name, kind, pools, rng):
 
 
 def predict(plane, name, extra, path, capsys):
-    """Return the nodes on which `why` says that the pod fits once its gate is removed."""
+    """Return the nodes on which `why` reports that the pod fits once its gate is removed."""
     items = [
-        {"apiVersion": "v1", "kind": kind, **each}
+        {"apiVersion": "v1", "kind": kind, **item}
         for kind, url in (("Node", NODES), ("Pod", PODS))
-        for each in plane.ask("GET", url)["items"]
+        for item in plane.request("GET", url)["items"]
     ]
-    for each in items:
-        each["spec"].pop("schedulingGates", None)
-    path.write_text("\n".join(f"---\n{json.dumps(each)}" for each in (*items, *extra)))
+    for item in items:
+        item["spec"].pop("schedulingGates", None)
+    path.write_text("\n".join(f"---\n{json.dumps(item)}" for item in (*items, *extra)))
     code = run(["why", f"default/{name}", "-f", str(path), "-o", "json"])
     (pod,) = json.loads(capsys.readouterr().out)["pods"]
-    nodes = {node for each in pod["verdicts"] if each["fits"] for node in each["nodes"]}
+    nodes = {node for verdict in pod["verdicts"] if verdict["fits"] for node in verdict["nodes"]}
     assert code == (0 if nodes else 1)
     return nodes
 
@@ -121,20 +121,20 @@ def predict(plane, name, extra, path, capsys):
 def schedule(plane, name):
     """Release the pod and return its node, or None after deleting it as unschedulable."""
     url = f"{PODS}/{name}"
-    plane.ask("PATCH", url, {"spec": {"schedulingGates": None}}, content_type=MERGE)
-    pod = eventually(lambda: plane.ask("GET", url), is_decided)
+    plane.request("PATCH", url, {"spec": {"schedulingGates": None}}, content_type=MERGE)
+    pod = eventually(lambda: plane.request("GET", url), is_decided)
     node = pod["spec"].get("nodeName")
     if node is None:
-        plane.ask("DELETE", url, {"gracePeriodSeconds": 0})
+        plane.request("DELETE", url, {"gracePeriodSeconds": 0})
     else:
         # HAMi's device plugin releases the node lock after it has allocated the devices.
         unlock = {"metadata": {"annotations": {"hami.io/mutex.lock": None}}}
-        plane.ask("PATCH", f"{NODES}/{node}", unlock, content_type=MERGE)
+        plane.request("PATCH", f"{NODES}/{node}", unlock, content_type=MERGE)
     return node
 
 
 def is_decided(pod):
-    reasons = {each.get("reason") for each in pod["status"].get("conditions", ())}
+    reasons = {condition.get("reason") for condition in pod["status"].get("conditions", ())}
     return "nodeName" in pod["spec"] or "Unschedulable" in reasons
 
 

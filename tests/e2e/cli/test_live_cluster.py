@@ -45,49 +45,51 @@ def pod(name: str) -> dict[str, Any]:
     return {"metadata": {"name": name}, "spec": {"containers": [container]}}
 
 
-def answer(printed: str) -> dict[str, Any]:
-    found = json.loads(printed)
-    assert isinstance(found, dict)
-    return found
+def parse_report(output: str) -> dict[str, Any]:
+    report = json.loads(output)
+    assert isinstance(report, dict)
+    return report
 
 
-def test_all_pages_are_planned_for(cluster: ControlPlane, capsys: Captured) -> None:
+def test_plan_covers_all_pages_of_a_paginated_list(cluster: ControlPlane, capsys: Captured) -> None:
     code = run(["plan", "--kubeconfig", cluster.kubeconfig("admin"), "-o", "json"])
 
-    found = answer(capsys.readouterr().out)
+    report = parse_report(capsys.readouterr().out)
     assert code == 1
-    assert found["pending"] == PODS
-    assert len(found["fitting"]) == 400
-    assert found["problems"] == []
-    assert not any("denied" in each or "forbidden" in each for each in found["input"]["notes"])
+    assert report["pending"] == PODS
+    assert len(report["fitting"]) == 400
+    assert report["problems"] == []
+    assert not any("denied" in note or "forbidden" in note for note in report["input"]["notes"])
 
 
-def test_rights_that_are_missing_are_named(cluster: ControlPlane, capsys: Captured) -> None:
+def test_missing_permissions_are_listed_in_a_note(cluster: ControlPlane, capsys: Captured) -> None:
     run(["plan", "--kubeconfig", cluster.kubeconfig("reader"), "-o", "json"])
 
-    found = answer(capsys.readouterr().out)
-    assert found["pending"] == PODS
+    report = parse_report(capsys.readouterr().out)
+    assert report["pending"] == PODS
     (note,) = (
-        each for each in found["input"]["notes"] if "listing them cluster-wide is forbidden" in each
+        note
+        for note in report["input"]["notes"]
+        if "listing them cluster-wide is forbidden" in note
     )
     assert "storageclasses.storage.k8s.io" in note
     assert "daemonsets.apps" in note
 
 
 @pytest.mark.parametrize(
-    ("user", "sentence"), [("nobody", "RBAC permission"), ("stranger", "Log in again")]
+    ("user", "message"), [("nobody", "RBAC permission"), ("stranger", "Log in again")]
 )
-def test_whoever_may_nothing_ends_with_4(
-    user: str, sentence: str, cluster: ControlPlane, capsys: Captured
+def test_unauthorized_or_unauthenticated_user_exits_with_code_4(
+    user: str, message: str, cluster: ControlPlane, capsys: Captured
 ) -> None:
     code = run(["plan", "--kubeconfig", cluster.kubeconfig(user)])
 
     assert code == 4
-    assert sentence in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("flags", [[], ["--anonymise"]])
-def test_a_snapshot_of_it_plans_like_it(
+def test_plan_from_a_snapshot_matches_the_live_plan(
     flags: list[str], cluster: ControlPlane, tmp_path: Path, capsys: Captured
 ) -> None:
     target = tmp_path / "cluster.json"
@@ -96,13 +98,13 @@ def test_a_snapshot_of_it_plans_like_it(
     run(["snapshot", *access, *flags, "-o", str(target)])
     capsys.readouterr()
     run(["plan", *access, "-o", "json"])
-    live = answer(capsys.readouterr().out)
+    live = parse_report(capsys.readouterr().out)
     run(["plan", str(target), "-o", "json"])
-    again = answer(capsys.readouterr().out)
+    offline = parse_report(capsys.readouterr().out)
 
     assert b"the secret" not in target.read_bytes()
-    assert (again["pending"], len(again["fitting"])) == (live["pending"], len(live["fitting"]))
-    assert [each["message"] for each in again["stuck"]] == [
-        each["message"] for each in live["stuck"]
+    assert (offline["pending"], len(offline["fitting"])) == (live["pending"], len(live["fitting"]))
+    assert [entry["message"] for entry in offline["stuck"]] == [
+        entry["message"] for entry in live["stuck"]
     ]
-    assert again["problems"] == live["problems"]
+    assert offline["problems"] == live["problems"]

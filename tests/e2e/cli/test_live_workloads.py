@@ -49,7 +49,7 @@ def create(plane, value, namespace="ml"):
     return plane.create(f"{root}/namespaces/{namespace}/{value['kind'].lower()}s", value)
 
 
-def define(plane, value):
+def install_crd(plane, value):
     group, version = value["apiVersion"].split("/")
     plural = f"{value['kind'].lower()}s"
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
@@ -67,16 +67,16 @@ def define(plane, value):
 
 def test_every_kind_is_planned_live_and_from_a_snapshot(cluster, plan, tmp_path, capsys):
     restricted = plan("-A", "--kubeconfig", cluster.kubeconfig("reader"))
-    assert "jobs.batch" in [each["object"] for each in restricted["problems"]]
+    assert "jobs.batch" in [problem["object"] for problem in restricted["problems"]]
     assert "ray.io" not in str(restricted)
     objects = (*MANIFESTS.values(), *RUNTIMES)
-    for each in objects:
-        define(cluster, each)
+    for document in objects:
+        install_crd(cluster, document)
     # The server delays each create for the first five seconds of a new definition.
     time.sleep(6)
     job = {"suspend": True, "parallelism": 2, "template": template(restartPolicy="Never")}
-    for each in (*objects, manifest("batch/v1", "Job", job, "", generateName="queued-")):
-        create(cluster, each)
+    for document in (*objects, manifest("batch/v1", "Job", job, "", generateName="queued-")):
+        create(cluster, document)
     access = ("--kubeconfig", cluster.kubeconfig("admin"))
 
     live = plan("-n", "ml", *access)
@@ -97,7 +97,7 @@ def test_half_of_a_native_pod_group_is_not_placed(cluster, plan):
 
     report = plan("-n", "gang", "--kubeconfig", cluster.kubeconfig("admin"))
 
-    assert [each["minimum"] for each in report["gangs"]] == [2]
+    assert [gang["minimum"] for gang in report["gangs"]] == [2]
     assert (report["fitting"], report["problems"]) == ([], [])
 
 
@@ -105,7 +105,7 @@ def test_the_plan_denies_the_pods_that_the_api_server_denies(cluster, plan, tmp_
     hard = {"requests.nvidia.com/gpu": "6", "limits.nvidia.com/gpu": "1", "pods": "3"}
     quota = create(cluster, manifest("v1", "ResourceQuota", {"hard": hard}), "quota")
     quota["status"] = {"hard": hard, "used": dict.fromkeys(hard, "0")}
-    cluster.ask("PUT", "/api/v1/namespaces/quota/resourcequotas/w/status", quota)
+    cluster.request("PUT", "/api/v1/namespaces/quota/resourcequotas/w/status", quota)
     pods = [
         manifest("v1", "Pod", template(gpus)["spec"], f"p{number}", namespace="quota")
         for number, gpus in enumerate((3, 4, 2, 2, 0, 1))
@@ -122,5 +122,7 @@ def test_the_plan_denies_the_pods_that_the_api_server_denies(cluster, plan, tmp_
             error.close()
             denied.append(f"quota/{pod['metadata']['name']}")
     assert (
-        [each["pod"] for each in report["apart"]] == denied == ["quota/p1", "quota/p3", "quota/p5"]
+        [entry["pod"] for entry in report["apart"]]
+        == denied
+        == ["quota/p1", "quota/p3", "quota/p5"]
     )

@@ -43,16 +43,16 @@ def scheduler_plane(planes):
     flags = ("--disable-admission-plugins=TaintNodesByCondition,ServiceAccount",)
     plane = planes(PlaneOptions(api_flags=flags))
     plane.kubeconfig("scheduler")
-    commands.write_scheduler_configuration(plane.site, PlaneOptions(profiles=PROFILES))
-    plane.run("kube-scheduler", commands.scheduler(plane.site))
+    commands.write_scheduler_configuration(plane.layout, PlaneOptions(profiles=PROFILES))
+    plane.run("kube-scheduler", commands.scheduler(plane.layout))
     return plane
 
 
 @pytest.fixture
 def plane(scheduler_plane):
     delete_all_pods(scheduler_plane)
-    scheduler_plane.ask("DELETE", NODES)
-    scheduler_plane.ask("DELETE", REPLICA_SETS)
+    scheduler_plane.request("DELETE", NODES)
+    scheduler_plane.request("DELETE", REPLICA_SETS)
     return scheduler_plane
 
 
@@ -71,7 +71,7 @@ def plan(tmp_path, capsys):
 def pod_nodes(plane):
     """Return the node of each pod, once the scheduler has tried them all."""
     pods = eventually(
-        lambda: plane.ask("GET", PODS)["items"],
+        lambda: plane.request("GET", PODS)["items"],
         lambda pods: all(pod["status"].get("conditions") for pod in pods),
     )
     return {pod["metadata"]["name"]: pod["spec"].get("nodeName") for pod in pods}
@@ -99,7 +99,7 @@ def create_nodes(plane, nodes):
     selector = {"nodeSelector": {HOSTNAME: nodes[-1]["metadata"]["name"]}}
     plane.create(PODS, {"metadata": {"name": "probe"}, "spec": probe | selector})
     eventually(lambda: pod_nodes(plane), lambda nodes: nodes["probe"])
-    plane.ask("DELETE", f"{PODS}/probe?gracePeriodSeconds=0")
+    plane.request("DELETE", f"{PODS}/probe?gracePeriodSeconds=0")
 
 
 def planned_nodes(report):
@@ -162,7 +162,7 @@ def test_pods_that_fit_go_to_the_reported_nodes(plane, plan, scheduler):
 
     plane.create(PODS, {"metadata": {"name": "running"}, "spec": running["spec"]})
     status = {"status": {"conditions": [{"type": "PodScheduled", "status": "True"}]}}
-    plane.ask(
+    plane.request(
         "PATCH", f"{PODS}/running/status", status, content_type="application/merge-patch+json"
     )
     create_nodes(plane, nodes)
@@ -170,4 +170,4 @@ def test_pods_that_fit_go_to_the_reported_nodes(plane, plan, scheduler):
 
     placed = {f"default/{name}": node for name, node in pod_nodes(plane).items()}
     del placed["default/running"]
-    assert placed == {each["pod"]: each["node"] for each in report["fitting"]}
+    assert placed == {entry["pod"]: entry["node"] for entry in report["fitting"]}

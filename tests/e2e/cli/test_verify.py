@@ -1,4 +1,4 @@
-"""The differential test: a short seeded run, and executables that lie to its checker."""
+"""The differential test: a short seeded run, and executables with deliberately wrong results."""
 
 import json
 import shlex
@@ -65,7 +65,7 @@ def testbed(programs):
 
 @pytest.fixture
 def evaluate(testbed, programs, tmp_path):
-    """Return a function that checks an executable with a fixed answer, on two nodes of two GPUs."""
+    """Return a function that checks an executable with a fixed result, on two nodes of two GPUs."""
 
     def evaluate(case, exit_code, report, running=()):
         script = f"print({json.dumps({'problems': [], **report})!r}); raise SystemExit({exit_code})"
@@ -74,7 +74,9 @@ def evaluate(testbed, programs, tmp_path):
         )
         cluster = Cluster(name="0", pools=[POOL], namespaces={}, workloads=list(running))
         results = []
-        runner.run_cluster(options, testbed, cluster, [case], lambda _, each: results.append(each))
+        runner.run_cluster(
+            options, testbed, cluster, [case], lambda _, result: results.append(result)
+        )
         return results[0]
 
     return evaluate
@@ -131,7 +133,7 @@ def test_disagreement_is_kept_with_the_inputs_of_its_command(evaluate, tmp_path)
     evaluate(case, 0, {})
     evaluate(replace(case, name="0.1"), 1, {})
     (folder,) = tmp_path.iterdir()
-    inputs = [word for word in shlex.split((folder / "command").read_text()) if "." in word]
+    inputs = [token for token in shlex.split((folder / "command").read_text()) if "." in token]
     assert inputs == ["cluster.json", "groups.yaml", "manifest.yaml"]
     assert all((folder / name).stat().st_size for name in inputs)
     assert (folder / "outcome.txt").read_text().startswith("false no: every pod is bound")

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.objects import PODS, a_pod
@@ -24,40 +24,40 @@ from tests.support.harness.polling import eventually
 HOOKS = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 GROUP = "external.metrics.k8s.io"
 VERSIONS = ("v1", "v1beta1")
-ADDED = "W3sib3AiOiJhZGQiLCJwYXRoIjoiL21ldGFkYXRhL2xhYmVscyIsInZhbHVlIjp7InNlZW4iOiJ5ZXMifX1d"
+LABEL_PATCH = "W3sib3AiOiJhZGQiLCJwYXRoIjoiL21ldGFkYXRhL2xhYmVscyIsInZhbHVlIjp7InNlZW4iOiJ5ZXMifX1d"
 """A patch that adds the label `seen`."""
 
 pytestmark = pytest.mark.timeout(180)
 
 
 @pytest.fixture(scope="module")
-def plane(planes: Planes) -> ControlPlane:
+def plane(planes: PlaneFactory) -> ControlPlane:
     """A server without scheduler and controllers."""
     return planes(PlaneOptions())
 
 
-def server_side(plane: ControlPlane, *names: str) -> Any:
-    """Return what serves TLS under these names."""
+def server_context(plane: ControlPlane, *names: str) -> Any:
+    """Return a server TLS context with a certificate for these names."""
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     plane.authority.issue_cert(*names).configure_cert(context)
     return context
 
 
-def admitted(path: str, said: Body) -> Body:
-    review = {"uid": said["request"]["uid"], "allowed": True}
-    patch = {"patchType": "JSONPatch", "patch": ADDED}
-    return {**{key: said[key] for key in ("apiVersion", "kind")}, "response": review | patch}
+def admit(path: str, request: Body) -> Body:
+    review = {"uid": request["request"]["uid"], "allowed": True}
+    patch = {"patchType": "JSONPatch", "patch": LABEL_PATCH}
+    return {**{key: request[key] for key in ("apiVersion", "kind")}, "response": review | patch}
 
 
 @contextmanager
-def hooked(plane: ControlPlane, version: str) -> Iterator[ScriptedServer]:
+def pod_webhook(plane: ControlPlane, version: str) -> Iterator[ScriptedServer]:
     """Register a pod webhook for this API version, as HAMi's chart does."""
-    with scripted_server(admitted, tls=server_side(plane, "127.0.0.1")) as hook:
+    with scripted_server(admit, tls=server_context(plane, "127.0.0.1")) as hook:
         plane.create(HOOKS, configuration(plane, f"{hook.url}/webhook", version))
         try:
             yield hook
         finally:
-            plane.ask("DELETE", f"{HOOKS}/{version}")
+            plane.request("DELETE", f"{HOOKS}/{version}")
 
 
 def configuration(plane: ControlPlane, url: str, version: str) -> Object:
@@ -83,35 +83,41 @@ def test_reviews_are_as_recorded_and_their_patches_are_applied(
     version: str, plane: ControlPlane
 ) -> None:
     pod = a_pod("asking", limits=({}, {"nvidia.com/gpu": "1", "nvidia.com/gpumem": "3000"}))
-    with hooked(plane, version) as hook:
-        made = eventually(
+    with pod_webhook(plane, version) as hook:
+        created = eventually(
             lambda: plane.create(f"{PODS}?dryRun=All", pod),
-            lambda found: "seen" in found["metadata"].get("labels", {}),
+            lambda stored: "seen" in stored["metadata"].get("labels", {}),
         )
         path, body = hook.bodies[-1]
 
-    said = json.loads(body)
-    assert made["metadata"]["labels"] == {"seen": "yes"}
+    review = json.loads(body)
+    assert created["metadata"]["labels"] == {"seen": "yes"}
     assert path == "/webhook?timeout=10s"
-    assert said["apiVersion"] == f"admission.k8s.io/{version}"
-    assert said["request"]["object"]["metadata"]["name"] == "asking"
+    assert review["apiVersion"] == f"admission.k8s.io/{version}"
+    assert review["request"]["object"]["metadata"]["name"] == "asking"
     assert_matches_recording(body, f"review-{version}")
 
 
-def test_an_api_behind_the_front_proxy_is_told_who_asks(plane: ControlPlane) -> None:
+def test_front_proxy_passes_the_user_to_an_aggregated_api(plane: ControlPlane) -> None:
     plane.create("/api/v1/namespaces", {"metadata": {"name": "behind"}})
-    listed = {"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": f"{GROUP}/v1beta1"}
-    context = server_side(plane, "metrics.behind.svc", "localhost")
-    context.load_verify_locations(plane.site.file("front-ca.pem"))
+    resource_list = {
+        "kind": "APIResourceList",
+        "apiVersion": "v1",
+        "groupVersion": f"{GROUP}/v1beta1",
+    }
+    context = server_context(plane, "metrics.behind.svc", "localhost")
+    context.load_verify_locations(plane.layout.file("front-ca.pem"))
     context.verify_mode = ssl.CERT_REQUIRED
 
-    with scripted_server(lambda path, said: {**listed, "resources": []}, tls=context) as api:
+    with scripted_server(
+        lambda path, request: {**resource_list, "resources": []}, tls=context
+    ) as api:
         register(plane, api)
-        found = eventually(lambda: asked_for(plane, f"/apis/{GROUP}/v1beta1/anything"), bool)
+        response = eventually(lambda: try_get(plane, f"/apis/{GROUP}/v1beta1/anything"), bool)
 
-    assert found["kind"] == "APIResourceList"
+    assert response["kind"] == "APIResourceList"
     # The API server also sends its own discovery requests.
-    assert "admin" in {each.get("X-Remote-User") for each in api.headers}
+    assert "admin" in {headers.get("X-Remote-User") for headers in api.headers}
 
 
 def register(plane: ControlPlane, api: ScriptedServer) -> None:
@@ -135,9 +141,9 @@ def register(plane: ControlPlane, api: ScriptedServer) -> None:
     )
 
 
-def asked_for(plane: ControlPlane, path: str) -> Any:
-    """Return an answer, None as long as the API is not there."""
+def try_get(plane: ControlPlane, path: str) -> Any:
+    """Return the response, or None while the API is unavailable."""
     try:
-        return plane.ask("GET", path)
+        return plane.request("GET", path)
     except urllib.error.HTTPError:
         return None

@@ -8,7 +8,7 @@ from typing import Final
 import pytest
 from msgspec.structs import replace
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.allocations import cards, locks, wait_for_consistent_usage
 from tests.e2e.support.commands import Object
 from tests.e2e.support.controlplane import ControlPlane
@@ -35,7 +35,7 @@ from tests.support.fakes.kubernetes.device_plugin import LOCK
 from tests.support.harness.polling import eventually
 
 REPLICA_SETS: Final = "/apis/apps/v1/namespaces/default/replicasets"
-LOCKING: Final = RequestMatcher(method="PATCH", path="/nodes/", says=LOCK)
+LOCKING: Final = RequestMatcher(method="PATCH", path="/nodes/", body=LOCK)
 BINDING: Final = RequestMatcher(method="POST", path="/binding")
 STEPS: Final = {"locking": LOCKING, "binding": BINDING}
 
@@ -43,37 +43,36 @@ pytestmark = pytest.mark.timeout(240)
 
 
 @pytest.fixture(scope="module")
-def around(planes: Planes) -> Iterator[GpuCluster]:
-    """All that is around our extender."""
-    with gpu_cluster(planes) as found:
-        yield found
+def cluster(planes: PlaneFactory) -> Iterator[GpuCluster]:
+    """The cluster, without the extender."""
+    with gpu_cluster(planes) as running_cluster:
+        yield running_cluster
 
 
 @pytest.fixture(scope="module")
-def narrow(around: GpuCluster) -> Iterator[InterceptingProxy]:
-    """What our extender reaches the API server through."""
-    with intercepting_proxy(around.plane) as found:
-        yield found
+def proxy(cluster: GpuCluster) -> Iterator[InterceptingProxy]:
+    """The proxy between the extender and the API server."""
+    with intercepting_proxy(cluster.plane) as running_proxy:
+        yield running_proxy
 
 
 @pytest.fixture
-def plane(around: GpuCluster) -> Iterator[ControlPlane]:
+def plane(cluster: GpuCluster) -> Iterator[ControlPlane]:
     """The control plane, without pods and locks before and after."""
-    yield around.plane
-    delete_all_pods(around.plane)
-    wait_until_unlocked(around.plane)
+    yield cluster.plane
+    delete_all_pods(cluster.plane)
+    wait_until_unlocked(cluster.plane)
 
 
 @pytest.fixture
-def ours(
-    plane: ControlPlane, narrow: InterceptingProxy, around: GpuCluster
+def extender(
+    plane: ControlPlane, proxy: InterceptingProxy, cluster: GpuCluster
 ) -> Iterator[ExtenderReplica]:
-    """Our extender."""
-    with replica(plane, port=around.port, kubeconfig=narrow.kubeconfig) as found:
-        yield found
+    with replica(plane, port=cluster.port, kubeconfig=proxy.kubeconfig) as process:
+        yield process
 
 
-def running(plane: ControlPlane) -> list[str]:
+def running_pods(plane: ControlPlane) -> list[str]:
     """Return the pods that run."""
     return [name for name, phase in phases(plane).items() if phase == "Running"]
 
@@ -88,83 +87,83 @@ def replicated(plane: ControlPlane, pod: Object, count: int) -> Iterator[None]:
     try:
         yield
     finally:
-        plane.ask("DELETE", f"{REPLICA_SETS}/load", {"propagationPolicy": "Orphan"})
-        # Orphans are let go of before the set itself is gone.
-        eventually(lambda: plane.ask("GET", REPLICA_SETS)["items"], lambda found: found == [])
+        plane.request("DELETE", f"{REPLICA_SETS}/load", {"propagationPolicy": "Orphan"})
+        # The pods are orphaned before the ReplicaSet is deleted.
+        eventually(lambda: plane.request("GET", REPLICA_SETS)["items"], lambda items: items == [])
 
 
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("step", STEPS)
 def test_a_kill_in_a_bind_loses_and_leaks_nothing(
-    step: str, when: str, plane: ControlPlane, narrow: InterceptingProxy, ours: ExtenderReplica
+    step: str, when: str, plane: ControlPlane, proxy: InterceptingProxy, extender: ExtenderReplica
 ) -> None:
     names = ("one", "two", "three")
-    held = narrow.hold(replace(STEPS[step], is_answered=when == "after"))
+    held = proxy.hold(replace(STEPS[step], holds_response=when == "after"))
     for name in names:
         plane.create(PODS, whole_card(name))
     held.wait()
 
-    ours.kill()
+    extender.kill()
     held.drop()
-    ours.start()
+    extender.start()
 
     wait_until_running(plane, *names)
     assert have_distinct_cards(plane, *names)
-    assert len(wait_for_consistent_usage(plane, ours)) == len(names)
+    assert len(wait_for_consistent_usage(plane, extender)) == len(names)
     assert locks(plane) == {}
 
 
-def test_the_lock_of_a_pod_that_is_gone_is_taken_over(
-    plane: ControlPlane, narrow: InterceptingProxy, ours: ExtenderReplica
+def test_node_lock_of_a_deleted_pod_is_taken_over(
+    plane: ControlPlane, proxy: InterceptingProxy, extender: ExtenderReplica
 ) -> None:
-    held = narrow.hold(replace(LOCKING, is_answered=True))
+    held = proxy.hold(replace(LOCKING, holds_response=True))
     plane.create(PODS, whole_card("gone", node="gpu-a"))
     held.wait()
-    ours.kill()
+    extender.kill()
     held.drop()
-    plane.ask("DELETE", f"{PODS}/gone", {"gracePeriodSeconds": 0})
+    plane.request("DELETE", f"{PODS}/gone", {"gracePeriodSeconds": 0})
     assert locks(plane)["gpu-a"].endswith(",default,gone")
 
-    ours.start()
+    extender.start()
     plane.create(PODS, whole_card("next", node="gpu-a"))
 
     wait_until_running(plane, "next")
-    assert set(wait_for_consistent_usage(plane, ours)) == set(cards(plane, f"{PODS}/next"))
+    assert set(wait_for_consistent_usage(plane, extender)) == set(cards(plane, f"{PODS}/next"))
     assert locks(plane) == {}
 
 
-def test_a_pod_that_is_deleted_in_its_bind_gives_its_devices_back(
-    plane: ControlPlane, narrow: InterceptingProxy, ours: ExtenderReplica
+def test_pod_deleted_during_bind_releases_its_devices(
+    plane: ControlPlane, proxy: InterceptingProxy, extender: ExtenderReplica
 ) -> None:
-    held = narrow.hold(BINDING)
+    held = proxy.hold(BINDING)
     plane.create(PODS, whole_card("going", node="gpu-a"))
     held.wait()
 
-    plane.ask("DELETE", f"{PODS}/going", {"gracePeriodSeconds": 0})
-    held.go()
+    plane.request("DELETE", f"{PODS}/going", {"gracePeriodSeconds": 0})
+    held.release()
 
-    wait_for_metrics(ours, reservations_held=0, binds_waiting=0)
+    wait_for_metrics(extender, reservations_held=0, binds_waiting=0)
     wait_until_unlocked(plane)
     plane.create(PODS, whole_card("one", node="gpu-a"))
     plane.create(PODS, whole_card("two", node="gpu-a"))
     wait_until_running(plane, "one", "two")
     assert have_distinct_cards(plane, "one", "two")
-    assert len(wait_for_consistent_usage(plane, ours)) == CARDS
+    assert len(wait_for_consistent_usage(plane, extender)) == CARDS
 
 
 def test_pods_are_scheduled_after_the_api_server_was_killed_meanwhile(
-    plane: ControlPlane, ours: ExtenderReplica
+    plane: ControlPlane, extender: ExtenderReplica
 ) -> None:
     count = len(NODES) * CARDS * 2
     pod = shared_gpu_pod("half", memory_mib=2000, cores=50)
     with replicated(plane, pod, count):
-        eventually(lambda: running(plane), bool)
+        eventually(lambda: running_pods(plane), bool)
 
-        plane.stop("kube-apiserver", how=signal.SIGKILL)
+        plane.stop("kube-apiserver", sig=signal.SIGKILL)
         plane.start("kube-apiserver")
 
         # Pods that failed allocation during the outage are replaced once the controllers' backoff
         # ends.
-        eventually(lambda: running(plane), lambda found: len(found) == count, limit_s=140)
-        assert set(wait_for_consistent_usage(plane, ours).values()) == {(2, 4000, 100)}
+        eventually(lambda: running_pods(plane), lambda names: len(names) == count, timeout_s=140)
+        assert set(wait_for_consistent_usage(plane, extender).values()) == {(2, 4000, 100)}
         assert locks(plane) == {}

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from springtide.wire.hami import register
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.node_fleet import RunningFleet, running_fleet
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.timeout(180)
 
 
 @pytest.fixture(scope="module")
-def plane(planes: Planes) -> ControlPlane:
+def plane(planes: PlaneFactory) -> ControlPlane:
     """A server without scheduler: pods are bound by hand."""
     return planes(PlaneOptions())
 
@@ -39,53 +39,53 @@ def fleet(plane: ControlPlane) -> Iterator[RunningFleet]:
 @pytest.fixture
 def node(plane: ControlPlane, fleet: RunningFleet) -> Iterator[RunningFleet]:
     """The node, without pods and unlocked afterwards, and registered before."""
-    fleet.order(NODE, HEALTHY)
-    eventually(lambda: told(plane), lambda found: NVIDIA.register in found)
+    fleet.set_behavior(NODE, HEALTHY)
+    eventually(lambda: node_annotations(plane), lambda current: NVIDIA.register in current)
     yield fleet
-    fleet.order(NODE, HEALTHY)
-    plane.ask("DELETE", PODS, {"gracePeriodSeconds": 0})
-    lock(plane, None)
-    eventually(lambda: phases(plane), lambda found: not found)
+    fleet.set_behavior(NODE, HEALTHY)
+    plane.request("DELETE", PODS, {"gracePeriodSeconds": 0})
+    set_lock(plane, None)
+    eventually(lambda: phases(plane), lambda by_pod: not by_pod)
 
 
-def told(plane: ControlPlane) -> dict[str, str]:
-    """What is written on the node; nothing before it is there."""
-    listed = plane.ask("GET", NODES)["items"]
-    return listed[0]["metadata"].get("annotations", {}) if listed else {}
+def node_annotations(plane: ControlPlane) -> dict[str, str]:
+    """Return the node's annotations; empty before the node exists."""
+    nodes = plane.request("GET", NODES)["items"]
+    return nodes[0]["metadata"].get("annotations", {}) if nodes else {}
 
 
-def lock(plane: ControlPlane, value: str | None) -> None:
+def set_lock(plane: ControlPlane, value: str | None) -> None:
     body = {"metadata": {"annotations": {LOCK: value}}}
-    plane.ask("PATCH", f"{NODES}/{NODE}", body, content_type=MERGE)
+    plane.request("PATCH", f"{NODES}/{NODE}", body, content_type=MERGE)
 
 
 def bind(plane: ControlPlane, pod: Object, devices: str) -> None:
     """Do what a scheduler does: reserve, lock the node, announce, bind."""
     name, when = pod["metadata"]["name"], now()
-    written = {
+    bind_annotations = {
         "hami.io/vgpu-node": NODE,
         "hami.io/bind-time": str(int(when.timestamp())),
         PHASE: "allocating",
-        NVIDIA.work: devices,
+        NVIDIA.to_allocate: devices,
         ALLOCATED: devices,
     }
-    pod["metadata"]["annotations"] |= written
+    pod["metadata"]["annotations"] |= bind_annotations
     plane.create(PODS, pod)
-    lock(plane, f"{when:%Y-%m-%dT%H:%M:%SZ},default,{name}")
+    set_lock(plane, f"{when:%Y-%m-%dT%H:%M:%SZ},default,{name}")
     target = {"apiVersion": "v1", "kind": "Node", "name": NODE}
     body = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": name}, "target": target}
     plane.create(f"{PODS}/{name}/binding", body)
 
 
-def asking(name: str, *counts: int, **annotations: str) -> Object:
+def device_pod(name: str, *counts: int, **annotations: str) -> Object:
     limits = tuple({NVIDIA.resource: str(count)} if count else {} for count in counts)
     return a_pod(name, annotations=dict(annotations), limits=limits)
 
 
 def test_the_node_registers_its_cards(plane: ControlPlane, node: RunningFleet) -> None:
-    found = register.decode(told(plane)[NVIDIA.register])
+    devices = register.decode(node_annotations(plane)[NVIDIA.register])
 
-    assert found == gpu_node(NODE).devices[0].devices
+    assert devices == gpu_node(NODE).devices[0].devices
 
 
 def test_every_container_gets_its_cards_and_the_lock_is_freed(
@@ -93,69 +93,73 @@ def test_every_container_gets_its_cards_and_the_lock_is_freed(
 ) -> None:
     devices = ";GPU-a,NVIDIA,1000,10:GPU-b,NVIDIA,1000,10:;GPU-c,NVIDIA,500,0:;"
 
-    bind(plane, asking("three", 0, 2, 1), devices)
-    eventually(lambda: phases(plane), lambda found: found == {"three": "Running"})
+    bind(plane, device_pod("three", 0, 2, 1), devices)
+    eventually(lambda: phases(plane), lambda by_pod: by_pod == {"three": "Running"})
 
-    found = annotations(plane, f"{PODS}/three")
-    assert (found[PHASE], found[NVIDIA.work], found[ALLOCATED]) == ("success", ";;;", devices)
-    assert LOCK not in told(plane)
+    stored = annotations(plane, f"{PODS}/three")
+    assert (stored[PHASE], stored[NVIDIA.to_allocate], stored[ALLOCATED]) == (
+        "success",
+        ";;;",
+        devices,
+    )
+    assert LOCK not in node_annotations(plane)
 
 
 def test_a_count_that_does_not_match_fails_the_pod_and_frees_the_lock(
     plane: ControlPlane, node: RunningFleet
 ) -> None:
-    bind(plane, asking("pair", 2), "GPU-a,NVIDIA,1000,10:;")
-    eventually(lambda: phases(plane), lambda found: found == {"pair": "Failed"})
+    bind(plane, device_pod("pair", 2), "GPU-a,NVIDIA,1000,10:;")
+    eventually(lambda: phases(plane), lambda by_pod: by_pod == {"pair": "Failed"})
 
-    status = plane.ask("GET", f"{PODS}/pair")["status"]
+    status = plane.request("GET", f"{PODS}/pair")["status"]
     assert (status["reason"], status["message"]) == (
         "UnexpectedAdmissionError",
         "device number not matched",
     )
     assert annotations(plane, f"{PODS}/pair")[PHASE] == "failed"
-    assert LOCK not in told(plane)
+    assert LOCK not in node_annotations(plane)
 
 
-def test_a_plugin_that_fails_as_ordered_frees_the_lock(
-    plane: ControlPlane, node: RunningFleet
-) -> None:
+def test_failing_plugin_frees_the_lock(plane: ControlPlane, node: RunningFleet) -> None:
     bind(
-        plane, asking("luckless", 1, **{ALLOCATES: PluginBehavior.FAILS}), "GPU-a,NVIDIA,1000,10:;"
+        plane,
+        device_pod("luckless", 1, **{ALLOCATES: PluginBehavior.FAILS}),
+        "GPU-a,NVIDIA,1000,10:;",
     )
 
-    eventually(lambda: phases(plane), lambda found: found == {"luckless": "Failed"})
+    eventually(lambda: phases(plane), lambda by_pod: by_pod == {"luckless": "Failed"})
 
     assert annotations(plane, f"{PODS}/luckless")[PHASE] == "failed"
-    assert LOCK not in told(plane)
+    assert LOCK not in node_annotations(plane)
 
 
-def test_a_plugin_that_never_answers_keeps_the_lock_and_those_behind_it(
+def test_unresponsive_plugin_keeps_the_lock_and_blocks_later_pods(
     plane: ControlPlane, node: RunningFleet
 ) -> None:
-    node.order(NODE, NodeBehavior(allocates=PluginBehavior.SILENT))
-    bind(plane, asking("first", 1), "GPU-a,NVIDIA,1000,10:;")
+    node.set_behavior(NODE, NodeBehavior(allocates=PluginBehavior.SILENT))
+    bind(plane, device_pod("first", 1), "GPU-a,NVIDIA,1000,10:;")
     plane.create(PODS, a_pod("second", nodeName=NODE))
     plane.create(PODS, a_pod("third"))
 
-    plane.ask("DELETE", f"{PODS}/third", {"gracePeriodSeconds": 0})
-    eventually(lambda: phases(plane), lambda found: "third" not in found)
-    waiting = phases(plane)
-    kept = told(plane)[LOCK]
-    node.order(NODE, HEALTHY)
+    plane.request("DELETE", f"{PODS}/third", {"gracePeriodSeconds": 0})
+    eventually(lambda: phases(plane), lambda by_pod: "third" not in by_pod)
+    blocked_phases = phases(plane)
+    lock_value = node_annotations(plane)[LOCK]
+    node.set_behavior(NODE, HEALTHY)
 
-    found = eventually(lambda: phases(plane), lambda found: set(found.values()) == {"Running"})
-    assert waiting == {"first": "Pending", "second": "Pending"}
-    assert kept.endswith(",default,first")
-    assert set(found) == {"first", "second"}
+    by_pod = eventually(lambda: phases(plane), lambda by_pod: set(by_pod.values()) == {"Running"})
+    assert blocked_phases == {"first": "Pending", "second": "Pending"}
+    assert lock_value.endswith(",default,first")
+    assert set(by_pod) == {"first", "second"}
 
 
-def test_what_others_write_over_the_registration_is_mended(
-    plane: ControlPlane, node: RunningFleet
-) -> None:
+def test_plugin_restores_a_removed_registration(plane: ControlPlane, node: RunningFleet) -> None:
     body = {"metadata": {"annotations": {NVIDIA.register: None}}}
-    right = told(plane)[NVIDIA.register]
+    original = node_annotations(plane)[NVIDIA.register]
 
-    plane.ask("PATCH", f"{NODES}/{NODE}", body, content_type=MERGE)
+    plane.request("PATCH", f"{NODES}/{NODE}", body, content_type=MERGE)
 
-    found = eventually(lambda: told(plane), lambda found: NVIDIA.register in found)
-    assert found[NVIDIA.register] == right
+    current = eventually(
+        lambda: node_annotations(plane), lambda current: NVIDIA.register in current
+    )
+    assert current[NVIDIA.register] == original

@@ -7,7 +7,7 @@ from typing import Final
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.allocations import cards, locks, wait_for_consistent_usage
 from tests.e2e.support.commands import Object, PlaneOptions, write_scheduler_configuration
 from tests.e2e.support.controlplane import ControlPlane
@@ -43,84 +43,81 @@ NODE: Final = "gpu-a"
 MERGE: Final = "application/merge-patch+json"
 HANDSHAKE: Final = "hami.io/node-handshake"
 HANDSHAKE_S: Final = 60
-LEFT_S: Final = 4
+REMAINING_S: Final = 4
 SILENT: Final = {ALLOCATES: PluginBehavior.SILENT.value}
-COUNTED: Final = CARDS * SHARES
+DEVICE_COUNT: Final = CARDS * SHARES
 
 pytestmark = pytest.mark.timeout(180)
 
 
 @pytest.fixture(scope="module")
-def around(planes: Planes) -> Iterator[GpuCluster]:
-    """All that is around our extender."""
-    with gpu_cluster(planes) as found:
-        yield found
+def cluster(planes: PlaneFactory) -> Iterator[GpuCluster]:
+    """The cluster, without the extender."""
+    with gpu_cluster(planes) as running_cluster:
+        yield running_cluster
 
 
 @pytest.fixture
-def fleet(around: GpuCluster) -> Iterator[RunningFleet]:
-    """The nodes, which are well before and after."""
-    yield around.fleet
-    around.fleet.order(NODE, HEALTHY)
+def fleet(cluster: GpuCluster) -> Iterator[RunningFleet]:
+    """The nodes, which are healthy before and after."""
+    yield cluster.fleet
+    cluster.fleet.set_behavior(NODE, HEALTHY)
 
 
 @pytest.fixture
-def plane(around: GpuCluster, fleet: RunningFleet) -> Iterator[ControlPlane]:
+def plane(cluster: GpuCluster, fleet: RunningFleet) -> Iterator[ControlPlane]:
     """The control plane, without pods and locks before and after."""
-    yield around.plane
-    delete_all_pods(around.plane)
-    note(around.plane, **{"hami.io/mutex.lock": None})
-    wait_until_unlocked(around.plane)
+    yield cluster.plane
+    delete_all_pods(cluster.plane)
+    annotate_node(cluster.plane, **{"hami.io/mutex.lock": None})
+    wait_until_unlocked(cluster.plane)
 
 
 @pytest.fixture
-def ours(plane: ControlPlane, around: GpuCluster) -> Iterator[ExtenderReplica]:
-    """Our extender."""
-    with replica(plane, port=around.port) as found:
-        yield found
+def extender(plane: ControlPlane, cluster: GpuCluster) -> Iterator[ExtenderReplica]:
+    with replica(plane, port=cluster.port) as process:
+        yield process
 
 
-def note(plane: ControlPlane, **annotations: str | None) -> None:
-    """Write annotations on the node."""
+def annotate_node(plane: ControlPlane, **annotations: str | None) -> None:
     body = {"metadata": {"annotations": annotations}}
-    plane.ask("PATCH", f"{NODES}/{NODE}", body, content_type=MERGE)
+    plane.request("PATCH", f"{NODES}/{NODE}", body, content_type=MERGE)
 
 
-def count(plane: ControlPlane, cards: int) -> None:
-    """Set the node's device count."""
+def set_device_count(plane: ControlPlane, cards: int) -> None:
     amounts = {"nvidia.com/gpu": str(cards)}
     body = {"status": {"capacity": amounts, "allocatable": amounts}}
-    plane.ask("PATCH", f"{NODES}/{NODE}/status", body, content_type=MERGE)
+    plane.request("PATCH", f"{NODES}/{NODE}/status", body, content_type=MERGE)
 
 
-def test_a_quota_of_devices_keeps_a_pod_waiting_until_another_one_ends(
-    plane: ControlPlane, ours: ExtenderReplica
+def test_device_quota_keeps_a_pod_pending_until_another_is_deleted(
+    plane: ControlPlane, extender: ExtenderReplica
 ) -> None:
     pods = "/api/v1/namespaces/limited/pods"
     plane.create("/api/v1/namespaces", {"metadata": {"name": "limited"}})
     quota = {"metadata": {"name": "cards"}, "spec": {"hard": {"limits.nvidia.com/gpumem": "3000"}}}
     plane.create("/api/v1/namespaces/limited/resourcequotas", quota)
-    eventually(lambda: ours.figures("hami_resource_quota_limit"), bool)
+    eventually(lambda: extender.samples("hami_resource_quota_limit"), bool)
 
     plane.create(pods, whole_card("within"))
-    eventually(lambda: phase_of(plane, f"{pods}/within"), lambda found: found == "Running")
+    eventually(lambda: phase_of(plane, f"{pods}/within"), lambda phase: phase == "Running")
     plane.create(pods, whole_card("beyond"))
     wait_for_rejection(plane, "beyond", "ResourceQuotaNotFit", namespace="limited")
-    waiting = plane.ask("GET", f"{pods}/beyond")
-    plane.ask("DELETE", f"{pods}/within", {"gracePeriodSeconds": 0})
+    pending = plane.request("GET", f"{pods}/beyond")
+    plane.request("DELETE", f"{pods}/within", {"gracePeriodSeconds": 0})
 
-    assert waiting["spec"].get("nodeName") is None
-    eventually(lambda: phase_of(plane, f"{pods}/beyond"), lambda found: found == "Running")
-    assert set(wait_for_consistent_usage(plane, ours)) == set(cards(plane, f"{pods}/beyond"))
-    plane.ask("DELETE", f"{pods}/beyond", {"gracePeriodSeconds": 0})
-    eventually(lambda: plane.ask("GET", pods)["items"], lambda found: found == [])
+    assert pending["spec"].get("nodeName") is None
+    eventually(lambda: phase_of(plane, f"{pods}/beyond"), lambda phase: phase == "Running")
+    assert set(wait_for_consistent_usage(plane, extender)) == set(cards(plane, f"{pods}/beyond"))
+    plane.request("DELETE", f"{pods}/beyond", {"gracePeriodSeconds": 0})
+    eventually(lambda: plane.request("GET", pods)["items"], lambda items: items == [])
 
 
 def test_a_scheduler_that_sends_whole_nodes_gets_real_allocations(
-    around: GpuCluster, plane: ControlPlane, ours: ExtenderReplica
+    cluster: GpuCluster, plane: ControlPlane, extender: ExtenderReplica
 ) -> None:
     names = ("one", "two", "three", "four")
-    with asked_with(plane, {**extender_config(around.port), "nodeCacheCapable": False}):
+    with scheduler_using(plane, {**extender_config(cluster.port), "nodeCacheCapable": False}):
         for name in names:
             plane.create(PODS, whole_card(name))
         wait_until_running(plane, *names)
@@ -128,134 +125,133 @@ def test_a_scheduler_that_sends_whole_nodes_gets_real_allocations(
         wait_for_rejection(plane, "beyond", "CardInsufficientCore")
 
     assert have_distinct_cards(plane, *names)
-    assert len(wait_for_consistent_usage(plane, ours)) == len(names)
+    assert len(wait_for_consistent_usage(plane, extender)) == len(names)
 
 
 @contextmanager
-def asked_with(plane: ControlPlane, extender: Object) -> Iterator[None]:
+def scheduler_using(plane: ControlPlane, config: Object) -> Iterator[None]:
     """Temporarily reconfigure kube-scheduler's extender."""
-    before = plane.site.file("scheduler-config.json").read_text(encoding="utf-8")
+    before = plane.layout.file("scheduler-config.json").read_text(encoding="utf-8")
     write_scheduler_configuration(
-        plane.site, PlaneOptions(has_controllers=True, extenders=(extender,))
+        plane.layout, PlaneOptions(has_controllers=True, extenders=(config,))
     )
-    again(plane)
+    restart_scheduler(plane)
     try:
         yield
     finally:
-        plane.site.file("scheduler-config.json").write_text(before, encoding="utf-8")
-        again(plane)
+        plane.layout.file("scheduler-config.json").write_text(before, encoding="utf-8")
+        restart_scheduler(plane)
 
 
-def again(plane: ControlPlane) -> None:
-    """Start kube-scheduler again."""
+def restart_scheduler(plane: ControlPlane) -> None:
     plane.stop("kube-scheduler")
     plane.start("kube-scheduler")
 
 
 def test_a_node_that_comes_back_still_has_its_pods(
-    plane: ControlPlane, fleet: RunningFleet, ours: ExtenderReplica
+    plane: ControlPlane, fleet: RunningFleet, extender: ExtenderReplica
 ) -> None:
     plane.create(PODS, whole_card("kept", node=NODE))
     wait_until_running(plane, "kept")
 
-    plane.ask("DELETE", f"{NODES}/{NODE}")
-    eventually(lambda: registered(ours), lambda found: found == 0)
+    plane.request("DELETE", f"{NODES}/{NODE}")
+    eventually(lambda: registered_cards(extender), lambda count: count == 0)
     plane.create(PODS, whole_card("late", node=NODE))
     wait_for_rejection(plane, "late", "0/1 nodes are available")
     fleet.join(NODE)
 
-    eventually(lambda: readiness(plane), lambda found: found.get(NODE) == "True")
+    eventually(lambda: readiness(plane), lambda by_node: by_node.get(NODE) == "True")
     wait_until_running(plane, "kept", "late")
     assert have_distinct_cards(plane, "kept", "late")
-    assert len(wait_for_consistent_usage(plane, ours)) == CARDS
+    assert len(wait_for_consistent_usage(plane, extender)) == CARDS
 
 
-def registered(ours: ExtenderReplica) -> int:
-    """Return how many cards of the node our extender knows."""
-    found = ours.figures("hami_gpu_memory_limit_bytes")
-    return sum(labels["node"] == NODE for labels, _ in found)
+def registered_cards(extender: ExtenderReplica) -> int:
+    """Return how many of the node's cards the extender reports."""
+    samples = extender.samples("hami_gpu_memory_limit_bytes")
+    return sum(labels["node"] == NODE for labels, _ in samples)
 
 
-def test_the_lock_of_a_pod_whose_plugin_is_silent_runs_out(
-    plane: ControlPlane, fleet: RunningFleet, ours: ExtenderReplica
+def test_node_lock_expires_when_the_plugin_is_unresponsive(
+    plane: ControlPlane, fleet: RunningFleet, extender: ExtenderReplica
 ) -> None:
-    ours.kill()
-    ours.configure({"nodeLockTimeout": f"{LEFT_S}s"})
-    ours.start()
-    fleet.order(NODE, NodeBehavior(allocates=PluginBehavior.SILENT))
+    extender.kill()
+    extender.configure({"nodeLockTimeout": f"{REMAINING_S}s"})
+    extender.start()
+    fleet.set_behavior(NODE, NodeBehavior(allocates=PluginBehavior.SILENT))
     plane.create(PODS, whole_card("stuck", node=NODE))
-    eventually(lambda: node_of(plane, "stuck"), lambda found: found == NODE)
+    eventually(lambda: node_of(plane, "stuck"), lambda node: node == NODE)
 
     plane.create(PODS, whole_card("next", node=NODE))
-    eventually(lambda: node_of(plane, "next"), lambda found: found == NODE)
+    eventually(lambda: node_of(plane, "next"), lambda node: node == NODE)
 
     # Its kubelet admits one pod after the other, so both wait for the plugin now.
     assert locks(plane)[NODE].endswith(",default,next")
     assert have_distinct_cards(plane, "stuck", "next")
-    assert len(wait_for_consistent_usage(plane, ours)) == CARDS
+    assert len(wait_for_consistent_usage(plane, extender)) == CARDS
 
 
-def test_a_pod_that_is_deleted_while_it_waits_for_its_bind_gives_its_devices_back(
-    plane: ControlPlane, ours: ExtenderReplica
+def test_pod_deleted_while_its_bind_is_queued_releases_its_devices(
+    plane: ControlPlane, extender: ExtenderReplica
 ) -> None:
     plane.create(PODS, whole_card("stuck", node=NODE, annotations=SILENT))
-    eventually(lambda: node_of(plane, "stuck"), lambda found: found == NODE)
+    eventually(lambda: node_of(plane, "stuck"), lambda node: node == NODE)
     plane.create(PODS, whole_card("going", node=NODE))
-    wait_for_metrics(ours, binds_waiting=1, reservations_held=1)
+    wait_for_metrics(extender, binds_waiting=1, reservations_held=1)
 
-    plane.ask("DELETE", f"{PODS}/going", {"gracePeriodSeconds": 0})
+    plane.request("DELETE", f"{PODS}/going", {"gracePeriodSeconds": 0})
 
-    wait_for_metrics(ours, binds_waiting=0, reservations_held=0)
-    assert set(wait_for_consistent_usage(plane, ours)) == set(cards(plane, f"{PODS}/stuck"))
+    wait_for_metrics(extender, binds_waiting=0, reservations_held=0)
+    assert set(wait_for_consistent_usage(plane, extender)) == set(cards(plane, f"{PODS}/stuck"))
 
 
 @pytest.mark.parametrize(
-    "badly",
+    "failure",
     [{RUN_S: "0", EXIT_CODE: "3"}, {ALLOCATES: PluginBehavior.FAILS.value}],
     ids=["run", "allocation"],
 )
-def test_a_pod_that_fails_gives_its_devices_back(
-    badly: dict[str, str], plane: ControlPlane, ours: ExtenderReplica
+def test_failed_pod_releases_its_devices(
+    failure: dict[str, str], plane: ControlPlane, extender: ExtenderReplica
 ) -> None:
     for name in ("bad", "worse"):
-        pod = whole_card(name, node=NODE, annotations=badly)
+        pod = whole_card(name, node=NODE, annotations=failure)
         pod["spec"]["restartPolicy"] = "Never"
         plane.create(PODS, pod)
-    eventually(lambda: phases(plane), lambda found: found == {"bad": "Failed", "worse": "Failed"})
+    eventually(lambda: phases(plane), lambda by_pod: by_pod == {"bad": "Failed", "worse": "Failed"})
 
     for name in ("one", "two"):
         plane.create(PODS, whole_card(name, node=NODE))
 
-    eventually(lambda: list(phases(plane).values()).count("Running"), lambda found: found == CARDS)
+    eventually(lambda: list(phases(plane).values()).count("Running"), lambda count: count == CARDS)
     assert have_distinct_cards(plane, "one", "two")
-    assert len(wait_for_consistent_usage(plane, ours)) == CARDS
+    assert len(wait_for_consistent_usage(plane, extender)) == CARDS
     wait_until_unlocked(plane)
 
 
-def test_devices_are_gone_when_their_plugin_has_answered_no_handshake_in_time(
-    plane: ControlPlane, fleet: RunningFleet, ours: ExtenderReplica
+def test_devices_are_unregistered_when_the_handshake_times_out(
+    plane: ControlPlane, fleet: RunningFleet, extender: ExtenderReplica
 ) -> None:
-    ours.kill()
-    fleet.order(NODE, NodeBehavior(is_reporting=False))
-    count(plane, 0)
-    note(plane, **{HANDSHAKE: None})
-    ours.start()
-    eventually(lambda: told(plane), lambda found: found.startswith("Requesting_"))
-    before = registered(ours)
+    extender.kill()
+    fleet.set_behavior(NODE, NodeBehavior(is_reporting=False))
+    set_device_count(plane, 0)
+    annotate_node(plane, **{HANDSHAKE: None})
+    extender.start()
+    eventually(lambda: handshake(plane), lambda value: value.startswith("Requesting_"))
+    before = registered_cards(extender)
 
     # Backdate the handshake request.
-    asked = (now() - timedelta(seconds=HANDSHAKE_S - LEFT_S)).astimezone()
-    note(plane, **{HANDSHAKE: f"Requesting_{asked:%Y-%m-%d %H:%M:%S}"})
-    eventually(lambda: registered(ours), lambda found: found == 0)
+    requested_at = (now() - timedelta(seconds=HANDSHAKE_S - REMAINING_S)).astimezone()
+    annotate_node(plane, **{HANDSHAKE: f"Requesting_{requested_at:%Y-%m-%d %H:%M:%S}"})
+    eventually(lambda: registered_cards(extender), lambda count: count == 0)
     plane.create(PODS, whole_card("late", node=NODE))
     wait_for_rejection(plane, "late", "node unregistered")
-    count(plane, COUNTED)
+    set_device_count(plane, DEVICE_COUNT)
 
     assert before == CARDS
     wait_until_running(plane, "late")
-    assert len(wait_for_consistent_usage(plane, ours)) == 1
+    assert len(wait_for_consistent_usage(plane, extender)) == 1
 
 
-def told(plane: ControlPlane) -> str:
+def handshake(plane: ControlPlane) -> str:
     """Return the node's handshake annotation."""
     return annotations(plane, f"{NODES}/{NODE}").get(HANDSHAKE, "")

@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.extender_process import extender, extender_config, shared_gpu_pod
 from tests.e2e.support.node_fleet import running_fleet
@@ -18,7 +18,7 @@ from tests.support.harness.ports import free_port
 ALLOCATED: Final = "hami.io/vgpu-devices-allocated"
 CARDS: Final = 4
 NODES: Final = 3
-TO_A_CARD: Final = 2
+PODS_PER_CARD: Final = 2
 
 pytestmark = pytest.mark.timeout(180)
 
@@ -29,27 +29,27 @@ def half_a_card(name: str) -> Object:
 
 
 def test_pods_are_scheduled_though_the_extender_is_killed_meanwhile(
-    planes: Planes, tmp_path: Path
+    planes: PlaneFactory, tmp_path: Path
 ) -> None:
     port, log = free_port(), tmp_path / "extender.log"
     plane = planes(PlaneOptions(has_controllers=True, extenders=(extender_config(port),)))
-    names = [f"pod-{each}" for each in range(NODES * CARDS * TO_A_CARD)]
+    names = [f"pod-{index}" for index in range(NODES * CARDS * PODS_PER_CARD)]
 
-    with running_fleet(plane, [gpu_node(f"gpu-{each}", cards=CARDS) for each in range(NODES)]):
+    with running_fleet(plane, [gpu_node(f"gpu-{index}", cards=CARDS) for index in range(NODES)]):
         with extender(plane, port, log) as first:
             for name in names:
                 plane.create(PODS, half_a_card(name))
-            eventually(lambda: phases(plane), lambda found: "Running" in found.values())
+            eventually(lambda: phases(plane), lambda by_pod: "Running" in by_pod.values())
             first.send_signal(signal.SIGKILL)
         with extender(plane, port, log) as second:
-            found = eventually(
-                lambda: phases(plane), lambda found: set(found.values()) == {"Running"}
+            by_pod = eventually(
+                lambda: phases(plane), lambda by_pod: set(by_pod.values()) == {"Running"}
             )
             second.send_signal(signal.SIGTERM)
             code = second.wait(60)
 
     cards = [annotations(plane, f"{PODS}/{name}")[ALLOCATED].partition(",")[0] for name in names]
-    assert sorted(found) == sorted(names)
-    assert {cards.count(card) for card in cards} == {TO_A_CARD}
+    assert sorted(by_pod) == sorted(names)
+    assert {cards.count(card) for card in cards} == {PODS_PER_CARD}
     assert code == 0
     assert b'"event":"bug"' not in log.read_bytes()

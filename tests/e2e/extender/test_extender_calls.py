@@ -10,7 +10,7 @@ from typing import Final
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.node_fleet import running_fleet
@@ -27,8 +27,8 @@ NODES: Final = ("gpu-1", "gpu-2")
 pytestmark = pytest.mark.timeout(180)
 
 
-class Situation:
-    """Two schedulers' worth of extenders in one: by names, and by full nodes."""
+class ExtenderPair:
+    """Two extenders of one scheduler: one receives node names, the other full nodes."""
 
     def __init__(self, plane: ControlPlane, names: ScriptedServer, nodes: ScriptedServer) -> None:
         self.plane = plane
@@ -36,7 +36,7 @@ class Situation:
         self.nodes = nodes
 
 
-def configured(extender: ScriptedServer, *, resource: str, by_names: bool) -> Object:
+def extender_config(extender: ScriptedServer, *, resource: str, by_names: bool) -> Object:
     """Return an extender's configuration as HAMi's chart has it."""
     binds = {"bindVerb": "bind"} if by_names else {}
     return {
@@ -52,36 +52,36 @@ def configured(extender: ScriptedServer, *, resource: str, by_names: bool) -> Ob
 
 
 @pytest.fixture(scope="module")
-def situation(planes: Planes) -> Iterator[Situation]:
+def pair(planes: PlaneFactory) -> Iterator[ExtenderPair]:
     """A scheduler with two extenders that manage different resources."""
     with ExitStack() as stack:
         started: list[ControlPlane] = []
-        answer = accept_all(lambda said: bind(started[0], said))
-        names = stack.enter_context(scripted_server(answer))
-        nodes = stack.enter_context(scripted_server(answer))
+        handler = accept_all(lambda args: bind(started[0], args))
+        names = stack.enter_context(scripted_server(handler))
+        nodes = stack.enter_context(scripted_server(handler))
         extenders = (
-            configured(names, resource=NVIDIA.resource, by_names=True),
-            configured(nodes, resource="nvidia.com/gpumem", by_names=False),
+            extender_config(names, resource=NVIDIA.resource, by_names=True),
+            extender_config(nodes, resource="nvidia.com/gpumem", by_names=False),
         )
         plane = planes(PlaneOptions(has_controllers=True, extenders=extenders))
         started.append(plane)
         stack.enter_context(running_fleet(plane, [gpu_node(name, cards=2) for name in NODES]))
-        have_scheduled_on(plane, NODES)
-        plane.create(PODS, asking("names", **{NVIDIA.resource: "1"}))
-        plane.create(PODS, asking("nodes", **{"nvidia.com/gpumem": "3000"}))
+        schedule_pod_on_each(plane, NODES)
+        plane.create(PODS, device_pod("names", **{NVIDIA.resource: "1"}))
+        plane.create(PODS, device_pod("nodes", **{"nvidia.com/gpumem": "3000"}))
         eventually(lambda: phases(plane), is_settled)
-        yield Situation(plane, names, nodes)
+        yield ExtenderPair(plane, names, nodes)
 
 
-def have_scheduled_on(plane: ControlPlane, nodes: Sequence[str]) -> None:
+def schedule_pod_on_each(plane: ControlPlane, nodes: Sequence[str]) -> None:
     """Return when the scheduler has put a pod on each node: it knows then that all are ready."""
     for name in nodes:
         selector = {"kubernetes.io/hostname": name}
         plane.create(PODS, a_pod(f"first-on-{name}", nodeSelector=selector))
-    eventually(lambda: phases(plane), lambda found: set(found.values()) == {"Running"})
+    eventually(lambda: phases(plane), lambda by_pod: set(by_pod.values()) == {"Running"})
 
 
-def asking(name: str, **limits: str) -> Object:
+def device_pod(name: str, **limits: str) -> Object:
     pod = a_pod(name, limits=({}, limits), annotations={"nvidia.com/use-gputype": "A100"})
     init = {"name": "init", "image": "registry.invalid/init:1", "command": ["true"]}
     pod["metadata"]["labels"] = {"app": "train"}
@@ -89,49 +89,49 @@ def asking(name: str, **limits: str) -> Object:
     return pod
 
 
-def bind(plane: ControlPlane, said: Body) -> None:
-    target = {"apiVersion": "v1", "kind": "Node", "name": said["Node"]}
-    metadata = {"name": said["PodName"], "uid": said["PodUID"]}
+def bind(plane: ControlPlane, args: Body) -> None:
+    target = {"apiVersion": "v1", "kind": "Node", "name": args["Node"]}
+    metadata = {"name": args["PodName"], "uid": args["PodUID"]}
     body = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
-    plane.create(f"/api/v1/namespaces/{said['PodNamespace']}/pods/{metadata['name']}/binding", body)
+    plane.create(f"/api/v1/namespaces/{args['PodNamespace']}/pods/{metadata['name']}/binding", body)
 
 
-def is_settled(found: dict[str, str]) -> bool:
+def is_settled(by_pod: dict[str, str]) -> bool:
     # No scheduler reserved cards for the first, so the plugin has none to give.
-    return (found["names"], found["nodes"]) == ("Failed", "Running")
+    return (by_pod["names"], by_pod["nodes"]) == ("Failed", "Running")
 
 
 @pytest.mark.parametrize("path", [FILTER, PRIORITIZE])
-def test_calls_by_names_are_as_recorded(path: str, situation: Situation) -> None:
-    body = calls(situation.names, path, "names")[0]
+def test_calls_by_names_are_as_recorded(path: str, pair: ExtenderPair) -> None:
+    body = calls(pair.names, path, "names")[0]
 
-    said = json.loads(body)
-    assert sorted(said["NodeNames"]) == sorted(NODES)
-    assert said["Nodes"] is None
+    args = json.loads(body)
+    assert sorted(args["NodeNames"]) == sorted(NODES)
+    assert args["Nodes"] is None
     assert_matches_recording(body, f"names-{path.removeprefix('/')}")
 
 
 @pytest.mark.parametrize("path", [FILTER, PRIORITIZE])
-def test_calls_by_nodes_are_as_recorded(path: str, situation: Situation) -> None:
-    body = calls(situation.nodes, path, "nodes")[0]
+def test_calls_by_nodes_are_as_recorded(path: str, pair: ExtenderPair) -> None:
+    body = calls(pair.nodes, path, "nodes")[0]
 
-    said = json.loads(body)
-    assert sorted(each["metadata"]["name"] for each in said["Nodes"]["items"]) == sorted(NODES)
-    assert said["NodeNames"] is None
+    args = json.loads(body)
+    assert sorted(node["metadata"]["name"] for node in args["Nodes"]["items"]) == sorted(NODES)
+    assert args["NodeNames"] is None
     assert_matches_recording(body, f"nodes-{path.removeprefix('/')}")
 
 
-def test_bind_calls_are_as_recorded(situation: Situation) -> None:
-    (body,) = calls(situation.names, BIND, "names")
+def test_bind_calls_are_as_recorded(pair: ExtenderPair) -> None:
+    (body,) = calls(pair.names, BIND, "names")
 
     assert json.loads(body)["Node"] in NODES
     assert_matches_recording(body, "bind")
 
 
-def test_nobody_is_asked_about_a_pod_that_asks_for_nothing_of_it(situation: Situation) -> None:
-    situation.plane.create(PODS, a_pod("plain"))
+def test_extenders_are_not_called_for_a_pod_without_managed_resources(pair: ExtenderPair) -> None:
+    pair.plane.create(PODS, a_pod("plain"))
 
-    eventually(lambda: phases(situation.plane), lambda found: found.get("plain") == "Running")
+    eventually(lambda: phases(pair.plane), lambda by_pod: by_pod.get("plain") == "Running")
 
-    assert calls(situation.names, FILTER, "plain") == []
-    assert calls(situation.nodes, FILTER, "plain") == []
+    assert calls(pair.names, FILTER, "plain") == []
+    assert calls(pair.nodes, FILTER, "plain") == []

@@ -29,8 +29,8 @@ def plane(planes, tmp_path_factory):
     families = build_families(None, PlacementPolicies()).values()
     managed = [
         {"name": name, "ignoredByScheduler": True}
-        for each in families
-        for name in each.resource_names()
+        for family in families
+        for name in family.resource_names()
     ]
     url, ca = (
         f"https://127.0.0.1:{port}",
@@ -43,8 +43,8 @@ def plane(planes, tmp_path_factory):
         "managedResources": managed,
     }
     plane.kubeconfig("scheduler")
-    commands.write_scheduler_configuration(plane.site, PlaneOptions(extenders=(config,)))
-    plane.run("kube-scheduler", commands.scheduler(plane.site))
+    commands.write_scheduler_configuration(plane.layout, PlaneOptions(extenders=(config,)))
+    plane.run("kube-scheduler", commands.scheduler(plane.layout))
     rule = {
         "apiGroups": [""],
         "apiVersions": ["v1"],
@@ -84,8 +84,8 @@ def test_each_vendor_gets_its_own_annotations_and_lock(plane):
     create(plane, "NVIDIA", "nvidia")
     create(plane, "MLU", "mlu")
     create(plane, "Mthreads", "mthreads", {"vgpu": 8})
-    own = {"name": "SOL_CONTINER_NAME", "value": "own"}
-    create(plane, "Iluvatar", "iluvatar", {"-vgpu": 1}, {"-vgpu": 2}, env=[own])
+    variable = {"name": "SOL_CONTINER_NAME", "value": "own"}
+    create(plane, "Iluvatar", "iluvatar", {"-vgpu": 1}, {"-vgpu": 2}, env=[variable])
     names = [name.lower() for name in VENDORS]
 
     eventually(lambda: [node_of(plane, name) for name in names], lambda nodes: nodes == names)
@@ -96,13 +96,16 @@ def test_each_vendor_gets_its_own_annotations_and_lock(plane):
     mthreads = annotations(plane, f"{PODS}/mthreads")
     assert mthreads["mthreads.com/request-gpu-num"] == "8"
     assert mthreads["mthreads.com/predicate-node"] == "mthreads"
-    containers = plane.ask("GET", f"{PODS}/iluvatar")["spec"]["containers"]
-    assert [each["env"] for each in containers] == [[own], [own | {"value": "c1"}]]
+    containers = plane.request("GET", f"{PODS}/iluvatar")["spec"]["containers"]
+    assert [container["env"] for container in containers] == [
+        [variable],
+        [variable | {"value": "c1"}],
+    ]
 
     create(plane, "MLU", "next")
     create(plane, "Mthreads", "surplus")
     wait_for_rejection(plane, "surplus", "8/8 CardInsufficientMemory")
     assert node_of(plane, "next") == ""
     unlock = {"metadata": {"annotations": {MLU_LOCK: None}}}
-    plane.ask("PATCH", f"{NODES}/mlu", unlock, content_type="application/merge-patch+json")
+    plane.request("PATCH", f"{NODES}/mlu", unlock, content_type="application/merge-patch+json")
     eventually(lambda: node_of(plane, "next"), lambda node: node == "mlu")

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.allocations import wait_for_consistent_usage
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
@@ -39,42 +39,42 @@ ELECTION: Final = {
 }
 LEASE_S: Final = 15.0
 RETRY_S: Final = 2.0
-AT_ONCE_S: Final = 5.0
+HANDOVER_S: Final = 5.0
 SLACK_S: Final = 5.0
 """For machines that are busy with other tests."""
 
 pytestmark = pytest.mark.timeout(180)
 
-Running = dict[str, ExtenderReplica]
+Replicas = dict[str, ExtenderReplica]
 
 
 @pytest.fixture(scope="module")
-def running() -> Running:
-    """The replicas by their pods, as long as they run."""
+def replicas() -> Replicas:
+    """The running replicas by pod name."""
     return {}
 
 
 @pytest.fixture(scope="module")
-def whole(planes: Planes, running: Running) -> Iterator[ControlPlane]:
+def shared_plane(planes: PlaneFactory, replicas: Replicas) -> Iterator[ControlPlane]:
     """A control plane whose scheduler calls the leader, with the replicas' pods."""
     started: list[ControlPlane] = []
 
     def leader() -> int | None:
-        led = [name for name, role in roles(started[0]).items() if role == "leader"]
-        return running[led[0]].port if len(led) == 1 and led[0] in running else None
+        leaders = [name for name, role in roles(started[0]).items() if role == "leader"]
+        return replicas[leaders[0]].port if len(leaders) == 1 and leaders[0] in replicas else None
 
-    with service_proxy(leader) as found:
-        extenders = (extender_config(found.port),)
+    with service_proxy(leader) as proxy:
+        extenders = (extender_config(proxy.port),)
         plane = planes(PlaneOptions(has_controllers=True, extenders=extenders, users=ACCOUNT))
         started.append(plane)
         grant(plane)
         for name in (FIRST, SECOND):
-            plane.create(REPLICAS, own_pod(name))
+            plane.create(REPLICAS, replica_pod(name))
         with running_fleet(plane, [gpu_node(name, cards=CARDS) for name in NODES]):
             yield plane
 
 
-def own_pod(name: str) -> Object:
+def replica_pod(name: str) -> Object:
     """Return a pod that stands for a replica; no kubelet runs it."""
     container = {"name": "extender", "image": "registry.invalid/springtide:1"}
     spec = {"schedulerName": "none", "containers": [container]}
@@ -82,61 +82,60 @@ def own_pod(name: str) -> Object:
 
 
 @pytest.fixture
-def plane(whole: ControlPlane) -> Iterator[ControlPlane]:
-    """It, without work and leader before and after."""
-    yield whole
-    delete_all_pods(whole)
-    wait_until_unlocked(whole)
-    whole.ask("DELETE", f"{LEASES}/{ELECTION['name']}")
+def plane(shared_plane: ControlPlane) -> Iterator[ControlPlane]:
+    """The control plane, without pods and a leader before and after."""
+    yield shared_plane
+    delete_all_pods(shared_plane)
+    wait_until_unlocked(shared_plane)
+    shared_plane.request("DELETE", f"{LEASES}/{ELECTION['name']}")
 
 
 @contextmanager
-def standing(plane: ControlPlane, running: Running, name: str) -> Iterator[ExtenderReplica]:
+def candidate(plane: ControlPlane, running: Replicas, name: str) -> Iterator[ExtenderReplica]:
     """Run a replica as a candidate for the Lease."""
-    with replica(plane, name, {"leaderElection": ELECTION}, pod=name) as found:
-        running[name] = found
-        yield found
+    with replica(plane, name, {"leaderElection": ELECTION}, pod=name) as extender:
+        running[name] = extender
+        yield extender
 
 
-def have(plane: ControlPlane, first: str, second: str, *, limit_s: float = 30.0) -> None:
+def wait_for_roles(plane: ControlPlane, first: str, second: str, *, limit_s: float = 30.0) -> None:
     """Wait until the replicas have these roles."""
-    wanted = {FIRST: first, SECOND: second}
-    eventually(lambda: roles(plane), lambda found: found == wanted, limit_s=limit_s)
+    expected = {FIRST: first, SECOND: second}
+    eventually(lambda: roles(plane), lambda by_pod: by_pod == expected, timeout_s=limit_s)
 
 
-def asked(found: ExtenderReplica, pod: Any) -> Any:
-    """Return what a replica answers about a pod."""
-    return found.post("/filter", {"Pod": pod, "Nodes": None, "NodeNames": list(NODES)})
+def call_filter(extender: ExtenderReplica, pod: Any) -> Any:
+    return extender.post("/filter", {"Pod": pod, "Nodes": None, "NodeNames": list(NODES)})
 
 
 @pytest.mark.parametrize(
-    ("end", "limit_s"),
+    ("stop", "limit_s"),
     [
         (lambda first: first.kill(), LEASE_S + RETRY_S),
-        (lambda first: first.end(), AT_ONCE_S),
+        (lambda first: first.stop(), HANDOVER_S),
     ],
     ids=["killed", "ended"],
 )
-def test_the_other_replica_goes_on(
-    end: Callable[[ExtenderReplica], object],
+def test_follower_takes_over_when_the_leader_stops(
+    stop: Callable[[ExtenderReplica], object],
     limit_s: float,
     plane: ControlPlane,
-    running: Running,
+    replicas: Replicas,
 ) -> None:
     names = ("one", "two", "three", "four")
-    with standing(plane, running, FIRST) as first:
-        eventually(lambda: roles(plane).get(FIRST), lambda found: found == "leader")
-        with standing(plane, running, SECOND) as second:
-            have(plane, "leader", "follower")
+    with candidate(plane, replicas, FIRST) as first:
+        eventually(lambda: roles(plane).get(FIRST), lambda role: role == "leader")
+        with candidate(plane, replicas, SECOND) as second:
+            wait_for_roles(plane, "leader", "follower")
             early = [plane.create(PODS, whole_card(name)) for name in names[:2]]
             wait_until_running(plane, *names[:2])
-            before = asked(second, early[0])
+            before = call_filter(second, early[0])
 
-            code = end(first)
+            code = stop(first)
             for name in names[2:]:
                 plane.create(PODS, whole_card(name))
 
-            have(plane, "follower", "leader", limit_s=limit_s + SLACK_S)
+            wait_for_roles(plane, "follower", "leader", limit_s=limit_s + SLACK_S)
             wait_until_running(plane, *names)
             assert code in {None, 0}
             assert "is not the leader" in before["Error"]

@@ -13,7 +13,7 @@ from springtide.engine.extender import DeviceScheduler, DeviceSchedulerSettings
 from springtide.model.pod import Pod
 from springtide.state.registry import PlacementPolicies, build_families
 from springtide.wire.k8s import DecodeCache, decode_node, decode_pod
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support import extender_process, objects
 from tests.e2e.support.bulk import NODE_GRACE_S, admin_cluster, create_all, create_nodes, metrics
 from tests.e2e.support.commands import Object, PlaneOptions
@@ -28,24 +28,23 @@ from tools.soak import soak
 
 NODES: Final = 50
 PODS: Final = 500
-TOGETHER: Final = 8
-SOAKED: Final = 300
+BURST_PODS: Final = 8
+SOAK_PODS: Final = 300
 ALLOCATED: Final = "hami.io/vgpu-devices-allocated"
 FAILED: Final = 'springtide_extender_binds_total{outcome="failed"}'
 BOUND: Final = 'springtide_extender_binds_total{outcome="bound"}'
-EXACT_S: Final = 0.01
+RESOLUTION_S: Final = 0.01
 """Resolution of the log's timestamps."""
 
 pytestmark = pytest.mark.timeout(300)
 
 
-def told(log: Path, event: str) -> list[dict[str, Any]]:
-    """Return what the log has of an event."""
-    lines = (json.loads(line) for line in log.read_text(encoding="utf-8").splitlines())
-    return [each for each in lines if each["event"] == event]
+def log_entries(log: Path, event: str) -> list[dict[str, Any]]:
+    entries = (json.loads(line) for line in log.read_text(encoding="utf-8").splitlines())
+    return [entry for entry in entries if entry["event"] == event]
 
 
-def asking(number: int) -> Object:
+def varied_pod(number: int) -> Object:
     """Return a pod with one of many different requests."""
     memory_mib = (1000, 2000, 5000, 8000, 20000)[number % 5]
     return extender_process.shared_gpu_pod(
@@ -53,29 +52,29 @@ def asking(number: int) -> Object:
     )
 
 
-def listed(plane: ControlPlane, path: str) -> list[Object]:
-    items: list[Object] = plane.ask("GET", path)["items"]
+def list_items(plane: ControlPlane, path: str) -> list[Object]:
+    items: list[Object] = plane.request("GET", path)["items"]
     return items
 
 
-def planned(nodes: list[Object], pods: list[Pod]) -> dict[str, tuple[str, str]]:
-    """Return where the engine puts pods that come in this order: node and devices by name of the pod."""
-    live, parts, now_s = (
+def planned_placements(nodes: list[Object], pods: list[Pod]) -> dict[str, tuple[str, str]]:
+    """Return the engine's node and devices by pod name, for pods that arrive in this order."""
+    scheduler, cache, now_s = (
         DeviceScheduler(
             build_families(None, PlacementPolicies(node="spread")), DeviceSchedulerSettings()
         ),
         DecodeCache(),
         1.0,
     )
-    for each in nodes:
-        live.node_seen(decode_node(raw(each), parts), now_s=now_s)
-    names = [each["metadata"]["name"] for each in nodes]
-    found = {}
+    for node in nodes:
+        scheduler.update_node(decode_node(raw(node), cache), now_s=now_s)
+    names = [node["metadata"]["name"] for node in nodes]
+    placements = {}
     for pod in pods:
-        answer = live.filter(pod, names, now_s=now_s)
-        assert answer.patch is not None, answer
-        found[pod.name] = (answer.node or "", answer.patch.annotations[ALLOCATED] or "")
-    return found
+        result = scheduler.filter(pod, names, now_s=now_s)
+        assert result.patch is not None, result
+        placements[pod.name] = (result.node or "", result.patch.annotations[ALLOCATED] or "")
+    return placements
 
 
 def raw(value: Object) -> msgspec.Raw:
@@ -83,54 +82,54 @@ def raw(value: Object) -> msgspec.Raw:
 
 
 def test_500_pods_over_50_nodes_go_where_the_engine_plans_them(
-    planes: Planes, tmp_path: Path
+    planes: PlaneFactory, tmp_path: Path
 ) -> None:
     port, log = free_port(), tmp_path / "extender.log"
-    setup = PlaneOptions(
+    plane_options = PlaneOptions(
         has_controllers=True,
         extenders=(extender_process.extender_config(port),),
         grace_s=NODE_GRACE_S,
     )
-    plane = planes(setup)
+    plane = planes(plane_options)
     options = ["--node-scheduler-policy=spread"]
 
     with (
         extender_process.extender(plane, port, log, options=options),
-        admin_cluster(plane) as (cluster, aside),
+        admin_cluster(plane) as (cluster, background),
     ):
         create_nodes(plane, NODES)
         extender_process.wait_for_devices(port, NODES * CARDS)
-        before = {each["metadata"]["name"]: each for each in listed(plane, objects.NODES)}
+        before = {node["metadata"]["name"]: node for node in list_items(plane, objects.NODES)}
         plugins = InstantPlugins(cluster)
-        aside.start(plugins.run())
-        create_all(plane, objects.PODS, [asking(number) for number in range(PODS)])
+        background.start(plugins.run())
+        create_all(plane, objects.PODS, [varied_pod(number) for number in range(PODS)])
         eventually(lambda: len(plugins.bound_s), lambda count: count == PODS)
-        seen = metrics(port)
+        samples = metrics(port)
 
-    found = {each["metadata"]["uid"]: each for each in listed(plane, objects.PODS)}
-    calls = told(log, "filter")
-    parts = DecodeCache()
-    in_order = [decode_pod(raw(unwritten(found[each["uid"]])), parts) for each in calls]
-    assert {each["candidates"] for each in calls} == {NODES}
+    pods_by_uid = {pod["metadata"]["uid"]: pod for pod in list_items(plane, objects.PODS)}
+    calls = log_entries(log, "filter")
+    cache = DecodeCache()
+    in_order = [decode_pod(raw(unscheduled(pods_by_uid[call["uid"]])), cache) for call in calls]
+    assert {call["candidates"] for call in calls} == {NODES}
     assert len(in_order) == PODS
-    assert seen.get(FAILED, 0.0) == 0
-    assert planned(list(before.values()), in_order) == {
-        each["metadata"]["name"]: (
-            each["spec"]["nodeName"],
-            each["metadata"]["annotations"][ALLOCATED],
+    assert samples.get(FAILED, 0.0) == 0
+    assert planned_placements(list(before.values()), in_order) == {
+        pod["metadata"]["name"]: (
+            pod["spec"]["nodeName"],
+            pod["metadata"]["annotations"][ALLOCATED],
         )
-        for each in found.values()
+        for pod in pods_by_uid.values()
     }
 
 
-def unwritten(stored: Object) -> Object:
+def unscheduled(stored: Object) -> Object:
     """Return a pod as it was before it was scheduled."""
     metadata = {**stored["metadata"], "annotations": {}}
     return {**stored, "metadata": metadata, "spec": {**stored["spec"], "nodeName": ""}}
 
 
-def test_8_pods_that_want_one_node_at_once_get_it_one_after_the_other(
-    planes: Planes, tmp_path: Path
+def test_8_concurrent_binds_to_one_node_are_serialized(
+    planes: PlaneFactory, tmp_path: Path
 ) -> None:
     port, log = free_port(), tmp_path / "extender.log"
     plane = planes(
@@ -138,33 +137,34 @@ def test_8_pods_that_want_one_node_at_once_get_it_one_after_the_other(
     )
     bodies = [
         extender_process.shared_gpu_pod(f"pod-{n}", memory_mib=1000, cores=5)
-        for n in range(TOGETHER)
+        for n in range(BURST_PODS)
     ]
 
     with running_fleet(plane, [gpu_node("only", cards=2)]) as fleet:
-        # The lock is held for long enough that all others are there meanwhile.
-        fleet.order("only", NodeBehavior(allocate_s=0.3))
+        # The lock is held long enough for all other binds to queue up.
+        fleet.set_behavior("only", NodeBehavior(allocate_s=0.3))
         with extender_process.extender(plane, port, log):
             create_all(plane, objects.PODS, bodies)
-            found = eventually(
+            by_pod = eventually(
                 lambda: objects.phases(plane),
-                lambda found: len(found) == TOGETHER and set(found.values()) == {"Running"},
+                lambda by_pod: len(by_pod) == BURST_PODS and set(by_pod.values()) == {"Running"},
             )
-            seen = metrics(port)
+            samples = metrics(port)
 
-    binds = told(log, "bind")
-    begun_s = [
-        datetime.fromisoformat(each["time"]).timestamp() - each["took_ms"] / 1e3 for each in binds
+    binds = log_entries(log, "bind")
+    starts_s = [
+        datetime.fromisoformat(entry["time"]).timestamp() - entry["took_ms"] / 1e3
+        for entry in binds
     ]
-    waited = [each for each in binds if each["took_ms"] > 300]
-    assert len(found) == TOGETHER
-    assert (seen[BOUND], seen.get(FAILED, 0.0)) == (TOGETHER, 0.0)
-    assert len(waited) >= TOGETHER - 2
-    assert all(one <= next_ + EXACT_S for one, next_ in pairwise(begun_s))
+    waited = [entry for entry in binds if entry["took_ms"] > 300]
+    assert len(by_pod) == BURST_PODS
+    assert (samples[BOUND], samples.get(FAILED, 0.0)) == (BURST_PODS, 0.0)
+    assert len(waited) >= BURST_PODS - 2
+    assert all(earlier <= later + RESOLUTION_S for earlier, later in pairwise(starts_s))
 
 
-def test_pods_that_come_and_go_leave_nothing_behind(programs: Path, tmp_path: Path) -> None:
-    came = soak(programs, tmp_path, pods=SOAKED, tell=print)
+def test_pod_churn_leaks_nothing(programs: Path, tmp_path: Path) -> None:
+    result = soak(programs, tmp_path, pods=SOAK_PODS, log=print)
 
-    assert came.left == {}
-    assert came.outcomes[BOUND] >= SOAKED * 0.8
+    assert result.leaked == {}
+    assert result.outcomes[BOUND] >= SOAK_PODS * 0.8

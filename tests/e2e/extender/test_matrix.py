@@ -10,7 +10,7 @@ import os
 import pytest
 from msgspec.structs import replace
 
-from tests.e2e.extender.webhook import registered, wait_for_webhook, with_certificate
+from tests.e2e.extender.webhook import registered_webhook, wait_for_webhook, with_certificate
 from tests.e2e.support.allocations import ALLOCATED, cards, wait_for_consistent_usage
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.extender_replica import replica
@@ -20,7 +20,7 @@ from tests.e2e.support.objects import PODS, a_pod, annotations, phases
 from tests.e2e.support.rbac import ACCOUNT, grant
 from tests.support.fakes.kubernetes.device_plugin import NVIDIA
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
-from tests.support.harness.deploy_extender import embedded
+from tests.support.harness.deploy_extender import embedded_files
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
@@ -39,7 +39,7 @@ def as_json(devices):
         {"id": d.id, "index": d.index, "devmem": d.memory_mib, "type": d.type, "numa": d.numa}
         for d in devices
     )
-    return [common | {key: value for key, value in each.items() if value} for each in entries]
+    return [common | {key: value for key, value in entry.items() if value} for entry in entries]
 
 
 PLUGINS = {
@@ -48,11 +48,13 @@ PLUGINS = {
     ),
     "2.8": replace(
         NVIDIA,
-        encode=lambda own: json.dumps([each | {"devicepairscore": {}} for each in as_json(own)]),
+        encode=lambda devices: json.dumps(
+            [entry | {"devicepairscore": {}} for entry in as_json(devices)]
+        ),
     ),
-    "2.10": replace(NVIDIA, encode=lambda own: json.dumps(as_json(own))),
+    "2.10": replace(NVIDIA, encode=lambda devices: json.dumps(as_json(devices))),
 }
-SHIPPED = {name: each.value for name, each in embedded()}
+SHIPPED = {name: document.value for name, document in embedded_files()}
 
 
 @pytest.fixture(scope="module")
@@ -69,7 +71,7 @@ def plane(planes, port):
             has_controllers=True, extenders=extenders, profiles=scheduler["profiles"], users=ACCOUNT
         )
     )
-    version = plane.ask("GET", "/version")["gitVersion"]
+    version = plane.request("GET", "/version")["gitVersion"]
     assert version.startswith("v" + os.environ.get("SPRINGTIDE_KUBERNETES", ""))
     grant(plane)
     return plane
@@ -88,10 +90,12 @@ def extender(plane, port):
     with (
         running_fleet(plane, nodes),
         replica(plane, document=config, port=port) as running,
-        registered(plane, port),
+        registered_webhook(plane, port),
     ):
         wait_for_webhook(plane)
-        eventually(lambda: running.figures("hami_gpu_shared_count"), lambda found: len(found) == 6)
+        eventually(
+            lambda: running.samples("hami_gpu_shared_count"), lambda samples: len(samples) == 6
+        )
         yield running
 
 
@@ -106,7 +110,7 @@ def node(request, plane, extender):
 
 def submit(plane, node, role, *memory_mib, **spec):
     """Create a pod that relies on the webhook for its scheduler and card count."""
-    limits = tuple({"nvidia.com/gpumem": str(each)} for each in memory_mib)
+    limits = tuple({"nvidia.com/gpumem": str(amount)} for amount in memory_mib)
     name = f"{role}-{node}"
     plane.create(
         PODS, a_pod(name, limits=limits, nodeSelector={"kubernetes.io/hostname": node}, **spec)
@@ -115,7 +119,9 @@ def submit(plane, node, role, *memory_mib, **spec):
 
 
 def wait_running(plane, *names):
-    eventually(lambda: phases(plane), lambda found: all(found[each] == "Running" for each in names))
+    eventually(
+        lambda: phases(plane), lambda by_pod: all(by_pod[name] == "Running" for name in names)
+    )
 
 
 def test_cards_are_shared_and_a_rejected_pod_runs_once_memory_is_free(plane, extender, node):
@@ -126,7 +132,7 @@ def test_cards_are_shared_and_a_rejected_pod_runs_once_memory_is_free(plane, ext
     extra = submit(plane, node, "extra", 40_000)
     wait_for_rejection(plane, extra, "CardInsufficientMemory")
     freed = cards(plane, f"{PODS}/{halves[0]}")
-    plane.ask("DELETE", f"{PODS}/{halves[0]}", {"gracePeriodSeconds": 0})
+    plane.request("DELETE", f"{PODS}/{halves[0]}", {"gracePeriodSeconds": 0})
     wait_running(plane, extra)
 
     assert cards(plane, f"{PODS}/{extra}") == freed
@@ -144,16 +150,16 @@ def test_an_allocation_written_by_hami_counts_after_a_restart(plane, extender, n
     init = [{"name": "init", "image": "registry.invalid/work:1"}]
     old = submit(plane, node, "old", 50_000, initContainers=init)
     wait_running(plane, old)
-    (own,) = cards(plane, f"{PODS}/{old}")
-    (other,) = {f"GPU-{node}-0", f"GPU-{node}-1"} - {own}
+    (card,) = cards(plane, f"{PODS}/{old}")
+    (other,) = {f"GPU-{node}-0", f"GPU-{node}-1"} - {card}
     extender.kill()
     # 2.5 and 2.8 write no segment for init containers.
     prefix = ";" if node == "hami-2.10" else ""
     patch = {"metadata": {"annotations": {ALLOCATED: f"{prefix}{other},NVIDIA,50000,0:;"}}}
-    plane.ask("PATCH", f"{PODS}/{old}", patch, content_type="application/merge-patch+json")
+    plane.request("PATCH", f"{PODS}/{old}", patch, content_type="application/merge-patch+json")
     extender.start()
 
     assert wait_for_consistent_usage(plane, extender) == {other: (1, 50_000, 0)}
     new = submit(plane, node, "new", 50_000)
     wait_running(plane, new)
-    assert cards(plane, f"{PODS}/{new}") == [own]
+    assert cards(plane, f"{PODS}/{new}") == [card]

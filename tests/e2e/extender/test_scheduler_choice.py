@@ -5,7 +5,7 @@ from typing import Final
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.extender_process import extender, extender_config, shared_gpu_pod
@@ -24,46 +24,45 @@ ALLOCATED: Final = "hami.io/vgpu-devices-allocated"
 NODE: Final = "hami.io/vgpu-node"
 CARDS: Final = 2
 NODES: Final = 3
-TO_A_CARD: Final = 2
+PODS_PER_CARD: Final = 2
 WEIGHT: Final = 100
-"""So that our scores go before those of kube-scheduler's plugins."""
+"""Makes our scores outweigh those of kube-scheduler's plugins."""
 
 pytestmark = pytest.mark.timeout(180)
 
 
-def are_running(plane: ControlPlane, names: list[str]) -> None:
-    """Return when all pods run."""
+def wait_until_running(plane: ControlPlane, names: list[str]) -> None:
     eventually(
         lambda: phases(plane),
-        lambda found: all(found.get(name) == "Running" for name in names),
+        lambda by_pod: all(by_pod.get(name) == "Running" for name in names),
     )
 
 
-def test_nodes_are_filled_one_after_the_other_and_no_card_beyond_what_it_has(
-    planes: Planes, tmp_path: Path
+def test_nodes_are_filled_in_sequence_without_overcommitting_a_card(
+    planes: PlaneFactory, tmp_path: Path
 ) -> None:
     port, log, config = free_port(), tmp_path / "extender.log", tmp_path / "extender.yaml"
     config.write_text(CONFIGURATION)
-    called = {**extender_config(port), "prioritizeVerb": "prioritize", "weight": WEIGHT}
-    plane = planes(PlaneOptions(has_controllers=True, extenders=(called,)))
-    names = [f"pod-{each}" for each in range(NODES * CARDS * TO_A_CARD)]
-    first, rest = names[: CARDS * TO_A_CARD], names[CARDS * TO_A_CARD :]
+    extender_entry = {**extender_config(port), "prioritizeVerb": "prioritize", "weight": WEIGHT}
+    plane = planes(PlaneOptions(has_controllers=True, extenders=(extender_entry,)))
+    names = [f"pod-{index}" for index in range(NODES * CARDS * PODS_PER_CARD)]
+    first, rest = names[: CARDS * PODS_PER_CARD], names[CARDS * PODS_PER_CARD :]
 
     with (
-        running_fleet(plane, [gpu_node(f"gpu-{each}", cards=CARDS) for each in range(NODES)]),
+        running_fleet(plane, [gpu_node(f"gpu-{index}", cards=CARDS) for index in range(NODES)]),
         extender(plane, port, log, options=(f"--config={config}",)),
     ):
         for name in first:
             plane.create(PODS, shared_gpu_pod(name, memory_mib=2000, cores=50))
-            are_running(plane, [name])
+            wait_until_running(plane, [name])
         for name in rest:
             plane.create(PODS, shared_gpu_pod(name, memory_mib=2000, cores=50))
-        are_running(plane, names)
+        wait_until_running(plane, names)
 
-    told = {name: annotations(plane, f"{PODS}/{name}") for name in names}
-    cards = [each[ALLOCATED].partition(",")[0] for each in told.values()]
-    assert len({told[name][NODE] for name in first}) == 1
-    assert {cards.count(card) for card in cards} == {TO_A_CARD}
+    by_pod = {name: annotations(plane, f"{PODS}/{name}") for name in names}
+    cards = [values[ALLOCATED].partition(",")[0] for values in by_pod.values()]
+    assert len({by_pod[name][NODE] for name in first}) == 1
+    assert {cards.count(card) for card in cards} == {PODS_PER_CARD}
     assert len(set(cards)) == NODES * CARDS
     assert b'"event":"bug"' not in log.read_bytes()
     assert b'"event":"prioritize"' in log.read_bytes()

@@ -8,13 +8,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import trustme
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.extender.webhook import (
-    FOREIGN,
+    DEFAULT_SCHEDULER,
     SCHEDULER,
     dry_run,
     gpu_pod,
-    registered,
+    registered_webhook,
     wait_for_webhook,
     with_certificate,
 )
@@ -34,7 +34,7 @@ pytestmark = pytest.mark.timeout(120)
 
 
 @pytest.fixture(scope="module")
-def plane(planes: Planes) -> ControlPlane:
+def plane(planes: PlaneFactory) -> ControlPlane:
     """A server without scheduler and controllers."""
     plane = planes(PlaneOptions(users=ACCOUNT))
     grant(plane)
@@ -42,103 +42,103 @@ def plane(planes: Planes) -> ControlPlane:
 
 
 @pytest.fixture(scope="module")
-def ours(plane: ControlPlane) -> Iterator[ExtenderReplica]:
+def extender(plane: ControlPlane) -> Iterator[ExtenderReplica]:
     """An extender with a certificate from the cluster CA."""
-    with replica(plane, document=with_certificate(plane, "ours", plane.authority)) as found:
-        yield found
+    with replica(plane, document=with_certificate(plane, "ours", plane.authority)) as process:
+        yield process
 
 
 @pytest.fixture(scope="module")
-def narrow(plane: ControlPlane, ours: ExtenderReplica) -> Iterator[InterceptingProxy]:
-    """What the API server reaches it through."""
-    with intercepting_proxy(plane, before=ours.port) as found:
-        yield found
+def proxy(plane: ControlPlane, extender: ExtenderReplica) -> Iterator[InterceptingProxy]:
+    """The proxy between the API server and the extender."""
+    with intercepting_proxy(plane, upstream_port=extender.port) as running_proxy:
+        yield running_proxy
 
 
-def refusal(plane: ControlPlane, pod: Object) -> tuple[int, str]:
-    """Return with which code and message a pod is refused."""
+def rejection(plane: ControlPlane, pod: Object) -> tuple[int, str]:
+    """Return the status code and message with which a pod is rejected."""
     with pytest.raises(urllib.error.HTTPError) as raised:
         plane.create(PODS, pod)
     status = json.loads(raised.value.read())
     return raised.value.code, status["message"]
 
 
-def test_pods_that_ask_for_devices_are_made_ours_and_others_are_left(
-    plane: ControlPlane, ours: ExtenderReplica
+def test_webhook_mutates_device_pods_and_leaves_others_unchanged(
+    plane: ControlPlane, extender: ExtenderReplica
 ) -> None:
-    with registered(plane, ours.port):
+    with registered_webhook(plane, extender.port):
         wait_for_webhook(plane)
 
-        made = plane.create(PODS, gpu_pod("ours"))
+        mutated = plane.create(PODS, gpu_pod("ours"))
         other = plane.create(PODS, a_pod("other"))
 
     amounts = {"nvidia.com/gpu": "1", "nvidia.com/gpumem": "3072"}
-    resources = made["spec"]["containers"][1]["resources"]
-    assert made["spec"]["schedulerName"] == SCHEDULER
+    resources = mutated["spec"]["containers"][1]["resources"]
+    assert mutated["spec"]["schedulerName"] == SCHEDULER
     assert resources["limits"] == amounts
     assert resources["requests"].items() >= amounts.items()
-    assert other["spec"]["schedulerName"] == FOREIGN
+    assert other["spec"]["schedulerName"] == DEFAULT_SCHEDULER
     assert other["spec"]["containers"][0]["resources"] == {"requests": {"cpu": "10m"}}
 
 
-def test_a_pod_that_is_refused_is_told_why(plane: ControlPlane, ours: ExtenderReplica) -> None:
+def test_webhook_denial_includes_its_reason(plane: ControlPlane, extender: ExtenderReplica) -> None:
     privileged = gpu_pod("privileged")
     privileged["spec"]["containers"][1]["securityContext"] = {"privileged": True}
     forged = gpu_pod("forged")
     forged["metadata"]["annotations"] = {"hami.io/vgpu-node": "gpu-1"}
 
-    with registered(plane, ours.port):
+    with registered_webhook(plane, extender.port):
         wait_for_webhook(plane)
-        found = [refusal(plane, each) for each in (privileged, forged)]
+        rejections = [rejection(plane, pod) for pod in (privileged, forged)]
 
     denied = 'admission webhook "vgpu.hami.io" denied the request: '
-    is_ours = "annotation hami.io/vgpu-node is reserved for the scheduler; remove it from the pod"
-    assert found == [
+    reserved = "annotation hami.io/vgpu-node is reserved for the scheduler; remove it from the pod"
+    assert rejections == [
         (403, f"{denied}container c1 is privileged"),
-        (403, f"{denied}{is_ours}"),
+        (403, f"{denied}{reserved}"),
     ]
 
 
 @pytest.mark.parametrize("policy", ["Ignore", "Fail"])
-def test_a_pod_in_review_while_we_are_killed_is_stored_as_it_was_or_not_at_all(
-    policy: str, plane: ControlPlane, ours: ExtenderReplica, narrow: InterceptingProxy
+def test_kill_during_review_stores_the_pod_unchanged_or_not_at_all(
+    policy: str, plane: ControlPlane, extender: ExtenderReplica, proxy: InterceptingProxy
 ) -> None:
     name = f"torn-{policy.lower()}"
-    with registered(plane, narrow.port, policy=policy), ThreadPoolExecutor(1) as beside:
+    with registered_webhook(plane, proxy.port, policy=policy), ThreadPoolExecutor(1) as pool:
         wait_for_webhook(plane)
-        held = narrow.hold(RequestMatcher(method="POST", path="/webhook", says=name))
-        ours.freeze()
-        creating = beside.submit(plane.create, PODS, gpu_pod(name))
+        held = proxy.hold(RequestMatcher(method="POST", path="/webhook", body=name))
+        extender.freeze()
+        creating = pool.submit(plane.create, PODS, gpu_pod(name))
         held.wait()
-        held.go()
-        ours.kill()
-        fault = creating.exception()
-        found = plane.ask("GET", PODS)["items"]
-        ours.start()
+        held.release()
+        extender.kill()
+        error = creating.exception()
+        pods = plane.request("GET", PODS)["items"]
+        extender.start()
         wait_for_webhook(plane)
 
-    stored = [each for each in found if each["metadata"]["name"] == name]
+    stored = [item for item in pods if item["metadata"]["name"] == name]
     if policy == "Fail":
-        assert isinstance(fault, urllib.error.HTTPError)
-        assert fault.code == 500
+        assert isinstance(error, urllib.error.HTTPError)
+        assert error.code == 500
         assert stored == []
     else:
-        assert fault is None
+        assert error is None
         (pod,) = stored
-        assert pod["spec"]["schedulerName"] == FOREIGN
+        assert pod["spec"]["schedulerName"] == DEFAULT_SCHEDULER
         assert pod["spec"]["containers"][1]["resources"]["limits"] == {"nvidia.com/gpumem": "3072"}
 
 
-def test_a_certificate_that_is_renewed_is_shown_without_a_restart(plane: ControlPlane) -> None:
+def test_renewed_certificate_is_served_without_a_restart(plane: ControlPlane) -> None:
     authority = trustme.CA()
     document = with_certificate(plane, "renewed", plane.authority)
     with (
         replica(plane, "renewing", document) as renewing,
-        registered(plane, renewing.port, authority=authority),
+        registered_webhook(plane, renewing.port, authority=authority),
     ):
-        eventually(lambda: dry_run(plane, "old"), lambda found: "x509" in found)
+        eventually(lambda: dry_run(plane, "old"), lambda message: "x509" in message)
 
         with_certificate(plane, "renewed", authority)
 
         wait_for_webhook(plane)
-        assert len(renewing.told("certificate_renewed")) == 1
+        assert len(renewing.log_entries("certificate_renewed")) == 1

@@ -8,7 +8,7 @@ from typing import Any, Final
 import pytest
 
 from springtide.cli.main import run
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.extender_process import extender, shared_gpu_pod
@@ -27,11 +27,11 @@ Captured = pytest.CaptureFixture[str]
 pytestmark = pytest.mark.timeout(180)
 
 
-def own_address() -> str:
-    """Return an address of this machine at which API servers let Services be: not the loopback one."""
+def host_address() -> str:
+    """Return a non-loopback address of this machine, which API servers require of endpoints."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
-            # Nothing is sent: it is only found out which way it would go.
+            # Nothing is sent: this only selects a route.
             probe.connect(("192.0.2.1", 9))
         except OSError:
             return ""
@@ -39,14 +39,14 @@ def own_address() -> str:
     return "" if address.startswith("127.") else address
 
 
-def serve(plane: ControlPlane, address: str, port: int) -> None:
+def create_service(plane: ControlPlane, address: str, port: int) -> None:
     """Create the extender's Service, as the chart has it, with the one pod behind it."""
     replica = a_pod("extender-0", nodeName="elsewhere")
     pods = "/api/v1/namespaces/kube-system/pods"
     replica["metadata"]["namespace"] = "kube-system"
     plane.create(pods, replica)
     addresses = {"podIP": address, "podIPs": [{"ip": address}]}
-    plane.ask("PATCH", f"{pods}/extender-0/status", {"status": addresses}, content_type=MERGE)
+    plane.request("PATCH", f"{pods}/extender-0/status", {"status": addresses}, content_type=MERGE)
     labels = {"app.kubernetes.io/component": "hami-scheduler"}
     ports = [{"name": "http", "port": port}]
     plane.create(
@@ -70,7 +70,7 @@ def serve(plane: ControlPlane, address: str, port: int) -> None:
     )
 
 
-def asked(plane: ControlPlane, capsys: Captured, *arguments: str) -> Any:
+def run_why(plane: ControlPlane, capsys: Captured, *arguments: str) -> Any:
     """Run `why` and return its JSON output."""
     run(["why", *arguments, "--kubeconfig", plane.kubeconfig("admin"), "-o", "json"])
     return json.loads(capsys.readouterr().out)
@@ -83,17 +83,17 @@ RESTRICTED: Final = {
 
 
 @pytest.mark.parametrize("access", [{}, RESTRICTED], ids=["open", "restricted"])
-def test_the_extender_answers_through_the_api_server_and_the_cluster_without_it(
-    planes: Planes, tmp_path: Path, capsys: Captured, access: dict[str, Any]
+def test_why_queries_the_extender_via_the_api_server_or_falls_back_to_the_cluster(
+    planes: PlaneFactory, tmp_path: Path, capsys: Captured, access: dict[str, Any]
 ) -> None:
-    address, port = own_address(), free_port()
+    address, port = host_address(), free_port()
     if not address:
         pytest.skip("not applicable: this machine has no address but the loopback one")
     plane = planes(PlaneOptions())
     pod = shared_gpu_pod("big", memory_mib=900_000, cores=10)
     plane.create(PODS, pod)
     grant(plane)
-    serve(plane, address, port)
+    create_service(plane, address, port)
     config = tmp_path / "extender.json"
     config.write_text(json.dumps({"kind": "ExtenderConfiguration", "access": access}))
     options = (f"--http_bind=0.0.0.0:{port}", f"--config={config}")
@@ -103,13 +103,15 @@ def test_the_extender_answers_through_the_api_server_and_the_cluster_without_it(
         extender(plane, port, tmp_path / "extender.log", options=options),
     ):
         live = eventually(
-            lambda: asked(plane, capsys, "pod/big"),
-            lambda found: NOTE in str(found["input"]["notes"]) and found["input"]["nodes"] == 1,
+            lambda: run_why(plane, capsys, "pod/big"),
+            lambda report: NOTE in str(report["input"]["notes"]) and report["input"]["nodes"] == 1,
         )
-        whole = asked(plane, capsys, "pod/big", "-A")
-    alone = asked(plane, capsys, "pod/big")
+        all_namespaces = run_why(plane, capsys, "pod/big", "-A")
+    fallback = run_why(plane, capsys, "pod/big")
 
-    reasons = [each["pods"][0]["verdicts"][0]["reason"] for each in (live, whole, alone)]
+    reasons = [
+        report["pods"][0]["verdicts"][0]["reason"] for report in (live, all_namespaces, fallback)
+    ]
     assert reasons == ["2/2 CardInsufficientMemory"] * 3
-    assert NOTE not in str(whole["input"]["notes"])
-    assert NOTE not in str(alone["input"]["notes"])
+    assert NOTE not in str(all_namespaces["input"]["notes"])
+    assert NOTE not in str(fallback["input"]["notes"])

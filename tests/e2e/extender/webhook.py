@@ -19,13 +19,16 @@ from tests.support.harness.polling import eventually
 MANIFEST: Final = Path(__file__).parents[3] / "deploy" / "extender" / "webhook.yaml"
 HOOKS: Final = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 SCHEDULER: Final = "hami-scheduler"
-FOREIGN: Final = "default-scheduler"
+DEFAULT_SCHEDULER: Final = "default-scheduler"
 
 
 def with_certificate(plane: ControlPlane, name: str, authority: trustme.CA) -> Object:
     """Write a certificate and key, and return a configuration that uses them."""
     pair = authority.issue_cert("127.0.0.1")
-    files = {"certFile": plane.site.file(f"{name}.pem"), "keyFile": plane.site.file(f"{name}.key")}
+    files = {
+        "certFile": plane.layout.file(f"{name}.pem"),
+        "keyFile": plane.layout.file(f"{name}.key"),
+    }
     pair.cert_chain_pems[0].write_to_path(str(files["certFile"]))
     pair.private_key_pem.write_to_path(str(files["keyFile"]))
     tls = {key: str(path) for key, path in files.items()}
@@ -33,7 +36,7 @@ def with_certificate(plane: ControlPlane, name: str, authority: trustme.CA) -> O
 
 
 @contextmanager
-def registered(
+def registered_webhook(
     plane: ControlPlane, port: int, *, policy: str = "Fail", authority: trustme.CA | None = None
 ) -> Iterator[None]:
     """Register the webhook for a local port."""
@@ -51,8 +54,8 @@ def registered(
     try:
         yield
     finally:
-        plane.ask("DELETE", f"{HOOKS}/{body['metadata']['name']}")
-        eventually(lambda: dry_run(plane, "ended"), lambda found: found == FOREIGN)
+        plane.request("DELETE", f"{HOOKS}/{body['metadata']['name']}")
+        eventually(lambda: dry_run(plane, "ended"), lambda name: name == DEFAULT_SCHEDULER)
 
 
 def gpu_pod(name: str, **fields: Any) -> Object:
@@ -63,12 +66,12 @@ def gpu_pod(name: str, **fields: Any) -> Object:
 def dry_run(plane: ControlPlane, name: str) -> str:
     """Return the schedulerName that admission assigns, or the denial."""
     try:
-        made = plane.create(f"{PODS}?dryRun=All", gpu_pod(name))
-    except urllib.error.HTTPError as fault:
-        return fault.read().decode()
-    return str(made["spec"]["schedulerName"])
+        created = plane.create(f"{PODS}?dryRun=All", gpu_pod(name))
+    except urllib.error.HTTPError as error:
+        return error.read().decode()
+    return str(created["spec"]["schedulerName"])
 
 
 def wait_for_webhook(plane: ControlPlane) -> None:
     """Wait until the API server calls the webhook."""
-    eventually(lambda: dry_run(plane, "probe"), lambda found: found == SCHEDULER, limit_s=30)
+    eventually(lambda: dry_run(plane, "probe"), lambda name: name == SCHEDULER, timeout_s=30)

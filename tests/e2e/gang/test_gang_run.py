@@ -29,24 +29,24 @@ def plane(planes):
 
 @pytest.fixture(scope="module")
 def proxy(plane):
-    with intercepting_proxy(plane) as found:
-        yield found
+    with intercepting_proxy(plane) as running_proxy:
+        yield running_proxy
 
 
 @pytest.fixture(scope="module")
-def shared(plane, proxy):
+def shared_cluster(plane, proxy):
     install_crd(plane, "scheduling.x-k8s.io/v1alpha1", "PodGroup")
-    with NpuCluster(plane).kubelets() as found:
+    with NpuCluster(plane).kubelets() as cluster:
         for name in "ab":
-            found.start(name, "run", kubeconfig=proxy.kubeconfig)
-        yield found
+            cluster.start(name, "run", kubeconfig=proxy.kubeconfig)
+        yield cluster
         assert [plane.processes.stop(name) for name in "ab"] == [0, 0]
 
 
 @pytest.fixture
-def cluster(shared):
-    yield shared
-    shared.reset()
+def cluster(shared_cluster):
+    yield shared_cluster
+    shared_cluster.reset()
 
 
 def leader(cluster):
@@ -72,7 +72,7 @@ def test_r46_r47_every_rank_returns_in_three_tides(cluster, policy, action):
     counter = leader(cluster), f'evictions_total{{reason="{action.title()}"}}'
     before = cluster.metric(*counter)
 
-    tides = [(cluster.rise(), cluster.ebb()) for _ in range(3)]
+    tides = [(cluster.scale_out_inference(), cluster.scale_in_inference()) for _ in range(3)]
 
     assert tides == [(tides[0][0], home)] * 3
     assert cluster.metric(*counter) == before + 3 * 4
@@ -83,27 +83,27 @@ def test_a_job_returns_after_scaling_in_and_out(cluster, policy):
     home = cluster.start_tidal_jobs(policy, "preempt")
 
     cluster.scale("train", 0)
-    eventually(cluster.pods, lambda found: not found)
+    eventually(cluster.pods, lambda pods: not pods)
     cluster.scale("train", 4)
 
     assert cluster.wait("train", 4) == home
 
 
 @pytest.mark.parametrize(
-    ("policy", "staying"), [("ordinary", 3), ("super-pod", 2), ("multilevel", 2)]
+    ("policy", "unmoved"), [("ordinary", 3), ("super-pod", 2), ("multilevel", 2)]
 )
-def test_a_chip_fault_moves_only_the_rank_or_its_block(cluster, policy, staying):
+def test_a_chip_fault_moves_only_the_rank_or_its_block(cluster, policy, unmoved):
     labels = {"fault-scheduling": "force", "pod-rescheduling": "on"}
     cluster.submit("train", 4, policy=policy, labels=labels)
     home = cluster.wait("train", 4)
-    uids = [pod["metadata"]["uid"] for pod in cluster.pods()][:staying]
+    uids = [pod["metadata"]["uid"] for pod in cluster.pods()][:unmoved]
 
     cluster.set_health(home[3], unhealthy=[5])
 
     eventually(
         lambda: set(cluster.nodes_of("train")) - {None, home[3]}, lambda nodes: len(nodes) == 4
     )
-    assert [pod["metadata"]["uid"] for pod in cluster.pods()][:staying] == uids
+    assert [pod["metadata"]["uid"] for pod in cluster.pods()][:unmoved] == uids
 
 
 @pytest.mark.parametrize("policy", POLICIES)
@@ -114,21 +114,21 @@ def test_the_standby_completes_a_gang_after_kill_9_during_binding(cluster, plane
     held.wait()
     before = cluster.wait("train", 3)
 
-    plane.stop(name, how=signal.SIGKILL)
+    plane.stop(name, sig=signal.SIGKILL)
     held.drop()
     cluster.submit("rival", 8, chips=4, queue="inference")
     cluster.patch(LEASE, {"spec": {"leaseDurationSeconds": 1}})  # Saves waiting for the expiry.
-    plane.processes.again(name)
+    plane.processes.restart(name)
 
     cluster.wait("rival", 8)
     after = cluster.wait("train", 4)
     assert [after[0], None, *after[2:]] == before
-    eventually(lambda: cluster.metric(name, "leader"), lambda found: found is not None)
+    eventually(lambda: cluster.metric(name, "leader"), lambda value: value is not None)
 
 
 def test_an_evicted_job_is_explained_and_returns_after_a_leader_change(cluster, plane):
     home = cluster.start_tidal_jobs("super-pod", "reclaim")
-    cluster.rise()
+    cluster.scale_out_inference()
     eventually(
         lambda: springtide(plane, "gang", "status"),
         lambda text: "default/train (queue training, 4 pending): Topology" in text,
@@ -140,14 +140,16 @@ def test_an_evicted_job_is_explained_and_returns_after_a_leader_change(cluster, 
     name = leader(cluster)
 
     assert plane.processes.stop(name) == 0
-    plane.processes.again(name)
+    plane.processes.restart(name)
 
-    assert cluster.ebb() == home
-    eventually(lambda: plane.ask("GET", f"{GROUPS}/train")["status"]["phase"], "Running".__eq__)
+    assert cluster.scale_in_inference() == home
+    eventually(lambda: plane.request("GET", f"{GROUPS}/train")["status"]["phase"], "Running".__eq__)
     assert json.loads(springtide(plane, "gang", "status", "-o", "json"))["queues"]
-    events = plane.ask("GET", "/api/v1/events?fieldSelector=involvedObject.kind=PodGroup")["items"]
-    assert {"Scheduled", "Reclaim", "FailedScheduling"} <= {each["reason"] for each in events}
-    eventually(lambda: cluster.metric(name, "leader"), lambda found: found is not None)
+    events = plane.request("GET", "/api/v1/events?fieldSelector=involvedObject.kind=PodGroup")[
+        "items"
+    ]
+    assert {"Scheduled", "Reclaim", "FailedScheduling"} <= {event["reason"] for event in events}
+    eventually(lambda: cluster.metric(name, "leader"), lambda value: value is not None)
 
 
 @pytest.mark.parametrize(
@@ -182,4 +184,6 @@ def test_the_pod_groups_of_other_apis(cluster, *, api, group, labels, spec, stat
     plane.create(PODS, GangCluster().add_pod("pair-1", labels=labels, spec=spec))
 
     cluster.wait("", 2)
-    eventually(lambda: json.dumps(plane.ask("GET", f"{path}/pair")), lambda text: status in text)
+    eventually(
+        lambda: json.dumps(plane.request("GET", f"{path}/pair")), lambda text: status in text
+    )

@@ -22,25 +22,25 @@ pytestmark = [
 @pytest.fixture(scope="module")
 def plane(planes):
     users = {"sidecar": "sidecar-token,system:serviceaccount:volcano-system:volcano-scheduler,6"}
-    found = planes(PlaneOptions(has_controllers=True, grace_s=NODE_GRACE_S, users=users))
-    found.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
-    grant(found, CONFIG.with_name("volcano-rbac.yaml"))
-    return found
+    plane = planes(PlaneOptions(has_controllers=True, grace_s=NODE_GRACE_S, users=users))
+    plane.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
+    grant(plane, CONFIG.with_name("volcano-rbac.yaml"))
+    return plane
 
 
 @pytest.fixture(scope="module")
-def shared(plane, tmp_path_factory):
+def shared_cluster(plane, tmp_path_factory):
     for group, kind in (
         ("nodeinfo", "Numatopology"),
         ("topology", "HyperNode"),
         ("shard", "NodeShard"),
     ):
         install_crd(plane, f"{group}.volcano.sh/v1alpha1", kind, scope="Cluster")
-    with NpuCluster(plane, scheduler_name="volcano").kubelets() as found:
-        found.start("sidecar", "volcano", kubeconfig=plane.kubeconfig("sidecar"))
+    with NpuCluster(plane, scheduler_name="volcano").kubelets() as cluster:
+        cluster.start("sidecar", "volcano", kubeconfig=plane.kubeconfig("sidecar"))
         folder = tmp_path_factory.mktemp("volcano")
         config = folder / CONFIG.name
-        config.write_text(CONFIG.read_text().replace("8087", str(found.ports["sidecar"])))
+        config.write_text(CONFIG.read_text().replace("8087", str(cluster.ports["sidecar"])))
         command = [
             VOLCANO,
             f"--kubeconfig={plane.kubeconfig('admin')}",
@@ -52,19 +52,19 @@ def shared(plane, tmp_path_factory):
             "-v=3",
         ]
         plane.processes.start("volcano", command, environ={"DEBUG_SOCKET_DIR": str(folder)})
-        eventually(lambda: found.metric("sidecar", "leader"), bool, limit_s=120)
-        for queue in plane.ask("GET", QUEUES)["items"]:  # Volcano's controller would open them.
-            found.patch(
+        eventually(lambda: cluster.metric("sidecar", "leader"), bool, timeout_s=120)
+        for queue in plane.request("GET", QUEUES)["items"]:  # Volcano's controller would open them.
+            cluster.patch(
                 f"{QUEUES}/{queue['metadata']['name']}/status", {"status": {"state": "Open"}}
             )
-        yield found
+        yield cluster
         assert "forbidden" not in plane.processes.log("sidecar").read_text()
 
 
 @pytest.fixture
-def cluster(shared):
-    yield shared
-    shared.reset()
+def cluster(shared_cluster):
+    yield shared_cluster
+    shared_cluster.reset()
 
 
 @pytest.mark.parametrize("action", ["preempt", "reclaim"])
@@ -72,7 +72,7 @@ def cluster(shared):
 def test_every_rank_returns_in_three_tides(cluster, policy, action):
     home = cluster.start_tidal_jobs(policy, action)
 
-    tides = [(cluster.rise(), cluster.ebb()) for _ in range(3)]
+    tides = [(cluster.scale_out_inference(), cluster.scale_in_inference()) for _ in range(3)]
 
     assert tides == [(tides[0][0], home)] * 3
 

@@ -14,18 +14,18 @@ from tests.e2e.support.replicas.autoscaling import (
     ACCOUNT,
     APISERVICES,
     DEPLOY,
-    FAST,
+    FAST_HPA_FLAGS,
+    HPAS,
     PLAIN,
-    SCALERS,
     SETS,
     export,
+    metric_value,
     register,
     serve,
     stateful_set,
-    value,
     wait_for_replicas,
 )
-from tests.support.builders.replica_manifests import chosen, settings
+from tests.support.builders.replica_manifests import resolved_options, settings
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
 from tests.support.fakes.prometheus_api import prometheus
 from tests.support.harness.polling import eventually
@@ -33,9 +33,9 @@ from tests.support.harness.polling import eventually
 pytestmark = pytest.mark.timeout(200)
 
 
-def test_both_ways_to_run_with_another_metrics_server(planes, tmp_path):
+def test_adapter_coexists_through_upstream_proxying_and_custom_metrics(planes, tmp_path):
     users = {**ACCOUNT, "other": "other-token,other,8,system:masters"}
-    plane = planes(PlaneOptions(has_controllers=True, users=users, controller_flags=FAST))
+    plane = planes(PlaneOptions(has_controllers=True, users=users, controller_flags=FAST_HPA_FLAGS))
     grant(plane, DEPLOY / "replicas-adapter" / "rbac.yaml")
     (tmp_path / "token").write_text("adapter-token")
     (tmp_path / "ca.pem").write_bytes(plane.ca_pem)
@@ -53,19 +53,20 @@ def test_both_ways_to_run_with_another_metrics_server(planes, tmp_path):
             "tokenFile": str(tmp_path / "token"),
             "tls": {"caFile": str(tmp_path / "ca.pem")},
         }
-        ours = serve(
+        adapter = serve(
             plane, "adapter", {**shared, "upstream": upstream, "servesCustomMetrics": True}
         )
-        register(plane, ours.port)
-        eventually(lambda: value(plane, PLAIN, "queue"), lambda found: found == "7")
+        register(plane, adapter.port)
+        eventually(lambda: metric_value(plane, PLAIN, "queue"), lambda text: text == "7")
 
-        plane.ask("DELETE", f"{APISERVICES}/v1beta1.external.metrics.k8s.io")
+        plane.request("DELETE", f"{APISERVICES}/v1beta1.external.metrics.k8s.io")
         custom = build_api_service(plane.ca_pem, is_custom=True)
-        custom["spec"]["service"]["port"] = ours.port
+        custom["spec"]["service"]["port"] = adapter.port
         plane.create(APISERVICES, custom)
         plane.create(SETS, stateful_set("chat", 2))
         plane.create(
-            SCALERS, build_hpa(settings(), chosen(namespace="default", uses_custom_metrics=True))
+            HPAS,
+            build_hpa(settings(), resolved_options(namespace="default", uses_custom_metrics=True)),
         )
 
         wait_for_replicas(plane, "chat", 5)

@@ -7,8 +7,8 @@ import pytest
 
 from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
 from tests.e2e.support.replicas.member_group import (
-    CALM,
     LEASE_S,
+    LOW_ROOMS,
     ROUND_S,
     MemberGroup,
     is_serving,
@@ -26,153 +26,162 @@ SLACK_S = 3.0
 
 
 @pytest.fixture(scope="module")
-def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
+def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
     """One etcd and one Prometheus for all."""
-    with shared_backends(tmp_path_factory.mktemp("meeting")) as found:
-        yield found
+    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
+        yield running
 
 
 @pytest.fixture(scope="module")
-def fleets(place: SharedBackends) -> Iterator[dict[str, MemberGroup]]:
+def groups(backends: SharedBackends) -> Iterator[dict[str, MemberGroup]]:
     """The workloads of all tests, side by side."""
-    wanted: dict[str, Object] = {"slow": {}, "killed": {}, "highest": {}, "given": {}}
-    with member_groups(place, wanted) as found:
-        yield found
+    overrides: dict[str, Object] = {"slow": {}, "killed": {}, "highest": {}, "given": {}}
+    with member_groups(backends, overrides) as running:
+        yield running
 
 
-def floor(fleet: MemberGroup) -> float:
+def floor(group: MemberGroup) -> float:
     """Return the replica floor that an HPA would see."""
-    (found,) = fleet.meeting.query(f"max(hpa_stateful_index{{hpa_target_name='{fleet.name}'}})")
-    return found
+    (value,) = group.backends.query(f"max(hpa_stateful_index{{hpa_target_name='{group.name}'}})")
+    return value
 
 
-def test_f_11_and_12_a_slow_migration_keeps_its_member_until_the_last_room_is_gone(
-    fleets: dict[str, MemberGroup],
+def test_f_11_and_12_slow_migration_keeps_its_member_until_it_is_drained(
+    groups: dict[str, MemberGroup],
 ) -> None:
     """Covers R-48, F-12."""
-    fleet = fleets["slow"]
-    last = fleet[3]
+    group = groups["slow"]
+    last = group[3]
 
-    fleet.load(40)
-    fleet.until_expected(2)
-    fleet.until(lambda seen: not seen["isTarget"], last)
+    group.set_load(40)
+    group.wait_for_count(2)
+    group.wait_for(lambda status: not status["isTarget"], last)
     consistently(lambda: last.status()["isReady"], lambda is_ready: is_ready, for_s=5.0)
-    overdue_s = last.figure("hpa_drain_overdue_seconds") or 0
-    shown = [each.status()["expected"] for each in fleet.members]
-    held = floor(fleet)
+    overdue_s = last.metric("hpa_drain_overdue_seconds") or 0
+    expected_counts = [member.status()["expected"] for member in group.members]
+    floor_during = floor(group)
     last.application.stateful = "false"
     done_s = time.monotonic()
-    fleet.until(lambda seen: not seen["isReady"], last)
+    group.wait_for(lambda status: not status["isReady"], last)
     took_s = time.monotonic() - done_s
-    eventually(lambda: floor(fleet), lambda found: found == 2, limit_s=10)
+    eventually(lambda: floor(group), lambda value: value == 2, timeout_s=10)
 
     assert overdue_s >= 4
-    assert shown == [2, 2, 2]
-    assert held == 3
+    assert expected_counts == [2, 2, 2]
+    assert floor_during == 3
     assert took_s <= 1 + SLACK_S
-    assert fleet.records() == [1, 2]
-    told = [
-        (each.kind, each.news.get("isTarget", each.news.get("isReady")))
-        for each in last.application.told
+    assert group.records() == [1, 2]
+    events = [
+        (event.kind, event.body.get("isTarget", event.body.get("isReady")))
+        for event in last.application.events
     ]
-    assert told.index(("target_changed", False)) < told.index(("ready_changed", False))
+    assert events.index(("target_changed", False)) < events.index(("ready_changed", False))
 
 
-def test_f_13_a_check_that_fails_or_hangs_protects_and_none_does_not(place: SharedBackends) -> None:
-    with member_group(place, "checked", 4, begins=False) as fleet:
-        broken, hanging, bare = fleet[2], fleet[3], fleet[4]
-        text = bare.file.read_text(encoding="utf-8")
-        asked = f'"stateful": "http://{bare.application.address}/stateful", '
-        assert asked in text
-        bare.file.write_text(text.replace(asked, ""), encoding="utf-8")
-        fleet.begin()
+def test_f_13_failing_or_hanging_stateful_check_protects_but_a_missing_one_does_not(
+    backends: SharedBackends,
+) -> None:
+    with member_group(backends, "checked", 4, autostart=False) as group:
+        broken, hanging, unchecked = group[2], group[3], group[4]
+        text = unchecked.file.read_text(encoding="utf-8")
+        check_setting = f'"stateful": "http://{unchecked.application.address}/stateful", '
+        assert check_setting in text
+        unchecked.file.write_text(text.replace(check_setting, ""), encoding="utf-8")
+        group.start_and_wait()
         broken.application.stateful, hanging.application.stateful = BROKEN, HANGING
 
-        for each in (broken, hanging, bare):
-            each.ask("/v1/shutdown", {"inSeconds": 0})
-        fleet.until(lambda seen: not seen["isTarget"], broken, hanging, bare)
-        fleet.until(lambda seen: not seen["isReady"], bare)
+        for member in (broken, hanging, unchecked):
+            member.request("/v1/shutdown", {"inSeconds": 0})
+        group.wait_for(lambda status: not status["isTarget"], broken, hanging, unchecked)
+        group.wait_for(lambda status: not status["isReady"], unchecked)
         consistently(
-            lambda: [each.status()["isReady"] for each in (broken, hanging)], all, for_s=ROUND_S
+            lambda: [member.status()["isReady"] for member in (broken, hanging)], all, for_s=ROUND_S
         )
 
-        assert [each.status()["hasStatefulCheck"] for each in (broken, bare)] == [True, False]
-        warned = [each for each in bare.logged("complaint") if "stateful check" in each["message"]]
-        assert len(warned) == 1
-        assert bare.figure("hpa_stateful_check_registered") == 0
-        for each in (broken, hanging):
-            (told,) = [news["message"] for news in each.logged("complaint")]
-            assert told.startswith("The stateful check failed: "), told
-            assert told.endswith(" This member stays Ready until it returns false."), told
-        assert fleet.records() == [1, 2, 3]
-        assert is_serving(fleet[1].status())
+        assert [member.status()["hasStatefulCheck"] for member in (broken, unchecked)] == [
+            True,
+            False,
+        ]
+        warnings = [
+            entry
+            for entry in unchecked.log_entries("complaint")
+            if "stateful check" in entry["message"]
+        ]
+        assert len(warnings) == 1
+        assert unchecked.metric("hpa_stateful_check_registered") == 0
+        for member in (broken, hanging):
+            (message,) = [entry["message"] for entry in member.log_entries("complaint")]
+            assert message.startswith("The stateful check failed: "), message
+            assert message.endswith(" This member stays Ready until it returns false."), message
+        assert group.records() == [1, 2, 3]
+        assert is_serving(group[1].status())
 
 
-def test_f_14_a_member_that_is_killed_is_lost_and_nobody_shrinks_meanwhile(
-    fleets: dict[str, MemberGroup],
+def test_f_14_killed_member_is_reported_lost_and_blocks_scale_down(
+    groups: dict[str, MemberGroup],
 ) -> None:
     """Covers R-49 in part, R-58 in part."""
-    fleet = fleets["killed"]
-    killed = fleet[2]
-    others = [fleet[1], fleet[3]]
+    group = groups["killed"]
+    killed = group[2]
+    others = [group[1], group[3]]
 
     killed.kill()
-    begun_s = time.monotonic()
-    fleet.load(CALM)
-    fleet.until(lambda seen: len(seen["members"]) == 2, *others)
-    gone_s = time.monotonic() - begun_s
-    consistently(lambda: floor(fleet), lambda found: found == 3, for_s=4)
-    kept = fleet.records()
-    lost = [each.application.news("member_lost") for each in others]
+    start_s = time.monotonic()
+    group.set_load(LOW_ROOMS)
+    group.wait_for(lambda status: len(status["members"]) == 2, *others)
+    detected_s = time.monotonic() - start_s
+    consistently(lambda: floor(group), lambda value: value == 3, for_s=4)
+    records = group.records()
+    lost = [member.application.events_of("member_lost") for member in others]
     killed.start()
-    fleet.until(is_serving, killed)
+    group.wait_for(is_serving, killed)
 
-    assert gone_s <= LEASE_S + SLACK_S
-    assert kept == [1, 2, 3]
-    assert [[each.news["index"] for each in told] for told in lost] == [[2], [2]]
-    assert fleet.history()[0]["expect_replicas"] == 3
-    assert killed.figure("hpa_exit_total") in {None, 0}, "a kill is no end that was counted"
-    assert killed.logged("stopped") == []
+    assert detected_s <= LEASE_S + SLACK_S
+    assert records == [1, 2, 3]
+    assert [[event.body["index"] for event in events] for events in lost] == [[2], [2]]
+    assert group.history()[0]["expect_replicas"] == 3
+    assert killed.metric("hpa_exit_total") in {None, 0}, "a kill is no end that was counted"
+    assert killed.log_entries("stopped") == []
 
 
-def test_f_15_the_highest_that_is_killed_keeps_its_floor_until_it_says_what_it_has(
-    fleets: dict[str, MemberGroup],
+def test_f_15_killed_highest_member_keeps_the_floor_until_it_reports_recovery(
+    groups: dict[str, MemberGroup],
 ) -> None:
     """Covers R-58."""
-    fleet = fleets["highest"]
-    killed, others = fleet[3], [fleet[1], fleet[2]]
-    leader = fleet.leader()
+    group = groups["highest"]
+    killed, others = group[3], [group[1], group[2]]
+    leader = group.leader()
 
     killed.kill()
-    fleet.load(CALM)
-    fleet.until(lambda seen: len(seen["members"]) == 2, *others)
-    leader = fleet.leader(but=killed)
-    fleet.until(lambda seen: seen["expected"] == 2, *others)
-    consistently(lambda: leader.status()["statefulIndex"], lambda found: found == 3, for_s=3)
-    alone = floor(fleet)
+    group.set_load(LOW_ROOMS)
+    group.wait_for(lambda status: len(status["members"]) == 2, *others)
+    leader = group.leader(excluding=killed)
+    group.wait_for(lambda status: status["expected"] == 2, *others)
+    consistently(lambda: leader.status()["statefulIndex"], lambda index: index == 3, for_s=3)
+    floor_while_dead = floor(group)
     killed.start()
-    fleet.until(lambda seen: len(seen["members"]) == 3, *others)
-    consistently(fleet.records, lambda found: found[-1:] == [3], for_s=2)
-    back = leader.status()["statefulIndex"]
-    killed.ask("/v1/recovered", {"holdsState": False})
-    eventually(lambda: leader.status()["statefulIndex"], lambda found: found < 3, limit_s=10)
+    group.wait_for(lambda status: len(status["members"]) == 3, *others)
+    consistently(group.records, lambda records: records[-1:] == [3], for_s=2)
+    index_after_restart = leader.status()["statefulIndex"]
+    killed.request("/v1/recovered", {"holdsState": False})
+    eventually(lambda: leader.status()["statefulIndex"], lambda index: index < 3, timeout_s=10)
 
-    assert alone == 3
-    assert back == 3
-    assert 3 not in fleet.records()
+    assert floor_while_dead == 3
+    assert index_after_restart == 3
+    assert 3 not in group.records()
 
 
-def test_an_operator_gives_up_what_a_lost_member_held_and_that_is_logged(
-    fleets: dict[str, MemberGroup],
+def test_operator_releases_a_lost_members_protection_and_it_is_logged(
+    groups: dict[str, MemberGroup],
 ) -> None:
-    fleet = fleets["given"]
-    killed = fleet[3]
+    group = groups["given"]
+    killed = group[3]
     killed.kill()
-    leader = fleet.leader(but=killed)
-    fleet.until(lambda seen: len(seen["members"]) == 2, leader)
+    leader = group.leader(excluding=killed)
+    group.wait_for(lambda status: len(status["members"]) == 2, leader)
 
-    said = leader.ask("/v1/release-protection", {"index": 3, "operator": "ann"})
+    response = leader.request("/v1/release-protection", {"index": 3, "operator": "ann"})
 
-    eventually(fleet.records, lambda found: found == [1, 2], limit_s=10)
-    assert "ann" in said["message"]
-    assert leader.logged("protection_released")[-1]["operator"] == "ann"
+    eventually(group.records, lambda records: records == [1, 2], timeout_s=10)
+    assert "ann" in response["message"]
+    assert leader.log_entries("protection_released")[-1]["operator"] == "ann"

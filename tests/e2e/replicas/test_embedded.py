@@ -17,7 +17,7 @@ from springtide.replicas.store.etcd.api import key_range
 from tests.support.builders.replica_manifests import configuration
 from tests.support.fakes.tcp_proxy import ProxyMode, tcp_proxy
 from tests.support.harness.etcd import MISSING, EtcdOptions, program, running_etcd
-from tests.support.harness.etcd_auth import with_users
+from tests.support.harness.etcd_auth import enable_auth
 from tests.support.harness.etcd_backend import store_at
 from tests.support.harness.members import MemberLog, seconds_until
 from tests.support.harness.ports import free_port
@@ -50,22 +50,22 @@ async def wait_for_metric(port, name, value):
 
         async def is_exported():
             try:
-                _, page = await client.answered("GET", f"http://127.0.0.1:{port}/metrics")
+                _, body = await client.request("GET", f"http://127.0.0.1:{port}/metrics")
             except HttpUnreachableError:
                 return False
             return any(
-                each.startswith(name + "{") and each.endswith(f" {value:.1f}")
-                for each in page.decode().splitlines()
+                line.startswith(name + "{") and line.endswith(f" {value:.1f}")
+                for line in body.decode().splitlines()
             )
 
-        await eventually(is_exported, patience_s=60)
+        await eventually(is_exported, timeout_s=60)
 
 
 @pytest.mark.skipif(not shutil.which("prometheus"), reason="there is no prometheus on the path")
 def test_the_service_of_the_guide_scales_up_and_drains(tmp_path):
     port, metrics, prometheus = free_port(), free_port(), free_port()
 
-    async def scene(processes):
+    async def scenario(processes):
         async with running_etcd(tmp_path) as etcd:
             for name in ("replicas.yaml", "prometheus.yaml"):
                 text = (EXAMPLE / name).read_text()
@@ -92,7 +92,7 @@ def test_the_service_of_the_guide_scales_up_and_drains(tmp_path):
 
             os.kill(processes.process_id("echo"), signal.SIGTERM)
             async with CallbackClient(timeout_s=20) as client:
-                status, _ = await client.answered(
+                status, _ = await client.request(
                     "GET", f"http://127.0.0.1:{metrics}/hpa/prestop?timeout=3"
                 )
             assert status == 504
@@ -103,16 +103,16 @@ def test_the_service_of_the_guide_scales_up_and_drains(tmp_path):
                 with closing(writer):
                     writer.write(b"ping\n")
                     assert await reader.readexactly(11) == b"HELLO\nping\n"
-            assert await asyncio.to_thread(processes.ended, "echo", limit_s=30) == 0
+            assert await asyncio.to_thread(processes.wait, "echo", timeout_s=30) == 0
 
     with Processes(tmp_path / "service") as processes:
-        asyncio.run(scene(processes))
+        asyncio.run(scenario(processes))
 
 
 def test_a_sidecar_exits_after_the_hook_of_its_application(tmp_path):
     port = free_port()
 
-    async def scene(processes):
+    async def scenario(processes):
         async with running_etcd(tmp_path) as etcd, CallbackClient(timeout_s=30) as client:
             process = {"bindAddress": f"127.0.0.1:{port}", "metricsBindAddress": ""}
             path = write_config(tmp_path, etcd.url, process=process)
@@ -129,39 +129,39 @@ def test_a_sidecar_exits_after_the_hook_of_its_application(tmp_path):
                 ],
             )
             await wait_for_metric(port, "hpa_stateful_index", 1)
-            status, _ = await client.answered(
+            status, _ = await client.request(
                 "GET", f"http://127.0.0.1:{port}/hpa/prestop?exit=true"
             )
 
             assert status == 200
-            assert await asyncio.to_thread(processes.ended, "member", limit_s=30) == 0
+            assert await asyncio.to_thread(processes.wait, "member", timeout_s=30) == 0
 
     with Processes(tmp_path / "sidecar") as processes:
-        asyncio.run(scene(processes))
+        asyncio.run(scenario(processes))
 
 
 def test_environments_do_not_see_or_overwrite_each_other(tmp_path, monkeypatch):
     monkeypatch.setenv("POD_NAMESPACE", "game")
     environments = ("prod", "staging", "")
 
-    async def scene():
+    async def scenario():
         async with running_etcd(tmp_path) as etcd, AsyncExitStack() as stack:
             starting = (
                 start_member(
-                    write_config(tmp_path, etcd.url, environment=each),
+                    write_config(tmp_path, etcd.url, environment=environment),
                     name="chat-0",
-                    address=f"{each}:80",
+                    address=f"{environment}:80",
                     stateful=lambda: True,
                 )
-                for each in environments
+                for environment in environments
             )
             members = await asyncio.gather(*map(stack.enter_async_context, starting))
             await seconds_until(
-                lambda: all(each.controller.select("chat") for each in members), limit_s=30
+                lambda: all(member.controller.select("chat") for member in members), timeout_s=30
             )
 
             for environment, member in zip(environments, members, strict=True):
-                assert [each.address for each in member.controller.everybody()] == [
+                assert [peer.address for peer in member.controller.all_members()] == [
                     f"{environment}:80"
                 ]
             assert (
@@ -171,13 +171,13 @@ def test_environments_do_not_see_or_overwrite_each_other(tmp_path, monkeypatch):
             stop.set()
             assert not await members[0].run_until_stopped(stop), "stopGrace ends a stuck drain"
 
-    asyncio.run(scene())
+    asyncio.run(scenario())
 
 
 def test_emptying_etcd_reports_only_the_member_that_really_died(tmp_path):
     lost = []
 
-    async def scene():
+    async def scenario():
         async with running_etcd(tmp_path) as etcd, AsyncExitStack() as stack:
             path = write_config(tmp_path, etcd.url)
             members = [
@@ -189,54 +189,54 @@ def test_emptying_etcd_reports_only_the_member_that_really_died(tmp_path):
                 for ordinal in range(3)
             ]
             controller = members[0].controller
-            await seconds_until(lambda: len(controller.select("chat")) == 3, limit_s=30)
+            await seconds_until(lambda: len(controller.select("chat")) == 3, timeout_s=30)
             await etcd.wipe()
             await asyncio.sleep(5)
-            await etcd.tell("/v3/kv/deleterange", key_range("/", is_prefix=True))
+            await etcd.send("/v3/kv/deleterange", key_range("/", is_prefix=True))
             await asyncio.sleep(3)
             await members[2].controller.close()
-            await seconds_until(lambda: len(lost) >= 2, limit_s=40)
+            await seconds_until(lambda: len(lost) >= 2, timeout_s=40)
 
-            assert [each.index for each in lost] == [3, 3]
+            assert [event.index for event in lost] == [3, 3]
 
-    asyncio.run(scene())
+    asyncio.run(scenario())
 
 
 def test_the_leader_survives_a_hung_endpoint(tmp_path):
     events, log = [], MemberLog()
 
-    async def scene():
+    async def scenario():
         async with running_etcd(tmp_path) as etcd, tcp_proxy(etcd.port) as first:
             path = write_config(tmp_path, f"http://127.0.0.1:{first.port}", etcd.url)
             async with start_member(
                 path, name="chat-0", listeners={"leader": events.append}, log=log
             ) as member:
-                await seconds_until(lambda: events and member.controller.is_ready(), limit_s=30)
+                await seconds_until(lambda: events and member.controller.is_ready(), timeout_s=30)
                 first.freeze()
-                first.turn(ProxyMode.SWALLOW)
+                first.set_mode(ProxyMode.SWALLOW)
                 await asyncio.sleep(8)
 
-                assert [each.is_leader for each in events] == [True]
+                assert [event.is_leader for event in events] == [True]
                 assert log.named("registration_lost") == []
 
-    asyncio.run(scene())
+    asyncio.run(scenario())
 
 
 def test_a_keepalive_renews_an_expired_token(tmp_path):
     password = tmp_path / "password"
     password.write_text("chat-password")
 
-    async def scene():
+    async def scenario():
         async with running_etcd(tmp_path, EtcdOptions(options=("--auth-token-ttl=1",))) as etcd:
-            await with_users(etcd)
+            await enable_auth(etcd)
             async with store_at(
                 etcd.url, user="chat", password_file=str(password), timeout_s=10
             ) as store:
                 lock = await store.acquire("chat-0", ttl_ms=30_000)
                 await asyncio.sleep(3)
-                before = store.asked
+                before = store.request_count
                 await store.renew(lock.token)
 
-                assert store.asked - before == 4, "two calls, one rejection and one login"
+                assert store.request_count - before == 4, "two calls, one rejection and one login"
 
-    asyncio.run(scene())
+    asyncio.run(scenario())

@@ -22,98 +22,97 @@ pytestmark = pytest.mark.timeout(120)
 
 @pytest.fixture
 def api() -> Iterator[FakePrometheus]:
-    with prometheus() as found:
-        yield found
+    with prometheus() as server:
+        yield server
 
 
 @pytest.fixture
-def world(tmp_path: Path) -> Iterator[MemberProcesses]:
+def workers(tmp_path: Path) -> Iterator[MemberProcesses]:
     """Members that end with the test."""
-    with members(tmp_path) as found:
-        yield found
+    with members(tmp_path) as running:
+        yield running
 
 
-def processes(world: MemberProcesses, *, is_stubborn: bool = False) -> dict[str, object]:
-    """Return how members are executed as processes."""
-    return {"process": {"command": list(world.command(is_stubborn=is_stubborn))}}
+def process_config(workers: MemberProcesses, *, is_stubborn: bool = False) -> dict[str, object]:
+    return {"process": {"command": list(workers.command(ignores_sigterm=is_stubborn))}}
 
 
-def wait_for_births(world: MemberProcesses, count: int) -> None:
+def wait_for_starts(workers: MemberProcesses, count: int) -> None:
     """Wait until `count` members have started."""
     end_s = time.monotonic() + LIMIT_S
-    while len(world.born()) < count:
-        assert time.monotonic() < end_s, f"only {world.born()} were born"
+    while len(workers.started()) < count:
+        assert time.monotonic() < end_s, f"only {workers.started()} were born"
         time.sleep(0.001)
 
 
-def until_running(world: MemberProcesses, indexes: list[int]) -> None:
+def wait_until_running(workers: MemberProcesses, indexes: list[int]) -> None:
     """Wait until these members have logged their start, which lags behind their PID."""
-    eventually(world.running, lambda found: found == indexes, limit_s=LIMIT_S)
+    eventually(workers.running, lambda running: running == indexes, timeout_s=LIMIT_S)
 
 
-def test_it_grows_and_drains_and_spares_who_must_serve(
-    tmp_path: Path, api: FakePrometheus, world: MemberProcesses
+def test_scales_up_and_down_without_stopping_serving_members(
+    tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
     publish_metrics(api, expect=1, generation=1)
-    with ExecutorProcess(tmp_path, api, processes(world)) as executor:
+    with ExecutorProcess(tmp_path, api, process_config(workers)) as executor:
         executor.start()
-        executor.until(phase="Steady", observed=1)
+        executor.wait_for_status(phase="Steady", observed=1)
         publish_metrics(api, expect=3, generation=2, members=1, serving={1})
-        executor.until(phase="Steady", observed=3)
-        assert executor.page("/readyz") == executor.page("/healthz") == b"ok"
+        executor.wait_for_status(phase="Steady", observed=3)
+        assert executor.get("/readyz") == executor.get("/healthz") == b"ok"
         publish_metrics(api, expect=4, generation=3, members=3, serving={1, 2, 3})
-        executor.until(phase="Steady", observed=4)
-        until_running(world, [1, 2, 3, 4])
+        executor.wait_for_status(phase="Steady", observed=4)
+        wait_until_running(workers, [1, 2, 3, 4])
 
         publish_metrics(api, expect=2, generation=4, members=4, serving=ALL)
-        executor.until_it_says("expected 2, floor 4")
+        executor.wait_for_reason("expected 2, floor 4")
         publish_metrics(api, expect=2, generation=4, members=4, serving={1, 2, 3})
-        executor.until(phase="Steady", observed=3)
-        until_running(world, [1, 2, 3])
+        executor.wait_for_status(phase="Steady", observed=3)
+        wait_until_running(workers, [1, 2, 3])
         publish_metrics(api, expect=2, generation=4, members=3, serving={1, 2})
-        executor.until(phase="Steady", observed=2)
+        executor.wait_for_status(phase="Steady", observed=2)
 
-        until_running(world, [1, 2])
-        assert sorted(world.born()) == [1, 2, 3, 4]
-        assert [index for index, _ in world.told("asked")] == [4, 3]
+        wait_until_running(workers, [1, 2])
+        assert sorted(workers.started()) == [1, 2, 3, 4]
+        assert [index for index, _ in workers.log_entries("asked")] == [4, 3]
         assert executor.metric("hpa_executor_desired") == 2
         assert executor.metric("hpa_executor_observed") == 2
         assert executor.metric("hpa_executor_forced_kills_total") == 0
 
 
-def test_killed_at_any_moment_it_starts_nobody_twice_and_ends_nobody(
-    tmp_path: Path, api: FakePrometheus, world: MemberProcesses
+def test_repeated_executor_kills_neither_duplicate_nor_stop_members(
+    tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
     publish_metrics(api, expect=6, generation=7)
-    with ExecutorProcess(tmp_path, api, processes(world)) as executor:
+    with ExecutorProcess(tmp_path, api, process_config(workers)) as executor:
         for count in range(1, 6):
             executor.start()
-            wait_for_births(world, count)
-            executor.end(signal.SIGKILL)
+            wait_for_starts(workers, count)
+            executor.stop(signal.SIGKILL)
         executor.start()
-        executor.until(phase="Steady", observed=6)
-        until_running(world, [1, 2, 3, 4, 5, 6])
-        assert executor.end(signal.SIGTERM) == 0
+        executor.wait_for_status(phase="Steady", observed=6)
+        wait_until_running(workers, [1, 2, 3, 4, 5, 6])
+        assert executor.stop(signal.SIGTERM) == 0
 
-        assert sorted(world.born()) == [1, 2, 3, 4, 5, 6]
-        until_running(world, [1, 2, 3, 4, 5, 6])
+        assert sorted(workers.started()) == [1, 2, 3, 4, 5, 6]
+        wait_until_running(workers, [1, 2, 3, 4, 5, 6])
         assert executor.events("stopped")
 
 
-def test_what_was_applied_outlives_a_kill_and_an_older_generation_is_refused(
-    tmp_path: Path, api: FakePrometheus, world: MemberProcesses
+def test_applied_generation_survives_a_kill_and_an_older_one_is_rejected(
+    tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
     publish_metrics(api, expect=2, generation=8)
-    with ExecutorProcess(tmp_path, api, processes(world)) as executor:
+    with ExecutorProcess(tmp_path, api, process_config(workers)) as executor:
         executor.start()
-        executor.until(phase="Steady", observed=2)
-        until_running(world, [1, 2])
-        executor.end(signal.SIGKILL)
+        executor.wait_for_status(phase="Steady", observed=2)
+        wait_until_running(workers, [1, 2])
+        executor.stop(signal.SIGKILL)
         publish_metrics(api, expect=5, generation=7, members=2, serving={1, 2})
         executor.start()
         eventually(lambda: executor.events("refused"), bool)
 
-        until_running(world, [1, 2])
+        wait_until_running(workers, [1, 2])
         assert (
             "Generation 7 is older than the applied generation 8"
             in executor.events("refused")[0]["message"]
@@ -122,97 +121,97 @@ def test_what_was_applied_outlives_a_kill_and_an_older_generation_is_refused(
 
 
 def test_f_10_a_second_executor_of_the_same_state_does_not_run(
-    tmp_path: Path, api: FakePrometheus, world: MemberProcesses
+    tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
     publish_metrics(api, expect=2, generation=8)
     with (
-        ExecutorProcess(tmp_path, api, processes(world)) as first,
-        ExecutorProcess(tmp_path, api, processes(world), name="second") as second,
+        ExecutorProcess(tmp_path, api, process_config(workers)) as first,
+        ExecutorProcess(tmp_path, api, process_config(workers), name="second") as second,
     ):
         first.start()
-        first.until(phase="Steady", observed=2)
+        first.wait_for_status(phase="Steady", observed=2)
         second.start()
 
         assert second.wait() == 2
-        until_running(world, [1, 2])
+        wait_until_running(workers, [1, 2])
         assert "Another executor has" in second.log.read_text()
-        assert sorted(world.born()) == [1, 2]
+        assert sorted(workers.started()) == [1, 2]
 
 
-def test_without_prometheus_nobody_is_started_or_stopped(
-    tmp_path: Path, api: FakePrometheus, world: MemberProcesses
+def test_no_member_is_started_or_stopped_while_prometheus_is_down(
+    tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
     publish_metrics(api, expect=2, generation=8)
-    with ExecutorProcess(tmp_path, api, processes(world)) as executor:
+    with ExecutorProcess(tmp_path, api, process_config(workers)) as executor:
         executor.start()
-        executor.until(phase="Steady", observed=2)
-        until_running(world, [1, 2])
+        executor.wait_for_status(phase="Steady", observed=2)
+        wait_until_running(workers, [1, 2])
         publish_metrics(api, expect=1, generation=9, members=2)
         api.fails_with = DOWN
-        status = executor.until_it_says("The desired count is unknown")
+        status = executor.wait_for_reason("The desired count is unknown")
 
         assert "down" in status["why"]
-        until_running(world, [1, 2])
+        wait_until_running(workers, [1, 2])
         api.fails_with = None
-        executor.until(phase="Steady", observed=1)
+        executor.wait_for_status(phase="Steady", observed=1)
 
 
-def test_a_member_that_does_not_end_is_killed_only_where_that_is_configured(
-    tmp_path: Path, api: FakePrometheus, world: MemberProcesses
+def test_member_that_ignores_stop_is_killed_only_with_force_after(
+    tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
     publish_metrics(api, expect=2, generation=1)
-    stubborn = processes(world, is_stubborn=True)
-    with ExecutorProcess(tmp_path, api, stubborn, grace="500ms") as patient:
-        patient.start()
-        patient.until(phase="Steady", observed=2)
-        until_running(world, [1, 2])
+    stubborn = process_config(workers, is_stubborn=True)
+    with ExecutorProcess(tmp_path, api, stubborn, grace="500ms") as graceful:
+        graceful.start()
+        graceful.wait_for_status(phase="Steady", observed=2)
+        wait_until_running(workers, [1, 2])
         publish_metrics(api, expect=1, generation=2, members=2, serving={1})
-        patient.until_it_says("after the stop request. Inspect it, or set forceAfter.")
-        until_running(world, [1, 2])
+        graceful.wait_for_reason("after the stop request. Inspect it, or set forceAfter.")
+        wait_until_running(workers, [1, 2])
     with ExecutorProcess(tmp_path, api, stubborn, grace="500ms", forceAfter="1s") as forcing:
         forcing.start()
-        forcing.until(phase="Steady", observed=1)
+        forcing.wait_for_status(phase="Steady", observed=1)
 
         assert forcing.metric("hpa_executor_forced_kills_total") == 1
-        assert [each["number"] for each in forcing.events("forced_kill")] == [2]
+        assert [entry["number"] for entry in forcing.events("forced_kill")] == [2]
 
 
-def test_units_of_systemd_grow_and_drain(
-    tmp_path: Path, api: FakePrometheus, world: MemberProcesses
+def test_systemd_units_scale_up_and_drain(
+    tmp_path: Path, api: FakePrometheus, workers: MemberProcesses
 ) -> None:
     publish_metrics(api, expect=3, generation=1)
     unit = {"systemd": {"template": "chat@.service"}}
     with ExecutorProcess(tmp_path, api, unit) as executor:
-        executor.environ = world.systemctl()
+        executor.environ = workers.systemctl()
         executor.start()
-        executor.until(phase="Steady", observed=3)
-        until_running(world, [1, 2, 3])
-        executor.end(signal.SIGKILL)
+        executor.wait_for_status(phase="Steady", observed=3)
+        wait_until_running(workers, [1, 2, 3])
+        executor.stop(signal.SIGKILL)
         publish_metrics(api, expect=1, generation=2, members=3, serving={1, 2})
         executor.start()
-        executor.until(phase="Steady", observed=2)
+        executor.wait_for_status(phase="Steady", observed=2)
 
-        until_running(world, [1, 2])
-        assert sorted(world.born()) == [1, 2, 3]
+        wait_until_running(workers, [1, 2])
+        assert sorted(workers.started()) == [1, 2, 3]
 
 
-def test_a_command_is_told_how_many_there_are_to_be(tmp_path: Path, api: FakePrometheus) -> None:
+def test_exec_command_receives_the_desired_count(tmp_path: Path, api: FakePrometheus) -> None:
     file = ReplicaCountFile(tmp_path, 1)
     publish_metrics(api, expect=3, generation=8, members=1, serving={1})
     command, observe = list(file.command("scale")), list(file.command("observe"))
-    told = {"exec": {"command": command, "observe": observe}}
-    with ExecutorProcess(tmp_path, api, told) as executor:
+    config = {"exec": {"command": command, "observe": observe}}
+    with ExecutorProcess(tmp_path, api, config) as executor:
         executor.start()
-        executor.until(phase="Steady", observed=3)
+        executor.wait_for_status(phase="Steady", observed=3)
         publish_metrics(api, expect=1, generation=9, members=3, serving={1})
-        executor.until(phase="Steady", observed=1)
+        executor.wait_for_status(phase="Steady", observed=1)
 
-        assert file.orders == [
+        assert file.invocations == [
             ["chat", "8", "3", "1", "1"], ["chat", "9", "2", "3", "1"], ["chat", "9", "1", "2", "1"],
         ]  # fmt: skip
 
 
-class Site:
+class Provisioner:
     """A provisioning server without idempotency keys, whose responses can be delayed."""
 
     def __init__(self) -> None:
@@ -220,8 +219,8 @@ class Site:
         self.calls: list[Body] = []
         self.is_late = True
 
-    def answer(self, path: str, request: Body) -> Answer | Body:
-        """Act, and then answer or not."""
+    def handle(self, path: str, request: Body) -> Answer | Body:
+        """Apply the request, then respond or hang."""
         if path == "/members":
             return {"replicas": self.members}
         self.calls.append(request)
@@ -229,26 +228,25 @@ class Site:
         return Answer(hangs=True) if self.is_late else {}
 
 
-def hooked(server: ScriptedServer) -> dict[str, object]:
-    """Return how members are executed by a server."""
+def webhook_config(server: ScriptedServer) -> dict[str, object]:
     return {"webhook": {"url": f"{server.url}/scale", "observeUrl": f"{server.url}/members"}}
 
 
-def test_f_23_a_webhook_that_acts_and_answers_late_creates_nothing_twice(
+def test_f_23_webhook_that_acts_but_times_out_creates_nothing_twice(
     tmp_path: Path, api: FakePrometheus
 ) -> None:
-    site = Site()
+    provisioner = Provisioner()
     publish_metrics(api, expect=3, generation=8)
     with (
-        scripted_server(site.answer) as server,
-        ExecutorProcess(tmp_path, api, hooked(server)) as executor,
+        scripted_server(provisioner.handle) as server,
+        ExecutorProcess(tmp_path, api, webhook_config(server)) as executor,
     ):
         executor.start()
-        executor.until(phase="Steady", observed=3)
+        executor.wait_for_status(phase="Steady", observed=3)
         time.sleep(1.0)
 
-        assert [each["desired"] for each in site.calls] == [3]
-        assert site.members == 3
+        assert [call["desired"] for call in provisioner.calls] == [3]
+        assert provisioner.members == 3
         assert executor.metric("hpa_executor_unknown_outcome_total") == 1
         assert executor.status()["orders"][0]["outcome"].startswith("unknown")
 
@@ -256,19 +254,19 @@ def test_f_23_a_webhook_that_acts_and_answers_late_creates_nothing_twice(
 def test_f_23_an_executor_that_is_killed_while_it_waits_creates_nothing_twice(
     tmp_path: Path, api: FakePrometheus
 ) -> None:
-    site = Site()
+    provisioner = Provisioner()
     publish_metrics(api, expect=3, generation=8)
     with (
-        scripted_server(site.answer) as server,
-        ExecutorProcess(tmp_path, api, hooked(server)) as executor,
+        scripted_server(provisioner.handle) as server,
+        ExecutorProcess(tmp_path, api, webhook_config(server)) as executor,
     ):
         executor.start()
-        eventually(lambda: site.calls, lambda calls: len(calls) == 1)
-        executor.end(signal.SIGKILL)
+        eventually(lambda: provisioner.calls, lambda calls: len(calls) == 1)
+        executor.stop(signal.SIGKILL)
         executor.start()
-        executor.until(phase="Steady", observed=3)
+        executor.wait_for_status(phase="Steady", observed=3)
 
-        assert [each["desired"] for each in site.calls] == [3]
+        assert [call["desired"] for call in provisioner.calls] == [3]
         assert {
-            each["Idempotency-Key"] for each in server.headers if "Idempotency-Key" in each
+            headers["Idempotency-Key"] for headers in server.headers if "Idempotency-Key" in headers
         } == {"chat/8/3"}

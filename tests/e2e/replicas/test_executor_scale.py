@@ -6,7 +6,7 @@ from typing import Final
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.replicas.executor_process import ExecutorProcess, publish_metrics
@@ -19,15 +19,15 @@ pytestmark = pytest.mark.timeout(240)
 
 
 @pytest.fixture(scope="module")
-def plane(planes: Planes) -> ControlPlane:
+def plane(planes: PlaneFactory) -> ControlPlane:
     """A control plane whose pods run nowhere."""
     return planes(PlaneOptions(has_controllers=True))
 
 
 @pytest.fixture
 def api() -> Iterator[FakePrometheus]:
-    with prometheus() as found:
-        yield found
+    with prometheus() as server:
+        yield server
 
 
 def stateful_set(name: str) -> dict[str, object]:
@@ -49,7 +49,7 @@ def stateful_set(name: str) -> dict[str, object]:
     }
 
 
-def test_a_scale_grows_at_once_and_shrinks_one_at_a_time(
+def test_stateful_set_scales_up_at_once_and_down_one_replica_at_a_time(
     plane: ControlPlane, tmp_path: Path, api: FakePrometheus
 ) -> None:
     plane.create(SETS, stateful_set("chat"))
@@ -61,21 +61,22 @@ def test_a_scale_grows_at_once_and_shrinks_one_at_a_time(
     }  # fmt: skip
     with ExecutorProcess(tmp_path, api, scale, callTimeout="10s") as executor:
         executor.start()
-        executor.until(phase="Steady", observed=4)
+        executor.wait_for_status(phase="Steady", observed=4)
         publish_metrics(api, expect=2, generation=2, members=4, serving={1, 2, 3})
-        executor.until(phase="Steady", observed=3, desired=3)
+        executor.wait_for_status(phase="Steady", observed=3, desired=3)
         publish_metrics(api, expect=2, generation=2, members=3, serving={1, 2})
-        executor.until(phase="Steady", observed=2)
+        executor.wait_for_status(phase="Steady", observed=2)
 
         spec = eventually(
-            lambda: plane.ask("GET", f"{SETS}/chat"), lambda found: found["status"]["replicas"] == 2
+            lambda: plane.request("GET", f"{SETS}/chat"),
+            lambda stored: stored["status"]["replicas"] == 2,
         )["spec"]
         assert spec["replicas"] == 2
-        assert [each["number"] for each in executor.events("scale")] == [4, 3, 2]
+        assert [entry["number"] for entry in executor.events("scale")] == [4, 3, 2]
         assert executor.metric("hpa_executor_unknown_outcome_total") == 0
 
 
-def test_a_scale_that_is_not_there_is_told(
+def test_missing_scale_target_is_reported(
     plane: ControlPlane, tmp_path: Path, api: FakePrometheus
 ) -> None:
     publish_metrics(api, expect=4, generation=1)
@@ -86,7 +87,7 @@ def test_a_scale_that_is_not_there_is_told(
     }  # fmt: skip
     with ExecutorProcess(tmp_path, api, scale) as executor:
         executor.start()
-        found = executor.until_it_says("The members cannot be observed")
+        status = executor.wait_for_reason("The members cannot be observed")
 
-        assert "statefulsets nobody" in found["why"]
-        assert b"members failed" in executor.page("/readyz")
+        assert "statefulsets nobody" in status["why"]
+        assert b"members failed" in executor.get("/readyz")

@@ -11,7 +11,7 @@ from urllib.error import HTTPError
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.node_fleet import running_fleet
@@ -21,19 +21,19 @@ from tests.e2e.support.replicas import scale_targets
 from tests.e2e.support.replicas.autoscaling import (
     ACCOUNT,
     DEPLOY,
-    FAST,
+    EXPECTED,
+    FAST_HPA_FLAGS,
+    HPAS,
     RECORDED,
-    SCALERS,
     SETS,
-    E,
-    S,
+    STATEFUL,
     ServerProcess,
     adapter,
     condition,
     export,
+    metric_value,
     register,
     stateful_set,
-    value,
     wait_for_replicas,
 )
 from tests.e2e.support.replicas.deletion_monitor import deletion_monitor, surviving_pods
@@ -55,10 +55,10 @@ from tests.support.fakes.kubernetes.hpa_cases import ROWS
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
 from tests.support.fakes.kubernetes.statefulset import (
     Delete,
-    Gone,
     Order,
-    Readied,
+    ReadinessChanged,
     Scaled,
+    Terminated,
     running,
     step,
 )
@@ -69,8 +69,8 @@ from tests.support.harness.polling import consistently, eventually
 MANAGER: Final = "kube-controller-manager"
 BUDGETS: Final = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 MAPS: Final = "/api/v1/namespaces/default/configmaps"
-BEYOND_S: Final = 120.0
-TOO_MANY: Final = 429
+INDEX_TOLERANCE_S: Final = 120.0
+TOO_MANY_REQUESTS: Final = 429
 ROWS_S: Final = 90.0
 """The slowest row waits for two periods of 15 s and one of 30 s."""
 
@@ -79,145 +79,158 @@ pytestmark = pytest.mark.timeout(400)
 
 @pytest.fixture(scope="module")
 def api() -> Iterator[FakePrometheus]:
-    with prometheus() as found:
-        yield found
+    with prometheus() as server:
+        yield server
 
 
 @pytest.fixture(scope="module")
-def plane(planes: Planes, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
+def plane(planes: PlaneFactory, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
     """A control plane with nodes for pods."""
-    found = planes(PlaneOptions(has_controllers=True, users=ACCOUNT, controller_flags=FAST))
-    grant(found, DEPLOY / "replicas-adapter" / "rbac.yaml")
+    plane = planes(
+        PlaneOptions(has_controllers=True, users=ACCOUNT, controller_flags=FAST_HPA_FLAGS)
+    )
+    grant(plane, DEPLOY / "replicas-adapter" / "rbac.yaml")
     reader = tmp_path_factory.mktemp("rights") / "records-reader.yaml"
     text = (DEPLOY / "replicas" / "records-reader.yaml").read_text(encoding="utf-8")
     reader.write_text(text.replace("chat", "kept"), encoding="utf-8")
-    grant(found, reader)
-    scale_targets.define(found)
-    with running_fleet(found, [gpu_node("a"), gpu_node("b")]):
-        yield found
+    grant(plane, reader)
+    scale_targets.install_crd(plane)
+    with running_fleet(plane, [gpu_node("a"), gpu_node("b")]):
+        yield plane
 
 
 @pytest.fixture(scope="module")
-def ours(plane: ControlPlane, api: FakePrometheus) -> Iterator[ServerProcess]:
-    """Our adapter behind it; what it does not serve itself is as the rows want it."""
-    with scripted_server(scale_targets.answer) as upstream:
-        found = adapter(plane, api, upstream=upstream.url)
-        register(plane, found.port)
-        yield found
+def adapter_process(plane: ControlPlane, api: FakePrometheus) -> Iterator[ServerProcess]:
+    """The registered adapter; its upstream serves the values of the cases."""
+    with scripted_server(scale_targets.serve_metrics) as upstream:
+        process = adapter(plane, api, upstream=upstream.url)
+        register(plane, process.port)
+        yield process
 
 
 @pytest.fixture(scope="module")
-def rows(plane: ControlPlane, ours: ServerProcess) -> dict[str, HpaObservation]:
+def observations(plane: ControlPlane, adapter_process: ServerProcess) -> dict[str, HpaObservation]:
     """The observed results of all cases."""
-    assert ours.port
+    assert adapter_process.port
     for name, row in scale_targets.BY_SLUG.items():
         scale_targets.create(plane, name, row)
-    wanted = {name: scale_targets.simulated(row) for name, row in scale_targets.BY_SLUG.items()}
+    expected = {name: scale_targets.simulated(row) for name, row in scale_targets.BY_SLUG.items()}
     recorder = scale_targets.ScaleRecorder(plane, scale_targets.BY_SLUG)
     end_s = time.monotonic() + ROWS_S
-    while recorder.look() != wanted and time.monotonic() < end_s:
+    while recorder.poll() != expected and time.monotonic() < end_s:
         time.sleep(0.2)
-    found = consistently(recorder.look, bool, for_s=STABLE_S)
+    observed = consistently(recorder.poll, bool, for_s=STABLE_S)
     for name in scale_targets.BY_SLUG:
-        plane.ask("DELETE", f"{SCALERS}/{name}")
-    return found
+        plane.request("DELETE", f"{HPAS}/{name}")
+    return observed
 
 
 @pytest.fixture(scope="module")
-def raw(plane: ControlPlane, ours: ServerProcess, api: FakePrometheus) -> tuple[float, str]:
+def uncorrected(
+    plane: ControlPlane, adapter_process: ServerProcess, api: FakePrometheus
+) -> tuple[float, str]:
     """The time and result of the first query for uncorrected indexes with start ordinal 5."""
-    assert ours.port
+    assert adapter_process.port
     body = stateful_set("raw", 4)
     body["spec"]["ordinals"] = {"start": 5}
     plane.create(SETS, body)
     wait_until_ready(plane, "raw", 4)
     export(api, "raw", 4, [6, 7, 8, 9])
-    found = eventually(lambda: value(plane, S, "raw"), lambda said: said == "9")
-    return time.monotonic(), found
+    first = eventually(lambda: metric_value(plane, STATEFUL, "raw"), lambda text: text == "9")
+    return time.monotonic(), first
 
 
 @pytest.fixture(autouse=True)
-def begun(raw: tuple[float, str]) -> None:
+def start_timer(uncorrected: tuple[float, str]) -> None:
     """Start the two-minute wait before other tests run."""
-    assert raw
+    assert uncorrected
 
 
 @pytest.mark.parametrize("name", ROWS)
-def test_the_real_controller_does_as_the_stand_in(
-    name: str, rows: dict[str, HpaObservation]
+def test_real_hpa_controller_matches_the_fake(
+    name: str, observations: dict[str, HpaObservation]
 ) -> None:
     """Covers R-39 in part, R-40, R-45 in part."""
     row = ROWS[name]
 
-    assert rows[scale_targets.slug(name)] == scale_targets.simulated(row)
-    assert row.replicas in rows[scale_targets.slug(name)].written
+    assert observations[scale_targets.slug(name)] == scale_targets.simulated(row)
+    assert row.replicas in observations[scale_targets.slug(name)].written
 
 
 def test_k_1_no_pod_that_holds_state_is_ever_deleted(
     plane: ControlPlane, api: FakePrometheus
 ) -> None:
     """Covers R-36, R-39."""
-    with deletion_monitor(plane, "rooms") as watched:
-        create_workload(plane, api, "rooms", 12, E, S)
-        watched.holding = pods("rooms", *range(12))
+    with deletion_monitor(plane, "rooms") as monitor:
+        create_workload(plane, api, "rooms", 12, EXPECTED, STATEFUL)
+        monitor.stateful_pods = pods("rooms", *range(12))
 
-        for kept in (12, 11, 10):
-            watched.holding = pods("rooms", *range(kept))
-            export(api, "rooms", 10, [*range(1, kept + 1), *[0] * (12 - kept)])
-            wait_for_replicas(plane, "rooms", kept)
-            assert_stable(plane, "rooms", kept)
+        for remaining in (12, 11, 10):
+            monitor.stateful_pods = pods("rooms", *range(remaining))
+            export(api, "rooms", 10, [*range(1, remaining + 1), *[0] * (12 - remaining)])
+            wait_for_replicas(plane, "rooms", remaining)
+            assert_stable(plane, "rooms", remaining)
 
-        assert (value(plane, E, "rooms"), value(plane, S, "rooms")) == ("10", "10")
+        assert (metric_value(plane, EXPECTED, "rooms"), metric_value(plane, STATEFUL, "rooms")) == (
+            "10",
+            "10",
+        )
     delete_workload(plane, "rooms")
 
 
-def test_what_is_written_down_keeps_members_that_are_not_scraped(
+def test_protection_records_keep_members_that_are_not_scraped(
     plane: ControlPlane, api: FakePrometheus
 ) -> None:
     """Covers R-58 in part."""
     records = {"metadata": {"name": "kept-hpa-records"}, "data": dict.fromkeys("12345", "{}")}
     plane.create(MAPS, records)
-    with deletion_monitor(plane, "kept") as watched:
-        create_workload(plane, api, "kept", 5, E, RECORDED)
-        watched.holding = pods("kept", *range(5))
+    with deletion_monitor(plane, "kept") as monitor:
+        create_workload(plane, api, "kept", 5, EXPECTED, RECORDED)
+        monitor.stateful_pods = pods("kept", *range(5))
 
         export(api, "kept", 2, [1, 2])
         assert_stable(plane, "kept", 5)
-        said = value(plane, RECORDED, "kept"), value(plane, S, "kept")
-        watched.holding = pods("kept", *range(3))
+        values = metric_value(plane, RECORDED, "kept"), metric_value(plane, STATEFUL, "kept")
+        monitor.stateful_pods = pods("kept", *range(3))
         drained = {"data": {"4": None, "5": None}}
-        plane.ask("PATCH", f"{MAPS}/kept-hpa-records", drained, content_type=scale_targets.MERGE)
+        plane.request(
+            "PATCH", f"{MAPS}/kept-hpa-records", drained, content_type=scale_targets.MERGE
+        )
         wait_for_replicas(plane, "kept", 3)
         assert_stable(plane, "kept", 3)
 
-        assert said == ("5", "503")
+        assert values == ("5", "503")
     delete_workload(plane, "kept")
 
 
-def test_a_shrinking_goes_by_its_stages(plane: ControlPlane, api: FakePrometheus) -> None:
-    """Covers R-36 in part, R-44 in part. The table of one shrinking from 12 to 10, a minute in a few seconds."""
-    whole = list(range(1, 13))
+def test_replicas_follow_each_stage_of_a_scale_down(
+    plane: ControlPlane, api: FakePrometheus
+) -> None:
+    """Covers R-36 in part, R-44 in part. One scale-down from 12 to 10, a minute in seconds."""
+    all_indices = list(range(1, 13))
     stages = [
-        ("committed", 12, whole, 12),
-        ("migrating", 12, whole, 12),
-        ("waiting, the last one drained", 12, [*whole[:11], 0], 12),
-        ("done, the one before it holds state", 10, [*whole[:11], 0], 11),
-        ("both drained", 10, [*whole[:10], 0, 0], 10),
+        ("committed", 12, all_indices, 12),
+        ("migrating", 12, all_indices, 12),
+        ("waiting, the last one drained", 12, [*all_indices[:11], 0], 12),
+        ("done, the one before it holds state", 10, [*all_indices[:11], 0], 11),
+        ("both drained", 10, [*all_indices[:10], 0, 0], 10),
     ]
-    with deletion_monitor(plane, "stages") as watched:
-        create_workload(plane, api, "stages", 12, E, S)
+    with deletion_monitor(plane, "stages") as monitor:
+        create_workload(plane, api, "stages", 12, EXPECTED, STATEFUL)
 
-        for stage, expected, indices, number in stages:
-            watched.holding = pods("stages", *(each - 1 for each in indices if each))
+        for stage, expected, indices, count in stages:
+            monitor.stateful_pods = pods("stages", *(index - 1 for index in indices if index))
             export(api, "stages", expected, indices)
-            wait_for_replicas(plane, "stages", number)
-            assert_stable(plane, "stages", number)
+            wait_for_replicas(plane, "stages", count)
+            assert_stable(plane, "stages", count)
             assert stage
     delete_workload(plane, "stages")
 
 
 @pytest.mark.parametrize("order", ["OrderedReady", "Parallel"])
-def test_k_2_and_k_3_pods_are_deleted_as_by_the_stand_in(plane: ControlPlane, order: Order) -> None:
+def test_k_2_and_k_3_real_controller_deletes_pods_like_the_fake(
+    plane: ControlPlane, order: Order
+) -> None:
     name = order.lower()
     body = stateful_set(name, 5)
     body["spec"]["podManagementPolicy"] = order
@@ -225,39 +238,39 @@ def test_k_2_and_k_3_pods_are_deleted_as_by_the_stand_in(plane: ControlPlane, or
     body["spec"]["template"]["spec"]["terminationGracePeriodSeconds"] = 60
     plane.create(SETS, body)
     wait_until_ready(plane, name, 5)
-    whole, found = pods(name, *range(5)), running(5, order=order)
+    all_pods, state = pods(name, *range(5)), running(5, order=order)
 
     set_ready(plane, f"{name}-1", is_ready=False)
     scale(plane, name, 3)
-    found, _ = step(found, Readied(1, is_ready=False))
-    found, first = step(found, Scaled(3))
-    gone = pods(name, *(each.ordinal for each in first if isinstance(each, Delete)))
-    wait_for_survivors(plane, name, whole - gone)
-    # Pods that are on their way out still count.
-    counted = plane.ask("GET", f"{SETS}/{name}")["status"]["replicas"]
+    state, _ = step(state, ReadinessChanged(1, is_ready=False))
+    state, first = step(state, Scaled(3))
+    deleted = pods(name, *(action.ordinal for action in first if isinstance(action, Delete)))
+    wait_for_survivors(plane, name, all_pods - deleted)
+    # Terminating pods still count.
+    counted = plane.request("GET", f"{SETS}/{name}")["status"]["replicas"]
     set_ready(plane, f"{name}-1", is_ready=True)
-    found, second = step(found, Readied(1))
+    state, second = step(state, ReadinessChanged(1))
 
     assert counted == 5
     assert (len(first), len(second)) == ((0, 1) if order == "OrderedReady" else (2, 0))
-    for each in second:
-        left = whole - gone - pods(name, each.ordinal)
-        wait_for_survivors(plane, name, left)
-        found, then = step(found, Gone(each.ordinal))
-        assert [type(follow) for follow in then] == [Delete]
+    for action in second:
+        remaining = all_pods - deleted - pods(name, action.ordinal)
+        wait_for_survivors(plane, name, remaining)
+        state, next_actions = step(state, Terminated(action.ordinal))
+        assert [type(next_action) for next_action in next_actions] == [Delete]
     wait_until_ready(plane, name, 3)
-    plane.ask("DELETE", f"{SETS}/{name}")
+    plane.request("DELETE", f"{SETS}/{name}")
 
 
 def test_k_4_indices_count_from_where_ordinals_start(
     plane: ControlPlane, api: FakePrometheus
 ) -> None:
     """Covers R-37 in part."""
-    create_workload(plane, api, "fifth", 4, E, S, ordinals={"start": 5})
+    create_workload(plane, api, "fifth", 4, EXPECTED, STATEFUL, ordinals={"start": 5})
 
     export(api, "fifth", 3, [1, 2, 3, 4])
     assert_stable(plane, "fifth", 4)
-    assert value(plane, S, "fifth") == "4"
+    assert metric_value(plane, STATEFUL, "fifth") == "4"
     export(api, "fifth", 3, [1, 2, 3, 0])
     wait_for_replicas(plane, "fifth", 3)
 
@@ -266,25 +279,27 @@ def test_k_4_indices_count_from_where_ordinals_start(
     delete_workload(plane, "fifth")
 
 
-def test_k_4_an_index_that_counts_from_elsewhere_is_refused_after_two_minutes(
-    plane: ControlPlane, raw: tuple[float, str]
+def test_k_4_uncorrected_index_is_rejected_after_two_minutes(
+    plane: ControlPlane, uncorrected: tuple[float, str]
 ) -> None:
     """Covers R-37 in part. The row M-19, too."""
-    since_s, first = raw
+    since_s, first = uncorrected
 
     # The two minutes start over if another test restarted the adapter.
-    said = eventually(
-        lambda: value(plane, S, "raw"), lambda found: found != first, limit_s=BEYOND_S + 30
+    second = eventually(
+        lambda: metric_value(plane, STATEFUL, "raw"),
+        lambda text: text != first,
+        timeout_s=INDEX_TOLERANCE_S + 30,
     )
 
-    assert (first, said) == ("9", "503")
-    assert time.monotonic() - since_s >= BEYOND_S
+    assert (first, second) == ("9", "503")
+    assert time.monotonic() - since_s >= INDEX_TOLERANCE_S
 
 
 def test_k_5_a_budget_does_not_keep_a_pod_from_being_scaled_away(
     plane: ControlPlane, api: FakePrometheus
 ) -> None:
-    create_workload(plane, api, "budget", 5, E)
+    create_workload(plane, api, "budget", 5, EXPECTED)
     spec = {"maxUnavailable": 0, "selector": {"matchLabels": {"app": "budget"}}}
     plane.create(BUDGETS, {"metadata": {"name": "budget"}, "spec": spec})
     eviction = {
@@ -293,34 +308,34 @@ def test_k_5_a_budget_does_not_keep_a_pod_from_being_scaled_away(
         "metadata": {"name": "budget-4", "namespace": "default"},
     }
     eventually(
-        lambda: plane.ask("GET", f"{BUDGETS}/budget").get("status", {}).get("expectedPods"),
-        lambda found: found == 5,
+        lambda: plane.request("GET", f"{BUDGETS}/budget").get("status", {}).get("expectedPods"),
+        lambda count: count == 5,
     )
 
-    with pytest.raises(HTTPError) as refused:
+    with pytest.raises(HTTPError) as caught:
         plane.create(f"{PODS}/budget-4/eviction", eviction)
     export(api, "budget", 4)
     wait_for_replicas(plane, "budget", 4)
 
-    refused.value.close()
-    assert refused.value.code == TOO_MANY
+    caught.value.close()
+    assert caught.value.code == TOO_MANY_REQUESTS
     delete_workload(plane, "budget")
 
 
-def test_f_20_without_an_adapter_nothing_moves_and_that_can_be_seen(
-    plane: ControlPlane, api: FakePrometheus, ours: ServerProcess
+def test_f_20_adapter_outage_holds_replicas_and_shows_in_conditions(
+    plane: ControlPlane, api: FakePrometheus, adapter_process: ServerProcess
 ) -> None:
     """Covers R-46 in part, R-50 in part."""
-    create_workload(plane, api, "alone", 6, E, S)
+    create_workload(plane, api, "alone", 6, EXPECTED, STATEFUL)
 
-    ours.kill()
+    adapter_process.kill()
     export(api, "alone", 2, [1, 2, 0, 0, 0, 0])
     failed = eventually(
-        lambda: condition(plane, "alone"), lambda found: found["reason"] != "ValidMetricFound"
+        lambda: condition(plane, "alone"), lambda active: active["reason"] != "ValidMetricFound"
     )
     wait_for_availability(plane, "False")
     assert_stable(plane, "alone", 6)
-    ours.again()
+    adapter_process.restart()
     wait_for_availability(plane, "True")
     wait_for_replicas(plane, "alone", 2)
 
@@ -328,17 +343,17 @@ def test_f_20_without_an_adapter_nothing_moves_and_that_can_be_seen(
     delete_workload(plane, "alone")
 
 
-def test_f_22_a_metric_that_fails_keeps_it_from_shrinking_but_not_from_growing(
+def test_f_22_failing_metric_blocks_scale_down_but_not_scale_up(
     plane: ControlPlane, api: FakePrometheus
 ) -> None:
-    create_workload(plane, api, "shrinking", 6, E, S)
-    create_workload(plane, api, "growing", 6, E, S)
+    create_workload(plane, api, "shrinking", 6, EXPECTED, STATEFUL)
+    create_workload(plane, api, "growing", 6, EXPECTED, STATEFUL)
 
     export(api, "shrinking", None, [1, 2, 3, 0, 0, 0])
     export(api, "growing", 8)
     wait_for_replicas(plane, "growing", 8)
     failed = eventually(
-        lambda: condition(plane, "shrinking"), lambda found: found["status"] == "False"
+        lambda: condition(plane, "shrinking"), lambda active: active["status"] == "False"
     )
     assert_stable(plane, "shrinking", 6)
 
@@ -348,18 +363,18 @@ def test_f_22_a_metric_that_fails_keeps_it_from_shrinking_but_not_from_growing(
     delete_workload(plane, "growing")
 
 
-def test_f_24_a_controller_that_is_killed_in_the_middle_takes_no_state_away(
+def test_f_24_killing_the_controller_manager_mid_scale_down_loses_no_state(
     plane: ControlPlane, api: FakePrometheus
 ) -> None:
     """Covers R-47 in part."""
-    with deletion_monitor(plane, "torn") as watched:
-        create_workload(plane, api, "torn", 8, E, S)
-        watched.holding = pods("torn", *range(8))
+    with deletion_monitor(plane, "torn") as monitor:
+        create_workload(plane, api, "torn", 8, EXPECTED, STATEFUL)
+        monitor.stateful_pods = pods("torn", *range(8))
         export(api, "torn", 3, range(1, 9))
         assert_stable(plane, "torn", 8)
 
-        plane.stop(MANAGER, how=signal.SIGKILL)
-        watched.holding = pods("torn", *range(5))
+        plane.stop(MANAGER, sig=signal.SIGKILL)
+        monitor.stateful_pods = pods("torn", *range(5))
         export(api, "torn", 3, [1, 2, 3, 4, 5, 0, 0, 0])
         assert_stable(plane, "torn", 8)
         plane.start(MANAGER)

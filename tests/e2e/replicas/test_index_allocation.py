@@ -15,11 +15,11 @@ from springtide.replicas.store.etcd.api import get
 from tests.support.harness.etcd import MISSING, Etcd, program, running_etcd
 from tests.support.harness.members import ALLOCATED, MemberLog, RecordingListener
 
-PACE: Final = EtcdTiming(member_ttl_s=2.0, confirm_s=1.0, again_s_min=0.1, again_s_max=0.4)
-PATIENCE_S: Final = 20.0
-LOOKS: Final = 400
-NUMBER: Final = "/atapp/hpa/default/StatefulSet/apps/v1/chat/.index/1"
-VALUES: Final = "/atapp/hpa/custom/StatefulSet/apps/v1/chat/matches"
+TIMING: Final = EtcdTiming(member_ttl_s=2.0, confirm_s=1.0, again_s_min=0.1, again_s_max=0.4)
+TIMEOUT_S: Final = 20.0
+POLLS: Final = 400
+INDEX_KEY: Final = "/atapp/hpa/default/StatefulSet/apps/v1/chat/.index/1"
+VALUES_PREFIX: Final = "/atapp/hpa/custom/StatefulSet/apps/v1/chat/matches"
 
 pytestmark = pytest.mark.skipif(program() is None, reason=MISSING)
 
@@ -30,13 +30,12 @@ class Members:
     def __init__(self, etcd: Etcd, stack: AsyncExitStack) -> None:
         self._etcd = etcd
         self._stack = stack
-        self.living: dict[str, ReplicaController] = {}
+        self.controllers: dict[str, ReplicaController] = {}
 
-    async def come(self, name: str) -> ReplicaController:
-        """Start one."""
-        access = EtcdConfig(endpoints=(self._etcd.url,), timeout_s=2.0, pace=PACE)
-        store = EtcdStore(access, ALLOCATED.workload, rng=SeededRng(len(self.living)))
-        one = ReplicaController(
+    async def start(self, name: str) -> ReplicaController:
+        config = EtcdConfig(endpoints=(self._etcd.url,), timeout_s=2.0, pace=TIMING)
+        store = EtcdStore(config, ALLOCATED.workload, rng=SeededRng(len(self.controllers)))
+        controller = ReplicaController(
             ALLOCATED,
             Identity(name=name, service="chat"),
             store=await self._stack.enter_async_context(store),
@@ -44,131 +43,134 @@ class Members:
             calendar=MachineWallClock(),
             log=MemberLog(),
         )
-        self.living[name] = one
-        await one.start()
-        return one
+        self.controllers[name] = controller
+        await controller.start()
+        return controller
 
     async def kill(self, name: str) -> None:
-        """End one without a word."""
-        running = self.living.pop(name)._running  # noqa: SLF001 - nothing public kills
-        assert running is not None
-        running.cancel()
-        await asyncio.wait([running])
+        """Stop a member without a graceful shutdown."""
+        task = self.controllers.pop(name)._task  # noqa: SLF001 - nothing public kills
+        assert task is not None
+        task.cancel()
+        await asyncio.wait([task])
 
     @property
-    def numbers(self) -> dict[str, int | None]:
+    def indexes(self) -> dict[str, int | None]:
         """Return the indexes of live members."""
-        return {name: each.snapshot().index for name, each in self.living.items()}
+        return {name: controller.snapshot().index for name, controller in self.controllers.items()}
 
-    async def until(self, **numbers: int) -> None:
-        """Wait until these are the numbers."""
-        await until(lambda: self.numbers == numbers, lambda: str(self.numbers))
+    async def wait_for_indexes(self, **indexes: int) -> None:
+        await wait_until(lambda: self.indexes == indexes, lambda: str(self.indexes))
 
 
-async def until(is_so: Callable[[], bool], told: Callable[[], str]) -> None:
-    """Wait until something holds."""
-    for _ in range(LOOKS):
-        if is_so():
+async def wait_until(predicate: Callable[[], bool], describe: Callable[[], str]) -> None:
+    """Wait until `predicate` holds; on timeout, fail with the result of `describe`."""
+    for _ in range(POLLS):
+        if predicate():
             return
-        await asyncio.sleep(PATIENCE_S / LOOKS)
-    raise AssertionError(told())
+        await asyncio.sleep(TIMEOUT_S / POLLS)
+    raise AssertionError(describe())
 
 
 @asynccontextmanager
 async def members(folder: Path) -> AsyncIterator[tuple[Etcd, Members]]:
     """An etcd, and members that end with the block."""
     async with running_etcd(folder) as etcd, AsyncExitStack() as stack:
-        found = Members(etcd, stack)
+        group = Members(etcd, stack)
         try:
-            yield etcd, found
+            yield etcd, group
         finally:
-            for each in found.living.values():
-                await each.close()
+            for controller in group.controllers.values():
+                await controller.close()
 
 
-def test_members_keep_their_numbers_while_others_come_leave_and_die(tmp_path: Path) -> None:
+def test_members_keep_their_indexes_while_others_join_leave_and_die(tmp_path: Path) -> None:
     """Covers R-33. B-17."""
 
-    async def work() -> None:
-        async with members(tmp_path) as (_, found):
-            await asyncio.gather(*(found.come(each) for each in ("zoe", "max", "ann")))
-            await until(lambda: set(found.numbers.values()) == {1, 2, 3}, lambda: "none")
-            first = {index: name for name, index in found.numbers.items()}
-            await found.living.pop(first[1]).close()
-            await found.kill(first[2])
-            await found.come("bob")
-            await found.until(**{first[3]: 3, "bob": 1})
-            await asyncio.sleep(2 * PACE.member_ttl_s)
+    async def scenario() -> None:
+        async with members(tmp_path) as (_, group):
+            await asyncio.gather(*(group.start(name) for name in ("zoe", "max", "ann")))
+            await wait_until(lambda: set(group.indexes.values()) == {1, 2, 3}, lambda: "none")
+            first = {index: name for name, index in group.indexes.items()}
+            await group.controllers.pop(first[1]).close()
+            await group.kill(first[2])
+            await group.start("bob")
+            await group.wait_for_indexes(**{first[3]: 3, "bob": 1})
+            await asyncio.sleep(2 * TIMING.member_ttl_s)
 
-            await found.come("eve")
-            await found.until(**{first[3]: 3, "bob": 1, "eve": 2})
+            await group.start("eve")
+            await group.wait_for_indexes(**{first[3]: 3, "bob": 1, "eve": 2})
 
-    asyncio.run(work())
+    asyncio.run(scenario())
 
 
-def test_a_member_that_starts_again_at_once_has_its_number_for_good(tmp_path: Path) -> None:
-    """The lease of the run before it is not what it lives by."""
+def test_immediately_restarted_member_keeps_its_index_past_the_old_lease(tmp_path: Path) -> None:
+    """The claim does not depend on the lease of the previous run."""
 
-    async def work() -> None:
-        async with members(tmp_path) as (etcd, found):
-            await found.come("zoe")
-            await found.until(zoe=1)
-            (before,) = (await etcd.do(get(NUMBER))).found[0].kvs
-            await found.kill("zoe")
-            await found.come("zoe")
-            await found.until(zoe=1)
-            await asyncio.sleep(2 * PACE.member_ttl_s)
+    async def scenario() -> None:
+        async with members(tmp_path) as (etcd, group):
+            await group.start("zoe")
+            await group.wait_for_indexes(zoe=1)
+            (before,) = (await etcd.transact(get(INDEX_KEY))).ranges[0].kvs
+            await group.kill("zoe")
+            await group.start("zoe")
+            await group.wait_for_indexes(zoe=1)
+            await asyncio.sleep(2 * TIMING.member_ttl_s)
 
-            (after,) = (await etcd.do(get(NUMBER))).found[0].kvs
+            (after,) = (await etcd.transact(get(INDEX_KEY))).ranges[0].kvs
             assert after.mod_revision > before.mod_revision
-            await found.come("max")
-            await found.until(zoe=1, max=2)
+            await group.start("max")
+            await group.wait_for_indexes(zoe=1, max=2)
 
-    asyncio.run(work())
+    asyncio.run(scenario())
 
 
-def test_numbers_outlive_an_etcd_that_stops_and_one_that_loses_its_disk(tmp_path: Path) -> None:
+def test_indexes_survive_an_etcd_restart_and_data_loss(tmp_path: Path) -> None:
     """F-17 and F-18."""
 
-    async def work() -> None:
-        async with members(tmp_path) as (etcd, found):
-            await found.come("zoe")
-            await found.until(zoe=1)
-            await found.come("max")
-            await found.until(zoe=1, max=2)
+    async def scenario() -> None:
+        async with members(tmp_path) as (etcd, group):
+            await group.start("zoe")
+            await group.wait_for_indexes(zoe=1)
+            await group.start("max")
+            await group.wait_for_indexes(zoe=1, max=2)
             await etcd.stop()
-            await asyncio.sleep(PACE.member_ttl_s)
+            await asyncio.sleep(TIMING.member_ttl_s)
             await etcd.start()
-            await asyncio.sleep(PACE.member_ttl_s)
-            await found.until(zoe=1, max=2)
+            await asyncio.sleep(TIMING.member_ttl_s)
+            await group.wait_for_indexes(zoe=1, max=2)
             await etcd.wipe()
-            await asyncio.sleep(PACE.member_ttl_s)
+            await asyncio.sleep(TIMING.member_ttl_s)
 
-            await found.come("ann")
-            await found.until(zoe=1, max=2, ann=3)
+            await group.start("ann")
+            await group.wait_for_indexes(zoe=1, max=2, ann=3)
 
-    asyncio.run(work())
+    asyncio.run(scenario())
 
 
-def test_a_value_of_a_discovery_is_found_under_its_key_and_told_to_others(tmp_path: Path) -> None:
+def test_discovery_value_is_stored_under_its_key_and_reaches_other_members(tmp_path: Path) -> None:
     """Covers R-51. B-8."""
 
-    def nothing(discovery: Discovery) -> None:
+    def reset(discovery: Discovery) -> None:
         discovery.reset()
 
-    async def work() -> None:
-        async with members(tmp_path) as (etcd, found):
-            ours, theirs = [await found.come(each) for each in ("zoe", "max")]
-            told = RecordingListener()
-            theirs.create_discovery("matches", nothing).on_changed(None, told)
-            discovery = ours.create_discovery("matches", nothing)
+    async def scenario() -> None:
+        async with members(tmp_path) as (etcd, group):
+            writer, reader = [await group.start(name) for name in ("zoe", "max")]
+            listener = RecordingListener()
+            reader.create_discovery("matches", reset).on_changed(None, listener)
+            discovery = writer.create_discovery("matches", reset)
             revision = await discovery.set_value("8", "eu/limit").durable()
-            await until(lambda: told.all == [("eu/limit", "8")], lambda: str(told.all))
-            answer = await etcd.do(get(f"{VALUES}/eu/limit"))
-            (kept,) = answer.found[0].kvs
-            assert (kept.value, kept.mod_revision) == (b"8", revision)
+            await wait_until(
+                lambda: listener.calls == [("eu/limit", "8")], lambda: str(listener.calls)
+            )
+            response = await etcd.transact(get(f"{VALUES_PREFIX}/eu/limit"))
+            (stored,) = response.ranges[0].kvs
+            assert (stored.value, stored.mod_revision) == (b"8", revision)
 
             await discovery.set_value("", "eu/limit").durable()
-            await until(lambda: told.all[1:] == [("eu/limit", "")], lambda: str(told.all))
+            await wait_until(
+                lambda: listener.calls[1:] == [("eu/limit", "")], lambda: str(listener.calls)
+            )
 
-    asyncio.run(work())
+    asyncio.run(scenario())

@@ -26,129 +26,131 @@ pytestmark = pytest.mark.timeout(120)
 
 
 @pytest.fixture(scope="module")
-def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
+def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
     """One etcd and one Prometheus for all."""
-    with shared_backends(tmp_path_factory.mktemp("meeting")) as found:
-        yield found
+    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
+        yield running
 
 
 @pytest.fixture(scope="module")
-def fleets(place: SharedBackends) -> Iterator[dict[str, MemberGroup]]:
+def groups(backends: SharedBackends) -> Iterator[dict[str, MemberGroup]]:
     """The workloads of all tests, side by side."""
-    wanted: dict[str, Object] = {"hanging": {}, "parted": {}, "handed": {}}
-    with member_groups(place, wanted) as found:
-        yield found
+    overrides: dict[str, Object] = {"hanging": {}, "parted": {}, "handed": {}}
+    with member_groups(backends, overrides) as running:
+        yield running
 
 
-def test_f_6_a_leader_that_hangs_is_replaced_and_writes_nothing_when_it_wakes(
-    fleets: dict[str, MemberGroup],
+def test_f_6_hung_leader_is_replaced_and_writes_nothing_when_it_resumes(
+    groups: dict[str, MemberGroup],
 ) -> None:
     """Covers R-47 in part, R-55."""
-    fleet = fleets["hanging"]
-    frozen = fleet.leader()
-    others = [each for each in fleet.members if each is not frozen]
+    group = groups["hanging"]
+    frozen = group.leader()
+    others = [member for member in group.members if member is not frozen]
 
     frozen.freeze()
-    begun_s = time.monotonic()
-    second = fleet.leader(but=frozen)
-    took_s = time.monotonic() - begun_s
-    second.ask("/v1/replicas", {"replicas": 4, "force": True})
-    fleet.until_expected(4, *others)
+    start_s = time.monotonic()
+    second = group.leader(excluding=frozen)
+    took_s = time.monotonic() - start_s
+    second.request("/v1/replicas", {"replicas": 4, "force": True})
+    group.wait_for_count(4, *others)
     frozen.thaw()
-    fleet.until(lambda seen: is_done(seen, 4) and not seen["isLeader"], frozen)
-    consistently(fleet.generations, lambda found: len(found) == 2, for_s=3)
+    group.wait_for(lambda status: is_done(status, 4) and not status["isLeader"], frozen)
+    consistently(group.generations, lambda generations: len(generations) == 2, for_s=3)
 
     assert took_s <= FAIL_OVER_S
-    assert is_consecutive(fleet.generations())
-    assert {each["controller_node_name"] for each in fleet.history()[1:]} == {second.name}
+    assert is_consecutive(group.generations())
+    assert {status["controller_node_name"] for status in group.history()[1:]} == {second.name}
     assert second.status()["isLeader"]
     assert is_serving(frozen.status())
-    assert [each.news["isLeader"] for each in frozen.application.news("leader")][-1] is False
+    assert [event.body["isLeader"] for event in frozen.application.events_of("leader")][-1] is False
 
 
-def test_f_8_and_28_a_leader_without_etcd_stops_and_takes_its_number_back_after_a_while(
-    fleets: dict[str, MemberGroup],
+def test_f_8_and_28_partitioned_leader_steps_down_and_later_withdraws_its_count(
+    groups: dict[str, MemberGroup],
 ) -> None:
-    """Covers R-47 in part, F-28. Its labels stay, and the larger number holds until it is old."""
-    fleet = fleets["parted"]
-    cut = fleet.leader()
-    others = [each for each in fleet.members if each is not cut]
+    """Covers R-47 in part, F-28. Its labels stay, and the larger count holds until it is stale."""
+    group = groups["parted"]
+    isolated = group.leader()
+    others = [member for member in group.members if member is not isolated]
 
-    cut.cut(ProxyMode.SWALLOW)
-    begun_s = time.monotonic()
-    fleet.until(lambda seen: not seen["isLeader"], cut)
-    stopped_s = time.monotonic() - begun_s
-    still = cut.figure("hpa_expect_replicas")
-    second = fleet.leader(but=cut)
-    taken_s = time.monotonic() - begun_s
-    fleet.until(lambda seen: seen["expected"] is None, cut, limit_s=2 * STATUS_AGE_S)
-    withdrawn_s = time.monotonic() - begun_s
-    second.ask("/v1/replicas", {"replicas": 2, "force": True})
+    isolated.cut(ProxyMode.SWALLOW)
+    start_s = time.monotonic()
+    group.wait_for(lambda status: not status["isLeader"], isolated)
+    stopped_s = time.monotonic() - start_s
+    exported_count = isolated.metric("hpa_expect_replicas")
+    second = group.leader(excluding=isolated)
+    failover_s = time.monotonic() - start_s
+    group.wait_for(lambda status: status["expected"] is None, isolated, limit_s=2 * STATUS_AGE_S)
+    withdrawn_s = time.monotonic() - start_s
+    second.request("/v1/replicas", {"replicas": 2, "force": True})
     with suppress(AssertionError):
-        consistently(lambda: is_serving(cut.status()), lambda seen: seen, for_s=2)
-    held, floor = cut.status(), cut.figure("hpa_stateful_index")
-    cut.heal()
-    fleet.until(lambda seen: seen["statusAgeSeconds"] < STATUS_AGE_S, cut)
+        consistently(lambda: is_serving(isolated.status()), lambda is_true: is_true, for_s=2)
+    isolated_status, floor = isolated.status(), isolated.metric("hpa_stateful_index")
+    isolated.heal()
+    group.wait_for(lambda status: status["statusAgeSeconds"] < STATUS_AGE_S, isolated)
 
     assert stopped_s < LEASE_S, "it stops before others may start"
-    assert still == 3
-    assert taken_s <= FAIL_OVER_S
+    assert exported_count == 3
+    assert failover_s <= FAIL_OVER_S
     assert withdrawn_s >= STATUS_AGE_S - 1.5
-    assert is_serving(held)
-    assert held["statefulIndex"] == cut.number, "who may hold state says so as long as it may"
-    assert floor == cut.number
-    assert all(each.status()["isReady"] for each in others)
-    assert is_consecutive(fleet.generations())
+    assert is_serving(isolated_status)
+    assert isolated_status["statefulIndex"] == isolated.index, (
+        "who may hold state says so as long as it may"
+    )
+    assert floor == isolated.index
+    assert all(member.status()["isReady"] for member in others)
+    assert is_consecutive(group.generations())
 
 
-def test_f_7_two_that_lead_write_one_history(place: SharedBackends) -> None:
-    """Without a lock both are first in what they see; the status is written over what they both read."""
+def test_f_7_two_leaders_write_one_consistent_history(backends: SharedBackends) -> None:
+    """Without a lock, each ranks first in its own view; each write needs the revision it read."""
     with member_group(
-        place,
+        backends,
         "twice",
         2,
-        begins=False,
-        parts={"election": "deterministic", "scaleUp": {"window": "0s"}},
-    ) as fleet:
-        first, second = fleet[1], fleet[2]
+        autostart=False,
+        overrides={"election": "deterministic", "scaleUp": {"window": "0s"}},
+    ) as group:
+        first, second = group[1], group[2]
         text = second.file.read_text(encoding="utf-8")
         slow = text.replace('"confirmInterval": "1s"', '"confirmInterval": "60s"')
         second.file.write_text(slow, encoding="utf-8")
         first.application.rooms = second.application.rooms = 40
         second.start()
-        fleet.until(lambda seen: seen["isLeader"] and is_serving(seen), second)
-        place.aside.loop.call_soon_threadsafe(second.lines.etcd.freeze)
+        group.wait_for(lambda status: status["isLeader"] and is_serving(status), second)
+        backends.background.loop.call_soon_threadsafe(second.proxies.etcd.freeze)
 
         first.start()
-        fleet.until(lambda seen: seen["isLeader"] and is_serving(seen), first)
-        both = [each.status()["isLeader"] for each in fleet.members]
-        fleet.load(100)
-        fleet.until_expected(3, first)
-        fleet.load(140)
-        fleet.until_expected(4, first)
-        consistently(fleet.generations, is_consecutive, for_s=2)
+        group.wait_for(lambda status: status["isLeader"] and is_serving(status), first)
+        leader_flags = [member.status()["isLeader"] for member in group.members]
+        group.set_load(100)
+        group.wait_for_count(3, first)
+        group.set_load(140)
+        group.wait_for_count(4, first)
+        consistently(group.generations, is_consecutive, for_s=2)
 
-        assert both == [True, True]
-        expects = [each["expect_replicas"] for each in fleet.history()]
-        assert expects == sorted(expects), "no number comes back"
-        assert is_consecutive(fleet.generations())
+        assert leader_flags == [True, True]
+        counts = [status["expect_replicas"] for status in group.history()]
+        assert counts == sorted(counts), "no number comes back"
+        assert is_consecutive(group.generations())
 
 
-def test_n_6_a_leader_that_drains_hands_over_before_its_lease_is_over(
-    fleets: dict[str, MemberGroup],
+def test_n_6_draining_leader_hands_over_before_its_lease_expires(
+    groups: dict[str, MemberGroup],
 ) -> None:
-    fleet = fleets["handed"]
-    leaving = fleet.leader()
+    group = groups["handed"]
+    leaving = group.leader()
     leaving.application.stateful = "false"
 
-    begun_s = time.monotonic()
+    start_s = time.monotonic()
     leaving.terminate()
-    second = fleet.leader(but=leaving)
-    took_s = time.monotonic() - begun_s
+    second = group.leader(excluding=leaving)
+    took_s = time.monotonic() - start_s
     code = leaving.wait()
 
     assert took_s < LEASE_S
     assert code == 0
-    assert leaving.logged("stopped")[-1]["was_drained"]
-    assert fleet.records() == sorted({1, 2, 3} - {leaving.number})
-    assert second.status()["floor"] == max({1, 2, 3} - {leaving.number})
+    assert leaving.log_entries("stopped")[-1]["was_drained"]
+    assert group.records() == sorted({1, 2, 3} - {leaving.index})
+    assert second.status()["floor"] == max({1, 2, 3} - {leaving.index})

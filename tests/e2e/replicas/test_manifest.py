@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from springtide.cli.main import run
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.replicas.monitoring_crds import MONITORING, install_monitoring_crds
@@ -20,14 +20,14 @@ from tests.support.builders.replica_manifests import (
     NAMESPACE,
     configuration,
     container,
-    scaler,
+    hpa,
     workload,
 )
 from tools.kubectl import MISSING as KUBECTL_MISSING
 from tools.kubectl import find_kubectl
 
 SETS: Final = f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets"
-SCALERS: Final = f"/apis/autoscaling/v2/namespaces/{NAMESPACE}/horizontalpodautoscalers"
+HPAS: Final = f"/apis/autoscaling/v2/namespaces/{NAMESPACE}/horizontalpodautoscalers"
 REVIEWS: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 MEMBER: Final = f"system:serviceaccount:{NAMESPACE}:chat"
 
@@ -36,12 +36,12 @@ Captured = pytest.CaptureFixture[str]
 
 
 @pytest.fixture(scope="module")
-def plane(planes: Planes) -> ControlPlane:
-    """An API server that knows the kinds of monitoring, with the namespace of the workload."""
-    found = planes(PlaneOptions())
-    install_monitoring_crds(found)
-    found.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
-    return found
+def plane(planes: PlaneFactory) -> ControlPlane:
+    """An API server with the monitoring CRDs and the workload's namespace."""
+    plane = planes(PlaneOptions())
+    install_monitoring_crds(plane)
+    plane.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
+    return plane
 
 
 class Operator:
@@ -52,14 +52,14 @@ class Operator:
         self._folder = folder
         self._capsys = capsys
 
-    def prints(self, *arguments: str, **fields: Any) -> str:
-        """Return what the command prints."""
+    def manifest(self, *arguments: str, **fields: Any) -> str:
+        """Return the output of `replicas manifest`."""
         path = self._folder / "chat.json"
         path.write_bytes(msgspec.json.encode(configuration(**fields)))
         code = run(["replicas", "manifest", "--config", str(path), *arguments])
-        printed = self._capsys.readouterr()
-        assert code == 0, printed.err
-        return printed.out
+        captured = self._capsys.readouterr()
+        assert code == 0, captured.err
+        return captured.out
 
     def file(self, name: str, document: object) -> str:
         """Write a file, and return its path."""
@@ -73,15 +73,15 @@ class Operator:
         program = find_kubectl()
         if program is None:
             pytest.skip(KUBECTL_MISSING)
-        done = subprocess.run(
+        result = subprocess.run(
             [str(program), f"--kubeconfig={self._plane.kubeconfig('admin')}", *arguments],
             input=text,
             capture_output=True,
             text=True,
             check=False,
         )
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        assert result.returncode == 0, result.stderr
+        return result.stdout
 
 
 @pytest.fixture
@@ -89,23 +89,23 @@ def operator(plane: ControlPlane, tmp_path: Path, capsys: Captured) -> Operator:
     return Operator(plane, tmp_path, capsys)
 
 
-APPLIED: Final = {
+APPLY_COMMANDS: Final = {
     "client": ("apply", "-f", "-"),
     "server": ("apply", "--server-side", "--validate=strict", "-f", "-"),
 }
 
 
-@pytest.mark.parametrize("how", APPLIED.values(), ids=APPLIED)
-def test_the_api_server_takes_all_of_it_field_by_field(
-    how: tuple[str, ...], plane: ControlPlane, operator: Operator
+@pytest.mark.parametrize("apply_args", APPLY_COMMANDS.values(), ids=APPLY_COMMANDS)
+def test_api_server_accepts_all_manifests_with_client_and_server_side_apply(
+    apply_args: tuple[str, ...], plane: ControlPlane, operator: Operator
 ) -> None:
     """Covers R-3 in part."""
     authority = operator.file("ca.pem", plane.ca_pem.decode())
-    where = ("-n", NAMESPACE, "-l", "app=chat")
+    scope = ("-n", NAMESPACE, "-l", "app=chat")
 
-    text = operator.prints(*where, f"--ca-bundle={authority}", "--allow-scale-down")
-    dry = operator.kubectl(*how, "--dry-run=server", text=text)
-    applied = operator.kubectl(*how, text=text)
+    text = operator.manifest(*scope, f"--ca-bundle={authority}", "--allow-scale-down")
+    dry = operator.kubectl(*apply_args, "--dry-run=server", text=text)
+    applied = operator.kubectl(*apply_args, text=text)
 
     assert len(dry.splitlines()) == len(applied.splitlines()) == 8
     assert set(MONITORING.values()) <= {
@@ -118,12 +118,12 @@ def test_the_autoscaler_keeps_its_tolerance_and_its_targets(
     plane: ControlPlane, operator: Operator
 ) -> None:
     """Covers R-40 in part, R-45 in part."""
-    text = operator.prints("-n", NAMESPACE, "-l", "app=chat")
+    text = operator.manifest("-n", NAMESPACE, "-l", "app=chat")
 
     operator.kubectl("apply", "--server-side", "-f", "-", text=text)
 
-    spec = plane.ask("GET", f"{SCALERS}/chat")["spec"]
-    targets = [each["external"]["target"] for each in spec["metrics"]]
+    spec = plane.request("GET", f"{HPAS}/chat")["spec"]
+    targets = [metric["external"]["target"] for metric in spec["metrics"]]
     behavior = spec["behavior"]
     assert targets == [{"type": "AverageValue", "averageValue": "1"}] * 2
     assert (behavior["scaleUp"]["tolerance"], behavior["scaleDown"]["tolerance"]) == ("0", "0")
@@ -131,13 +131,19 @@ def test_the_autoscaler_keeps_its_tolerance_and_its_targets(
     operator.kubectl("delete", "-f", "-", text=text)
 
 
-def may(plane: ControlPlane, verb: str, group: str, resource: str, **more: str) -> bool:
+def is_allowed(plane: ControlPlane, verb: str, group: str, resource: str, **extra: str) -> bool:
     """Return whether a member may do something in its namespace."""
-    asked = {"namespace": NAMESPACE, "verb": verb, "group": group, "resource": resource, **more}
+    attributes = {
+        "namespace": NAMESPACE,
+        "verb": verb,
+        "group": group,
+        "resource": resource,
+        **extra,
+    }
     review = {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SubjectAccessReview",
-        "spec": {"user": MEMBER, "resourceAttributes": asked},
+        "spec": {"user": MEMBER, "resourceAttributes": attributes},
     }
     return bool(plane.create(REVIEWS, review)["status"]["allowed"])
 
@@ -146,33 +152,33 @@ def test_members_may_label_themselves_and_never_scale(
     plane: ControlPlane, operator: Operator
 ) -> None:
     """Covers R-2 in part."""
-    text = operator.prints("-n", NAMESPACE, "-l", "app=chat")
+    text = operator.manifest("-n", NAMESPACE, "-l", "app=chat")
     operator.kubectl("apply", "-f", "-", text=text)
 
     allowed = [
-        may(plane, "patch", "", "pods", name="chat-0"),
-        may(plane, "watch", "", "pods"),
-        may(plane, "create", "", "configmaps"),
-        may(plane, "patch", "", "configmaps", name="chat-hpa-status"),
-        may(plane, "patch", "", "configmaps", name="chat-hpa-records"),
-        may(plane, "patch", "", "configmaps", name="chat-hpa-values"),
-        may(plane, "update", "coordination.k8s.io", "leases", name="chat-hpa-leader"),
+        is_allowed(plane, "patch", "", "pods", name="chat-0"),
+        is_allowed(plane, "watch", "", "pods"),
+        is_allowed(plane, "create", "", "configmaps"),
+        is_allowed(plane, "patch", "", "configmaps", name="chat-hpa-status"),
+        is_allowed(plane, "patch", "", "configmaps", name="chat-hpa-records"),
+        is_allowed(plane, "patch", "", "configmaps", name="chat-hpa-values"),
+        is_allowed(plane, "update", "coordination.k8s.io", "leases", name="chat-hpa-leader"),
     ]
     denied = [
-        may(plane, verb, "apps", kind, subresource=part)
+        is_allowed(plane, verb, "apps", kind, subresource=subresource)
         for kind in ("statefulsets", "deployments", "replicasets")
-        for part in ("scale", "")
+        for subresource in ("scale", "")
         for verb in ("get", "update", "patch")
     ]
 
     assert all(allowed)
     assert not any(denied)
-    assert not may(plane, "patch", "", "configmaps", name="others")
-    assert not may(plane, "get", "", "secrets")
+    assert not is_allowed(plane, "patch", "", "configmaps", name="others")
+    assert not is_allowed(plane, "get", "", "secrets")
     operator.kubectl("delete", "-f", "-", text=text)
 
 
-def test_the_patch_makes_a_bare_workload_one_that_nothing_is_wrong_with(
+def test_patch_makes_a_bare_workload_pass_the_check(
     plane: ControlPlane, operator: Operator
 ) -> None:
     """Covers R-37 in part."""
@@ -186,33 +192,33 @@ def test_the_patch_makes_a_bare_workload_one_that_nothing_is_wrong_with(
         replicas=0,
     )
     plane.create(SETS, bare)
-    before = operator.file("before.json", plane.ask("GET", f"{SETS}/chat"))
+    before = operator.file("before.json", plane.request("GET", f"{SETS}/chat"))
 
-    patch = operator.prints("--workload", before, "--patch")
+    patch = operator.manifest("--workload", before, "--patch")
     file = operator.file("patch.yaml", patch)
-    where = ("-n", NAMESPACE, "statefulset", "chat")
-    operator.kubectl("patch", *where, "--patch-file", file)
+    scope = ("-n", NAMESPACE, "statefulset", "chat")
+    operator.kubectl("patch", *scope, "--patch-file", file)
 
-    after = operator.kubectl("get", *where, "-o", "yaml")
-    again = operator.prints("--workload", operator.file("after.yaml", after), "--check")
-    (own,) = plane.ask("GET", f"{SETS}/chat")["spec"]["template"]["spec"]["containers"]
-    told = {each["name"]: each.get("value") for each in own["env"]}
-    assert again == ""
-    assert (told["ORDINALS_START"], own["image"]) == ("5", container()["image"])
-    plane.ask("DELETE", f"{SETS}/chat")
+    after = operator.kubectl("get", *scope, "-o", "yaml")
+    findings = operator.manifest("--workload", operator.file("after.yaml", after), "--check")
+    (patched,) = plane.request("GET", f"{SETS}/chat")["spec"]["template"]["spec"]["containers"]
+    env = {variable["name"]: variable.get("value") for variable in patched["env"]}
+    assert findings == ""
+    assert (env["ORDINALS_START"], patched["image"]) == ("5", container()["image"])
+    plane.request("DELETE", f"{SETS}/chat")
 
 
-def test_what_the_server_shows_of_an_autoscaler_of_ours_has_no_fault(
+def test_generated_hpa_passes_the_check_after_server_defaulting(
     plane: ControlPlane, operator: Operator
 ) -> None:
-    text = operator.prints("-n", NAMESPACE, "-l", "app=chat")
+    text = operator.manifest("-n", NAMESPACE, "-l", "app=chat")
     operator.kubectl("apply", "-f", "-", text=text)
-    plane.create(SCALERS, scaler("lobby", of="lobby"))
+    plane.create(HPAS, hpa("lobby", target="lobby"))
 
-    shown = operator.kubectl("get", "-n", NAMESPACE, "hpa", "-o", "yaml")
-    where = ("-n", NAMESPACE, "-l", "app=chat")
+    stored = operator.kubectl("get", "-n", NAMESPACE, "hpa", "-o", "yaml")
+    scope = ("-n", NAMESPACE, "-l", "app=chat")
 
-    assert operator.prints(*where, "--hpa", operator.file("hpa.yaml", shown), "--check") == ""
+    assert operator.manifest(*scope, "--hpa", operator.file("hpa.yaml", stored), "--check") == ""
     operator.kubectl("delete", "-f", "-", text=text)
 
 
@@ -229,7 +235,7 @@ def test_the_patch_of_a_sidecar_is_accepted_and_keeps_the_container_order(operat
             "initContainers": [first, member | {"restartPolicy": "Always"}, last],
         }
     path = operator.file("sidecar.json", workload(pod=pod))
-    patch = operator.prints(
+    patch = operator.manifest(
         f"--workload={path}",
         "--container=replicas",
         "--patch",
@@ -250,4 +256,4 @@ def test_the_patch_of_a_sidecar_is_accepted_and_keeps_the_container_order(operat
     spec = json.loads(created)["spec"]["template"]["spec"]
     assert spec["containers"][0]["lifecycle"]["preStop"]["httpGet"]["port"] == 9100
     for field, containers in pod.items():
-        assert [each["name"] for each in spec[field]] == [each["name"] for each in containers]
+        assert [item["name"] for item in spec[field]] == [item["name"] for item in containers]

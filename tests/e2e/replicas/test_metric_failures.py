@@ -13,8 +13,8 @@ import pytest
 
 from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
 from tests.e2e.support.replicas.member_group import (
-    CALM,
-    STEADY,
+    LOW_ROOMS,
+    STEADY_ROOMS,
     MemberGroup,
     is_serving,
     member_group,
@@ -28,161 +28,169 @@ from tests.support.harness.polling import consistently, eventually
 pytestmark = pytest.mark.timeout(120)
 
 SLOW = {"window": "6s"}
-"""Longer than data may be old, as it should be."""
+"""Longer than the maximum data age, as it should be."""
 
 
 @pytest.fixture(scope="module")
-def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
+def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
     """One etcd and one Prometheus for all."""
-    with shared_backends(tmp_path_factory.mktemp("meeting")) as found:
-        yield found
+    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
+        yield running
 
 
 @pytest.fixture(scope="module")
-def fleets(place: SharedBackends) -> Iterator[dict[str, MemberGroup]]:
+def groups(backends: SharedBackends) -> Iterator[dict[str, MemberGroup]]:
     """The workloads of all tests, side by side."""
-    wanted: dict[str, Object] = {
+    overrides: dict[str, Object] = {
         "away": {"metrics": {"pullInterval": "3s"}, "scaleDown": SLOW},
         "hung": {"scaleDown": SLOW},
         "part": {},
         "renamed": {"scaleDown": {"window": "3s"}},
     }
-    with member_groups(place, wanted) as found:
-        yield found
+    with member_groups(backends, overrides) as running:
+        yield running
 
 
-def unknown(seen: Object) -> tuple[str, str]:
-    """Return why the metric counts for neither growing nor shrinking."""
-    (one,) = seen["inputs"]
-    return one["upUnknown"], one["downUnknown"]
+def unknown_reasons(status: Object) -> tuple[str, str]:
+    """Return why the metric is unknown for scale-up and for scale-down."""
+    (metric,) = status["inputs"]
+    return metric["upUnknown"], metric["downUnknown"]
 
 
-def says(up: str, down: str | None = None) -> tuple[str, str]:
+def reasons(up: str, down: str | None = None) -> tuple[str, str]:
     """Return the unknown reasons for scale-up and scale-down; `down` defaults to `up`."""
     return up, up if down is None else down
 
 
-def never_shrinks(fleet: MemberGroup, count: int, *, for_s: float) -> None:
+def assert_no_scale_down(group: MemberGroup, count: int, *, for_s: float) -> None:
     """Assert that no count falls and all members keep serving."""
 
-    def look() -> list[Object]:
-        return [each.status() for each in fleet.members]
+    def poll() -> list[Object]:
+        return [member.status() for member in group.members]
 
-    def is_so(seen: list[Object]) -> bool:
+    def are_stable(statuses: list[Object]) -> bool:
         return all(
-            each["round"]["expect"] >= count and each["expected"] >= count and is_serving(each)
-            for each in seen
+            status["round"]["expect"] >= count
+            and status["expected"] >= count
+            and is_serving(status)
+            for status in statuses
         )
 
-    consistently(look, is_so, for_s=for_s)
-    assert min(each["expect_replicas"] for each in fleet.history()) >= count
+    consistently(poll, are_stable, for_s=for_s)
+    assert min(status["expect_replicas"] for status in group.history()) >= count
 
 
-def test_f_1_without_prometheus_nothing_shrinks_and_the_window_begins_anew(
-    fleets: dict[str, MemberGroup],
+def test_f_1_prometheus_outage_blocks_scale_down_and_restarts_the_window(
+    groups: dict[str, MemberGroup],
 ) -> None:
     """Covers R-46 in part: the query is retried after the retry interval, with 20% jitter."""
-    fleet = fleets["away"]
-    leader = fleet.leader()
+    group = groups["away"]
+    leader = group.leader()
     leader.cut_metrics(ProxyMode.REFUSE)
-    fleet.load(CALM)
-    fleet.until(lambda seen: unknown(seen) == says("transport"), leader)
-    begun = len(leader.lines.prometheus.asked_at_s)
-    never_shrinks(fleet, 3, for_s=5)
-    asked = leader.lines.prometheus.asked_at_s[begun:]
+    group.set_load(LOW_ROOMS)
+    group.wait_for(lambda status: unknown_reasons(status) == reasons("transport"), leader)
+    start = len(leader.proxies.prometheus.connected_at_s)
+    assert_no_scale_down(group, 3, for_s=5)
+    query_times_s = leader.proxies.prometheus.connected_at_s[start:]
     for mode in (ProxyMode.SWALLOW, ProxyMode.CUT):
         leader.cut_metrics(mode)
-        never_shrinks(fleet, 3, for_s=3)
-        assert unknown(leader.status()) == says("transport")
+        assert_no_scale_down(group, 3, for_s=3)
+        assert unknown_reasons(leader.status()) == reasons("transport")
     leader.cut_metrics(ProxyMode.PASS)
-    back_s = time.monotonic()
-    fleet.until_expected(2)
+    restored_s = time.monotonic()
+    group.wait_for_count(2)
 
-    waits = [later - one for one, later in pairwise(asked)]
+    waits = [later - earlier for earlier, later in pairwise(query_times_s)]
     assert min(waits) >= 0.75, waits
     # Some may take longer on a machine that is busy with other tests.
     assert median(waits) <= 1.6, waits
-    told = leader.application.news("round")
-    (pending, *_) = [each for each in told if each.news["phase"] == "Pending"]
-    assert pending.at_s - back_s >= 3, "a window begins with the last evaluation in the dark"
+    rounds = leader.application.events_of("round")
+    (pending, *_) = [event for event in rounds if event.body["phase"] == "Pending"]
+    assert pending.at_s - restored_s >= 3, "a window begins with the last evaluation in the dark"
 
 
-def test_f_2_what_a_member_that_hangs_had_pushed_is_known_to_be_old(place: SharedBackends) -> None:
+def test_f_2_pushed_metrics_of_a_hung_member_are_detected_as_stale(
+    backends: SharedBackends,
+) -> None:
     """The heartbeat metric reveals stale values served by a collector."""
     with (
-        member_group(place, "pushed", begins=False, parts={"scaleDown": SLOW}) as fleet,
-        collector(fleet) as address,
+        member_group(backends, "pushed", autostart=False, overrides={"scaleDown": SLOW}) as group,
+        collector(group) as address,
     ):
-        place.scrape("pushed", [address])
-        fleet.begin()
+        backends.scrape("pushed", [address])
+        group.start_and_wait()
         beats = f"count(hpa_heartbeat_timestamp_seconds{{instance='{address}'}})"
-        eventually(lambda: place.query(beats), lambda found: found == [3], limit_s=LIMIT_S)
-        leader = fleet.leader()
-        frozen = next(each for each in fleet.members if each is not leader)
+        eventually(lambda: backends.query(beats), lambda values: values == [3], timeout_s=LIMIT_S)
+        leader = group.leader()
+        frozen = next(member for member in group.members if member is not leader)
         total = "sum(rooms{hpa_target_name='pushed'})"
 
         frozen.freeze()
-        fleet.load(CALM)
-        frozen.application.rooms = STEADY
-        fleet.until(lambda seen: unknown(seen) == says("", "stale"), leader)
-        others = [each for each in fleet.members if each is not frozen]
-        consistently(lambda: leader.status()["round"], lambda seen: seen["expect"] == 3, for_s=4)
-        seen = place.query(total)
-        old_s = place.query("time()-max(timestamp(rooms{hpa_target_name='pushed'}))")
+        group.set_load(LOW_ROOMS)
+        frozen.application.rooms = STEADY_ROOMS
+        group.wait_for(lambda status: unknown_reasons(status) == reasons("", "stale"), leader)
+        others = [member for member in group.members if member is not frozen]
+        consistently(
+            lambda: leader.status()["round"], lambda current: current["expect"] == 3, for_s=4
+        )
+        totals = backends.query(total)
+        ages_s = backends.query("time()-max(timestamp(rooms{hpa_target_name='pushed'}))")
         frozen.thaw()
-        fleet.until(lambda seen: not unknown(seen)[1], fleet.leader())
+        group.wait_for(lambda status: not unknown_reasons(status)[1], group.leader())
 
-        assert seen == [STEADY + 2 * CALM], "the sum is there as ever"
-        assert old_s[0] < 3, "and its samples are new"
-        assert all(is_serving(each.status()) for each in others)
-        assert min(each["expect_replicas"] for each in fleet.history()) == 3
+        assert totals == [STEADY_ROOMS + 2 * LOW_ROOMS], "the sum is there as ever"
+        assert ages_s[0] < 3, "and its samples are new"
+        assert all(is_serving(member.status()) for member in others)
+        assert min(status["expect_replicas"] for status in group.history()) == 3
 
 
-def test_f_2_and_f_3_of_a_member_that_hangs_nothing_is_scraped(
-    fleets: dict[str, MemberGroup],
+def test_f_2_and_f_3_hung_member_without_samples_blocks_scale_down(
+    groups: dict[str, MemberGroup],
 ) -> None:
-    fleet = fleets["hung"]
-    leader = fleet.leader()
-    frozen = fleet[2] if leader is not fleet[2] else fleet[1]
+    group = groups["hung"]
+    leader = group.leader()
+    frozen = group[2] if leader is not group[2] else group[1]
 
     frozen.freeze()
-    fleet.load(CALM)
+    group.set_load(LOW_ROOMS)
     # Which is noticed first: that it is not scraped, or that it is no member any more?
-    missed = f"Member {frozen.number} is missing"
-    fleet.until(lambda seen: unknown(seen)[1] == "coverage" or missed in seen["why"], leader)
+    missed = f"Member {frozen.index} is missing"
+    group.wait_for(
+        lambda status: unknown_reasons(status)[1] == "coverage" or missed in status["why"], leader
+    )
 
-    consistently(lambda: leader.status()["expected"], lambda seen: seen == 3, for_s=2)
+    consistently(lambda: leader.status()["expected"], lambda count: count == 3, for_s=2)
     frozen.thaw()
 
 
-def test_f_3_a_part_of_the_members_may_let_it_grow_and_never_shrink(
-    fleets: dict[str, MemberGroup],
+def test_f_3_partial_coverage_allows_scale_up_but_not_scale_down(
+    groups: dict[str, MemberGroup],
 ) -> None:
     """Covers R-46 in part."""
-    fleet = fleets["part"]
-    leader = fleet.leader()
-    hidden = next(each for each in fleet.members if each is not leader)
+    group = groups["part"]
+    leader = group.leader()
+    hidden = next(member for member in group.members if member is not leader)
 
-    hidden.hide()
-    fleet.until(lambda seen: unknown(seen) == says("", "coverage"), leader)
-    fleet.load(CALM)
-    never_shrinks(fleet, 3, for_s=4)
-    assert leader.figure("hpa_stateful_index") == 3
-    assert fleet.records() == [1, 2, 3]
-    fleet.load(160)
-    fleet.until_expected(4)
+    hidden.block_scrapes()
+    group.wait_for(lambda status: unknown_reasons(status) == reasons("", "coverage"), leader)
+    group.set_load(LOW_ROOMS)
+    assert_no_scale_down(group, 3, for_s=4)
+    assert leader.metric("hpa_stateful_index") == 3
+    assert group.records() == [1, 2, 3]
+    group.set_load(160)
+    group.wait_for_count(4)
 
-    assert [each["expect_replicas"] for each in fleet.history()][-1] == 4
-    assert unknown(leader.status()) == says("", "coverage")
+    assert [status["expect_replicas"] for status in group.history()][-1] == 4
+    assert unknown_reasons(leader.status()) == reasons("", "coverage")
 
 
-def test_f_5_a_metric_by_another_name_is_no_zero(fleets: dict[str, MemberGroup]) -> None:
-    fleet = fleets["renamed"]
-    leader = fleet.leader()
+def test_f_5_renamed_metric_is_unknown_rather_than_zero(groups: dict[str, MemberGroup]) -> None:
+    group = groups["renamed"]
+    leader = group.leader()
 
-    for each in fleet.members:
-        each.application.metric = "rooms_total"
-    fleet.until(lambda seen: unknown(seen) == says("no_data"), leader)
-    never_shrinks(fleet, 3, for_s=4)
+    for member in group.members:
+        member.application.metric = "rooms_total"
+    group.wait_for(lambda status: unknown_reasons(status) == reasons("no_data"), leader)
+    assert_no_scale_down(group, 3, for_s=4)
 
     assert "check the metric's name" in leader.status()["inputs"][0]["why"]

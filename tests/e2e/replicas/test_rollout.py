@@ -9,14 +9,14 @@ from typing import Final
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.replicas.monitoring_crds import install_monitoring_crds
 from tests.support.harness.rollout_guide import ROOT, Shell, blocks, guide
 
-SCALERS: Final = "/apis/autoscaling/v2/namespaces/game/horizontalpodautoscalers"
-ELSEWHERE: Final = re.compile(
+HPAS: Final = "/apis/autoscaling/v2/namespaces/game/horizontalpodautoscalers"
+SKIPPED: Final = re.compile(
     r"kubectl exec|rollout status|--raw| -w$|apiservice|delete pod|--as=NAME"
 )
 COMMANDS_MIN: Final = 15
@@ -24,31 +24,31 @@ COMMANDS_MIN: Final = 15
 pytestmark = pytest.mark.timeout(300)
 
 
-def test_the_steps_go_through_on_an_api_server_and_end_with_shrinking_allowed(
-    planes: Planes, tmp_path: Path
+def test_guide_steps_succeed_and_end_with_scale_down_enabled(
+    planes: PlaneFactory, tmp_path: Path
 ) -> None:
     """Covers R-44 in part, R-45 in part."""
     plane = planes(PlaneOptions())
     install_monitoring_crds(plane)
     shell = Shell(tmp_path, KUBECONFIG=str(plane.kubeconfig("admin")))
     steps = guide().partition("## Operations")[0]
-    seen, count = [], 0
+    policies, count = [], 0
 
     for is_offline, commands in blocks(steps):
         for command in commands:
-            is_typed = command.startswith("kubectl ") and not ELSEWHERE.search(command)
-            if not is_offline and not is_typed:
+            is_runnable = command.startswith("kubectl ") and not SKIPPED.search(command)
+            if not is_offline and not is_runnable:
                 continue
             shell.run(command.replace("../../", f"{ROOT}/"))
             count += 1
             if "-f objects.yaml" in command:
-                seen.append(shrinking(plane))
+                policies.append(scale_down_policy(plane))
 
     assert count >= COMMANDS_MIN
-    assert seen == ["", "", "Disabled", "Max"]
+    assert policies == ["", "", "Disabled", "Max"]
 
 
-def shrinking(plane: ControlPlane) -> str:
-    """Return how the installed autoscaler shrinks the workload, empty if there is none."""
-    found = plane.ask("GET", SCALERS)["items"]
-    return next((each["spec"]["behavior"]["scaleDown"]["selectPolicy"] for each in found), "")
+def scale_down_policy(plane: ControlPlane) -> str:
+    """Return the scale-down selectPolicy of the installed HPA, empty if there is none."""
+    hpas = plane.request("GET", HPAS)["items"]
+    return next((hpa["spec"]["behavior"]["scaleDown"]["selectPolicy"] for hpa in hpas), "")

@@ -17,41 +17,41 @@ ROOT: Final = Path(__file__).resolve().parents[3]
 SHORT: Final = DemoOptions(seconds=20.0, members=4, rooms=8, users=4, pace=0.05)
 
 
-def shown(plan: DemoOptions) -> tuple[DemoResult, list[str]]:
+def run_captured(options: DemoOptions) -> tuple[DemoResult, list[str]]:
     """Run the demo and return its result and output."""
-    said: list[str] = []
-    return asyncio.run(run_demo(plan, said.append)), said
+    output: list[str] = []
+    return asyncio.run(run_demo(options, output.append)), output
 
 
 @pytest.mark.timeout(180)
-def test_every_request_is_answered_while_members_come_and_go() -> None:
+def test_no_request_fails_while_members_scale_up_and_down() -> None:
     """Covers R-43 in part, R-48 in part."""
-    outcome, said = shown(SHORT)
+    outcome, output = run_captured(SHORT)
 
-    assert outcome.is_well, said
-    assert outcome.checker.tally.failed == 0
-    assert outcome.most > outcome.least
-    assert any("No room was lost" in line for line in said)
+    assert outcome.is_ok, output
+    assert outcome.checker.counts.failed == 0
+    assert outcome.members_max > outcome.members_min
+    assert any("No room was lost" in line for line in output)
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.parametrize("place", ["memory", "etcd"])
+@pytest.mark.parametrize("store", ["memory", "etcd"])
 def test_no_room_is_lost_or_doubled_by_kills_pauses_cuts_wrong_clocks_and_wipes(
-    place: str,
+    store: str,
 ) -> None:
     """Covers R-49 in part, F-16 in part, F-18 in part."""
-    etcd = program() if place == "etcd" else ""
+    etcd = program() if store == "etcd" else ""
     if etcd is None:
         pytest.skip(MISSING)
 
-    outcome, said = shown(replace(SHORT, faults=FAULTS, etcd=etcd))
+    outcome, output = run_captured(replace(SHORT, faults=FAULTS, etcd=etcd))
 
-    assert not outcome.checker.wrongs, said
-    assert outcome.is_settled, said
+    assert not outcome.checker.violations, output
+    assert outcome.is_settled, output
 
 
 @pytest.mark.parametrize(
-    ("arguments", "words"),
+    ("arguments", "message"),
     [
         (
             ["--faults", "flood"],
@@ -61,10 +61,10 @@ def test_no_room_is_lost_or_doubled_by_kills_pauses_cuts_wrong_clocks_and_wipes(
         (["--etcd", "/no/etcd"], "--etcd: /no/etcd cannot be started: No such file or directory."),
     ],
 )
-def test_what_cannot_be_run_is_told(arguments: list[str], words: str) -> None:
+def test_invalid_arguments_exit_with_an_error_message(arguments: list[str], message: str) -> None:
     command = [sys.executable, "-m", "examples.rooms", *arguments]
 
-    ran = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, check=False)
+    result = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, check=False)
 
-    assert ran.returncode == 2
-    assert words in ran.stderr
+    assert result.returncode == 2
+    assert message in result.stderr

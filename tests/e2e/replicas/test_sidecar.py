@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
-from tests.e2e.support.replicas.member_group import STEADY, member_group
+from tests.e2e.support.replicas.member_group import STEADY_ROOMS, member_group
 from tests.e2e.support.replicas.member_process import SidecarProcess, document, merged
 from tests.support.fakes.prometheus_api import PromReply, prometheus
 from tests.support.harness.polling import eventually
@@ -20,22 +20,24 @@ pytestmark = pytest.mark.timeout(120)
 
 RUN_S = 30.0
 USAGE = 2
-V = '{"metric":{"hpa_q":"v"},"value":[@,"%s"]}'
-TWICE = V.replace('"v"', '"v","a":"1"') % 1 + "," + V.replace('"v"', '"v","a":"2"') % 2
+SAMPLE = '{"metric":{"hpa_q":"v"},"value":[@,"%s"]}'
+DUPLICATE_SAMPLES = (
+    SAMPLE.replace('"v"', '"v","a":"1"') % 1 + "," + SAMPLE.replace('"v"', '"v","a":"2"') % 2
+)
 BODIES = {
-    V % "NaN": "nan",
-    V % "+Inf": "nan",
+    SAMPLE % "NaN": "nan",
+    SAMPLE % "+Inf": "nan",
     "": "no_data",
-    TWICE: "ambiguous",
-    V % "-1": "negative",
+    DUPLICATE_SAMPLES: "ambiguous",
+    SAMPLE % "-1": "negative",
 }
-"""What a vector has in it, and what that is."""
-WHOLE = (
+"""The elements of a vector, and the resulting unknown reason."""
+VALID_SAMPLES = (
     '{"metric":{"hpa_q":"v"},"value":[@,"20"]},{"metric":{"hpa_q":"n"},"value":[@,"2"]},'
     '{"metric":{"hpa_q":"age"},"value":[@,"1"]}'
 )
 
-OTHERS = (
+ERROR_REPLIES = (
     (PromReply(status=500, body=b"<html>"), "http_500"),
     (PromReply(body=b"<html>"), "parse"),
     (
@@ -43,31 +45,31 @@ OTHERS = (
         "api_execution",
     ),
 )
-"""What is no vector, and what that is."""
+"""Responses that are no vector, and the resulting unknown reason."""
 
 
 @pytest.fixture(scope="module")
-def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
+def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
     """One etcd and one Prometheus for all."""
-    with shared_backends(tmp_path_factory.mktemp("meeting")) as found:
-        yield found
+    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
+        yield running
 
 
-def vector(elements: str, *, more: str = "") -> PromReply:
-    """Return an answer with these elements, taken now."""
+def vector(elements: str, *, extra: str = "") -> PromReply:
+    """Return a response with these elements and the current timestamp."""
     data = f'{{"resultType":"vector","result":[{elements}]}}'
-    text = f'{{"status":"success",{more}"data":{data}}}'
+    text = f'{{"status":"success",{extra}"data":{data}}}'
     return PromReply(body=text.replace("@", f"{time.time_ns() / 1e9:.3f}").encode())
 
 
-def wait_for(leader: SidecarProcess, up: str, down: str) -> None:
+def wait_for_unknown(leader: SidecarProcess, up: str, down: str) -> None:
     """Wait until the metric is unknown for these reasons."""
 
-    def look() -> tuple[str, str]:
-        (one,) = leader.status()["inputs"]
-        return one["upUnknown"], one["downUnknown"]
+    def poll() -> tuple[str, str]:
+        (metric,) = leader.status()["inputs"]
+        return metric["upUnknown"], metric["downUnknown"]
 
-    eventually(look, lambda found: found == (up, down), limit_s=RUN_S)
+    eventually(poll, lambda reasons: reasons == (up, down), timeout_s=RUN_S)
 
 
 def run(*options: str) -> subprocess.CompletedProcess[str]:
@@ -77,7 +79,7 @@ def run(*options: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize(
-    ("parts", "field", "remedy"),
+    ("overrides", "field", "remedy"),
     [
         ({}, "store", "store.etcd or store.kubernetes"),
         ({"store": {"etcd": {"endpoints": ["etcd:2379"]}}}, "store.etcd.endpoints[0]", "use the form"),
@@ -91,87 +93,95 @@ def run(*options: str) -> subprocess.CompletedProcess[str]:
         ({"scheduel": {}}, "scheduel", "schedule"),
     ],
 )  # fmt: skip
-def test_a_wrong_configuration_is_refused_with_its_field_and_the_remedy(
-    tmp_path: Path, parts: dict[str, Any], field: str, remedy: str
+def test_invalid_configuration_is_rejected_with_its_field_and_remedy(
+    tmp_path: Path, overrides: dict[str, Any], field: str, remedy: str
 ) -> None:
     file = tmp_path / "replicas.yaml"
-    file.write_bytes(msgspec.json.encode(merged(document("chat", {}), parts)))
+    file.write_bytes(msgspec.json.encode(merged(document("chat", {}), overrides)))
 
-    done = run("run", f"--config={file}", "--name=chat-0")
+    result = run("run", f"--config={file}", "--name=chat-0")
 
-    assert done.returncode == USAGE
-    assert str(file) in done.stderr
-    assert field in done.stderr
-    assert remedy in done.stderr
-    assert "Traceback" not in done.stderr
+    assert result.returncode == USAGE
+    assert str(file) in result.stderr
+    assert field in result.stderr
+    assert remedy in result.stderr
+    assert "Traceback" not in result.stderr
 
 
-def test_a_second_signal_ends_a_member_that_still_holds_something(place: SharedBackends) -> None:
-    with member_group(place, "hurried", 1) as fleet:
-        (one,) = fleet.members
+def test_second_signal_stops_a_member_that_still_holds_state(backends: SharedBackends) -> None:
+    with member_group(backends, "hurried", 1) as group:
+        (member,) = group.members
 
-        one.terminate()
-        fleet.until(lambda seen: seen["isStopping"], one)
-        one.terminate()
-        code = one.wait()
+        member.terminate()
+        group.wait_for(lambda status: status["isStopping"], member)
+        member.terminate()
+        code = member.wait()
 
         assert code == 1
-        assert not one.logged("stopped")[-1]["was_drained"]
-        assert fleet.records() == [1], "who may hold state is still written down"
+        assert not member.log_entries("stopped")[-1]["was_drained"]
+        assert group.records() == [1], "who may hold state is still written down"
 
 
-def test_a_member_starts_without_etcd_and_joins_when_it_is_there(place: SharedBackends) -> None:
-    with member_group(place, "early", 1, begins=False) as fleet:
-        (one,) = fleet.members
-        one.cut()
+def test_member_starts_without_etcd_and_joins_once_it_is_reachable(
+    backends: SharedBackends,
+) -> None:
+    with member_group(backends, "early", 1, autostart=False) as group:
+        (member,) = group.members
+        member.cut()
 
-        one.start()
-        eventually(one.status, bool, limit_s=RUN_S)
+        member.start()
+        eventually(member.status, bool, timeout_s=RUN_S)
         time.sleep(1)
-        alone = one.status()
-        one.heal()
-        fleet.until_expected(1)
+        disconnected = member.status()
+        member.heal()
+        group.wait_for_count(1)
 
-        assert (alone["isTarget"], alone["isReady"], alone["round"]) == (False, False, None)
-        assert "etcd cannot be reached" in alone["storeFault"]
-        assert one.status()["storeFault"] == ""
+        assert (disconnected["isTarget"], disconnected["isReady"], disconnected["round"]) == (
+            False,
+            False,
+            None,
+        )
+        assert "etcd cannot be reached" in disconnected["storeFault"]
+        assert member.status()["storeFault"] == ""
 
 
-def test_the_commands_show_and_order_what_the_member_does(place: SharedBackends) -> None:
-    with member_group(place, "shown", 2) as fleet:
-        leader = fleet.leader()
-        other = next(each for each in fleet.members if each is not leader)
+def test_status_and_order_commands_control_a_running_member(backends: SharedBackends) -> None:
+    with member_group(backends, "shown", 2) as group:
+        leader = group.leader()
+        other = next(member for member in group.members if member is not leader)
 
-        shown = run("status", f"--url={leader.url}")
-        refused = run("order", "3", f"--url={other.url}")
+        status = run("status", f"--url={leader.url}")
+        rejected = run("order", "3", f"--url={other.url}")
         ordered = run("order", "3", "--force", f"--url={leader.url}")
-        fleet.until_expected(3)
-        away = run("status", "--url=http://127.0.0.1:9")
+        group.wait_for_count(3)
+        unreachable = run("status", "--url=http://127.0.0.1:9")
 
-        assert shown.returncode == 0
-        for word in ("Target yes", "Ready yes", "leader", "rooms", other.name):
-            assert word in shown.stdout
-        assert (refused.returncode, ordered.returncode, away.returncode) == (1, 0, 3)
-        assert leader.name in refused.stderr
+        assert status.returncode == 0
+        for text in ("Target yes", "Ready yes", "leader", "rooms", other.name):
+            assert text in status.stdout
+        assert (rejected.returncode, ordered.returncode, unreachable.returncode) == (1, 0, 3)
+        assert leader.name in rejected.stderr
 
 
-def test_f_4_what_prometheus_says_that_is_no_number_never_counts(place: SharedBackends) -> None:
-    """Bodies of the kind that proxies, older versions and half a fleet make of a query."""
-    with prometheus() as api, member_group(place, "garbled", 2, begins=False) as fleet:
-        for each in fleet.members:
-            text = each.file.read_text(encoding="utf-8")
-            ours = f"http://127.0.0.1:{each.lines.prometheus.port}"
-            each.file.write_text(text.replace(ours, api.url), encoding="utf-8")
-        api.fails_with = vector(WHOLE.replace('"20"', f'"{2 * STEADY}"'))
-        fleet.begin()
-        leader = fleet.leader()
+def test_f_4_invalid_prometheus_responses_never_change_the_replica_count(
+    backends: SharedBackends,
+) -> None:
+    """Bodies like those from proxies, older versions and partly scraped workloads."""
+    with prometheus() as api, member_group(backends, "garbled", 2, autostart=False) as group:
+        for member in group.members:
+            text = member.file.read_text(encoding="utf-8")
+            proxy_url = f"http://127.0.0.1:{member.proxies.prometheus.port}"
+            member.file.write_text(text.replace(proxy_url, api.url), encoding="utf-8")
+        api.fails_with = vector(VALID_SAMPLES.replace('"20"', f'"{2 * STEADY_ROOMS}"'))
+        group.start_and_wait()
+        leader = group.leader()
         for body, reason in BODIES.items():
             api.fails_with = vector(body)
-            wait_for(leader, reason, reason)
-        api.fails_with = vector(WHOLE, more='"warnings":["a store is away"],')
-        wait_for(leader, "", "warning")
-        for reply, reason in OTHERS:
+            wait_for_unknown(leader, reason, reason)
+        api.fails_with = vector(VALID_SAMPLES, extra='"warnings":["a store is away"],')
+        wait_for_unknown(leader, "", "warning")
+        for reply, reason in ERROR_REPLIES:
             api.fails_with = reply
-            wait_for(leader, reason, reason)
+            wait_for_unknown(leader, reason, reason)
 
-        assert [each["expect_replicas"] for each in fleet.history()] == [2]
+        assert [status["expect_replicas"] for status in group.history()] == [2]

@@ -22,109 +22,119 @@ pytestmark = pytest.mark.timeout(120)
 
 
 @pytest.fixture
-def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
+def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
     """An etcd that a test may stop, and a Prometheus."""
-    with shared_backends(tmp_path_factory.mktemp("meeting")) as found:
-        yield found
+    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
+        yield running
 
 
-def all_serve(fleet: MemberGroup) -> bool:
+def all_serve(group: MemberGroup) -> bool:
     """Return whether all members are Target and Ready."""
-    return all(is_serving(each.status()) for each in fleet.members)
+    return all(is_serving(member.status()) for member in group.members)
 
 
-def test_f_17_without_etcd_nothing_is_decided_and_everybody_serves(place: SharedBackends) -> None:
+def test_f_17_etcd_outage_stops_decisions_and_all_members_keep_serving(
+    backends: SharedBackends,
+) -> None:
     """Covers R-50 in part."""
-    with member_group(place, "down") as fleet:
-        before = fleet.history()
+    with member_group(backends, "down") as group:
+        before = group.history()
 
-        place.aside.done(place.etcd.stop())
-        early = [each.figure("hpa_expect_replicas") for each in fleet.members]
-        consistently(lambda: all_serve(fleet), lambda seen: seen, for_s=STATUS_AGE_S + 2)
-        late = [each.status() for each in fleet.members]
-        shown = [each.figure("hpa_expect_replicas") for each in fleet.members]
-        held = [each.figure("hpa_stateful_index") for each in fleet.members]
-        errors = [each.figure("hpa_backend_errors_total") for each in fleet.members]
-        place.aside.done(place.etcd.start())
-        fleet.until(lambda seen: seen["statusAgeSeconds"] < 3 and len(seen["members"]) == 3)
-        leader = fleet.leader()
-        consistently(lambda: all_serve(fleet), lambda seen: seen, for_s=2)
+        backends.background.run(backends.etcd.stop())
+        early_counts = [member.metric("hpa_expect_replicas") for member in group.members]
+        consistently(lambda: all_serve(group), lambda is_true: is_true, for_s=STATUS_AGE_S + 2)
+        statuses = [member.status() for member in group.members]
+        late_counts = [member.metric("hpa_expect_replicas") for member in group.members]
+        indexes = [member.metric("hpa_stateful_index") for member in group.members]
+        errors = [member.metric("hpa_backend_errors_total") for member in group.members]
+        backends.background.run(backends.etcd.start())
+        group.wait_for(
+            lambda status: status["statusAgeSeconds"] < 3 and len(status["members"]) == 3
+        )
+        leader = group.leader()
+        consistently(lambda: all_serve(group), lambda is_true: is_true, for_s=2)
 
-        assert early == [3, 3, 3]
-        assert shown == [None, None, None], "an old number holds nobody up for good"
-        assert max(each or 0 for each in held) == 3
-        assert all(each for each in held)
-        assert not any(each["isLeader"] for each in late)
-        assert all("etcd cannot be reached" in each["storeFault"] for each in late)
-        assert all(each["statusAgeSeconds"] > STATUS_AGE_S for each in late)
-        assert all(len(each["members"]) == 3 for each in late), "the members are those of before"
-        assert all(each for each in errors)
-        assert fleet.history()[: len(before)] == before
-        assert is_consecutive(fleet.generations())
+        assert early_counts == [3, 3, 3]
+        assert late_counts == [None, None, None], "an old number holds nobody up for good"
+        assert max(index or 0 for index in indexes) == 3
+        assert all(index for index in indexes)
+        assert not any(status["isLeader"] for status in statuses)
+        assert all("etcd cannot be reached" in status["storeFault"] for status in statuses)
+        assert all(status["statusAgeSeconds"] > STATUS_AGE_S for status in statuses)
+        assert all(len(status["members"]) == 3 for status in statuses), (
+            "the members are those of before"
+        )
+        assert all(count for count in errors)
+        assert group.history()[: len(before)] == before
+        assert is_consecutive(group.generations())
         assert leader.status()["round"]["expect"] == 3
 
 
-def test_f_18_after_a_wipe_all_is_back_and_the_number_is_what_is_there(
-    place: SharedBackends,
+def test_f_18_wipe_restores_records_and_keeps_the_current_replica_count(
+    backends: SharedBackends,
 ) -> None:
-    with member_group(place, "wiped") as fleet:
-        last = max(fleet.generations())
+    with member_group(backends, "wiped") as group:
+        last = max(group.generations())
 
-        place.aside.start(place.etcd.wipe()).result(60)
-        consistently(lambda: all_serve(fleet), lambda seen: seen, for_s=2)
-        eventually(fleet.records, lambda found: found == [1, 2, 3], limit_s=LIMIT_S)
-        fleet.leader()
-        fleet.until(lambda seen: seen["round"]["generation"] > last)
+        backends.background.start(backends.etcd.wipe()).result(60)
+        consistently(lambda: all_serve(group), lambda is_true: is_true, for_s=2)
+        eventually(group.records, lambda records: records == [1, 2, 3], timeout_s=LIMIT_S)
+        group.leader()
+        group.wait_for(lambda status: status["round"]["generation"] > last)
 
-        history = place.history(fleet.key)
-        assert {each["expect_replicas"] for each in history} == {3}
-        assert min(each["generation"] for each in history) > last
-        assert all_serve(fleet)
-        assert all(len(each.status()["members"]) == 3 for each in fleet.members)
+        history = backends.history(group.key)
+        assert {status["expect_replicas"] for status in history} == {3}
+        assert min(status["generation"] for status in history) > last
+        assert all_serve(group)
+        assert all(len(member.status()["members"]) == 3 for member in group.members)
 
 
-def test_f_19_what_was_compacted_meanwhile_is_read_whole_and_told_once(
-    place: SharedBackends,
+def test_f_19_member_relists_after_compaction_without_duplicate_events(
+    backends: SharedBackends,
 ) -> None:
     """Covers R-52 in part."""
-    with member_group(place, "compacted") as fleet:
-        leader = fleet.leader()
-        cut = next(each for each in fleet.members if each is not leader and each.number != 3)
+    with member_group(backends, "compacted") as group:
+        leader = group.leader()
+        isolated = next(
+            member for member in group.members if member is not leader and member.index != 3
+        )
 
-        cut.cut(ProxyMode.REFUSE)
-        fleet.order(4)
-        fleet.until_expected(4, leader)
-        fleet.order(5)
-        fleet.until_expected(5, leader)
-        leading = leader.status()["round"]["generation"]
-        place.aside.done(place.etcd.compact())
-        cut.heal()
-        fleet.until(lambda seen: is_done(seen, 5) and len(seen["members"]) == 3, cut)
+        isolated.cut(ProxyMode.REFUSE)
+        group.override_replicas(4)
+        group.wait_for_count(4, leader)
+        group.override_replicas(5)
+        group.wait_for_count(5, leader)
+        leader_generation = leader.status()["round"]["generation"]
+        backends.background.run(backends.etcd.compact())
+        isolated.heal()
+        group.wait_for(lambda status: is_done(status, 5) and len(status["members"]) == 3, isolated)
 
-        rounds = [each.news for each in cut.application.news("round")]
-        told = Counter((each["generation"], each["phase"]) for each in rounds)
-        seen = [each["generation"] for each in rounds]
-        assert max(told.values()) == 1
-        assert seen == sorted(seen)
-        assert seen[-1] == leading
-        assert is_serving(cut.status())
+        rounds = [event.body for event in isolated.application.events_of("round")]
+        counts = Counter((entry["generation"], entry["phase"]) for entry in rounds)
+        generations = [entry["generation"] for entry in rounds]
+        assert max(counts.values()) == 1
+        assert generations == sorted(generations)
+        assert generations[-1] == leader_generation
+        assert is_serving(isolated.status())
 
 
-def test_f_25_what_nobody_can_read_is_told_and_the_last_good_number_stays(
-    place: SharedBackends,
+def test_f_25_corrupt_status_is_reported_and_the_last_good_count_stays(
+    backends: SharedBackends,
 ) -> None:
-    with member_group(place, "garbled") as fleet:
-        eventually(lambda: all_serve(fleet), lambda seen: seen, limit_s=LIMIT_S)
-        last = max(fleet.generations())
+    with member_group(backends, "garbled") as group:
+        eventually(lambda: all_serve(group), lambda is_true: is_true, timeout_s=LIMIT_S)
+        last = max(group.generations())
         garbage = '{"current_replicas": 1, "expect_replicas": "one", '
 
-        place.put(fleet.key, garbage)
-        fleet.until(
-            lambda seen: any("status" in each["message"].lower() for each in seen["complaints"])
+        backends.put(group.key, garbage)
+        group.wait_for(
+            lambda status: any(
+                "status" in complaint["message"].lower() for complaint in status["complaints"]
+            )
         )
-        consistently(lambda: all_serve(fleet), lambda seen: seen, for_s=2)
-        shown = [each.figure("hpa_expect_replicas") for each in fleet.members]
-        fleet.until(lambda seen: seen["round"]["generation"] >= last)
+        consistently(lambda: all_serve(group), lambda is_true: is_true, for_s=2)
+        counts = [member.metric("hpa_expect_replicas") for member in group.members]
+        group.wait_for(lambda status: status["round"]["generation"] >= last)
 
-        assert shown == [3, 3, 3]
-        assert {each.status()["round"]["expect"] for each in fleet.members} == {3}
+        assert counts == [3, 3, 3]
+        assert {member.status()["round"]["expect"] for member in group.members} == {3}

@@ -18,9 +18,9 @@ DEFINITIONS: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 PROFILES: Final = "/apis/springtide.io/v1alpha1/deviceprofiles"
 
 
-def is_listed(plane: ControlPlane) -> bool:
+def is_crd_served(plane: ControlPlane) -> bool:
     try:
-        plane.ask("GET", PROFILES)
+        plane.request("GET", PROFILES)
     except urllib.error.HTTPError:
         return False
     return True
@@ -29,17 +29,17 @@ def is_listed(plane: ControlPlane) -> bool:
 def cards(name: str, count: int = 2, **fields: Any) -> tuple[Device, ...]:
     """Return the cards of a node, as its plugin registers them."""
     return tuple(
-        replace(card(f"GPU-{name}-{each}"), index=each, mode="hami-core", **fields)
-        for each in range(count)
+        replace(card(f"GPU-{name}-{index}"), index=index, mode="hami-core", **fields)
+        for index in range(count)
     )
 
 
-def a_node(name: str, pool: str, devices: tuple[Device, ...] = ()) -> FakeNode:
+def pool_node(name: str, pool: str, devices: tuple[Device, ...] = ()) -> FakeNode:
     """Return a node of a pool; without devices it registers none."""
-    own = (Devices(family=NVIDIA, devices=devices),) if devices else ()
-    return FakeNode(name=name, labels={"pool": pool}, devices=own)
+    registered = (Devices(family=NVIDIA, devices=devices),) if devices else ()
+    return FakeNode(name=name, labels={"pool": pool}, devices=registered)
 
 
-def a_profile(pool: str, **spec: Any) -> Object:
+def pool_profile(pool: str, **spec: Any) -> Object:
     """Return the profile of a pool, with two cards a node."""
     return document(pool, nodeSelector={"matchLabels": {"pool": pool}}, **spec)

@@ -13,15 +13,15 @@ import pytest
 
 from springtide.wire import yaml
 from springtide.wire.hami import register
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.simulation.profiles import (
     DEFINITIONS,
     MERGE,
     PROFILES,
-    a_node,
-    a_profile,
     cards,
-    is_listed,
+    is_crd_served,
+    pool_node,
+    pool_profile,
 )
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
@@ -33,37 +33,38 @@ from tests.support.harness.polling import eventually
 
 TAINT: Final = "springtide.io/device-mismatch"
 EVENTS: Final = "/api/v1/namespaces/default/events"
-KEEPER: Final = "keeper"
+USER: Final = "keeper"
 ROLE: Final = "springtide-extender"
 ROLES: Final = "/apis/rbac.authorization.k8s.io/v1"
-RIGHTS: Final = Path(__file__).parents[3] / "deploy" / "extender" / "rbac.yaml"
+RBAC_MANIFEST: Final = Path(__file__).parents[3] / "deploy" / "extender" / "rbac.yaml"
 pytestmark = pytest.mark.timeout(240)
 
 
 def grant(plane: ControlPlane) -> None:
     """Grant the profile controller only the extender's permissions from `deploy/`."""
     documents: list[Any] = [
-        each.value for each in yaml.load_documents(RIGHTS.read_bytes(), RIGHTS.name)
+        document.value
+        for document in yaml.load_documents(RBAC_MANIFEST.read_bytes(), RBAC_MANIFEST.name)
     ]
     (role,) = [
-        each
-        for each in documents
-        if each["kind"] == "ClusterRole" and each["metadata"]["name"] == ROLE
+        document
+        for document in documents
+        if document["kind"] == "ClusterRole" and document["metadata"]["name"] == ROLE
     ]
     plane.create(f"{ROLES}/clusterroles", role)
     binding = {
-        "metadata": {"name": KEEPER},
+        "metadata": {"name": USER},
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": ROLE},
-        "subjects": [{"kind": "User", "name": KEEPER, "apiGroup": "rbac.authorization.k8s.io"}],
+        "subjects": [{"kind": "User", "name": USER, "apiGroup": "rbac.authorization.k8s.io"}],
     }
     plane.create(f"{ROLES}/clusterrolebindings", binding)
 
 
 @contextmanager
-def keeper(plane: ControlPlane, folder: Path) -> Iterator[None]:
-    """Run an extender that keeps profiles while the block is entered."""
+def profile_controller(plane: ControlPlane, folder: Path) -> Iterator[None]:
+    """Run an extender with the profile controller enabled."""
     config = folder / "extender.yaml"
-    said = {
+    document = {
         "apiVersion": "springtide.io/v1alpha1",
         "kind": "ExtenderConfiguration",
         "bindAddress": "127.0.0.1:0",
@@ -71,11 +72,11 @@ def keeper(plane: ControlPlane, folder: Path) -> Iterator[None]:
         "shutdownDelay": "0s",
         "deviceProfiles": {"enabled": True},
     }
-    config.write_text(json.dumps(said), encoding="utf-8")
+    config.write_text(json.dumps(document), encoding="utf-8")
     command = [sys.executable, "-m", "springtide", "extender", f"--config={config}"]
-    with (folder / "extender.log").open("ab") as told:
+    with (folder / "extender.log").open("ab") as log:
         process = subprocess.Popen(
-            [*command, f"--kubeconfig={plane.kubeconfig(KEEPER)}"], env=os.environ, stderr=told
+            [*command, f"--kubeconfig={plane.kubeconfig(USER)}"], env=os.environ, stderr=log
         )
         try:
             yield
@@ -85,53 +86,55 @@ def keeper(plane: ControlPlane, folder: Path) -> Iterator[None]:
 
 
 def status(plane: ControlPlane, name: str) -> Any:
-    return plane.ask("GET", f"{PROFILES}/{name}").get("status", {})
+    return plane.request("GET", f"{PROFILES}/{name}").get("status", {})
 
 
 def conditions(plane: ControlPlane, name: str) -> dict[str, tuple[str, str]]:
     """Return the status and reason of a profile's conditions."""
-    found = status(plane, name).get("conditions", [])
-    return {each["type"]: (each["status"], each["reason"]) for each in found}
+    items = status(plane, name).get("conditions", [])
+    return {item["type"]: (item["status"], item["reason"]) for item in items}
 
 
 def taints(plane: ControlPlane, name: str) -> list[str]:
-    found = plane.ask("GET", f"{NODES}/{name}")["spec"].get("taints", [])
-    return [each["key"] for each in found if each["key"].startswith("springtide.io")]
+    items = plane.request("GET", f"{NODES}/{name}")["spec"].get("taints", [])
+    return [taint["key"] for taint in items if taint["key"].startswith("springtide.io")]
 
 
-def reasons(plane: ControlPlane) -> dict[str, set[str]]:
+def event_reasons(plane: ControlPlane) -> dict[str, set[str]]:
     """Return the reasons of all events on nodes, by node."""
-    found: dict[str, set[str]] = {}
-    for each in plane.ask("GET", EVENTS)["items"]:
-        if each["involvedObject"]["kind"] == "Node":
-            found.setdefault(each["involvedObject"]["name"], set()).add(each["reason"])
-    return found
+    by_node: dict[str, set[str]] = {}
+    for event in plane.request("GET", EVENTS)["items"]:
+        if event["involvedObject"]["kind"] == "Node":
+            by_node.setdefault(event["involvedObject"]["name"], set()).add(event["reason"])
+    return by_node
 
 
-def said(plane: ControlPlane, names: Mapping[str, object]) -> dict[str, tuple[str, str]]:
+def profile_outcomes(
+    plane: ControlPlane, names: Mapping[str, object]
+) -> dict[str, tuple[str, str]]:
     """Return each profile's Verified and Degraded conditions."""
-    found = {name: conditions(plane, name) for name in names}
+    by_profile = {name: conditions(plane, name) for name in names}
     return {
-        name: (each.get("Verified", ("", ""))[1], each.get("Degraded", ("", ""))[0])
-        for name, each in found.items()
+        name: (by_type.get("Verified", ("", ""))[1], by_type.get("Degraded", ("", ""))[0])
+        for name, by_type in by_profile.items()
     }
 
 
-def test_every_outcome_is_told_on_node_and_profile_and_outlives_a_restart(
-    planes: Planes, tmp_path: Path
+def test_every_outcome_is_reported_on_node_and_profile_and_survives_a_restart(
+    planes: PlaneFactory, tmp_path: Path
 ) -> None:
-    plane = planes(PlaneOptions(users={KEEPER: f"{KEEPER}-token,{KEEPER},9"}))
+    plane = planes(PlaneOptions(users={USER: f"{USER}-token,{USER},9"}))
     grant(plane)
     plane.create(DEFINITIONS, definition())
-    eventually(lambda: is_listed(plane), bool)
+    eventually(lambda: is_crd_served(plane), bool)
     nodes = [
-        a_node("right-1", "right", cards("right")),
-        a_node("more-1", "more", cards("more", 3)),
-        a_node("wrong-1", "wrong", cards("wrong", 1)),
-        a_node("reported-1", "reported", cards("reported", 2, memory_mib=8192)),
-        a_node("adopted-1", "adopted", cards("adopted", 2, memory_mib=8192)),
-        a_node("garbled-1", "garbled"),
-        a_node("silent-1", "silent"),
+        pool_node("right-1", "right", cards("right")),
+        pool_node("more-1", "more", cards("more", 3)),
+        pool_node("wrong-1", "wrong", cards("wrong", 1)),
+        pool_node("reported-1", "reported", cards("reported", 2, memory_mib=8192)),
+        pool_node("adopted-1", "adopted", cards("adopted", 2, memory_mib=8192)),
+        pool_node("garbled-1", "garbled"),
+        pool_node("silent-1", "silent"),
     ]
     profiles = {
         "right": {},
@@ -144,7 +147,7 @@ def test_every_outcome_is_told_on_node_and_profile_and_outlives_a_restart(
         "unused": {},
     }
     for pool, spec in profiles.items():
-        plane.create(PROFILES, a_profile(pool, **spec))
+        plane.create(PROFILES, pool_profile(pool, **spec))
     expected = {
         "right": ("DeviceProfileVerified", "False"),
         "more": ("DeviceProfileExceeded", "False"),
@@ -157,57 +160,67 @@ def test_every_outcome_is_told_on_node_and_profile_and_outlives_a_restart(
     }
 
     with running_fleet(plane, nodes):
-        eventually(lambda: len(plane.ask("GET", NODES)["items"]), lambda seen: seen == len(nodes))
+        eventually(
+            lambda: len(plane.request("GET", NODES)["items"]), lambda count: count == len(nodes)
+        )
         garbled = {"metadata": {"annotations": {REGISTRATION: "[{"}}}
-        plane.ask("PATCH", f"{NODES}/garbled-1", garbled, content_type=MERGE)
-        theirs = {"spec": {"taints": [{"key": TAINT, "effect": "NoSchedule"}]}}
-        plane.ask("PATCH", f"{NODES}/right-1", theirs, content_type=MERGE)
+        plane.request("PATCH", f"{NODES}/garbled-1", garbled, content_type=MERGE)
+        foreign_taint = {"spec": {"taints": [{"key": TAINT, "effect": "NoSchedule"}]}}
+        plane.request("PATCH", f"{NODES}/right-1", foreign_taint, content_type=MERGE)
 
-        with keeper(plane, tmp_path):
-            first = eventually(lambda: said(plane, profiles), lambda seen: seen == expected)
-            tainted = eventually(
-                lambda: [each.name for each in nodes if taints(plane, each.name)],
-                lambda seen: len(seen) == 3,
+        with profile_controller(plane, tmp_path):
+            first = eventually(
+                lambda: profile_outcomes(plane, profiles), lambda actual: actual == expected
             )
-        versions = {name: plane.ask("GET", f"{PROFILES}/{name}")["metadata"] for name in profiles}
-        told = reasons(plane)
-        events = {each["metadata"]["name"] for each in plane.ask("GET", EVENTS)["items"]}
+            tainted = eventually(
+                lambda: [node.name for node in nodes if taints(plane, node.name)],
+                lambda names: len(names) == 3,
+            )
+        versions = {
+            name: plane.request("GET", f"{PROFILES}/{name}")["metadata"] for name in profiles
+        }
+        reasons = event_reasons(plane)
+        events = {event["metadata"]["name"] for event in plane.request("GET", EVENTS)["items"]}
 
-        with keeper(plane, tmp_path):
-            # What was wrong is made right: one node by its plugin, one by the profile.
-            whole = register.encode(cards("garbled"))
-            mended = {"metadata": {"annotations": {REGISTRATION: whole}}}
-            plane.ask("PATCH", f"{NODES}/garbled-1", mended, content_type=MERGE)
+        with profile_controller(plane, tmp_path):
+            # Fix both mismatches: one through the node's plugin, one through the profile.
+            registration = register.encode(cards("garbled"))
+            fixed = {"metadata": {"annotations": {REGISTRATION: registration}}}
+            plane.request("PATCH", f"{NODES}/garbled-1", fixed, content_type=MERGE)
             lower = {"spec": {"devices": [{**CARDS, "count": 1}]}}
-            plane.ask("PATCH", f"{PROFILES}/wrong", lower, content_type=MERGE)
-            better = expected | {
+            plane.request("PATCH", f"{PROFILES}/wrong", lower, content_type=MERGE)
+            after_fix = expected | {
                 "garbled": ("DeviceProfileVerified", "False"),
                 "wrong": ("DeviceProfileVerified", "False"),
             }
-            second = eventually(lambda: said(plane, profiles), lambda seen: seen == better)
-            left = eventually(
-                lambda: [each.name for each in nodes if taints(plane, each.name)],
-                lambda seen: seen == ["right-1"],
+            second = eventually(
+                lambda: profile_outcomes(plane, profiles), lambda actual: actual == after_fix
             )
-        after = {name: plane.ask("GET", f"{PROFILES}/{name}")["metadata"] for name in profiles}
+            still_tainted = eventually(
+                lambda: [node.name for node in nodes if taints(plane, node.name)],
+                lambda names: names == ["right-1"],
+            )
+        after = {name: plane.request("GET", f"{PROFILES}/{name}")["metadata"] for name in profiles}
         adopted = status(plane, "adopted")["lastVerified"]
-        again = {each["metadata"]["name"] for each in plane.ask("GET", EVENTS)["items"]} - events
-        differing = status(plane, "reported")["mismatches"]
+        new_events = {
+            event["metadata"]["name"] for event in plane.request("GET", EVENTS)["items"]
+        } - events
+        mismatches = status(plane, "reported")["mismatches"]
 
     assert first == expected
     assert sorted(tainted) == ["garbled-1", "right-1", "wrong-1"]
-    assert told["right-1"] == {"DeviceProfileVerified"}
-    assert told["more-1"] == {"DeviceProfileExceeded"}
-    assert told["wrong-1"] == {"DeviceProfileMismatch"}
-    assert told["reported-1"] == {"DeviceProfileMismatch"}
-    assert "DeviceProfileMismatch" in told["adopted-1"]
-    assert told["garbled-1"] == {"DeviceRegistrationMalformed"}
-    assert told["silent-1"] == {"DeviceRegistrationTimeout"}
-    assert second == better
-    assert left == ["right-1"]
+    assert reasons["right-1"] == {"DeviceProfileVerified"}
+    assert reasons["more-1"] == {"DeviceProfileExceeded"}
+    assert reasons["wrong-1"] == {"DeviceProfileMismatch"}
+    assert reasons["reported-1"] == {"DeviceProfileMismatch"}
+    assert "DeviceProfileMismatch" in reasons["adopted-1"]
+    assert reasons["garbled-1"] == {"DeviceRegistrationMalformed"}
+    assert reasons["silent-1"] == {"DeviceRegistrationTimeout"}
+    assert second == after_fix
+    assert still_tainted == ["right-1"]
     assert adopted["devices"][0]["memoryMiB"] == 8192
     assert adopted["generation"] == 1
-    assert [(each["node"], each["reason"]) for each in differing] == [
+    assert [(entry["node"], entry["reason"]) for entry in mismatches] == [
         ("reported-1", "DeviceProfileMismatch")
     ]
     # Nothing is reported again after the restart.
@@ -215,4 +228,4 @@ def test_every_outcome_is_told_on_node_and_profile_and_outlives_a_restart(
     assert {name: after[name]["resourceVersion"] for name in unchanged} == {
         name: versions[name]["resourceVersion"] for name in unchanged
     }
-    assert {name.rpartition(".")[0] for name in again} <= {"garbled-1", "wrong-1"}
+    assert {name.rpartition(".")[0] for name in new_events} <= {"garbled-1", "wrong-1"}

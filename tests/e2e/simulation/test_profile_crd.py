@@ -5,49 +5,55 @@ from typing import Final
 
 import pytest
 
-from tests.e2e.conftest import Planes
-from tests.e2e.simulation.profiles import DEFINITIONS, PROFILES, is_listed
+from tests.e2e.conftest import PlaneFactory
+from tests.e2e.simulation.profiles import DEFINITIONS, PROFILES, is_crd_served
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
-from tests.support.builders.profiles import Document, bad, definition, document, good
+from tests.support.builders.profiles import (
+    Document,
+    definition,
+    document,
+    invalid_documents,
+    valid_documents,
+)
 from tests.support.harness.polling import eventually
 
-STRICTLY: Final = f"{PROFILES}?fieldValidation=Strict&dryRun=All"
+STRICT_DRY_RUN: Final = f"{PROFILES}?fieldValidation=Strict&dryRun=All"
 SERVED: Final = {"Established": "True", "NonStructuralSchema": None, "NamesAccepted": "True"}
 
 pytestmark = pytest.mark.timeout(180)
 
 
 def conditions(plane: ControlPlane, name: str) -> Document:
-    listed = plane.ask("GET", f"{DEFINITIONS}/{name}").get("status", {}).get("conditions")
-    found = {each["type"]: each["status"] for each in listed or ()}
-    return {name: found.get(name) for name in SERVED}
+    items = plane.request("GET", f"{DEFINITIONS}/{name}").get("status", {}).get("conditions")
+    by_type = {item["type"]: item["status"] for item in items or ()}
+    return {name: by_type.get(name) for name in SERVED}
 
 
-def refusal(plane: ControlPlane, made: Document) -> str:
+def rejection(plane: ControlPlane, profile: Document) -> str:
     """Return the server's validation error, or an empty string."""
     try:
-        plane.create(STRICTLY, made)
-    except urllib.error.HTTPError as fault:
-        return fault.read().decode()
+        plane.create(STRICT_DRY_RUN, profile)
+    except urllib.error.HTTPError as error:
+        return error.read().decode()
     return ""
 
 
-def test_the_server_takes_the_definition_and_what_the_reader_takes(planes: Planes) -> None:
+def test_server_accepts_the_crd_and_the_same_documents_as_the_decoder(planes: PlaneFactory) -> None:
     plane = planes(PlaneOptions())
 
     plane.create(DEFINITIONS, definition())
-    told = eventually(
-        lambda: conditions(plane, "deviceprofiles.springtide.io"), lambda seen: seen == SERVED
+    crd_conditions = eventually(
+        lambda: conditions(plane, "deviceprofiles.springtide.io"), lambda actual: actual == SERVED
     )
-    eventually(lambda: is_listed(plane), bool)
-    refused = {name: refusal(plane, each) for name, each in good()}
-    taken = [name for name, each in bad() if not refusal(plane, each)]
+    eventually(lambda: is_crd_served(plane), bool)
+    errors = {name: rejection(plane, profile) for name, profile in valid_documents()}
+    accepted = [name for name, profile in invalid_documents() if not rejection(plane, profile)]
     plane.create(PROFILES, document())
-    kept = plane.ask("GET", f"{PROFILES}/a10")
+    stored = plane.request("GET", f"{PROFILES}/a10")
 
-    assert told == SERVED
-    assert {name: words for name, words in refused.items() if words} == {}
-    assert taken == []
-    assert kept["spec"]["homogeneity"] == "Strict"
-    assert kept["spec"]["devices"][0]["cores"] == 100
+    assert crd_conditions == SERVED
+    assert {name: error for name, error in errors.items() if error} == {}
+    assert accepted == []
+    assert stored["spec"]["homogeneity"] == "Strict"
+    assert stored["spec"]["devices"][0]["cores"] == 100

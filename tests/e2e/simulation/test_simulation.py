@@ -19,15 +19,15 @@ import pytest
 from springtide.client import AccessDeniedError, Client, Server, ServiceUnreachableError
 from springtide.wire import yaml
 from springtide.wire.hami import register
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.simulation.profiles import (
     DEFINITIONS,
     MERGE,
     PROFILES,
-    a_node,
-    a_profile,
     cards,
-    is_listed,
+    is_crd_served,
+    pool_node,
+    pool_profile,
 )
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
@@ -41,71 +41,75 @@ from tests.support.harness.ports import free_port
 from tests.support.harness.simulation_server import CLIENT, SimulationPki
 
 ALLOCATED: Final = "hami.io/vgpu-devices-allocated"
-MEMORY: Final = 24_576
-RIGHTS: Final = Path(__file__).parents[3] / "deploy" / "simulation" / "rbac.yaml"
+MEMORY_MIB: Final = 24_576
+RBAC_MANIFEST: Final = Path(__file__).parents[3] / "deploy" / "simulation" / "rbac.yaml"
 ROLES: Final = "/apis/rbac.authorization.k8s.io/v1"
-ROBOT: Final = "robot"
+SERVER_USER: Final = "robot"
 CALLER: Final = "caller"
 pytestmark = pytest.mark.timeout(240)
 
 
-def half(name: str, pool: str) -> Object:
-    """Return a pod of a pool of which two fill a card of it."""
-    pod = shared_gpu_pod(name, memory_mib=MEMORY // 2, cores=50)
+def half_card_pod(name: str, pool: str) -> Object:
+    """Return a pod that selects a pool and needs half of one of its cards."""
+    pod = shared_gpu_pod(name, memory_mib=MEMORY_MIB // 2, cores=50)
     pod["spec"]["nodeSelector"] = {"pool": pool}
     return pod
 
 
-def why(plane: ControlPlane, name: str) -> str:
+def unschedulable_message(plane: ControlPlane, name: str) -> str:
     """Return kube-scheduler's message for an unschedulable pod."""
-    conditions = plane.ask("GET", f"{PODS}/{name}")["status"].get("conditions", [])
-    found: list[str] = [each.get("message", "") for each in conditions if each["status"] == "False"]
-    return " ".join(found)
+    conditions = plane.request("GET", f"{PODS}/{name}")["status"].get("conditions", [])
+    messages: list[str] = [
+        item.get("message", "") for item in conditions if item["status"] == "False"
+    ]
+    return " ".join(messages)
 
 
-def place(plane: ControlPlane, name: str) -> str:
+def node_of(plane: ControlPlane, name: str) -> str:
     """Return the node of a pod, empty if it has none."""
-    found: str = plane.ask("GET", f"{PODS}/{name}")["spec"].get("nodeName", "")
-    return found
+    node: str = plane.request("GET", f"{PODS}/{name}")["spec"].get("nodeName", "")
+    return node
 
 
 def state(plane: ControlPlane) -> list[Any]:
     """Return everything that a decision could have changed."""
-    pods = [each["metadata"] for each in plane.ask("GET", PODS)["items"]]
-    nodes = [each["metadata"]["annotations"] for each in plane.ask("GET", NODES)["items"]]
+    pods = [pod["metadata"] for pod in plane.request("GET", PODS)["items"]]
+    nodes = [node["metadata"]["annotations"] for node in plane.request("GET", NODES)["items"]]
     return [pods, nodes]
 
 
 @contextmanager
 def simulation(plane: ControlPlane, folder: Path, port: int) -> Iterator[Client]:
     """Run the extender with a simulation subprocess and yield a client."""
-    papers, simulated = SimulationPki(folder), free_port()
-    files = papers.files
+    pki, simulation_port = SimulationPki(folder), free_port()
+    files = pki.files
     options = (
-        f"--simulation-bind-address=127.0.0.1:{simulated}",
+        f"--simulation-bind-address=127.0.0.1:{simulation_port}",
         f"--simulation-cert-file={files.certificate}",
         f"--simulation-key-file={files.key}",
         f"--simulation-client-ca-file={files.client_authorities}",
         f"--simulation-identity={CLIENT}",
     )
-    certificate, key, authority = papers.written(CLIENT)
+    certificate, key, authority = pki.write_client_cert(CLIENT)
     server = Server(
-        url=f"https://localhost:{simulated}", ca_file=authority, cert_file=certificate, key_file=key
+        url=f"https://localhost:{simulation_port}",
+        ca_file=authority,
+        cert_file=certificate,
+        key_file=key,
     )
     with (
         extender(plane, port, folder / "extender.log", options=options) as process,
         Client(server) as client,
     ):
-        eventually(lambda: answers(client), bool)
+        eventually(lambda: is_reachable(client), bool)
         yield client
         process.terminate()
         assert process.wait(60) == 0
 
 
-def answers(client: Client) -> bool:
-    """Return whether the simulation is there."""
+def is_reachable(client: Client) -> bool:
     try:
-        client.filter(half("probe", "any"), [])
+        client.filter(half_card_pod("probe", "any"), [])
     except ServiceUnreachableError:
         return False
     return True
@@ -113,68 +117,67 @@ def answers(client: Client) -> bool:
 
 def template(plane: ControlPlane, node: str) -> Object:
     """Return the node that an autoscaler would add to the group of this one."""
-    found: Object = plane.ask("GET", f"{NODES}/{node}")
-    metadata = found["metadata"]
-    kept = {
+    stored: Object = plane.request("GET", f"{NODES}/{node}")
+    metadata = stored["metadata"]
+    template_metadata = {
         "name": "template",
         "labels": metadata["labels"],
         "annotations": metadata["annotations"],
     }
-    return {**found, "metadata": kept}
+    return {**stored, "metadata": template_metadata}
 
 
 def fits(client: Client, pod: Object, node: Object) -> bool:
     """Return whether a pod would fit a node."""
-    answer = client.filter(pod, [node])
-    assert answer.nodes is not None
-    return bool(answer.nodes.items)
+    result = client.filter(pod, [node])
+    assert result.nodes is not None
+    return bool(result.nodes.items)
 
 
-def registers(plane: ControlPlane, node: str) -> None:
-    """Register a node's devices."""
-    text = register.encode(cards(node, 1, memory_mib=MEMORY))
-    said = {"metadata": {"annotations": {REGISTRATION: text}}}
-    plane.ask("PATCH", f"{NODES}/{node}", said, content_type=MERGE)
+def register_devices(plane: ControlPlane, node: str) -> None:
+    text = register.encode(cards(node, 1, memory_mib=MEMORY_MIB))
+    patch = {"metadata": {"annotations": {REGISTRATION: text}}}
+    plane.request("PATCH", f"{NODES}/{node}", patch, content_type=MERGE)
 
 
 def is_ready(plane: ControlPlane, node: str) -> bool:
-    """Return whether a node is."""
     return readiness(plane).get(node) == "True"
 
 
-def code(port: int, path: str) -> int:
-    """Return how the live listener answers a post."""
+def post_status(port: int, path: str) -> int:
+    """Return the live listener's status code for a POST."""
     request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", data=b"{}", method="POST")
     try:
         with urllib.request.urlopen(request, timeout=10) as response:
             return int(response.status)
-    except urllib.error.HTTPError as fault:
-        return fault.code
+    except urllib.error.HTTPError as error:
+        return error.code
 
 
-def test_a_warm_group_and_a_cold_one_grow_as_it_was_simulated(
-    planes: Planes, tmp_path: Path
-) -> None:
+def test_warm_and_cold_groups_scale_up_as_simulated(planes: PlaneFactory, tmp_path: Path) -> None:
     port = free_port()
     whole_nodes = {**extender_config(port), "nodeCacheCapable": False}
     plane = planes(PlaneOptions(has_controllers=True, extenders=(whole_nodes,)))
     plane.create(DEFINITIONS, definition())
-    eventually(lambda: is_listed(plane), bool)
-    plane.create(PROFILES, a_profile("cold", devices=[{**CARDS, "count": 1, "memoryMiB": MEMORY}]))
-    warm = a_node("warm-1", "warm", cards("warm", 1, memory_mib=MEMORY))
+    eventually(lambda: is_crd_served(plane), bool)
+    plane.create(
+        PROFILES, pool_profile("cold", devices=[{**CARDS, "count": 1, "memoryMiB": MEMORY_MIB}])
+    )
+    warm = pool_node("warm-1", "warm", cards("warm", 1, memory_mib=MEMORY_MIB))
 
     with running_fleet(plane, [warm]), simulation(plane, tmp_path, port) as client:
         for name in ("p1", "p2"):
-            plane.create(PODS, half(name, "warm"))
-        eventually(lambda: phases(plane), lambda seen: [*seen.values()] == ["Running"] * 2)
+            plane.create(PODS, half_card_pod(name, "warm"))
+        eventually(lambda: phases(plane), lambda by_pod: [*by_pod.values()] == ["Running"] * 2)
         for name, pool in (("p3", "warm"), ("c1", "cold")):
-            plane.create(PODS, half(name, pool))
-        refused = eventually(
-            lambda: why(plane, "p3"), lambda seen: "CardInsufficientMemory" in seen
+            plane.create(PODS, half_card_pod(name, pool))
+        rejection = eventually(
+            lambda: unschedulable_message(plane, "p3"),
+            lambda message: "CardInsufficientMemory" in message,
         )
-        eventually(lambda: why(plane, "c1"), bool)
+        eventually(lambda: unschedulable_message(plane, "c1"), bool)
         before = state(plane)
-        pod = plane.ask("GET", f"{PODS}/p3")
+        pod = plane.request("GET", f"{PODS}/p3")
         simulated = [
             fits(client, pod, template(plane, "warm-1")),
             fits(client, pod, {"metadata": {"name": "template", "labels": {"pool": "cold"}}}),
@@ -183,28 +186,28 @@ def test_a_warm_group_and_a_cold_one_grow_as_it_was_simulated(
         after = state(plane)
         live = [annotations(plane, f"{PODS}/{name}").get(ALLOCATED) for name in ("p1", "p2", "p3")]
 
-        with running_fleet(plane, [a_node("warm-2", "warm"), a_node("cold-1", "cold")]):
+        with running_fleet(plane, [pool_node("warm-2", "warm"), pool_node("cold-1", "cold")]):
             eventually(
                 lambda: [is_ready(plane, name) for name in ("warm-2", "cold-1")],
                 all,
             )
             unregistered = eventually(
-                lambda: [why(plane, name) for name in ("p3", "c1")],
-                lambda seen: all("node unregistered" in each for each in seen),
+                lambda: [unschedulable_message(plane, name) for name in ("p3", "c1")],
+                lambda messages: all("node unregistered" in message for message in messages),
             )
-            waiting = [place(plane, name) for name in ("p3", "c1")]
+            pending_nodes = [node_of(plane, name) for name in ("p3", "c1")]
             for name in ("warm-2", "cold-1"):
-                registers(plane, name)
-            bound = eventually(lambda: [place(plane, name) for name in ("p3", "c1")], all)
+                register_devices(plane, name)
+            bound = eventually(lambda: [node_of(plane, name) for name in ("p3", "c1")], all)
 
-        codes = [code(port, "/filter-simulation"), code(port, "/v1/estimate")]
+        codes = [post_status(port, "/filter-simulation"), post_status(port, "/v1/estimate")]
 
-    assert "1/1 CardInsufficientMemory" in refused
+    assert "1/1 CardInsufficientMemory" in rejection
     assert simulated == [True, True, False]
     assert before == after
-    assert [bool(each) for each in live] == [True, True, False]
+    assert [bool(allocation) for allocation in live] == [True, True, False]
     assert len(unregistered) == 2
-    assert waiting == ["", ""]
+    assert pending_nodes == ["", ""]
     assert bound == ["warm-2", "cold-1"]
     assert codes == [404, 404]
     assert b'"event":"bug"' not in (tmp_path / "extender.log").read_bytes()
@@ -213,27 +216,32 @@ def test_a_warm_group_and_a_cold_one_grow_as_it_was_simulated(
 def grant(plane: ControlPlane) -> None:
     """Grant only the permissions of `deploy/simulation`."""
     documents: list[Any] = [
-        each.value for each in yaml.load_documents(RIGHTS.read_bytes(), RIGHTS.name)
+        document.value
+        for document in yaml.load_documents(RBAC_MANIFEST.read_bytes(), RBAC_MANIFEST.name)
     ]
-    (role,) = [each for each in documents if each["kind"] == "ClusterRole"]
+    (role,) = [document for document in documents if document["kind"] == "ClusterRole"]
     plane.create(f"{ROLES}/clusterroles", role)
     binding = {
-        "metadata": {"name": ROBOT},
+        "metadata": {"name": SERVER_USER},
         "roleRef": {
             "apiGroup": "rbac.authorization.k8s.io",
             "kind": "ClusterRole",
             "name": role["metadata"]["name"],
         },
-        "subjects": [{"kind": "User", "name": ROBOT, "apiGroup": "rbac.authorization.k8s.io"}],
+        "subjects": [
+            {"kind": "User", "name": SERVER_USER, "apiGroup": "rbac.authorization.k8s.io"}
+        ],
     }
     plane.create(f"{ROLES}/clusterrolebindings", binding)
 
 
 @contextmanager
-def alone(plane: ControlPlane, papers: SimulationPki, port: int, *options: str) -> Iterator[None]:
-    """Run a simulation with these rights while the block is entered."""
-    files = papers.files
-    said = {
+def standalone_simulation(
+    plane: ControlPlane, pki: SimulationPki, port: int, *options: str
+) -> Iterator[None]:
+    """Run a standalone simulation server with the permissions of `deploy/simulation`."""
+    files = pki.files
+    document = {
         "apiVersion": "springtide.io/v1alpha1",
         "kind": "ExtenderConfiguration",
         "shutdownDelay": "0s",
@@ -244,13 +252,13 @@ def alone(plane: ControlPlane, papers: SimulationPki, port: int, *options: str) 
             "tokenReview": {"enabled": True},
         },
     }
-    config = papers.folder / "simulation.yaml"
-    config.write_text(json.dumps(said))
+    config = pki.folder / "simulation.yaml"
+    config.write_text(json.dumps(document))
     command = [
         sys.executable, "-m", "springtide", "extender", "--simulation-only",
-        f"--config={config}", f"--kubeconfig={plane.kubeconfig(ROBOT)}", *options,
+        f"--config={config}", f"--kubeconfig={plane.kubeconfig(SERVER_USER)}", *options,
     ]  # fmt: skip
-    with (papers.folder / "simulation.log").open("wb") as log:
+    with (pki.folder / "simulation.log").open("wb") as log:
         process = subprocess.Popen(command, stderr=log)
         try:
             yield
@@ -261,52 +269,53 @@ def alone(plane: ControlPlane, papers: SimulationPki, port: int, *options: str) 
             process.wait()
 
 
-def test_tokens_are_reviewed_and_profiles_followed_with_the_rights_of_the_example(
-    planes: Planes, tmp_path: Path
+def test_token_review_and_profile_watch_work_with_the_shipped_permissions(
+    planes: PlaneFactory, tmp_path: Path
 ) -> None:
     users = {
-        name: f"{name}-token,{name},{number}" for number, name in enumerate((ROBOT, CALLER), 9)
+        name: f"{name}-token,{name},{number}"
+        for number, name in enumerate((SERVER_USER, CALLER), 9)
     }
     plane = planes(PlaneOptions(users=users))
     grant(plane)
     plane.create(DEFINITIONS, definition())
-    eventually(lambda: is_listed(plane), bool)
-    papers, port = SimulationPki(tmp_path), free_port()
+    eventually(lambda: is_crd_served(plane), bool)
+    pki, port = SimulationPki(tmp_path), free_port()
     cold: Object = {"metadata": {"name": "template", "labels": {"pool": "cold"}}}
-    pod = half("p", "cold")
+    pod = half_card_pod("p", "cold")
 
     def caller(token: str) -> Client:
         url = f"https://localhost:{port}"
-        return Client(Server(url=url, ca_file=papers.files.client_authorities, token=token))
+        return Client(Server(url=url, ca_file=pki.files.client_authorities, token=token))
 
     with (
-        alone(plane, papers, port),
-        caller(f"{CALLER}-token") as known,
-        caller(f"{ROBOT}-token") as unlisted,
+        standalone_simulation(plane, pki, port),
+        caller(f"{CALLER}-token") as authorized,
+        caller(f"{SERVER_USER}-token") as unlisted,
         caller("made-up") as unknown,
     ):
-        eventually(lambda: answers(known), bool)
-        before = fits(known, pod, cold)
+        eventually(lambda: is_reachable(authorized), bool)
+        before = fits(authorized, pod, cold)
         plane.create(
-            PROFILES, a_profile("cold", devices=[{**CARDS, "count": 1, "memoryMiB": MEMORY}])
+            PROFILES, pool_profile("cold", devices=[{**CARDS, "count": 1, "memoryMiB": MEMORY_MIB}])
         )
-        after = eventually(lambda: fits(known, pod, cold), bool)
-        with pytest.raises(AccessDeniedError, match=f"{ROBOT} is not authorized"):
+        after = eventually(lambda: fits(authorized, pod, cold), bool)
+        with pytest.raises(AccessDeniedError, match=f"{SERVER_USER} is not authorized"):
             unlisted.filter(pod, [cold])
         with pytest.raises(AccessDeniedError, match="rejected the bearer token"):
             unknown.filter(pod, [cold])
 
     assert (before, after) == (False, True)
-    told = (tmp_path / "simulation.log").read_text()
-    assert '"level":"error"' not in told
-    assert "-token" not in told
+    log = (tmp_path / "simulation.log").read_text()
+    assert '"level":"error"' not in log
+    assert "-token" not in log
 
 
 def test_the_extender_client_of_kube_scheduler_sees_a_full_node_as_full(
-    planes: Planes, tmp_path: Path
+    planes: PlaneFactory, tmp_path: Path
 ) -> None:
-    papers, live_port, port = SimulationPki(tmp_path), free_port(), free_port()
-    certificate, key, authority = papers.written(CALLER)
+    pki, live_port, port = SimulationPki(tmp_path), free_port(), free_port()
+    certificate, key, authority = pki.write_client_cert(CALLER)
     # kube-scheduler calls the live extender only for nodes that the simulation has let through.
     simulated = {
         **extender_config(port),
@@ -318,7 +327,7 @@ def test_the_extender_client_of_kube_scheduler_sees_a_full_node_as_full(
         "enableHTTPS": True,
         "tlsConfig": {"caFile": authority, "certFile": certificate, "keyFile": key},
     }
-    users = {ROBOT: f"{ROBOT}-token,{ROBOT},9"}
+    users = {SERVER_USER: f"{SERVER_USER}-token,{SERVER_USER},9"}
     plane = planes(
         PlaneOptions(
             has_controllers=True, extenders=(simulated, extender_config(live_port)), users=users
@@ -328,16 +337,16 @@ def test_the_extender_client_of_kube_scheduler_sees_a_full_node_as_full(
     options = ("--simulation-live-nodes", f"--simulation-client-ca-file={authority}")
 
     with (
-        running_fleet(plane, [a_node("gpu", "warm", cards("gpu", 1, memory_mib=MEMORY))]),
+        running_fleet(plane, [pool_node("gpu", "warm", cards("gpu", 1, memory_mib=MEMORY_MIB))]),
         extender(plane, live_port, tmp_path / "extender.log"),
-        alone(plane, papers, port, *options),
+        standalone_simulation(plane, pki, port, *options),
     ):
         plane.create(PODS, shared_gpu_pod("first", memory_mib=20_000, cores=10))
-        eventually(lambda: phases(plane), lambda seen: seen == {"first": "Running"})
+        eventually(lambda: phases(plane), lambda by_pod: by_pod == {"first": "Running"})
         plane.create(PODS, shared_gpu_pod("second", memory_mib=20_000, cores=10))
-        rejection = eventually(lambda: why(plane, "second"), bool)
+        rejection = eventually(lambda: unschedulable_message(plane, "second"), bool)
         plane.create(PODS, shared_gpu_pod("small", memory_mib=4000, cores=10))
-        eventually(lambda: place(plane, "small"), bool)
+        eventually(lambda: node_of(plane, "small"), bool)
 
     assert "1/1 CardInsufficientMemory" in rejection
     assert "default/second" not in (tmp_path / "extender.log").read_text()

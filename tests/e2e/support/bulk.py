@@ -32,14 +32,14 @@ _SAMPLE: Final = re.compile(r"^(\w+)(?:\{(.*)\})? (\S+)$", re.MULTILINE)
 def create_nodes(plane: ControlPlane, count: int) -> None:
     """Create nodes with eight registered cards, and wait until they are schedulable."""
     create_all(plane, NODES, [_node(f"node-{number:04}") for number in range(count)])
-    eventually(lambda: _tainted(plane), lambda found: found == 0)
+    eventually(lambda: _tainted_count(plane), lambda tainted: tainted == 0)
 
 
 def create_all(plane: ControlPlane, path: str, bodies: Sequence[Object]) -> None:
     """Create objects from several threads, each with a connection of its own."""
-    left = iter([json.dumps(each).encode() for each in bodies])
-    faults: list[bytes] = []
-    turn = threading.Lock()
+    remaining = iter([json.dumps(body).encode() for body in bodies])
+    errors: list[bytes] = []
+    lock = threading.Lock()
 
     def work() -> None:
         address = urlsplit(plane.url)
@@ -47,41 +47,43 @@ def create_all(plane: ControlPlane, path: str, bodies: Sequence[Object]) -> None
         connection = HTTPSConnection(address.hostname, address.port, context=plane.trust)
         headers = {"Authorization": "Bearer admin-token", "Content-Type": "application/json"}
         while True:
-            with turn:
-                body = next(left, None)
+            with lock:
+                body = next(remaining, None)
             if body is None:
                 break
             connection.request("POST", path, body, headers)
-            answer = connection.getresponse()
-            text = answer.read()
-            if answer.status != _CREATED:
-                faults.append(text)
+            response = connection.getresponse()
+            text = response.read()
+            if response.status != _CREATED:
+                errors.append(text)
         connection.close()
 
     threads = [threading.Thread(target=work) for _ in range(THREADS)]
-    for each in threads:
-        each.start()
-    for each in threads:
-        each.join()
-    assert not faults, faults[0]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert not errors, errors[0]
 
 
 @contextmanager
 def admin_cluster(plane: ControlPlane) -> Iterator[tuple[KubeCluster, BackgroundLoop]]:
     """Connect as the administrator on a background event loop."""
-    with BackgroundLoop() as aside:
-        connection = aside.done(connect(ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))))
-        waiting = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
+    with BackgroundLoop() as background:
+        connection = background.run(
+            connect(ConnectionOptions(kubeconfig=plane.kubeconfig("admin")))
+        )
+        timing = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
         try:
-            yield KubeCluster(connection, waiting=waiting), aside
+            yield KubeCluster(connection, waiting=timing), background
         finally:
-            aside.done(connection.__aexit__(None, None, None))
+            background.run(connection.__aexit__(None, None, None))
 
 
 def metrics(port: int) -> dict[str, float]:
     """Scrape the extender's metrics."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=30) as answer:
-        return samples(answer.read().decode())
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=30) as response:
+        return samples(response.read().decode())
 
 
 def samples(text: str) -> dict[str, float]:
@@ -94,12 +96,12 @@ def samples(text: str) -> dict[str, float]:
 
 def _node(name: str) -> Object:
     fake = gpu_node(name)
-    made = node_object(fake, when=now())
-    made["metadata"]["annotations"] = pending_annotations(fake.devices, {}, when="")
-    return made
+    node = node_object(fake, when=now())
+    node["metadata"]["annotations"] = pending_annotations(fake.devices, {}, when="")
+    return node
 
 
-def _tainted(plane: ControlPlane) -> int:
+def _tainted_count(plane: ControlPlane) -> int:
     """Return the number of tainted nodes."""
-    listed = plane.ask("GET", NODES)["items"]
-    return sum(bool(each["spec"].get("taints")) for each in listed)
+    nodes = plane.request("GET", NODES)["items"]
+    return sum(bool(node["spec"].get("taints")) for node in nodes)

@@ -62,14 +62,14 @@ class PlaneLayout(msgspec.Struct, frozen=True, kw_only=True):
         return self.folder / name
 
 
-def etcd(site: PlaneLayout) -> list[str]:
+def etcd(layout: PlaneLayout) -> list[str]:
     """Return the etcd command, with fsync disabled."""
-    peers = f"http://127.0.0.1:{site.ports.peer}"
+    peers = f"http://127.0.0.1:{layout.ports.peer}"
     return [
-        site.program("etcd"),
-        f"--data-dir={site.file('etcd')}",
-        f"--listen-client-urls={site.etcd_url}",
-        f"--advertise-client-urls={site.etcd_url}",
+        layout.program("etcd"),
+        f"--data-dir={layout.file('etcd')}",
+        f"--listen-client-urls={layout.etcd_url}",
+        f"--advertise-client-urls={layout.etcd_url}",
         f"--listen-peer-urls={peers}",
         f"--initial-advertise-peer-urls={peers}",
         f"--initial-cluster=default={peers}",
@@ -78,98 +78,98 @@ def etcd(site: PlaneLayout) -> list[str]:
     ]
 
 
-def api_server(site: PlaneLayout, setup: PlaneOptions) -> list[str]:
+def api_server(layout: PlaneLayout, options: PlaneOptions) -> list[str]:
     """Return the kube-apiserver command, with webhooks and aggregation."""
     # Tests do not wait for a namespace's default ServiceAccount.
     disabled = ["ServiceAccount"]
-    if not setup.has_controllers:
+    if not options.has_controllers:
         # No controller would remove the taint.
         disabled.append("TaintNodesByCondition")
     return [
-        site.program("kube-apiserver"),
-        f"--etcd-servers={site.etcd_url}",
+        layout.program("kube-apiserver"),
+        f"--etcd-servers={layout.etcd_url}",
         "--bind-address=127.0.0.1",
-        f"--secure-port={site.ports.api}",
-        f"--cert-dir={site.folder}",
-        *_serving(site),
-        f"--client-ca-file={site.file('ca.pem')}",
-        f"--token-auth-file={site.file('tokens.csv')}",
+        f"--secure-port={layout.ports.api}",
+        f"--cert-dir={layout.folder}",
+        *_tls_flags(layout),
+        f"--client-ca-file={layout.file('ca.pem')}",
+        f"--token-auth-file={layout.file('tokens.csv')}",
         "--authorization-mode=Node,RBAC",
         "--service-cluster-ip-range=10.0.0.0/24",
         "--service-account-issuer=https://127.0.0.1/",
-        f"--service-account-key-file={site.file('tls.key')}",
-        f"--service-account-signing-key-file={site.file('tls.key')}",
+        f"--service-account-key-file={layout.file('tls.key')}",
+        f"--service-account-signing-key-file={layout.file('tls.key')}",
         f"--disable-admission-plugins={','.join(disabled)}",
         # Open watches must not block shutdown.
         "--shutdown-watch-termination-grace-period=1s",
-        *_front_proxy(site),
-        *setup.api_flags,
+        *_front_proxy_flags(layout),
+        *options.api_flags,
     ]
 
 
-def controller_manager(site: PlaneLayout, setup: PlaneOptions) -> list[str]:
+def controller_manager(layout: PlaneLayout, options: PlaneOptions) -> list[str]:
     """Return the controller manager command, with fast node failure detection."""
     return [
-        site.program("kube-controller-manager"),
-        f"--kubeconfig={site.file('controllers.json')}",
+        layout.program("kube-controller-manager"),
+        f"--kubeconfig={layout.file('controllers.json')}",
         "--bind-address=127.0.0.1",
-        f"--secure-port={site.ports.controllers}",
-        *_serving(site),
-        f"--root-ca-file={site.file('ca.pem')}",
-        f"--service-account-private-key-file={site.file('tls.key')}",
+        f"--secure-port={layout.ports.controllers}",
+        *_tls_flags(layout),
+        f"--root-ca-file={layout.file('ca.pem')}",
+        f"--service-account-private-key-file={layout.file('tls.key')}",
         # The default RBAC roles are bound per controller.
         "--use-service-account-credentials=true",
         "--leader-elect=false",
         "--node-monitor-period=1s",
-        f"--node-monitor-grace-period={setup.grace_s}s",
+        f"--node-monitor-grace-period={options.grace_s}s",
         f"--kube-api-qps={CLIENT_QPS}",
         f"--kube-api-burst={CLIENT_BURST}",
-        *setup.controller_flags,
+        *options.controller_flags,
     ]
 
 
-def scheduler(site: PlaneLayout) -> list[str]:
+def scheduler(layout: PlaneLayout) -> list[str]:
     return [
-        site.program("kube-scheduler"),
-        f"--config={site.file('scheduler-config.json')}",
+        layout.program("kube-scheduler"),
+        f"--config={layout.file('scheduler-config.json')}",
         "--bind-address=127.0.0.1",
-        f"--secure-port={site.ports.scheduler}",
-        *_serving(site),
+        f"--secure-port={layout.ports.scheduler}",
+        *_tls_flags(layout),
     ]
 
 
-def write_scheduler_configuration(site: PlaneLayout, setup: PlaneOptions) -> None:
+def write_scheduler_configuration(layout: PlaneLayout, options: PlaneOptions) -> None:
     document: Object = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
         "clientConnection": {
-            "kubeconfig": str(site.file("scheduler.json")),
+            "kubeconfig": str(layout.file("scheduler.json")),
             "qps": CLIENT_QPS,
             "burst": CLIENT_BURST,
         },
         "leaderElection": {"leaderElect": False},
     }
-    for key, listed in (("extenders", setup.extenders), ("profiles", setup.profiles)):
-        if listed:
-            document[key] = list(listed)
-    site.file("scheduler-config.json").write_text(json.dumps(document), encoding="utf-8")
+    for key, items in (("extenders", options.extenders), ("profiles", options.profiles)):
+        if items:
+            document[key] = list(items)
+    layout.file("scheduler-config.json").write_text(json.dumps(document), encoding="utf-8")
 
 
-def _serving(site: PlaneLayout) -> list[str]:
+def _tls_flags(layout: PlaneLayout) -> list[str]:
     return [
-        f"--tls-cert-file={site.file('tls.pem')}",
-        f"--tls-private-key-file={site.file('tls.key')}",
+        f"--tls-cert-file={layout.file('tls.pem')}",
+        f"--tls-private-key-file={layout.file('tls.key')}",
     ]
 
 
-def _front_proxy(site: PlaneLayout) -> list[str]:
+def _front_proxy_flags(layout: PlaneLayout) -> list[str]:
     """Return the aggregation flags. Only ExternalName Services are reachable."""
     return [
-        f"--requestheader-client-ca-file={site.file('front-ca.pem')}",
+        f"--requestheader-client-ca-file={layout.file('front-ca.pem')}",
         "--requestheader-allowed-names=front-proxy-client",
         "--requestheader-username-headers=X-Remote-User",
         "--requestheader-group-headers=X-Remote-Group",
         "--requestheader-extra-headers-prefix=X-Remote-Extra-",
-        f"--proxy-client-cert-file={site.file('front.pem')}",
-        f"--proxy-client-key-file={site.file('front.key')}",
+        f"--proxy-client-cert-file={layout.file('front.pem')}",
+        f"--proxy-client-key-file={layout.file('front.key')}",
     ]

@@ -24,10 +24,10 @@ from tests.support.harness.ports import free_port
 from tests.support.harness.processes import Processes
 from tools.controlplane.build import PROGRAMS, VARIABLE, find_binaries
 
-READING: Final = PROGRAMS[:2]
+CORE_PROGRAMS: Final = PROGRAMS[:2]
 MISSING: Final = f"There is no control plane: run `make controlplane`, or name one in {VARIABLE}"
 START_S: Final = 90.0
-ANSWER_S: Final = 30.0
+REQUEST_TIMEOUT_S: Final = 30.0
 ADMIN: Final = "system:masters"
 # All but the first two are subject to RBAC.
 USERS: Final = {
@@ -42,14 +42,14 @@ USERS: Final = {
 class ControlPlane(msgspec.Struct, frozen=True, kw_only=True):
     """A running control plane."""
 
-    site: PlaneLayout
+    layout: PlaneLayout
     authority: trustme.CA
     trust: ssl.SSLContext
     processes: Processes
 
     @property
     def url(self) -> str:
-        return self.site.url
+        return self.layout.url
 
     @property
     def ca_pem(self) -> bytes:
@@ -58,13 +58,13 @@ class ControlPlane(msgspec.Struct, frozen=True, kw_only=True):
     def kubeconfig(self, user: str) -> str:
         """Write a kubeconfig for a user, who may be unknown to the server."""
         return kubeconfig(
-            self.site.file(f"{user}.json"),
+            self.layout.file(f"{user}.json"),
             self.url,
             user={"token": f"{user}-token"},
-            cluster={"certificate-authority": str(self.site.file("ca.pem"))},
+            cluster={"certificate-authority": str(self.layout.file("ca.pem"))},
         )
 
-    def ask(
+    def request(
         self,
         method: str,
         path: str,
@@ -78,21 +78,23 @@ class ControlPlane(msgspec.Struct, frozen=True, kw_only=True):
         request = urllib.request.Request(
             f"{self.url}{path}", data=data, headers=headers, method=method
         )
-        with urllib.request.urlopen(request, context=self.trust, timeout=ANSWER_S) as response:
+        with urllib.request.urlopen(
+            request, context=self.trust, timeout=REQUEST_TIMEOUT_S
+        ) as response:
             text = response.read()
         return json.loads(text) if text.startswith(b"{") else text.decode()
 
     def create(self, path: str, body: Mapping[str, Any]) -> Any:
         """Create an object as the administrator."""
-        return self.ask("POST", path, body)
+        return self.request("POST", path, body)
 
-    def stop(self, name: str, *, how: signal.Signals = signal.SIGTERM) -> None:
+    def stop(self, name: str, *, sig: signal.Signals = signal.SIGTERM) -> None:
         """Stop a component, by default gracefully."""
-        self.processes.stop(name, how=how)
+        self.processes.stop(name, sig=sig)
 
     def start(self, name: str) -> None:
         """Restart a component and wait until it is ready."""
-        self.processes.again(name)
+        self.processes.restart(name)
         self._wait(name)
 
     def run(self, name: str, command: list[str]) -> None:
@@ -101,15 +103,15 @@ class ControlPlane(msgspec.Struct, frozen=True, kw_only=True):
         self._wait(name)
 
     def _wait(self, name: str) -> None:
-        probe, trust = _probe(self.site, name), self.trust
+        probe, trust = _probe_url(self.layout, name), self.trust
         self.processes.wait_until(
-            lambda: _is_good(probe, trust), "ready", name=name, limit_s=START_S
+            lambda: _is_healthy(probe, trust), "ready", name=name, timeout_s=START_S
         )
 
 
 def assets() -> Path | None:
     """Return the folder with etcd and kube-apiserver, None if there is none."""
-    return find_binaries(READING)
+    return find_binaries(CORE_PROGRAMS)
 
 
 def all_programs() -> Path | None:
@@ -119,63 +121,63 @@ def all_programs() -> Path | None:
 
 @contextmanager
 def control_plane(
-    programs: Path, folder: Path, setup: PlaneOptions | None = None
+    programs: Path, folder: Path, options: PlaneOptions | None = None
 ) -> Iterator[ControlPlane]:
     """Run a control plane and yield it once it is ready."""
-    wanted = setup or PlaneOptions()
-    site = PlaneLayout(programs=programs, folder=folder, ports=_ports())
+    resolved = options or PlaneOptions()
+    layout = PlaneLayout(programs=programs, folder=folder, ports=_ports())
     authority = trustme.CA()
-    _write_certificates(site, authority)
-    tokens = [*USERS.values(), *wanted.users.values()]
-    site.file("tokens.csv").write_text("\n".join(tokens) + "\n", encoding="utf-8")
+    _write_certificates(layout, authority)
+    tokens = [*USERS.values(), *resolved.users.values()]
+    layout.file("tokens.csv").write_text("\n".join(tokens) + "\n", encoding="utf-8")
     trust = ssl.create_default_context(cadata=authority.cert_pem.bytes().decode())
     with Processes(folder / "logs") as processes:
-        plane = ControlPlane(site=site, authority=authority, trust=trust, processes=processes)
-        _start(plane, wanted)
+        plane = ControlPlane(layout=layout, authority=authority, trust=trust, processes=processes)
+        _start(plane, resolved)
         yield plane
 
 
-def _start(plane: ControlPlane, setup: PlaneOptions) -> None:
-    site = plane.site
-    plane.run("etcd", commands.etcd(site))
-    plane.run("kube-apiserver", commands.api_server(site, setup))
-    if setup.has_controllers:
+def _start(plane: ControlPlane, options: PlaneOptions) -> None:
+    layout = plane.layout
+    plane.run("etcd", commands.etcd(layout))
+    plane.run("kube-apiserver", commands.api_server(layout, options))
+    if options.has_controllers:
         for user in ("controllers", "scheduler"):
             plane.kubeconfig(user)
-        commands.write_scheduler_configuration(site, setup)
-        plane.run("kube-controller-manager", commands.controller_manager(site, setup))
-        plane.run("kube-scheduler", commands.scheduler(site))
+        commands.write_scheduler_configuration(layout, options)
+        plane.run("kube-controller-manager", commands.controller_manager(layout, options))
+        plane.run("kube-scheduler", commands.scheduler(layout))
 
 
-def _write_certificates(site: PlaneLayout, authority: trustme.CA) -> None:
+def _write_certificates(layout: PlaneLayout, authority: trustme.CA) -> None:
     """Write the serving certificate, and a front-proxy certificate with its own CA."""
-    authority.cert_pem.write_to_path(str(site.file("ca.pem")))
-    _write_pair(site, "tls", authority.issue_cert("127.0.0.1", "localhost"))
+    authority.cert_pem.write_to_path(str(layout.file("ca.pem")))
+    _write_pair(layout, "tls", authority.issue_cert("127.0.0.1", "localhost"))
     front = trustme.CA()
-    front.cert_pem.write_to_path(str(site.file("front-ca.pem")))
-    _write_pair(site, "front", front.issue_cert("front", common_name="front-proxy-client"))
+    front.cert_pem.write_to_path(str(layout.file("front-ca.pem")))
+    _write_pair(layout, "front", front.issue_cert("front", common_name="front-proxy-client"))
 
 
-def _write_pair(site: PlaneLayout, name: str, pair: trustme.LeafCert) -> None:
-    pair.cert_chain_pems[0].write_to_path(str(site.file(f"{name}.pem")))
-    pair.private_key_pem.write_to_path(str(site.file(f"{name}.key")))
+def _write_pair(layout: PlaneLayout, name: str, pair: trustme.LeafCert) -> None:
+    pair.cert_chain_pems[0].write_to_path(str(layout.file(f"{name}.pem")))
+    pair.private_key_pem.write_to_path(str(layout.file(f"{name}.key")))
 
 
-def _probe(site: PlaneLayout, name: str) -> str:
+def _probe_url(layout: PlaneLayout, name: str) -> str:
     """Return a component's readiness URL."""
-    ports = site.ports
+    ports = layout.ports
     return {
-        "etcd": f"{site.etcd_url}/readyz",
-        "kube-apiserver": f"{site.url}/readyz",
+        "etcd": f"{layout.etcd_url}/readyz",
+        "kube-apiserver": f"{layout.url}/readyz",
         "kube-controller-manager": f"https://127.0.0.1:{ports.controllers}/healthz",
         "kube-scheduler": f"https://127.0.0.1:{ports.scheduler}/readyz",
     }[name]
 
 
-def _is_good(url: str, trust: ssl.SSLContext) -> bool:
+def _is_healthy(url: str, trust: ssl.SSLContext) -> bool:
     try:
         with urllib.request.urlopen(
-            url, context=trust if url.startswith("https") else None, timeout=ANSWER_S
+            url, context=trust if url.startswith("https") else None, timeout=REQUEST_TIMEOUT_S
         ) as response:
             return bool(response.status == 200)
     except urllib.error.HTTPError as error:
@@ -183,7 +185,7 @@ def _is_good(url: str, trust: ssl.SSLContext) -> bool:
         # etcd 3.4 and kube-scheduler 1.30 have no /readyz.
         older = "/healthz" if url.startswith("https") else "/health"
         is_missing = error.code == 404 and url.endswith("/readyz")
-        return is_missing and _is_good(url.removesuffix("/readyz") + older, trust)
+        return is_missing and _is_healthy(url.removesuffix("/readyz") + older, trust)
     except OSError:
         return False
 

@@ -47,9 +47,9 @@ def extender(
         "--scheduler-name=default-scheduler",
         *options,
     ]
-    with log.open("ab") as told:
+    with log.open("ab") as log_file:
         command = [executable, "extender", *arguments]
-        process = subprocess.Popen(command, env=os.environ, stderr=told)
+        process = subprocess.Popen(command, env=os.environ, stderr=log_file)
         try:
             yield process
         finally:
@@ -64,12 +64,12 @@ def shared_gpu_pod(name: str, *, memory_mib: int, cores: int) -> Object:
 
 def wait_for_devices(port: int, count: int) -> None:
     """Wait until the extender reports `count` devices."""
-    eventually(lambda: _known(port), lambda found: found == count)
+    eventually(lambda: _device_count(port), lambda reported: reported == count)
 
 
-def _known(port: int) -> int:
+def _device_count(port: int) -> int:
     try:
-        found = metrics(port)
+        samples = metrics(port)
     except OSError:
         return -1
-    return sum(name.startswith("hami_gpu_memory_limit_bytes") for name in found)
+    return sum(name.startswith("hami_gpu_memory_limit_bytes") for name in samples)

@@ -21,7 +21,7 @@ from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
 READY_S: Final = 120.0
-ANSWER_S: Final = 15.0
+REQUEST_TIMEOUT_S: Final = 15.0
 METRIC_PREFIX: Final = "springtide_extender_"
 
 Labels = Mapping[str, str]
@@ -40,7 +40,7 @@ class ExtenderReplica:
     ) -> None:
         self.name = name
         self.port = port
-        self.pages = free_port()
+        self.metrics_port = free_port()
         self._plane = plane
         self._kubeconfig = kubeconfig
         self._environ = {"POD_NAME": pod, "POD_NAMESPACE": "kube-system"} if pod else {}
@@ -48,20 +48,20 @@ class ExtenderReplica:
 
     def configure(self, document: Object) -> None:
         """Write the configuration for the next start; `document` overrides the defaults."""
-        whole = {
+        config = {
             "apiVersion": "springtide.io/v1alpha1",
             "kind": "ExtenderConfiguration",
             "bindAddress": f"127.0.0.1:{self.port}",
-            "metricsBindAddress": f"127.0.0.1:{self.pages}",
+            "metricsBindAddress": f"127.0.0.1:{self.metrics_port}",
             "schedulerName": "default-scheduler",
             "shutdownDelay": "0s",
             **document,
         }
-        self._file.write_text(json.dumps(whole), encoding="utf-8")
+        self._file.write_text(json.dumps(config), encoding="utf-8")
 
     @property
     def _file(self) -> Any:
-        return self._plane.site.file(f"{self.name}-configuration.json")
+        return self._plane.layout.file(f"{self.name}-configuration.json")
 
     def start(self) -> None:
         """Start the replica and wait until it has synced."""
@@ -69,12 +69,12 @@ class ExtenderReplica:
         command = [sys.executable, "-m", "springtide", "extender", *files]
         processes = self._plane.processes
         processes.start(self.name, command, environ=self._environ)
-        processes.wait_until(self.is_ready, "ready", name=self.name, limit_s=READY_S)
+        processes.wait_until(self.is_ready, "ready", name=self.name, timeout_s=READY_S)
 
     def kill(self) -> None:
-        self._plane.processes.stop(self.name, how=signal.SIGKILL)
+        self._plane.processes.stop(self.name, sig=signal.SIGKILL)
 
-    def end(self) -> int:
+    def stop(self) -> int:
         """Stop gracefully and return the exit code."""
         return self._plane.processes.stop(self.name)
 
@@ -83,40 +83,40 @@ class ExtenderReplica:
 
     def is_ready(self) -> bool:
         try:
-            return self.page("/readyz") == "ok"
+            return self.get("/readyz") == "ok"
         except OSError:
             return False
 
-    def page(self, path: str) -> str:
+    def get(self, path: str) -> str:
         """GET a probe or metrics endpoint."""
-        url = f"http://127.0.0.1:{self.pages}{path}"
-        with urllib.request.urlopen(url, timeout=ANSWER_S) as answer:
-            return str(answer.read().decode())
+        url = f"http://127.0.0.1:{self.metrics_port}{path}"
+        with urllib.request.urlopen(url, timeout=REQUEST_TIMEOUT_S) as response:
+            return str(response.read().decode())
 
     def post(self, path: str, body: Mapping[str, Any]) -> Any:
         """Call an extender verb."""
         request = urllib.request.Request(
             f"http://127.0.0.1:{self.port}{path}", data=json.dumps(body).encode()
         )
-        with urllib.request.urlopen(request, timeout=ANSWER_S) as answer:
-            return json.loads(answer.read())
+        with urllib.request.urlopen(request, timeout=REQUEST_TIMEOUT_S) as response:
+            return json.loads(response.read())
 
-    def figures(self, name: str) -> list[tuple[Labels, float]]:
+    def samples(self, name: str) -> list[tuple[Labels, float]]:
         """Return all values of a metric with their labels."""
-        families = text_string_to_metric_families(self.page("/metrics"))
+        families = text_string_to_metric_families(self.get("/metrics"))
         samples = (sample for family in families for sample in family.samples)
-        return [(each.labels, each.value) for each in samples if each.name == name]
+        return [(sample.labels, sample.value) for sample in samples if sample.name == name]
 
-    def figure(self, name: str) -> float:
+    def metric(self, name: str) -> float:
         """Return an unlabelled extender metric."""
-        ((_, value),) = self.figures(METRIC_PREFIX + name)
+        ((_, value),) = self.samples(METRIC_PREFIX + name)
         return value
 
-    def told(self, event: str) -> list[Object]:
+    def log_entries(self, event: str) -> list[Object]:
         """Return the log entries of an event, across restarts."""
         with self._plane.processes.log(self.name).open(encoding="utf-8") as lines:
-            found = [json.loads(line) for line in lines if line.startswith("{")]
-        return [each for each in found if each["event"] == event]
+            entries = [json.loads(line) for line in lines if line.startswith("{")]
+        return [entry for entry in entries if entry["event"] == event]
 
 
 @contextmanager
@@ -130,7 +130,7 @@ def replica(
     pod: str = "",
 ) -> Iterator[ExtenderReplica]:
     """Run a replica and assert that it logs no unexpected exception."""
-    found = ExtenderReplica(
+    extender = ExtenderReplica(
         plane,
         name,
         document or {},
@@ -138,14 +138,17 @@ def replica(
         kubeconfig=kubeconfig or plane.kubeconfig(EXTENDER),
         pod=pod,
     )
-    found.start()
+    extender.start()
     try:
-        yield found
+        yield extender
     finally:
         if name in plane.processes:
-            found.kill()
-    assert found.told("bug") == []
+            extender.kill()
+    assert extender.log_entries("bug") == []
 
 
-def wait_for_metrics(found: ExtenderReplica, **figures: float) -> None:
-    eventually(lambda: {name: found.figure(name) for name in figures}, lambda seen: seen == figures)
+def wait_for_metrics(extender: ExtenderReplica, **expected: float) -> None:
+    eventually(
+        lambda: {name: extender.metric(name) for name in expected},
+        lambda actual: actual == expected,
+    )

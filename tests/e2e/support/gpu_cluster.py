@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.allocations import cards, locks
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
@@ -20,7 +20,7 @@ from tests.support.harness.ports import free_port
 
 NODES: Final = ("gpu-a", "gpu-b")
 CARDS: Final = 2
-PROMPT_S: Final = 25.0
+SCHEDULING_TIMEOUT_S: Final = 25.0
 """Shorter than a bind's lock timeout, but several kube-scheduler backoffs long."""
 
 
@@ -33,7 +33,7 @@ class GpuCluster(msgspec.Struct, frozen=True, kw_only=True):
 
 
 @contextmanager
-def gpu_cluster(planes: Planes) -> Iterator[GpuCluster]:
+def gpu_cluster(planes: PlaneFactory) -> Iterator[GpuCluster]:
     """Run everything except the extender."""
     port = free_port()
     plane = planes(
@@ -46,8 +46,8 @@ def gpu_cluster(planes: Planes) -> Iterator[GpuCluster]:
 
 def delete_all_pods(plane: ControlPlane) -> None:
     """Delete all pods, and wait until they and the locks of nodes are gone."""
-    plane.ask("DELETE", PODS, {"gracePeriodSeconds": 0})
-    eventually(lambda: phases(plane), lambda found: found == {})
+    plane.request("DELETE", PODS, {"gracePeriodSeconds": 0})
+    eventually(lambda: phases(plane), lambda by_pod: by_pod == {})
 
 
 def whole_card(name: str, *, node: str = "", annotations: dict[str, str] | None = None) -> Object:
@@ -60,35 +60,37 @@ def whole_card(name: str, *, node: str = "", annotations: dict[str, str] | None 
 
 
 def wait_until_running(plane: ControlPlane, *names: str) -> None:
-    """Wait up to `PROMPT_S` until exactly these pods are running."""
-    wanted = dict.fromkeys(names, "Running")
-    eventually(lambda: phases(plane), lambda found: found == wanted, limit_s=PROMPT_S)
+    """Wait up to `SCHEDULING_TIMEOUT_S` until exactly these pods are running."""
+    expected = dict.fromkeys(names, "Running")
+    eventually(
+        lambda: phases(plane), lambda by_pod: by_pod == expected, timeout_s=SCHEDULING_TIMEOUT_S
+    )
 
 
 def have_distinct_cards(plane: ControlPlane, *names: str) -> bool:
-    given = [card for name in names for card in cards(plane, f"{PODS}/{name}")]
-    return len(set(given)) == len(given) == len(names)
+    allocated = [card for name in names for card in cards(plane, f"{PODS}/{name}")]
+    return len(set(allocated)) == len(allocated) == len(names)
 
 
 def wait_until_unlocked(plane: ControlPlane) -> None:
-    eventually(lambda: locks(plane), lambda found: found == {})
+    eventually(lambda: locks(plane), lambda by_node: by_node == {})
 
 
 def node_of(plane: ControlPlane, name: str) -> str:
-    return str(plane.ask("GET", f"{PODS}/{name}")["spec"].get("nodeName", ""))
+    return str(plane.request("GET", f"{PODS}/{name}")["spec"].get("nodeName", ""))
 
 
 def phase_of(plane: ControlPlane, path: str) -> str:
-    return str(plane.ask("GET", path)["status"]["phase"])
+    return str(plane.request("GET", path)["status"]["phase"])
 
 
 def scheduling_messages(plane: ControlPlane, name: str, *, namespace: str = "default") -> str:
     """Return kube-scheduler's event messages for an unschedulable pod."""
-    events = plane.ask("GET", f"/api/v1/namespaces/{namespace}/events")["items"]
+    events = plane.request("GET", f"/api/v1/namespaces/{namespace}/events")["items"]
     return " ".join(
-        each.get("message", "")
-        for each in events
-        if (each["reason"], each["involvedObject"]["name"]) == ("FailedScheduling", name)
+        event.get("message", "")
+        for event in events
+        if (event["reason"], event["involvedObject"]["name"]) == ("FailedScheduling", name)
     )
 
 
@@ -96,5 +98,6 @@ def wait_for_rejection(
     plane: ControlPlane, name: str, reason: str, *, namespace: str = "default"
 ) -> None:
     eventually(
-        lambda: scheduling_messages(plane, name, namespace=namespace), lambda found: reason in found
+        lambda: scheduling_messages(plane, name, namespace=namespace),
+        lambda messages: reason in messages,
     )

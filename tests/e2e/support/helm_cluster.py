@@ -52,10 +52,10 @@ class HelmCluster:
         return helm(*arguments, "-n", NAMESPACE, "--kubeconfig", self.plane.kubeconfig("admin"))
 
     def get(self, path):
-        return self.plane.ask("GET", path)
+        return self.plane.request("GET", path)
 
     def patch(self, path, body):
-        return self.plane.ask("PATCH", path, body, content_type=MERGE)
+        return self.plane.request("PATCH", path, body, content_type=MERGE)
 
     def token(self, account, *audiences):
         body = {"spec": {"audiences": audiences}}
@@ -78,18 +78,21 @@ class HelmCluster:
             for probe in {"livenessProbe", "readinessProbe"} & container.keys():
                 self._wait(name, container, container[probe]["httpGet"])
 
-    def stop(self, *names, how=signal.SIGTERM):
+    def stop(self, *names, sig=signal.SIGTERM):
         """Delete pods and return the exit code of each container."""
-        pods = [self.plane.ask("DELETE", f"{CORE}/pods/{name}") for name in names]
-        containers = [each["name"] for pod in pods for each in pod["spec"]["containers"]]
-        for each in containers:
-            os.kill(self.plane.processes.process_id(each), how)
-        return {each: self.plane.processes.ended(each, limit_s=TIMEOUT_S) for each in containers}
+        pods = [self.plane.request("DELETE", f"{CORE}/pods/{name}") for name in names]
+        containers = [container["name"] for pod in pods for container in pod["spec"]["containers"]]
+        for container in containers:
+            os.kill(self.plane.processes.process_id(container), sig)
+        return {
+            container: self.plane.processes.wait(container, timeout_s=TIMEOUT_S)
+            for container in containers
+        }
 
     def backend(self, service, port):
         """Return the local port behind a Service's port, or None if it selects no pod."""
         spec = service["spec"]
-        (target,) = (each["targetPort"] for each in spec["ports"] if each["port"] == port)
+        (target,) = (entry["targetPort"] for entry in spec["ports"] if entry["port"] == port)
         selector = ",".join(map("=".join, spec["selector"].items()))
         for pod in self.get(f"{CORE}/pods?labelSelector={selector}")["items"]:
             named = _named_ports(pod["spec"]["containers"])
@@ -102,15 +105,15 @@ class HelmCluster:
             request = await reader.readuntil(b"\r\n\r\n")
             address, port = request.split()[1].decode().split(":")
             for service in self.get(f"{CORE}/services")["items"]:
-                is_meant = service["spec"]["clusterIP"] == address
-                if is_meant and (local := self.backend(service, int(port))):
+                is_target = service["spec"]["clusterIP"] == address
+                if is_target and (local := self.backend(service, int(port))):
                     writer.write(b"HTTP/1.1 200 OK\r\n\r\n")
                     await relay(reader, writer, local)
         writer.transport.abort()
 
     def _run(self, pod, spec, container, programs):
-        site = self.plane.site
-        root = Path(tempfile.mkdtemp(dir=site.folder))
+        layout = self.plane.layout
+        root = Path(tempfile.mkdtemp(dir=layout.folder))
         files = dict(self._files(spec, container))
         paths = "|".join(map(re.escape, files))
         ports = "|".join(map(str, _named_ports(spec["containers"]).values()))
@@ -118,15 +121,15 @@ class HelmCluster:
         def localize(text):
             return re.sub(
                 rf"(?<=[ =/])(?:0\.0\.0\.0|127\.0\.0\.1)?:({ports})\b",
-                lambda found: f"127.0.0.1:{self.ports[pod, int(found[1])]}",
+                lambda match: f"127.0.0.1:{self.ports[pod, int(match[1])]}",
                 re.sub(paths, rf"{root}\g<0>", text),
             )
 
         access = kubeconfig(
             root / "kubeconfig",
-            site.url,
+            layout.url,
             user={"token": self.token(spec["serviceAccountName"])},
-            cluster={"certificate-authority": str(site.file("ca.pem"))},
+            cluster={"certificate-authority": str(layout.file("ca.pem"))},
         )
         for path, text in files.items():
             # kube-scheduler ignores KUBECONFIG.
@@ -136,12 +139,13 @@ class HelmCluster:
             target.write_text(localize(text) + client)
         fields = {"metadata.name": pod, "metadata.namespace": NAMESPACE}
         environ = {
-            each["name"]: each.get("value") or fields[each["valueFrom"]["fieldRef"]["fieldPath"]]
-            for each in container.get("env", ())
+            variable["name"]: variable.get("value")
+            or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+            for variable in container.get("env", ())
         }
         program, *arguments = container.get("command", ["springtide"]) + container.get("args", [])
         command = programs.get(program) or [
-            site.program(program),
+            layout.program(program),
             "--bind-address=127.0.0.1",
             f"--secure-port={self.ports[pod, 10259]}",
         ]
@@ -152,14 +156,14 @@ class HelmCluster:
         )
 
     def _files(self, spec, container):
-        volumes = {each["name"]: each for each in spec["volumes"]}
+        volumes = {volume["name"]: volume for volume in spec["volumes"]}
         for mount in container["volumeMounts"]:
             match volumes[mount["name"]]:
                 case {"configMap": {"name": name}}:
                     data = self.get(f"{CORE}/configmaps/{name}")["data"]
                 case {"secret": {"secretName": name}}:
                     encoded = self.get(f"{CORE}/secrets/{name}")["data"]
-                    data = {key: base64.b64decode(each).decode() for key, each in encoded.items()}
+                    data = {key: base64.b64decode(value).decode() for key, value in encoded.items()}
                 case _:
                     continue
             if "subPath" in mount:
@@ -176,11 +180,13 @@ class HelmCluster:
                 with suppress(httpx2.TransportError):
                     return client.get(url).is_success
 
-            self.plane.processes.wait_until(passes, url, name=container["name"], limit_s=TIMEOUT_S)
+            self.plane.processes.wait_until(
+                passes, url, name=container["name"], timeout_s=TIMEOUT_S
+            )
 
 
 def _named_ports(containers):
-    ports = (port for each in containers for port in each.get("ports", ()))
+    ports = (port for container in containers for port in container.get("ports", ()))
     return {port["name"]: port["containerPort"] for port in ports}
 
 
@@ -189,7 +195,7 @@ def helm_cluster(planes, pod_security="restricted"):
     cluster = HelmCluster()
     with tempfile.TemporaryDirectory() as folder, BackgroundLoop() as loop:
         socket, config = f"{folder}/proxy", Path(folder, "egress.json")
-        server = loop.done(asyncio.start_unix_server(cluster.tunnel, socket))
+        server = loop.run(asyncio.start_unix_server(cluster.tunnel, socket))
         connection = {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": socket}}}
         egress = {
             "apiVersion": "apiserver.k8s.io/v1beta1",

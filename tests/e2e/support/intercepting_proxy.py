@@ -15,126 +15,129 @@ from tests.e2e.support.node_fleet import BackgroundLoop
 from tests.e2e.support.rbac import EXTENDER
 from tests.support.fakes.list_server import kubeconfig
 
-CAUGHT_S: Final = 30.0
+INTERCEPT_TIMEOUT_S: Final = 30.0
 CHUNK_BYTES: Final = 64 << 10
 _LENGTH: Final = re.compile(rb"\r\ncontent-length: (\d+)", re.IGNORECASE)
 
 
 class RequestMatcher(msgspec.Struct, frozen=True, kw_only=True):
-    """Matches by method, path substring and body substring (`says`).
-
-    With `is_answered`, the response is held instead of the request.
-    """
+    """Matches by method, path substring and body substring."""
 
     method: str
     path: str
-    says: str = ""
-    is_answered: bool = False
+    body: str = ""
+    holds_response: bool = False
 
-    def picks(self, head: bytes, body: bytes) -> bool:
+    def matches(self, head: bytes, body: bytes) -> bool:
         method, path = head.split(b" ", 2)[:2]
-        is_there = self.path.encode() in path and self.says.encode() in body
-        return method == self.method.encode() and is_there
+        has_substrings = self.path.encode() in path and self.body.encode() in body
+        return method == self.method.encode() and has_substrings
 
 
 class HeldRequest:
     """The first matching request, held until it is released or dropped."""
 
-    def __init__(self, rule: RequestMatcher, loop: asyncio.AbstractEventLoop) -> None:
-        self.rule = rule
+    def __init__(self, matcher: RequestMatcher, loop: asyncio.AbstractEventLoop) -> None:
+        self.matcher = matcher
         self.is_dropped = False
-        self.let = asyncio.Event()
-        self._caught = threading.Event()
+        self.released = asyncio.Event()
+        self._intercepted = threading.Event()
         self._loop = loop
 
-    def catch(self) -> None:
-        """Signal that the request was intercepted."""
-        self._caught.set()
+    def mark_intercepted(self) -> None:
+        self._intercepted.set()
 
     def wait(self) -> None:
         """Wait until it is held."""
-        assert self._caught.wait(CAUGHT_S), f"there was no such request: {self.rule}"
+        assert self._intercepted.wait(INTERCEPT_TIMEOUT_S), (
+            f"there was no such request: {self.matcher}"
+        )
 
-    def go(self) -> None:
-        """Release the request."""
-        self._loop.call_soon_threadsafe(self.let.set)
+    def release(self) -> None:
+        self._loop.call_soon_threadsafe(self.released.set)
 
     def drop(self) -> None:
         """Close the connections instead, as if the client had died."""
         self.is_dropped = True
-        self.go()
+        self.release()
 
 
 class InterceptingProxy:
     """Proxies a local port. For the API server, `kubeconfig` points at the proxy."""
 
-    def __init__(self, plane: ControlPlane, aside: BackgroundLoop, *, before: int) -> None:
+    def __init__(
+        self, plane: ControlPlane, background: BackgroundLoop, *, upstream_port: int
+    ) -> None:
         self._plane = plane
-        self._aside = aside
-        self._before = before
+        self._background = background
+        self._upstream_port = upstream_port
         self._holds: list[HeldRequest] = []
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         plane.authority.issue_cert("127.0.0.1").configure_cert(context)
         serving = asyncio.start_server(self._serve, "127.0.0.1", 0, ssl=context)
-        self._server = aside.done(serving)
+        self._server = background.run(serving)
         self.port = port = int(self._server.sockets[0].getsockname()[1])
         self.kubeconfig = kubeconfig(
-            plane.site.file(f"by-{port}.json"),
+            plane.layout.file(f"by-{port}.json"),
             f"https://127.0.0.1:{port}",
             user={"token": f"{EXTENDER}-token"},
-            cluster={"certificate-authority": str(plane.site.file("ca.pem"))},
+            cluster={"certificate-authority": str(plane.layout.file("ca.pem"))},
         )
 
-    def hold(self, rule: RequestMatcher) -> HeldRequest:
+    def hold(self, matcher: RequestMatcher) -> HeldRequest:
         """Hold the next matching request."""
-        hold = HeldRequest(rule, self._aside.loop)
+        hold = HeldRequest(matcher, self._background.loop)
         self._holds.append(hold)
         return hold
 
     def close(self) -> None:
         """Stop listening; open connections end with the loop."""
-        self._aside.loop.call_soon_threadsafe(self._server.close)
+        self._background.loop.call_soon_threadsafe(self._server.close)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         # asyncio logs cancelled connection handlers at shutdown.
         with suppress(OSError, asyncio.IncompleteReadError, asyncio.CancelledError):
-            await self._connected(reader, writer)
+            await self._forward_requests(reader, writer)
         writer.transport.abort()
 
-    async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _forward_requests(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         trust = self._plane.trust
-        behind, ahead = await asyncio.open_connection("127.0.0.1", self._before, ssl=trust)
+        upstream_reader, upstream_writer = await asyncio.open_connection(
+            "127.0.0.1", self._upstream_port, ssl=trust
+        )
         held: list[HeldRequest] = []
-        back = asyncio.create_task(_pass_back(behind, writer, held))
+        response_task = asyncio.create_task(_forward_responses(upstream_reader, writer, held))
         try:
             while True:
                 head = await reader.readuntil(b"\r\n\r\n")
                 length = _LENGTH.search(head)
                 body = await reader.readexactly(int(length[1]) if length else 0)
-                hold = self._picked(head, body)
-                if hold is not None and hold.rule.is_answered:
+                hold = self._pop_matching_hold(head, body)
+                if hold is not None and hold.matcher.holds_response:
                     held.append(hold)
                 elif hold is not None and await _is_dropped(hold):
                     return
-                ahead.write(head + body)
-                await ahead.drain()
+                upstream_writer.write(head + body)
+                await upstream_writer.drain()
         finally:
-            back.cancel()
-            ahead.transport.abort()
+            response_task.cancel()
+            upstream_writer.transport.abort()
 
-    def _picked(self, head: bytes, body: bytes) -> HeldRequest | None:
+    def _pop_matching_hold(self, head: bytes, body: bytes) -> HeldRequest | None:
         for hold in self._holds:
-            if hold.rule.picks(head, body):
+            if hold.matcher.matches(head, body):
                 self._holds.remove(hold)
                 return hold
         return None
 
 
-async def _pass_back(
-    behind: asyncio.StreamReader, writer: asyncio.StreamWriter, held: list[HeldRequest]
+async def _forward_responses(
+    upstream_reader: asyncio.StreamReader, writer: asyncio.StreamWriter, held: list[HeldRequest]
 ) -> None:
     with suppress(OSError):
-        while data := await behind.read(CHUNK_BYTES):
+        while data := await upstream_reader.read(CHUNK_BYTES):
             if held and await _is_dropped(held.pop()):
                 break
             writer.write(data)
@@ -144,19 +147,21 @@ async def _pass_back(
 
 async def _is_dropped(hold: HeldRequest) -> bool:
     """Block until the request is released, and return whether it was dropped."""
-    hold.catch()
-    await hold.let.wait()
+    hold.mark_intercepted()
+    await hold.released.wait()
     return hold.is_dropped
 
 
 @contextmanager
 def intercepting_proxy(
-    plane: ControlPlane, *, before: int | None = None
+    plane: ControlPlane, *, upstream_port: int | None = None
 ) -> Iterator[InterceptingProxy]:
     """Run the proxy, by default in front of the API server."""
-    with BackgroundLoop() as aside:
-        found = InterceptingProxy(plane, aside, before=before or plane.site.ports.api)
+    with BackgroundLoop() as background:
+        proxy = InterceptingProxy(
+            plane, background, upstream_port=upstream_port or plane.layout.ports.api
+        )
         try:
-            yield found
+            yield proxy
         finally:
-            found.close()
+            proxy.close()

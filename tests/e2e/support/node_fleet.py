@@ -37,36 +37,35 @@ class BackgroundLoop:
     def __exit__(
         self,
         kind: type[BaseException] | None,
-        fault: BaseException | None,
+        error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        self.done(_cancel_other_tasks())
+        self.run(_cancel_other_tasks())
         self.loop.call_soon_threadsafe(self.loop.stop)
         self._thread.join()
         self.loop.close()
 
-    def start(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+    def start(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
         """Schedule a coroutine without waiting."""
-        return asyncio.run_coroutine_threadsafe(work, self.loop)
+        return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
 
-    def done(self, work: Coroutine[Any, Any, T]) -> T:
+    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine and return its result."""
-        return self.start(work).result(TIMEOUT_S)
+        return self.start(coroutine).result(TIMEOUT_S)
 
 
 class RunningFleet(msgspec.Struct, frozen=True):
     """A synchronous handle to a fleet."""
 
     fleet: NodeFleet
-    aside: BackgroundLoop
+    background: BackgroundLoop
 
-    def order(self, name: str, conduct: NodeBehavior) -> None:
-        """Change a node's behavior."""
-        self.aside.done(self.fleet.order(name, conduct))
+    def set_behavior(self, name: str, behavior: NodeBehavior) -> None:
+        self.background.run(self.fleet.set_behavior(name, behavior))
 
     def join(self, name: str) -> None:
         """Register a deleted node again."""
-        self.aside.done(self.fleet.join(name))
+        self.background.run(self.fleet.join(name))
 
 
 @contextmanager
@@ -74,22 +73,24 @@ def running_fleet(
     plane: ControlPlane, nodes: Sequence[FakeNode], *, beat_s: float = BEAT_S
 ) -> Iterator[RunningFleet]:
     """Keep nodes alive, and propagate the fleet's exceptions."""
-    with BackgroundLoop() as aside:
-        connection = aside.done(connect(ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))))
+    with BackgroundLoop() as background:
+        connection = background.run(
+            connect(ConnectionOptions(kubeconfig=plane.kubeconfig("admin")))
+        )
         try:
             fleet = live_fleet(connection, nodes, beat_s=beat_s)
-            running = aside.start(fleet.run())
-            yield RunningFleet(fleet, aside)
+            running = background.start(fleet.run())
+            yield RunningFleet(fleet, background)
             if running.done():
                 running.result()
             running.cancel()
         finally:
-            aside.done(_cancel_other_tasks())
-            aside.done(connection.__aexit__(None, None, None))
+            background.run(_cancel_other_tasks())
+            background.run(connection.__aexit__(None, None, None))
 
 
 async def _cancel_other_tasks() -> None:
     others = asyncio.all_tasks() - {asyncio.current_task()}
-    for each in others:
-        each.cancel()
+    for task in others:
+        task.cancel()
     await asyncio.gather(*others, return_exceptions=True)

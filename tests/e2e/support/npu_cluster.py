@@ -41,8 +41,10 @@ def install_crd(plane, api_version, kind, *, scope="Namespaced", has_status=True
     path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
     plane.create(path, {"metadata": {"name": f"{plural}.{group}"}, "spec": spec})
     eventually(
-        lambda: plane.ask("GET", f"{path}/{plural}.{group}")["status"]["conditions"] or (),
-        lambda found: ("Established", "True") in {(each["type"], each["status"]) for each in found},
+        lambda: plane.request("GET", f"{path}/{plural}.{group}")["status"]["conditions"] or (),
+        lambda conditions: (
+            ("Established", "True") in {(item["type"], item["status"]) for item in conditions}
+        ),
     )
 
 
@@ -54,14 +56,14 @@ class NpuCluster:
         self.objects, self.ports, self.violations = GangCluster(), {}, []
         install_crd(plane, "scheduling.volcano.sh/v1beta1", "PodGroup", has_status=False)
         install_crd(plane, "scheduling.volcano.sh/v1beta1", "Queue", scope="Cluster")
-        self.grow(nodes)
+        self.scale_up_to(nodes)
         classes = "/apis/scheduling.k8s.io/v1/priorityclasses"
         for name, path in (("preempt.yaml", classes), ("reclaim.yaml", QUEUES)):
             for document in yaml.load_documents((EXAMPLE / name).read_bytes(), name):
                 plane.create(path, document.value)
         self._wait_for_taints(0)
 
-    def grow(self, size):
+    def scale_up_to(self, size):
         first = len(self.objects.nodes)
         for index in range(first, size):
             labels = {"leaf": f"l{index // 2}", "spine": f"s{index // 4}"}
@@ -78,7 +80,7 @@ class NpuCluster:
         command = [sys.executable, "-m", "springtide", "gang", *arguments, *flags]
         self.plane.processes.start(name, command)
         self.plane.processes.wait_until(
-            lambda: self.metric(name, "leader") is not None, "listening", name=name, limit_s=90
+            lambda: self.metric(name, "leader") is not None, "listening", name=name, timeout_s=90
         )
 
     def metric(self, process, name):
@@ -86,7 +88,7 @@ class NpuCluster:
             return metrics(self.ports[process])[f"springtide_gang_{name}"]
 
     def patch(self, path, body):
-        return self.plane.ask("PATCH", path, body, content_type="application/merge-patch+json")
+        return self.plane.request("PATCH", path, body, content_type="application/merge-patch+json")
 
     def cordon(self, names):
         """Make exactly these nodes unschedulable."""
@@ -125,7 +127,7 @@ class NpuCluster:
         self.patch(f"{SETS}/{name}", {"spec": {"replicas": size}})
 
     def pods(self, name=""):
-        return self.plane.ask("GET", f"{PODS}?labelSelector=app%3D{name}" if name else PODS)[
+        return self.plane.request("GET", f"{PODS}?labelSelector=app%3D{name}" if name else PODS)[
             "items"
         ]
 
@@ -141,7 +143,7 @@ class NpuCluster:
     def wait(self, name, running):
         """Wait until this many pods of a workload run, and return its nodes."""
         return eventually(
-            lambda: self.nodes_of(name), lambda found: sum(map(bool, found)) == running
+            lambda: self.nodes_of(name), lambda nodes: sum(map(bool, nodes)) == running
         )
 
     def start_tidal_jobs(self, policy, action):
@@ -154,7 +156,7 @@ class NpuCluster:
         self.cordon([])
         return home
 
-    def rise(self):
+    def scale_out_inference(self):
         """Scale inference out until training is evicted, and return the inference nodes."""
         for size in (4, 6):
             self.scale("infer", size)
@@ -162,17 +164,17 @@ class NpuCluster:
         self.wait("train", 0)
         return nodes
 
-    def ebb(self):
+    def scale_in_inference(self):
         """Scale inference to zero, and return the training nodes."""
         self.scale("infer", 0)
-        eventually(lambda: self.pods("infer"), lambda found: not found)
+        eventually(lambda: self.pods("infer"), lambda pods: not pods)
         return self.wait("train", 4)
 
     def reset(self):
         """Delete the workloads, and fail if an invariant was violated or a scheduler raised."""
-        self.plane.ask("DELETE", SETS)
-        eventually(lambda: self.plane.ask("DELETE", PODS)["items"], lambda found: not found)
-        self.plane.ask("DELETE", GROUPS)
+        self.plane.request("DELETE", SETS)
+        eventually(lambda: self.plane.request("DELETE", PODS)["items"], lambda pods: not pods)
+        self.plane.request("DELETE", GROUPS)
         self.cordon([])
         for node in self.objects.nodes:
             self.set_health(node)
@@ -207,27 +209,27 @@ class NpuCluster:
         path, uid = f"{PODS}/{pod['metadata']['name']}", pod["metadata"]["uid"]
         if "deletionTimestamp" in pod["metadata"]:
             if time.monotonic() - deleted_s.setdefault(uid, time.monotonic()) > TERMINATION_S:
-                self.plane.ask(
+                self.plane.request(
                     "DELETE", path, {"gracePeriodSeconds": 0, "preconditions": {"uid": uid}}
                 )
         elif pod["status"]["phase"] == "Pending":
             self.patch(f"{path}/status", {"metadata": {"uid": uid}, "status": {"phase": "Running"}})
 
     def _check_chips(self, pods):
-        taken = set()
+        allocated = set()
         for pod in pods:
             annotations, spec = pod["metadata"].get("annotations", {}), pod["spec"]
             names = filter(None, annotations.get(ASCEND_910, "").split(","))
             chips = {(spec["nodeName"], name) for name in names}
             count = int(spec["containers"][0]["resources"].get("limits", {}).get(ASCEND_910, 0))
             is_ordered = annotations.get("predicate-time", "").isdigit()
-            if count and (len(chips - taken) != count or not is_ordered):
+            if count and (len(chips - allocated) != count or not is_ordered):
                 self.violations.append((pod["metadata"]["name"], annotations))
-            taken |= chips
+            allocated |= chips
 
     def _wait_for_taints(self, count):
         def tainted():
-            nodes = self.plane.ask("GET", "/api/v1/nodes?labelSelector=leaf")["items"]
-            return sum(bool(each["spec"].get("taints")) for each in nodes)
+            nodes = self.plane.request("GET", "/api/v1/nodes?labelSelector=leaf")["items"]
+            return sum(bool(node["spec"].get("taints")) for node in nodes)
 
-        eventually(tainted, lambda found: found == count)
+        eventually(tainted, lambda actual: actual == count)

@@ -21,9 +21,9 @@ def a_pod(
         {
             "name": f"c{position}",
             "image": "registry.invalid/work:1",
-            "resources": {"requests": {"cpu": "10m"}, "limits": each},
+            "resources": {"requests": {"cpu": "10m"}, "limits": amounts},
         }
-        for position, each in enumerate(limits)
+        for position, amounts in enumerate(limits)
     ]
     return {
         "apiVersion": "v1",
@@ -35,22 +35,22 @@ def a_pod(
 
 def phases(plane: ControlPlane) -> dict[str, str]:
     """Return the phase of each pod."""
-    listed = plane.ask("GET", PODS)["items"]
-    return {each["metadata"]["name"]: each["status"]["phase"] for each in listed}
+    pods = plane.request("GET", PODS)["items"]
+    return {pod["metadata"]["name"]: pod["status"]["phase"] for pod in pods}
 
 
 def readiness(plane: ControlPlane) -> dict[str, str]:
     """Return the status of each node's Ready condition."""
-    listed = plane.ask("GET", NODES)["items"]
+    nodes = plane.request("GET", NODES)["items"]
     return {
-        each["metadata"]["name"]: condition["status"]
-        for each in listed
-        for condition in each["status"].get("conditions", [])
+        node["metadata"]["name"]: condition["status"]
+        for node in nodes
+        for condition in node["status"].get("conditions", [])
         if condition["type"] == "Ready"
     }
 
 
 def annotations(plane: ControlPlane, path: str) -> dict[str, str]:
-    found = plane.ask("GET", path)["metadata"].get("annotations", {})
-    assert isinstance(found, dict)
-    return found
+    values = plane.request("GET", path)["metadata"].get("annotations", {})
+    assert isinstance(values, dict)
+    return values

@@ -15,34 +15,39 @@ BIND: Final = "/bind"
 def accept_all(bind: Callable[[Body], None]) -> Responder:
     """Return the request handler; `bind` creates the Binding."""
 
-    def answer(path: str, said: Body) -> Body | list[Any]:
+    def handle(path: str, args: Body) -> Body | list[Any]:
         match path:
             case "/filter":
-                kept = {key: said[key] for key in ("Nodes", "NodeNames")}
-                return {**kept, "FailedNodes": {}, "FailedAndUnresolvableNodes": {}, "Error": ""}
+                candidates = {key: args[key] for key in ("Nodes", "NodeNames")}
+                return {
+                    **candidates,
+                    "FailedNodes": {},
+                    "FailedAndUnresolvableNodes": {},
+                    "Error": "",
+                }
             case "/prioritize":
-                return [{"Host": name, "Score": 0} for name in _names(said)]
+                return [{"Host": name, "Score": 0} for name in _names(args)]
             case _:
-                bind(said)
+                bind(args)
                 return {"Error": ""}
 
-    return answer
+    return handle
 
 
 def calls(extender: ScriptedServer, path: str, pod: str) -> list[bytes]:
     """Return the request bodies for a path and pod name."""
     return [
         body
-        for called, body in list(extender.bodies)
-        if called == path and _pod(json.loads(body)) == pod
+        for called_path, body in list(extender.bodies)
+        if called_path == path and _pod(json.loads(body)) == pod
     ]
 
 
-def _names(said: Body) -> list[str]:
-    if said["NodeNames"]:
-        return list(said["NodeNames"])
-    return [each["metadata"]["name"] for each in said["Nodes"]["items"]]
+def _names(args: Body) -> list[str]:
+    if args["NodeNames"]:
+        return list(args["NodeNames"])
+    return [node["metadata"]["name"] for node in args["Nodes"]["items"]]
 
 
-def _pod(said: Object) -> Any:
-    return said["Pod"]["metadata"]["name"] if "Pod" in said else said["PodName"]
+def _pod(args: Object) -> Any:
+    return args["Pod"]["metadata"]["name"] if "Pod" in args else args["PodName"]

@@ -14,27 +14,27 @@ ACCOUNT: Final = {
 """Pass as `PlaneOptions.users`."""
 MANIFEST: Final = Path(__file__).parents[3] / "deploy" / "extender" / "rbac.yaml"
 ROOT: Final = "/apis/rbac.authorization.k8s.io/v1"
-OF_ALL: Final = {"ClusterRole": "clusterroles", "ClusterRoleBinding": "clusterrolebindings"}
-OF_SPACE: Final = {"Role": "roles", "RoleBinding": "rolebindings"}
+CLUSTER_SCOPED: Final = {"ClusterRole": "clusterroles", "ClusterRoleBinding": "clusterrolebindings"}
+NAMESPACED: Final = {"Role": "roles", "RoleBinding": "rolebindings"}
 
 
 def grant(plane: ControlPlane, manifest: Path = MANIFEST) -> None:
     """Apply a manifest's roles and bindings, by default the extender's."""
     namespaces = "/api/v1/namespaces"
     eventually(
-        lambda: {each["metadata"]["name"] for each in plane.ask("GET", namespaces)["items"]},
-        lambda found: found >= {"default", "kube-system"},
+        lambda: {item["metadata"]["name"] for item in plane.request("GET", namespaces)["items"]},
+        lambda names: names >= {"default", "kube-system"},
     )
     for document in yaml.load_documents(manifest.read_bytes(), str(manifest)):
         body = document.value
         assert isinstance(body, dict)
         kind, metadata = body["kind"], body["metadata"]
         assert isinstance(metadata, dict)
-        space = metadata.get("namespace", "")
-        if kind in OF_ALL:
-            plane.create(f"{ROOT}/{OF_ALL[kind]}", body)
-        elif kind in OF_SPACE:
-            plane.create(f"{ROOT}/namespaces/{space}/{OF_SPACE[kind]}", body)
+        namespace = metadata.get("namespace", "")
+        if kind in CLUSTER_SCOPED:
+            plane.create(f"{ROOT}/{CLUSTER_SCOPED[kind]}", body)
+        elif kind in NAMESPACED:
+            plane.create(f"{ROOT}/namespaces/{namespace}/{NAMESPACED[kind]}", body)
         else:
             assert kind == "ServiceAccount"
-            plane.create(f"{namespaces}/{space}/serviceaccounts", body)
+            plane.create(f"{namespaces}/{namespace}/serviceaccounts", body)

@@ -15,45 +15,48 @@ CHUNK_BYTES: Final = 64 << 10
 
 def roles(plane: ControlPlane) -> dict[str, str]:
     """Return the role of each replica that has one, by its pod."""
-    listed = plane.ask("GET", REPLICAS)["items"]
-    labels = {each["metadata"]["name"]: each["metadata"].get("labels", {}) for each in listed}
-    return {name: own[ROLE] for name, own in labels.items() if ROLE in own}
+    pods = plane.request("GET", REPLICAS)["items"]
+    labels = {pod["metadata"]["name"]: pod["metadata"].get("labels", {}) for pod in pods}
+    return {name: values[ROLE] for name, values in labels.items() if ROLE in values}
 
 
 class ServiceProxy:
-    """Calls `inside` for the backend port on every connection."""
+    """Looks up the backend port on every connection."""
 
-    def __init__(self, aside: BackgroundLoop, inside: Callable[[], int | None]) -> None:
-        self._aside = aside
-        self._inside = inside
-        self._server = aside.done(asyncio.start_server(self._serve, "127.0.0.1", 0))
+    def __init__(self, background: BackgroundLoop, backend_port: Callable[[], int | None]) -> None:
+        self._background = background
+        self._backend_port = backend_port
+        self._server = background.run(asyncio.start_server(self._serve, "127.0.0.1", 0))
         self.port = int(self._server.sockets[0].getsockname()[1])
 
     def close(self) -> None:
         """Stop listening; open connections end with the loop."""
-        self._aside.loop.call_soon_threadsafe(self._server.close)
+        self._background.loop.call_soon_threadsafe(self._server.close)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         # asyncio logs cancelled connection handlers at shutdown.
         with suppress(OSError, asyncio.CancelledError):
-            port = await asyncio.to_thread(self._inside)
+            port = await asyncio.to_thread(self._backend_port)
             if port is not None:
                 await relay(reader, writer, port)
         writer.transport.abort()
 
 
 async def relay(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
-    behind, ahead = await asyncio.open_connection("127.0.0.1", port)
-    ways = [asyncio.create_task(_pass(reader, ahead)), asyncio.create_task(_pass(behind, writer))]
+    upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", port)
+    tasks = [
+        asyncio.create_task(_copy(reader, upstream_writer)),
+        asyncio.create_task(_copy(upstream_reader, writer)),
+    ]
     try:
-        await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for way in ways:
-            way.cancel()
-        ahead.transport.abort()
+        for task in tasks:
+            task.cancel()
+        upstream_writer.transport.abort()
 
 
-async def _pass(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with suppress(OSError):
         while data := await reader.read(CHUNK_BYTES):
             writer.write(data)
@@ -61,10 +64,10 @@ async def _pass(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 
 @contextmanager
-def service_proxy(inside: Callable[[], int | None]) -> Iterator[ServiceProxy]:
-    with BackgroundLoop() as aside:
-        found = ServiceProxy(aside, inside)
+def service_proxy(backend_port: Callable[[], int | None]) -> Iterator[ServiceProxy]:
+    with BackgroundLoop() as background:
+        proxy = ServiceProxy(background, backend_port)
         try:
-            yield found
+            yield proxy
         finally:
-            found.close()
+            proxy.close()

@@ -26,9 +26,9 @@ def browser():
 @pytest.fixture
 def errors():
     """Console errors, uncaught exceptions and requests to other hosts; any fails the test."""
-    found = []
-    yield found
-    assert found == []
+    messages = []
+    yield messages
+    assert messages == []
 
 
 @pytest.fixture
@@ -36,9 +36,11 @@ def page(browser, errors):
     local = ("http://127.0.0.1:", "data:", "file:")
     with browser.new_page(viewport={"width": 1440, "height": 900}) as page:
         page.set_default_timeout(TIMEOUT_S * 1000)
-        page.on("console", lambda each: each.type == "error" and errors.append(each.text))
-        page.on("pageerror", lambda each: errors.append(each.stack))
-        page.on("request", lambda each: each.url.startswith(local) or errors.append(each.url))
+        page.on("console", lambda message: message.type == "error" and errors.append(message.text))
+        page.on("pageerror", lambda error: errors.append(error.stack))
+        page.on(
+            "request", lambda request: request.url.startswith(local) or errors.append(request.url)
+        )
         yield page
 
 
@@ -58,7 +60,7 @@ def serve(processes):
 
         if name not in processes:
             processes.start(name, [sys.executable, "-m", "springtide", "ui", *map(str, arguments)])
-            processes.wait_until(url, "the URL", name=name, limit_s=TIMEOUT_S)
+            processes.wait_until(url, "the URL", name=name, timeout_s=TIMEOUT_S)
         return url()[0]
 
     return start

@@ -35,7 +35,7 @@ def test_the_page_follows_the_cluster_and_marks_stale_data(
         expect(device).to_contain_text("2,048 of 81,920 MiB")
 
         portal.call(api.scripted.extend, [("/api/v1/pods", ApiReply(status=503))] * 100)
-        portal.call(api.order, "end")
+        portal.call(api.fail_watches, "end")
         expect(alert).to_contain_text("Stale data. pods")
 
         portal.call(api.store.delete, ("", "pods"), "team-0", pod["metadata"]["name"], {})
@@ -48,7 +48,7 @@ def test_the_page_follows_the_cluster_and_marks_stale_data(
         expect(device).to_contain_text(placed[1])
 
     # A kind that is not installed is not watched.
-    absent = [each.path for each in api.asked if each.path.endswith("/nodepools")]
+    absent = [request.path for request in api.requests if request.path.endswith("/nodepools")]
     assert len(absent) == len(set(absent))
     page.close()
-    errors[:] = [each for each in errors if "ERR_CONNECTION_REFUSED" not in each]
+    errors[:] = [error for error in errors if "ERR_CONNECTION_REFUSED" not in error]

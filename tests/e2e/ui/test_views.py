@@ -42,7 +42,7 @@ def region(page, name):
     return page.get_by_role("region", name=name, exact=True)
 
 
-def figure(scope, label):
+def stat(scope, label):
     return scope.locator(f"dt:text-is('{label}') + dd")
 
 
@@ -62,19 +62,19 @@ def first_cell_color(page):
 
 
 def test_device_totals_equal_those_of_headroom(page, url, cli, cluster):
-    types = [each for pool in cli("headroom", cluster)["pools"] for each in pool["devices"]]
-    memory = sum(each["memoryUsedMib"] for each in types) / sum(each["memoryMib"] for each in types)
+    types = [row for pool in cli("headroom", cluster)["pools"] for row in pool["devices"]]
+    memory = sum(row["memoryUsedMib"] for row in types) / sum(row["memoryMib"] for row in types)
 
     page.goto(url)
 
     for label, field in {"Devices": "devices", "Idle": "unused", "Unhealthy": "unhealthy"}.items():
-        expect(figure(page, label)).to_have_text(str(sum(each[field] for each in types)))
-    expect(figure(page, "Memory allocated")).to_have_text(f"{int(memory * 100)}%")
+        expect(stat(page, label)).to_have_text(str(sum(row[field] for row in types)))
+    expect(stat(page, "Memory allocated")).to_have_text(f"{int(memory * 100)}%")
 
 
 def test_a_device_is_found_by_its_pod_and_survives_a_reload(page, url, cluster):
     items = json.loads((cluster / "cluster.json").read_text())["items"]
-    pod = next(each["metadata"] for each in items if "GPU-00006-2,NVIDIA" in str(each))
+    pod = next(item["metadata"] for item in items if "GPU-00006-2,NVIDIA" in str(item))
     page.goto(url)
 
     page.get_by_label("Search").press_sequentially(pod["name"])
@@ -100,17 +100,22 @@ def test_controls_regroup_and_recolor_the_heatmap(page, url):
 
 def test_pending_pods_are_explained_as_by_why(page, url, cli, cluster):
     entries = cli("why", "-f", cluster)["pods"]
-    assert [each["fits"] for each in entries].count(False) > 0
+    assert [entry["fits"] for entry in entries].count(False) > 0
     page.goto(url)
     page.get_by_role("link", name="Pending pods").press("Enter")
 
     for entry in entries:
         page.get_by_role("link", name=entry["pods"][0]).click()
 
-        for text in entry["pods"][0], entry["answer"], *(each["text"] for each in entry["changes"]):
+        for text in (
+            entry["pods"][0],
+            entry["answer"],
+            *(change["text"] for change in entry["changes"]),
+        ):
             expect(region(page, "Explanation")).to_contain_text(text)
         assert [row[1:] for row in rows(page, "Rejection reasons")] == [
-            [str(len(each["nodes"])), each["sentence"] or "–"] for each in entry["verdicts"]
+            [str(len(verdict["nodes"])), verdict["sentence"] or "–"]
+            for verdict in entry["verdicts"]
         ]
         reason = page.get_by_role("table", name="Rejection reasons").get_by_role("link").last
         reason.click()
@@ -125,10 +130,10 @@ def test_capacity_equals_plan_headroom_and_consolidate(page, url, cli, cluster):
 
     expect(page.locator(".lead")).to_have_text([r["summary"] for r in (plan, removal, headroom)])
     assert [row[1] for row in rows(page, "Headroom by pod size")] == [
-        f"{each['more']:,}" for each in headroom["asks"]
+        f"{shape['more']:,}" for shape in headroom["asks"]
     ]
     assert [row[0] for row in rows(page, "Removable nodes")] == [
-        each["name"] for each in removal["removable"]
+        node["name"] for node in removal["removable"]
     ]
 
 
@@ -145,7 +150,7 @@ def test_what_if_equals_a_plan_with_those_pods(page, url, cli, cluster, tmp_path
     page.keyboard.press("Enter")
 
     assert form.locator(".lead").inner_text() == plan["summary"]
-    expect(figure(form, "Price per hour")).to_have_text(f"{plan['price']:.2f}")
+    expect(stat(form, "Price per hour")).to_have_text(f"{plan['price']:.2f}")
     assert [row[0] for row in rows(form, "New nodes")] == [
         node["name"] for group in plan["groups"] for node in group["nodes"]
     ]
@@ -159,15 +164,15 @@ def test_what_if_explains_an_invalid_size(page, url, errors):
 
 
 def test_ranks_equal_the_gang_plan(page, serve, cli):
-    jobs = {each["job"]: each for each in cli("gang", "plan", SUPER_POD)["jobs"]}
+    jobs = {job["job"]: job for job in cli("gang", "plan", SUPER_POD)["jobs"]}
     page.goto(f"{serve('npus', SUPER_POD)}#view=gangs")
     expect(region(page, "Ranks")).to_contain_text(jobs["default/pretrain"]["message"])
 
     page.get_by_role("link", name="default/tune").click()
 
     assert [(*row[:3], row[4] == "Yes") for row in rows(page, "Ranks of the job")] == [
-        (str(each["rank"]), each["pod"], each["node"], each["miss"] is None)
-        for each in jobs["default/tune"]["ranks"]
+        (str(rank["rank"]), rank["pod"], rank["node"], rank["miss"] is None)
+        for rank in jobs["default/tune"]["ranks"]
     ]
     expect(region(page, "Topology")).to_contain_text("Rank 0 sp1-n0")
 
@@ -196,7 +201,7 @@ def test_an_export_works_offline_and_shows_markup_as_text(page, tmp_path):
 
     page.goto((tmp_path / "report.html").as_uri())
 
-    expect(figure(page, "Devices")).to_have_text("8")
+    expect(stat(page, "Devices")).to_have_text("8")
     page.get_by_role("link", name="Pending pods").click()
     expect(page.get_by_role("main")).to_contain_text(MARKUP, ignore_case=True)
     expect(page.locator("img")).to_have_count(0)

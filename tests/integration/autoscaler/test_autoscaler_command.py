@@ -9,7 +9,7 @@ import pytest
 
 from springtide.cli.main import run
 from tests.support.builders.gpu_clusters import node_groups, plain_node, stored
-from tests.support.builders.manifests import configured
+from tests.support.builders.manifests import scheduler_config
 from tests.support.fakes.kube_api import KubeApi, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.fakes.object_store import ObjectStore
@@ -36,7 +36,7 @@ def _files(tmp_path, monkeypatch):
         "groups": node_groups(**pools),
         "negative": node_groups(c={"minSize": -1}),
         "node": plain_node("n"),
-        "scheduler": configured(extenders=[extender]),
+        "scheduler": scheduler_config(extenders=[extender]),
     }.items():
         Path(name).write_text(json.dumps(document))
 
@@ -77,12 +77,12 @@ def test_the_process_scales_up_reports_its_status_and_releases_its_lease(capsys)
             status = ["autoscaler", "status", "--kubeconfig", kubeconfig(Path("kubeconfig"), url)]
             codes = [await asyncio.to_thread(run, status)]
             changed = asyncio.Event()
-            store.heard.append(lambda _: changed.set())
+            store.listeners.append(lambda _: changed.set())
             process = await asyncio.create_subprocess_exec(
                 sys.executable, "-m", "springtide", *COMMAND
             )
             try:
-                while "cloudProviderTarget: 1" not in str(store.listed(("", "configmaps"))):
+                while "cloudProviderTarget: 1" not in str(store.list_objects(("", "configmaps"))):
                     await changed.wait()
                     changed.clear()
                 codes.append(await asyncio.to_thread(run, status))
@@ -95,5 +95,7 @@ def test_the_process_scales_up_reports_its_status_and_releases_its_lease(capsys)
     output = capsys.readouterr().out
     assert output.splitlines()[1].split()[:4] == ["a", "0", "50", "1"]
     assert "default/huge: pod didn't trigger scale-up: 2 Insufficient cpu" in output
-    assert len(store.listed(NODE_KIND)) == 1
-    assert not store.listed(("coordination.k8s.io", "leases"))[0]["spec"].get("holderIdentity")
+    assert len(store.list_objects(NODE_KIND)) == 1
+    assert not store.list_objects(("coordination.k8s.io", "leases"))[0]["spec"].get(
+        "holderIdentity"
+    )

@@ -6,7 +6,7 @@ from springtide.apps.autoscaler.settings import DrainOptions
 from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, SAFE_TO_EVICT
 from tests.support.builders.gpu_clusters import GPU, plain_node
-from tests.support.builders.scale_down import budget, running
+from tests.support.builders.scale_down import budget, running_pod
 from tests.support.fakes.cloud import Pool
 from tests.support.harness.autoscaler import (
     BUDGET_KIND,
@@ -32,7 +32,7 @@ async def fragmented():
 
 
 def patch_all(cluster, kind, **parts):
-    for item in cluster.store.listed(kind):
+    for item in cluster.store.list_objects(kind):
         metadata = item["metadata"]
         cluster.store.merge(kind, metadata.get("namespace", ""), metadata["name"], parts)
 
@@ -127,7 +127,7 @@ async def with_plain_nodes(instance_types, used, pods):
         write(NODE_KIND, "", node | {"spec": {"providerID": name}})
     placed = [*zip(("b-1", "b-2"), used, strict=True), *(("a-1", gpus) for gpus in pods)]
     for index, (node, gpus) in enumerate(placed):
-        pod = running(f"web-{index}", node, {GPU: gpus}, meta={"annotations": {}})
+        pod = running_pod(f"web-{index}", node, {GPU: gpus}, meta={"annotations": {}})
         cluster.store.create(POD_KIND, "default", pod)
     return cluster
 

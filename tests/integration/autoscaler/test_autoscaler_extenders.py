@@ -15,8 +15,8 @@ def reject_by_path(path, request):
         return ScriptedReply(status=500)
     pools = path.split("/")[1] + request["Pod"]["metadata"].get("annotations", {}).get("avoid", "")
     nodes = request["Nodes"]["items"]
-    passed = [each for each in nodes if each["metadata"]["labels"]["pool"] not in pools]
-    failed = {each["metadata"]["name"]: "no licence" for each in nodes if each not in passed}
+    passed = [node for node in nodes if node["metadata"]["labels"]["pool"] not in pools]
+    failed = {node["metadata"]["name"]: "no licence" for node in nodes if node not in passed}
     return {"Nodes": {"items": passed}, "FailedNodes": failed}
 
 
@@ -44,7 +44,7 @@ async def test_f1_f4_o1_o3_o4_o5_o8_o10_extenders_filter_whole_templates_in_orde
 
     await cluster.run(5)
 
-    calls = [(path, len(request["Nodes"]["items"])) for path, request in server.asked]
+    calls = [(path, len(request["Nodes"]["items"])) for path, request in server.requests]
     assert list(dict.fromkeys(calls)) == [("/a/filter", 3), ("/b/filter", 2)]
     assert cluster.cloud.calls == [("c", 1)]
 
@@ -57,7 +57,7 @@ async def test_f3_o2_o7_an_extender_for_other_resources_is_not_called(server):
 
     await cluster.run(5)
 
-    assert (server.asked, cluster.cloud.calls) == ([], [("a", 1)])
+    assert (server.requests, cluster.cloud.calls) == ([], [("a", 1)])
 
 
 @pytest.mark.parametrize("is_ignorable", [True, False])
@@ -86,7 +86,7 @@ async def test_o16_calls_per_loop_are_bounded(server):
 
     await cluster.run(5)
 
-    assert len(server.asked) == 2
+    assert len(server.requests) == 2
 
 
 @in_virtual_time
@@ -104,7 +104,7 @@ async def test_f12_o9_o19_annotations_separate_pods_and_reasons_reach_events(ser
 
 @pytest.mark.parametrize(("rejected", "calls"), [("x", [("a", -1)]), ("b", [])])
 @in_virtual_time
-async def test_f15_o17_scale_down_asks_extenders_without_the_old_allocation(
+async def test_f15_o17_scale_down_calls_extenders_without_the_old_allocation(
     server, rejected, calls
 ):
     cluster = with_extenders(server, {rejected: {}}, target=1, boot_s=0, driver_s=0)
@@ -115,6 +115,6 @@ async def test_f15_o17_scale_down_asks_extenders_without_the_old_allocation(
     await cluster.run(700)
 
     assert cluster.cloud.calls == calls
-    pod = server.asked[0][1]["Pod"]
+    pod = server.requests[0][1]["Pod"]
     assert ALLOCATED not in pod["metadata"].get("annotations", {})
     assert "nodeName" not in pod["spec"]

@@ -18,7 +18,7 @@ from tests.support.harness.autoscaler import (
 
 @pytest.mark.parametrize("name", SAMPLES)
 @in_virtual_time
-async def test_a_group_grows_once_despite_a_slow_driver_and_returns_to_zero(name):
+async def test_a_group_scales_up_once_despite_a_slow_driver_and_returns_to_zero(name):
     sample = SAMPLES[name]
     pool = Pool(
         target=1, boot_s=0, driver_s=0, registered_node=lambda node, _: sample.node_object(node)

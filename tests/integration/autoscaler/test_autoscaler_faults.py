@@ -28,14 +28,14 @@ SETTINGS = {
     "delay_after_add_s": 20,
     "delay_after_failure_s": 20,
 }
-HEALTHY = {"boot_s": 15, "driver_s": 15, "stock": inf, "cards": 2}
+HEALTHY = {"boot_s": 15, "driver_s": 15, "available": inf, "cards": 2}
 POOL_FAULTS = [
     {"boot_s": inf},
     {"boot_s": 170},
     {"driver_s": inf},
     {"driver_s": 170},
     {"cards": 1},
-    *({"stock": 1, "stock_out": how} for how in ("error", "instance", "silent")),
+    *({"available": 1, "stock_out": how} for how in ("error", "instance", "silent")),
 ]
 
 
@@ -44,19 +44,19 @@ class FaultInjector:
 
     def __init__(self, cluster, rng):
         self.cluster, self.rng, self.rate = cluster, rng, 0.04
-        cluster.cloud.around_call = lambda: self.strike(ProviderError)
+        cluster.cloud.around_call = lambda: self.inject(ProviderError)
         for name in ("taint", "untaint", "evict", "patch_data"):
             setattr(cluster.cluster, name, self.wrap(getattr(cluster.cluster, name)))
 
     def wrap(self, method):
         async def call(*args):
-            await self.strike(ApiServerError)
+            await self.inject(ApiServerError)
             await method(*args)
-            await self.strike(ApiServerError)
+            await self.inject(ApiServerError)
 
         return call
 
-    async def strike(self, error):
+    async def inject(self, error):
         assert sum(self.cluster.targets.values()) <= NODES_MAX
         if self.rng.random() < self.rate / 3:
             self.cluster.process.cancel()
@@ -67,7 +67,7 @@ class FaultInjector:
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(8), *(pytest.param(each, marks=pytest.mark.soak) for each in range(8, 500))]
+    "seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(8, 500))]
 )
 @in_virtual_time
 async def test_faults_break_no_limit_and_strand_no_pod(seed):
@@ -75,7 +75,7 @@ async def test_faults_break_no_limit_and_strand_no_pod(seed):
     pools = {"a": Pool(max_size=5, **HEALTHY), "b": Pool(min_size=1, target=1, **HEALTHY)}
     cluster = AutoscaledCluster(**pools)
     await cluster.run(35)
-    faults = FaultInjector(cluster, rng)
+    injector = FaultInjector(cluster, rng)
     cluster.forbid_disruption("guarded")
     cluster.start(**SETTINGS)
 
@@ -90,7 +90,7 @@ async def test_faults_break_no_limit_and_strand_no_pod(seed):
         await cluster.cluster.connect(is_up=rng.random() > 0.1)
         await cluster.run(rng.choice([10, 60, 150]))
 
-    faults.rate = 0
+    injector.rate = 0
     await cluster.cluster.connect(is_up=True)
     for pool in pools.values():
         vars(pool).update(HEALTHY)
@@ -98,7 +98,7 @@ async def test_faults_break_no_limit_and_strand_no_pod(seed):
         cluster.deploy(app, 4, 20000)
     await cluster.run(700)
     assert not cluster.pending
-    assert not [each for each in cluster.cluster.evicted if each.startswith(("guarded", "gang"))]
+    assert not [name for name in cluster.cluster.evicted if name.startswith(("guarded", "gang"))]
 
     for app in ("web", "batch", "guarded", "gang"):
         cluster.deploy(app, 0)

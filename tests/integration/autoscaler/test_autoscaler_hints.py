@@ -36,7 +36,7 @@ async def test_neither_later_loops_nor_a_restart_add_nodes():
 
     assert cluster.targets == {"cheap": 6, "dear": 0}
     assert hints(cluster) == before
-    assert len({each["slot"] for each in before}) == 6
+    assert len({hint["slot"] for hint in before}) == 6
 
 
 @in_virtual_time
@@ -50,18 +50,18 @@ async def test_later_pods_share_the_nodes_that_are_starting():
         await cluster.run(35)
 
     assert cluster.targets == {"cheap": 6, "dear": 0}
-    assert [each["devices"] for each in hints(cluster)] == [[0]] * 12
+    assert [hint["devices"] for hint in hints(cluster)] == [[0]] * 12
 
 
 @in_virtual_time
 async def test_a_stock_out_moves_the_hints_to_another_group():
-    cluster = tight_workload(1, 2, stock=0, stock_out="error")
+    cluster = tight_workload(1, 2, available=0, stock_out="error")
     cluster.start(**OPTIMIZE)
 
     await cluster.run(50)
 
     assert cluster.targets == {"cheap": 0, "dear": 6}
-    assert {each["group"] for each in hints(cluster)} == {"dear"}
+    assert {hint["group"] for hint in hints(cluster)} == {"dear"}
 
 
 @in_virtual_time
@@ -82,4 +82,4 @@ async def test_a_missing_price_is_logged_and_does_not_stop_scale_up():
     await cluster.run(200)
 
     assert not cluster.pending
-    assert any("needs a price for dear" in each.get("message", "") for each in cluster.logs)
+    assert any("needs a price for dear" in record.get("message", "") for record in cluster.logs)

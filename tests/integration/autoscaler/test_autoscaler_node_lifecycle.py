@@ -78,7 +78,7 @@ async def test_the_startup_taint_of_an_add_on_causes_no_second_scale_up(add_on, 
     await cluster.run(400)
 
     assert cluster.cloud.calls == [("a", 1)]
-    assert [each.error_code for each in cluster.status.backoffs.values()] == codes
+    assert [backoff.error_code for backoff in cluster.status.backoffs.values()] == codes
 
 
 @in_virtual_time

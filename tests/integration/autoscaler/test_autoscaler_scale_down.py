@@ -42,14 +42,14 @@ async def test_pods_are_evicted_before_their_node_is_deleted():
     assert sample("cluster_autoscaler_scaled_down_nodes_total", {"reason": "underutilized"}) == 1
 
 
-@pytest.mark.parametrize("trouble", ["refused", "budget", "newcomer", "crash", "stale", "provider"])
+@pytest.mark.parametrize("failure", ["refused", "budget", "newcomer", "crash", "stale", "provider"])
 @in_virtual_time
-async def test_an_interrupted_drain_leaves_the_node_usable(trouble):
+async def test_an_interrupted_drain_leaves_the_node_usable(failure):
     cluster = await draining()
 
-    match trouble:
+    match failure:
         case "refused":
-            cluster.cluster.refuses_evictions = True
+            cluster.cluster.rejects_evictions = True
         case "budget":
             cluster.forbid_disruption("left")
             cluster.forbid_disruption("right")
@@ -63,7 +63,7 @@ async def test_an_interrupted_drain_leaves_the_node_usable(trouble):
         case "provider":
             cluster.cloud.is_down = True
     await cluster.run(150)
-    assert bool(cluster.status.message) == (trouble in {"stale", "provider"})
+    assert bool(cluster.status.message) == (failure in {"stale", "provider"})
     cluster.cloud.is_down = False
     await cluster.cluster.connect(is_up=True)
     await cluster.run(45)
@@ -109,7 +109,7 @@ async def test_a_dry_run_logs_each_decision_once_and_writes_nothing():
 
     await cluster.run(800)
 
-    decisions = [each["event"] for each in cluster.logs if each["event"].startswith("would")]
+    decisions = [record["event"] for record in cluster.logs if record["event"].startswith("would")]
     assert decisions == ["would_scale_up", "would_remove"]
     assert (cluster.cloud.calls, cluster.store.version) == ([], version)
 
@@ -142,18 +142,18 @@ async def test_a_node_that_outlives_its_instance_keeps_its_taint():
     assert (cluster.cloud.calls, cluster.tainted) == ([("a", -1)], {node["metadata"]["name"]})
 
 
-@pytest.mark.parametrize("trouble", ["other format", "no ID", "devices lost", "reported as failed"])
+@pytest.mark.parametrize("failure", ["other format", "no ID", "devices lost", "reported as failed"])
 @in_virtual_time
-async def test_a_node_with_pods_is_never_deleted_as_unregistered(trouble):
+async def test_a_node_with_pods_is_never_deleted_as_unregistered(failure):
     cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
     cluster.deploy("web", 1)
     await cluster.run(5)
-    if trouble == "reported as failed":
+    if failure == "reported as failed":
         vars(cluster.cloud.pools["a"].machines["a-1"]).update(
             state=InstanceState.CREATING, failure=STOCK_OUT
         )
     else:
-        provider_id = {"other format": "cloud://zone/A-1", "no ID": ""}.get(trouble, "a-1")
+        provider_id = {"other format": "cloud://zone/A-1", "no ID": ""}.get(failure, "a-1")
         cluster.store.replace(
             NODE_KIND, "", plain_node("a-1") | {"spec": {"providerID": provider_id}}
         )

@@ -75,18 +75,18 @@ async def test_fc_047_o14_a_slow_driver_and_restarts_cause_no_second_scale_up():
 
 
 @pytest.mark.parametrize(
-    ("fault", "code"),
+    ("failure", "code"),
     [
         ({"driver_s": inf}, "deviceRegistrationTimeout"),
         ({"boot_s": inf}, "timeout"),
-        ({"stock": 0, "stock_out": "silent"}, "timeout"),
+        ({"available": 0, "stock_out": "silent"}, "timeout"),
         ({"cards": 1}, "deviceProfileMismatch"),
     ],
 )
 @in_virtual_time
-async def test_f14_o15_fc_047_a_broken_group_is_backed_off_and_cleaned_up(fault, code):
+async def test_f14_o15_fc_047_a_broken_group_is_backed_off_and_cleaned_up(failure, code):
     cluster = AutoscaledCluster(a=Pool(cards=2), b=Pool())
-    vars(cluster.cloud.pools["a"]).update(fault)
+    vars(cluster.cloud.pools["a"]).update(failure)
     cluster.deploy("web", 2, 20000)
     cluster.start()
 
@@ -104,7 +104,7 @@ async def test_f14_o15_fc_047_a_broken_group_is_backed_off_and_cleaned_up(fault,
 )
 @in_virtual_time
 async def test_fc_055_stock_outs_reach_the_third_choice(stock_out, seconds):
-    empty = {"stock": 0, "stock_out": stock_out}
+    empty = {"available": 0, "stock_out": stock_out}
     cluster = AutoscaledCluster(a=Pool(**empty), b=Pool(**empty), c=Pool())
     cluster.deploy("web", 1)
     cluster.start(registry=RegistryOptions(backoff_s_initial=1800))
@@ -116,7 +116,7 @@ async def test_fc_055_stock_outs_reach_the_third_choice(stock_out, seconds):
 
 @in_virtual_time
 async def test_a_partial_stock_out_moves_only_the_failed_nodes_to_the_next_group():
-    cluster = AutoscaledCluster(a=Pool(stock=2), b=Pool())
+    cluster = AutoscaledCluster(a=Pool(available=2), b=Pool())
     cluster.deploy("web", 3, 20000)
     cluster.start()
 
@@ -139,7 +139,7 @@ async def test_fc_053_an_instance_that_is_too_late_is_deleted():
 
 @in_virtual_time
 async def test_a_backoff_survives_a_restart_doubles_and_is_explained_by_why():
-    cluster = AutoscaledCluster(a=Pool(stock=0))
+    cluster = AutoscaledCluster(a=Pool(available=0))
     cluster.deploy("web", 1)
     cluster.start()
     await cluster.run(60)
@@ -149,8 +149,8 @@ async def test_a_backoff_survives_a_restart_doubles_and_is_explained_by_why():
     await cluster.run(300)
 
     assert cluster.cloud.calls == [("a", 1), ("a", -1)] * 2
-    dump = json.dumps(cluster.pending + cluster.store.listed(("", "configmaps"))).encode()
-    report = why(decode([InputSource("dump", dump)]), WhyRequest(), clock=cluster.calendar)
+    dump = json.dumps(cluster.pending + cluster.store.list_objects(("", "configmaps"))).encode()
+    report = why(decode([InputSource("dump", dump)]), WhyRequest(), clock=cluster.wall_clock)
     assert "Autoscaler: a is in backoff until 08:15 UTC: out of stock." in report.input.notes
 
 
@@ -269,7 +269,7 @@ async def test_an_increase_that_the_listing_does_not_show_is_not_repeated():
 
 @in_virtual_time
 async def test_a_deleted_instance_that_is_still_listed_is_not_deleted_again():
-    cluster, calls = AutoscaledCluster(a=Pool(target=1, stock=0)), []
+    cluster, calls = AutoscaledCluster(a=Pool(target=1, available=0)), []
 
     async def lag(_group, ids):
         calls.append(ids)
@@ -309,7 +309,7 @@ async def test_a_price_of_zero_is_a_price():
     await cluster.run(5)
 
     assert cluster.cloud.calls == [("reserved", 1)]
-    assert not [each for each in cluster.logs if each.get("is_fault")]
+    assert not [record for record in cluster.logs if record.get("is_fault")]
 
 
 @in_virtual_time
@@ -321,7 +321,9 @@ async def test_configuration_without_effect_is_logged():
 
     await cluster.run(100)
 
-    logged = " ".join(each["message"] for each in cluster.logs if each["event"] == "configuration")
+    logged = " ".join(
+        record["message"] for record in cluster.logs if record["event"] == "configuration"
+    )
     assert logged.count("The profile is ignored") == logged.count("0 to 10 nodes") == 1
 
 

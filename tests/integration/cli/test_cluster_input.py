@@ -18,8 +18,8 @@ ROOT = Path(__file__).resolve().parents[3]
 DUMP = ROOT / "tests" / "recorded" / "cluster-dump"
 Captured = pytest.CaptureFixture[str]
 
-# A shell starts background jobs deaf to interrupts, and this may run in one.
-LISTENING = """
+# A shell starts background jobs with SIGINT ignored, and the tests may run in one.
+INTERRUPTIBLE_MAIN = """
 import signal, sys
 from springtide.cli.main import main
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -40,31 +40,31 @@ def pod(namespace: str, name: str, *, cpu: str = "1") -> Object:
 
 
 def report(printed: str) -> dict[str, object]:
-    found = json.loads(printed)
-    assert isinstance(found, dict)
-    return found
+    document = json.loads(printed)
+    assert isinstance(document, dict)
+    return document
 
 
-def test_a_cluster_gives_the_answer_of_its_dump(tmp_path: Path, capsys: Captured) -> None:
+def test_live_cluster_and_its_dump_give_the_same_plan(tmp_path: Path, capsys: Captured) -> None:
     dump = json.loads(gzip.decompress((DUMP / "after.json.gz").read_bytes()))
-    objects = [each for each in dump["items"] if each["kind"] in PATHS]
-    same = tmp_path / "dump.json"
-    same.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    objects = [item for item in dump["items"] if item["kind"] in PATHS]
+    dump_path = tmp_path / "dump.json"
+    dump_path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
 
-    with api_server(objects, page_objects=50) as server:
+    with api_server(objects, page_size=50) as server:
         live_code = run(
             ["plan", "--kubeconfig", kubeconfig(tmp_path / "c", server.url), "-o", "json"]
         )
     live = report(capsys.readouterr().out)
-    file_code = run(["plan", str(same), "-o", "json"])
-    of_file = report(capsys.readouterr().out)
+    file_code = run(["plan", str(dump_path), "-o", "json"])
+    from_file = report(capsys.readouterr().out)
 
     assert live_code == file_code == 1
-    assert live == of_file
+    assert live == from_file
     assert live["pending"] == 12
 
 
-def test_files_are_read_beside_the_cluster(tmp_path: Path, capsys: Captured) -> None:
+def test_files_are_merged_with_the_cluster(tmp_path: Path, capsys: Captured) -> None:
     manifest = tmp_path / "pod.json"
     manifest.write_text(
         '{"apiVersion":"v1","kind":"Pod","metadata":{"name":"new"},'
@@ -75,9 +75,9 @@ def test_files_are_read_beside_the_cluster(tmp_path: Path, capsys: Captured) -> 
         path = kubeconfig(tmp_path / "config", server.url)
         code = run(["plan", str(manifest), "--kubeconfig", path, "-o", "json"])
 
-    found = report(capsys.readouterr().out)
+    document = report(capsys.readouterr().out)
     assert code == 0
-    assert found["fitting"] == [
+    assert document["fitting"] == [
         {"pod": "t/old", "node": "a"},
         {"pod": "default/new", "node": "a"},
     ]
@@ -101,7 +101,7 @@ def test_the_current_cluster_is_read_if_there_is_nothing_else(
     assert b"1 pod is pending" in done.stdout
 
 
-def test_what_is_piped_in_comes_before_the_current_cluster(tmp_path: Path) -> None:
+def test_piped_input_takes_precedence_over_the_current_cluster(tmp_path: Path) -> None:
     piped = json.dumps({"apiVersion": "v1", **pod("t", "p")}).encode()
     with api_server([NODE]) as server:
         environ = {**os.environ, "KUBECONFIG": kubeconfig(tmp_path / "config", server.url)}
@@ -115,46 +115,44 @@ def test_what_is_piped_in_comes_before_the_current_cluster(tmp_path: Path) -> No
 
     assert done.returncode == 1
     assert b"1 pod is pending" in done.stdout
-    assert server.asked == []
+    assert server.requests == []
 
 
 @pytest.mark.parametrize(
-    ("flags", "sentence"),
+    ("flags", "message"),
     [
         (["-A"], b"No kubeconfig found, and not running in a cluster"),
         (["--context", "prod"], b'No kubeconfig found for context "prod"'),
     ],
 )
-def test_without_any_kubeconfig_the_remedy_is_named(
-    flags: list[str], sentence: bytes, tmp_path: Path
-) -> None:
-    kept = {key: value for key, value in os.environ.items() if not key.startswith("KUBE")}
+def test_missing_kubeconfig_is_explained(flags: list[str], message: bytes, tmp_path: Path) -> None:
+    environ = {key: value for key, value in os.environ.items() if not key.startswith("KUBE")}
 
     done = subprocess.run(
         [sys.executable, "-m", "springtide", "plan", *flags],
         stdin=subprocess.DEVNULL,
         capture_output=True,
         check=False,
-        env={**kept, "HOME": str(tmp_path)},
+        env={**environ, "HOME": str(tmp_path)},
     )
 
     assert done.returncode == 2
-    assert sentence in done.stderr
+    assert message in done.stderr
 
 
-def test_an_interrupt_while_reading_ends_with_130(tmp_path: Path) -> None:
+def test_interrupt_while_reading_exits_with_130(tmp_path: Path) -> None:
     with api_server([NODE]) as server:
         server.scripted[PATHS["Node"]] = [ListReply(hangs=True)]
-        command = [sys.executable, "-c", LISTENING, "plan", "--kubeconfig"]
+        command = [sys.executable, "-c", INTERRUPTIBLE_MAIN, "plan", "--kubeconfig"]
         with subprocess.Popen(
             [*command, kubeconfig(tmp_path / "config", server.url)], stderr=subprocess.PIPE
         ) as process:
             assert server.has_hung.wait(30)
             process.send_signal(signal.SIGINT)
-            _, said = process.communicate(timeout=30)
+            _, stderr = process.communicate(timeout=30)
 
     assert process.returncode == 130
-    assert b"Traceback" not in said
+    assert b"Traceback" not in stderr
 
 
 def test_only_pods_of_the_namespace_are_planned_for(tmp_path: Path, capsys: Captured) -> None:
@@ -169,12 +167,12 @@ def test_only_pods_of_the_namespace_are_planned_for(tmp_path: Path, capsys: Capt
     assert "1 pending pod outside namespace t is ignored" in printed
 
 
-def test_a_namespace_chooses_among_the_pods_of_files_without_any_cluster(
+def test_namespace_filters_the_pods_of_files_without_a_cluster(
     tmp_path: Path, capsys: Captured
 ) -> None:
     dump = tmp_path / "dump.json"
     objects = [
-        {"apiVersion": "v1", **each} for each in (NODE, pod("t", "p"), pod("other", "q", cpu="9"))
+        {"apiVersion": "v1", **item} for item in (NODE, pod("t", "p"), pod("other", "q", cpu="9"))
     ]
     dump.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
 
@@ -186,16 +184,16 @@ def test_a_namespace_chooses_among_the_pods_of_files_without_any_cluster(
     assert "1 pod is pending" in capsys.readouterr().out
 
 
-def test_what_was_not_read_is_said_in_the_answer(tmp_path: Path, capsys: Captured) -> None:
+def test_unread_kinds_are_listed_in_the_input_notes(tmp_path: Path, capsys: Captured) -> None:
     with api_server([NODE, pod("t", "p")]) as server:
         server.scripted[PATHS["StorageClass"]] = [status(403)]
         del server.lists[PATHS["CSIStorageCapacity"]]
         code = run(["plan", "--kubeconfig", kubeconfig(tmp_path / "c", server.url), "-o", "json"])
 
-    found = report(capsys.readouterr().out)
+    document = report(capsys.readouterr().out)
     assert code == 0
-    assert isinstance(found["input"], dict)
-    assert found["input"]["notes"] == [
+    assert isinstance(document["input"], dict)
+    assert document["input"]["notes"] == [
         (
             "Not read, because listing them cluster-wide is forbidden: "
             "storageclasses.storage.k8s.io. Grant the list permission to include them."
@@ -205,7 +203,7 @@ def test_what_was_not_read_is_said_in_the_answer(tmp_path: Path, capsys: Capture
 
 
 @pytest.mark.parametrize(
-    ("reply", "code", "sentence"),
+    ("reply", "code", "message"),
     [
         (status(403, "nodes is forbidden"), 4, "request cluster-wide RBAC permission to list them"),
         (status(401, "Unauthorized"), 4, "Log in again"),
@@ -213,22 +211,22 @@ def test_what_was_not_read_is_said_in_the_answer(tmp_path: Path, capsys: Capture
         (status(429, retry_after="99"), 3, "Retry later"),
     ],
 )
-def test_a_fault_of_the_cluster_is_one_sentence_and_a_code(
-    reply: ListReply, code: int, sentence: str, tmp_path: Path, capsys: Captured
+def test_cluster_error_prints_one_line_and_sets_the_exit_code(
+    reply: ListReply, code: int, message: str, tmp_path: Path, capsys: Captured
 ) -> None:
     with api_server([NODE]) as server:
         server.scripted[PATHS["Node"]] = [reply]
-        ended = run(["plan", "--kubeconfig", kubeconfig(tmp_path / "config", server.url)])
+        exit_code = run(["plan", "--kubeconfig", kubeconfig(tmp_path / "config", server.url)])
 
     printed = capsys.readouterr()
-    assert ended == code
+    assert exit_code == code
     assert printed.out == ""
     assert printed.err.startswith("Error: ")
-    assert sentence in printed.err
+    assert message in printed.err
     assert len(printed.err.splitlines()) == 1
 
 
-def test_a_cluster_that_is_not_there_ends_with_3(tmp_path: Path, capsys: Captured) -> None:
+def test_unreachable_cluster_exits_with_3(tmp_path: Path, capsys: Captured) -> None:
     with api_server() as server:
         path = kubeconfig(tmp_path / "config", server.url)
 
@@ -239,41 +237,43 @@ def test_a_cluster_that_is_not_there_ends_with_3(tmp_path: Path, capsys: Capture
 
 
 @pytest.mark.parametrize(
-    ("arguments", "sentence"),
+    ("arguments", "message"),
     [
         (["-n", "t", "-A"], "are mutually exclusive"),
         (["--request-timeout", "soon"], "'soon' is not a valid duration; use a value such as 30s"),
         (["--kubeconfig", "nowhere/config"], "the kubeconfig cannot be read"),
     ],
 )
-def test_wrong_usage_ends_with_2(arguments: list[str], sentence: str, capsys: Captured) -> None:
+def test_usage_error_exits_with_2(arguments: list[str], message: str, capsys: Captured) -> None:
     code = run(["plan", *arguments])
 
     printed = capsys.readouterr()
     assert code == 2
-    assert sentence in printed.err
+    assert message in printed.err
 
 
-def test_a_namespace_alone_does_not_ask_for_a_cluster_where_files_are_named() -> None:
-    assert not ClusterOptions(namespace="t").is_asked(has_paths=True)
-    assert not ClusterOptions().is_asked(has_paths=False)
-    assert ClusterOptions(context="c").is_asked(has_paths=True)
+def test_namespace_alone_does_not_select_the_cluster_when_files_are_given() -> None:
+    assert not ClusterOptions(namespace="t").is_selected(has_paths=True)
+    assert not ClusterOptions().is_selected(has_paths=False)
+    assert ClusterOptions(context="c").is_selected(has_paths=True)
 
 
 @pytest.mark.parametrize("command", ["plan", "why", "headroom", "replay", "snapshot"])
-def test_requests_to_the_cluster_are_told_without_credentials(
+def test_cluster_requests_are_logged_without_credentials(
     command: str, tmp_path: Path, capsys: Captured
 ) -> None:
     with api_server([NODE, pod("lab", "p")]) as server:
         path = kubeconfig(tmp_path / "c", server.url)
         run([command, "--kubeconfig", path, "-v6"])
 
-    told = capsys.readouterr().err
-    assert "cluster_asked path=/api/v1/nodes status=200 bytes=" in told
-    assert "t0ken" not in told
+    stderr = capsys.readouterr().err
+    assert "cluster_asked path=/api/v1/nodes status=200 bytes=" in stderr
+    assert "t0ken" not in stderr
 
 
-def test_requests_are_not_told_unless_asked_for(tmp_path: Path, capsys: Captured) -> None:
+def test_cluster_requests_are_not_logged_below_verbosity_6(
+    tmp_path: Path, capsys: Captured
+) -> None:
     with api_server([NODE]) as server:
         run(["plan", "--kubeconfig", kubeconfig(tmp_path / "c", server.url), "-v5"])
 

@@ -36,6 +36,6 @@ def test_the_wheel_contains_the_examples(tmp_path):
         check=True,
     )
 
-    assert {each.name for each in (tmp_path / "springtide/examples").iterdir()} == set(EXAMPLES)
+    assert {path.name for path in (tmp_path / "springtide/examples").iterdir()} == set(EXAMPLES)
     assert result.stderr == "$ springtide plan springtide/examples/eks-gpu\n"
     assert "Adding 2 nodes to a10g" in result.stdout

@@ -40,32 +40,32 @@ class Kubectl:
         )
 
 
-def test_it_is_listed(kubectl: Kubectl) -> None:
+def test_plugin_is_listed(kubectl: Kubectl) -> None:
     done = kubectl("plugin", "list")
 
     assert "kubectl-springtide" in done.stdout
     assert "warning" not in (done.stdout + done.stderr).lower()
 
 
-def test_it_plans(kubectl: Kubectl) -> None:
+def test_plugin_runs_plan(kubectl: Kubectl) -> None:
     done = kubectl("springtide", "plan", str(EXAMPLE), "-o", "json")
 
     assert done.returncode == 0
     assert json.loads(done.stdout)["isSatisfied"] is True
 
 
-def test_its_exit_code_is_the_answers(kubectl: Kubectl) -> None:
+def test_plugin_passes_on_the_exit_code(kubectl: Kubectl) -> None:
     done = kubectl("springtide", "plan", str(EXAMPLE.parent / "warm-group"))
 
     assert done.returncode == 1
 
 
-def test_it_is_called_what_people_type(kubectl: Kubectl) -> None:
-    helped, mistaken = kubectl("springtide", "plan", "-h"), kubectl("springtide", "pln")
+def test_help_and_errors_use_the_kubectl_command_name(kubectl: Kubectl) -> None:
+    help_run, typo_run = kubectl("springtide", "plan", "-h"), kubectl("springtide", "pln")
 
-    assert helped.stdout.startswith("Usage: kubectl springtide plan ")
-    assert "Try 'kubectl springtide --help' for help." in mistaken.stderr
-    assert mistaken.returncode == 2
+    assert help_run.stdout.startswith("Usage: kubectl springtide plan ")
+    assert "Try 'kubectl springtide --help' for help." in typo_run.stderr
+    assert typo_run.returncode == 2
 
 
 @pytest.mark.parametrize(
@@ -77,25 +77,27 @@ def test_it_is_called_what_people_type(kubectl: Kubectl) -> None:
         (["plan", "--groups", ""], [":0"]),
     ],
 )
-def test_kubectl_completes_it(words: list[str], offered: list[str], kubectl: Kubectl) -> None:
+def test_kubectl_completes_plugin_arguments(
+    words: list[str], offered: list[str], kubectl: Kubectl
+) -> None:
     done = kubectl("__complete", "springtide", *words)
 
     assert done.stdout.splitlines() == offered
 
 
-def test_what_is_piped_in_reaches_it(kubectl: Kubectl) -> None:
-    reading, writing = os.pipe()
-    os.write(writing, (EXAMPLE / "cluster.yaml").read_bytes())
-    os.close(writing)
+def test_piped_input_reaches_the_plugin(kubectl: Kubectl) -> None:
+    read_fd, write_fd = os.pipe()
+    os.write(write_fd, (EXAMPLE / "cluster.yaml").read_bytes())
+    os.close(write_fd)
 
     done = subprocess.run(
         ["kubectl", "springtide", "plan", "--groups", str(EXAMPLE / "groups.yaml"), "-o", "name"],
-        stdin=reading,
+        stdin=read_fd,
         env=kubectl.env,
         capture_output=True,
         text=True,
         check=False,
     )
-    os.close(reading)
+    os.close(read_fd)
 
     assert done.stdout == "nodegroup.springtide.io/l40s\n"

@@ -39,7 +39,7 @@ def loaded(*arguments: str) -> set[str]:
 @pytest.mark.parametrize(
     "arguments", [["--help"], ["plan", "--help"], ["replay", "--help"], ["bench", "openb", "-h"]]
 )
-def test_help_loads_next_to_nothing(arguments: list[str]) -> None:
+def test_help_loads_no_heavy_or_network_modules(arguments: list[str]) -> None:
     packages = loaded(*arguments)
 
     assert "click" in packages
@@ -53,7 +53,7 @@ def test_help_loads_next_to_nothing(arguments: list[str]) -> None:
         ["plan", "examples/warm-group", "-n", "team-a", "-o", "json"],
     ],
 )
-def test_offline_work_loads_nothing_that_talks_to_servers(arguments: list[str]) -> None:
+def test_offline_plan_loads_no_network_modules(arguments: list[str]) -> None:
     arguments[1] = str(ROOT / arguments[1])
 
     packages = loaded(*arguments)
@@ -73,7 +73,7 @@ def test_a_simple_plan_loads_no_unused_features() -> None:
     assert unused.isdisjoint(modules)
 
 
-def test_a_benchmark_loads_what_draws_and_what_spreads_only_if_asked() -> None:
+def test_bench_does_not_load_matplotlib_or_dask_by_default() -> None:
     example = ROOT / "examples" / "own-trace"
     lists = ["--nodes", str(example / "nodes.csv"), "--pods", str(example / "pods.csv")]
 
@@ -82,7 +82,7 @@ def test_a_benchmark_loads_what_draws_and_what_spreads_only_if_asked() -> None:
     assert packages.isdisjoint({*ONLINE, "matplotlib", "distributed"} - {"ssl", "asyncio"})
 
 
-def test_manifests_of_replicas_load_nothing_that_talks_to_servers(tmp_path: Path) -> None:
+def test_replicas_manifest_loads_no_network_modules(tmp_path: Path) -> None:
     config = tmp_path / "chat.yaml"
     config.write_bytes(msgspec.json.encode(configuration()))
     options = ["--config", str(config), "-n", "game", "-l", "app=chat"]
@@ -90,7 +90,7 @@ def test_manifests_of_replicas_load_nothing_that_talks_to_servers(tmp_path: Path
     assert loaded("replicas", "manifest", *options).isdisjoint(ONLINE)
 
 
-def test_a_member_that_meets_others_in_etcd_loads_no_client_of_clusters() -> None:
+def test_etcd_sidecar_loads_no_kubernetes_client() -> None:
     program = "import springtide.cli.replicas.sidecar, sys; print(*sys.modules)"
 
     done = subprocess.run(
@@ -100,7 +100,7 @@ def test_a_member_that_meets_others_in_etcd_loads_no_client_of_clusters() -> Non
     assert {"aiohttp", "kubernetes"}.isdisjoint(done.stdout.split())
 
 
-def test_a_member_in_a_cluster_loads_no_arrays() -> None:
+def test_kubernetes_sidecar_does_not_load_numpy() -> None:
     member = "springtide.cli.replicas.sidecar, springtide.replicas.store.kubernetes, springtide.edge.kube"
     program = f"import {member}, sys; print(*sys.modules)"
 

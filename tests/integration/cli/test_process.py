@@ -13,8 +13,8 @@ import pytest
 ROOT = Path(__file__).resolve().parents[3]
 EXAMPLE = ROOT / "examples" / "card-memory"
 COMMAND = [sys.executable, "-m", "springtide"]
-# A shell starts background jobs deaf to interrupts, and this may run in one.
-LISTENING = """
+# A shell starts background jobs with SIGINT ignored, and the tests may run in one.
+INTERRUPTIBLE_MAIN = """
 import signal, sys
 from springtide.cli.main import main
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -25,7 +25,7 @@ main()
 PIPE_BYTES = 1 << 18
 
 
-def interrupted(process: subprocess.Popen[bytes]) -> int:
+def interrupt_until_exit(process: subprocess.Popen[bytes]) -> int:
     """Interrupts the process until it ends, and returns its exit code.
 
     An interrupt that arrives just before a read is noticed only when that read returns, which here
@@ -38,7 +38,7 @@ def interrupted(process: subprocess.Popen[bytes]) -> int:
     return process.wait(timeout=1)
 
 
-def test_what_is_piped_in_is_read() -> None:
+def test_reads_piped_input() -> None:
     piped = (EXAMPLE / "cluster.yaml").read_bytes()
 
     done = subprocess.run(
@@ -58,7 +58,7 @@ def test_what_is_piped_in_is_read() -> None:
 @pytest.mark.parametrize(
     ("example", "is_loaded"), [("warm-group", False), ("scheduler-profiles", True)]
 )
-def test_what_reads_scheduler_configurations_is_loaded_only_for_them(
+def test_scheduler_configuration_decoder_is_loaded_only_when_needed(
     example: str,
     is_loaded: bool,  # noqa: FBT001 - a case
 ) -> None:
@@ -74,7 +74,7 @@ def test_what_reads_scheduler_configurations_is_loaded_only_for_them(
     assert done.stdout.splitlines()[-1] == str(is_loaded).encode()
 
 
-def test_nothing_piped_in_is_an_input_error() -> None:
+def test_empty_stdin_is_an_input_error() -> None:
     done = subprocess.run([*COMMAND, "plan"], input=b"", capture_output=True, check=False)
 
     assert done.returncode == 2
@@ -86,21 +86,21 @@ def test_nothing_piped_in_is_an_input_error() -> None:
     "arguments",
     [["plan", str(EXAMPLE), "-o", "json"], ["--help"], ["plan", "--help"], ["completion", "zsh"]],
 )
-def test_a_reader_that_goes_away_ends_it_in_silence(arguments: list[str]) -> None:
-    reading, writing = os.pipe()
-    os.close(reading)
+def test_broken_pipe_exits_silently_with_141(arguments: list[str]) -> None:
+    read_fd, write_fd = os.pipe()
+    os.close(read_fd)
 
     done = subprocess.run(
-        [*COMMAND, *arguments], stdout=writing, stderr=subprocess.PIPE, check=False
+        [*COMMAND, *arguments], stdout=write_fd, stderr=subprocess.PIPE, check=False
     )
-    os.close(writing)
+    os.close(write_fd)
 
     assert (done.returncode, done.stderr) == (141, b"")
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="There is no full device here.")
 @pytest.mark.parametrize("arguments", [["version"], ["plan", str(EXAMPLE)]])
-def test_a_disk_without_room_is_told_in_a_sentence(arguments: list[str]) -> None:
+def test_full_disk_prints_a_one_line_error(arguments: list[str]) -> None:
     with Path("/dev/full").open("wb") as full:
         done = subprocess.run(
             [*COMMAND, *arguments], stdout=full, stderr=subprocess.PIPE, check=False
@@ -120,12 +120,12 @@ def test_a_terminal_gets_colour_and_lines_that_fit(no_colour: str, is_coloured: 
         [*COMMAND, "plan", str(EXAMPLE)], stdout=slave, env={**os.environ, **terminal}
     ) as process:
         os.close(slave)
-        shown = terminal_text(master)
+        output = terminal_text(master)
     os.close(master)
 
     assert process.returncode == 0
-    assert ("\x1b[1mGROUP" in shown) is is_coloured
-    assert max(map(len, click.unstyle(shown).splitlines())) <= 60
+    assert ("\x1b[1mGROUP" in output) is is_coloured
+    assert max(map(len, click.unstyle(output).splitlines())) <= 60
 
 
 def terminal_text(master: int) -> str:
@@ -137,9 +137,9 @@ def terminal_text(master: int) -> str:
     return b"".join(parts).decode()
 
 
-def test_an_interrupt_ends_with_130() -> None:
+def test_interrupt_exits_with_130() -> None:
     with subprocess.Popen(
-        [sys.executable, "-c", LISTENING, "plan", "-"],
+        [sys.executable, "-c", INTERRUPTIBLE_MAIN, "plan", "-"],
         stdin=subprocess.PIPE,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.PIPE,
@@ -147,9 +147,9 @@ def test_an_interrupt_ends_with_130() -> None:
         assert process.stdin is not None
         process.stdin.write(b" " * PIPE_BYTES)
         process.stdin.flush()
-        code = interrupted(process)
+        code = interrupt_until_exit(process)
         assert process.stderr is not None
-        said = process.stderr.read()
+        stderr = process.stderr.read()
 
     assert code == 130
-    assert b"Traceback" not in said
+    assert b"Traceback" not in stderr

@@ -27,15 +27,20 @@ from springtide.client.calls import ApiCall, RawResponse, get_call
 from springtide.client.retry import AttemptResult, SendStep, WaitStep, retry_steps
 from springtide.wire.simulation.requests import EstimateRules
 from tests.support.harness.extender import run
-from tests.support.harness.simulation_server import CLIENT, RunningSimulator, limited, simulator
+from tests.support.harness.simulation_server import (
+    CLIENT,
+    RunningSimulator,
+    settings_with,
+    simulator,
+)
 from tests.support.harness.simulation_service import A10, Json, node, pod
 
 T = TypeVar("T")
 
 
-def reached(server: RunningSimulator, name: str = CLIENT, *, tries_max: int = 3) -> Server:
-    """Return how a client of this name reaches a server."""
-    certificate, key, authority = server.papers.written(name)
+def client_config(server: RunningSimulator, name: str = CLIENT, *, tries_max: int = 3) -> Server:
+    """Return the connection settings of the client with this name."""
+    certificate, key, authority = server.pki.write_client_cert(name)
     return Server(
         url=server.url,
         ca_file=authority,
@@ -45,110 +50,110 @@ def reached(server: RunningSimulator, name: str = CLIENT, *, tries_max: int = 3)
     )
 
 
-async def waiting(server: Server, work: Callable[[Client], T]) -> T:
-    """Return what a client gets that waits, in a thread so that the server goes on."""
+async def with_sync_client(server: Server, work: Callable[[Client], T]) -> T:
+    """Run `work` with a synchronous client, in a thread so that the server keeps running."""
 
-    def done() -> T:
+    def call() -> T:
         with Client(server) as client:
             return work(client)
 
-    return await asyncio.to_thread(done)
+    return await asyncio.to_thread(call)
 
 
-def named(name: str, gpumem: int = 20000) -> Json:
-    """Return a pod with this uid."""
-    made = pod(name, gpu=1, gpumem=gpumem)
-    made["metadata"]["uid"] = name
-    return made
+def pod_with_uid(name: str, gpumem: int = 20000) -> Json:
+    item = pod(name, gpu=1, gpumem=gpumem)
+    item["metadata"]["uid"] = name
+    return item
 
 
-def test_a_filter_call_is_answered_with_records(tmp_path: Path) -> None:
+def test_filter_returns_typed_records(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            answer = await waiting(
-                reached(server), lambda client: client.filter(pod(), [node("t", A10), node("u")])
+            result = await with_sync_client(
+                client_config(server),
+                lambda client: client.filter(pod(), [node("t", A10), node("u")]),
             )
 
-            assert answer.failed_and_unresolvable_nodes == {"u": "node unregistered"}
-            assert list(answer.allocations) == ["t"]
+            assert result.failed_and_unresolvable_nodes == {"u": "node unregistered"}
+            assert list(result.allocations) == ["t"]
 
     run(work())
 
 
-def test_an_estimate_is_answered(tmp_path: Path) -> None:
+def test_estimate_returns_the_node_count(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            answer = await waiting(
-                reached(server),
+            result = await with_sync_client(
+                client_config(server),
                 lambda client: client.estimate(
-                    [node("t", A10)], [(named("p"), 3)], rules=EstimateRules.DEVICES
+                    [node("t", A10)], [(pod_with_uid("p"), 3)], rules=EstimateRules.DEVICES
                 ),
             )
 
-            assert answer.estimates[0].nodes == 3
+            assert result.estimates[0].nodes == 3
 
     run(work())
 
 
-def test_a_session_takes_back_what_was_not_committed_and_ends_with_its_block(
+def test_session_reverts_uncommitted_forks_and_closes_with_its_block(
     tmp_path: Path,
 ) -> None:
     def what_if(client: Client) -> tuple[list[str], list[str], str]:
         with client.session([node("t", A10)], copies=[copies_of(node("c", A10), 2)]) as session:
             with session.fork():
-                assert session.place([(named("a"), "t")]).results[0].placed
-                assert session.evaluate([named("b")])[0].feasible == ("c-0", "c-1")
+                assert session.place([(pod_with_uid("a"), "t")]).results[0].placed
+                assert session.evaluate([pod_with_uid("b")])[0].feasible == ("c-0", "c-1")
             with session.fork():
-                session.place([(named("c"), "t")])
+                session.place([(pod_with_uid("c"), "t")])
                 session.commit()
             session.add([node("more", A10)])
             session.remove_nodes(["c-0"])
-            placed = [p.uid for each in session.content() for p in each.pods]
-            gone = [each.uid for each in session.remove(["c"]).removed]
-            return placed, gone, session.id
+            placed = [p.uid for entry in session.content() for p in entry.pods]
+            removed = [entry.uid for entry in session.remove(["c"]).removed]
+            return placed, removed, session.id
 
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            placed, gone, name = await waiting(reached(server), what_if)
-            after = await server.ask("GET", f"/v1/sessions/{name}")
+            placed, removed, name = await with_sync_client(client_config(server), what_if)
+            after = await server.request("GET", f"/v1/sessions/{name}")
 
-            assert placed == gone == ["c"]
+            assert placed == removed == ["c"]
             assert after.status == 410
 
     run(work())
 
 
-def test_what_was_done_when_something_goes_wrong_is_taken_back(tmp_path: Path) -> None:
-    def spoil(session: Session) -> None:
+def test_fork_is_reverted_on_an_exception(tmp_path: Path) -> None:
+    def fail_in_fork(session: Session) -> None:
         with session.fork():
-            session.place([(named("a"), "t")])
+            session.place([(pod_with_uid("a"), "t")])
             raise ZeroDivisionError
 
     def what_if(client: Client) -> int:
         with client.session([node("t", A10)]) as session:
             with pytest.raises(ZeroDivisionError):
-                spoil(session)
-            return sum(len(each.pods) for each in session.content())
+                fail_in_fork(session)
+            return sum(len(entry.pods) for entry in session.content())
 
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            assert await waiting(reached(server), what_if) == 0
+            assert await with_sync_client(client_config(server), what_if) == 0
 
     run(work())
 
 
-def test_who_does_not_wait_gets_the_same(tmp_path: Path) -> None:
+def test_async_client_gives_the_same_results(tmp_path: Path) -> None:
     async def work() -> None:
-        async with simulator(tmp_path) as server, AsyncClient(reached(server)) as client:
+        async with simulator(tmp_path) as server, AsyncClient(client_config(server)) as client:
             filtered = await client.filter(pod(), [node("u")])
             estimated = await client.estimate(
-                [node("t", A10)], [(named("p"), 3)], rules=EstimateRules.DEVICES
+                [node("t", A10)], [(pod_with_uid("p"), 3)], rules=EstimateRules.DEVICES
             )
             async with client.session([node("t", A10)]) as session:
                 async with session.fork():
-                    await session.place([(named("a"), "t")])
-                    (evaluation,) = await session.evaluate([named("b")], allocations=True)
-                await session.place([(named("c"), "t")])
+                    await session.place([(pod_with_uid("a"), "t")])
+                    (evaluation,) = await session.evaluate([pod_with_uid("b")], allocations=True)
+                await session.place([(pod_with_uid("c"), "t")])
                 await session.add(copies=[copies_of(node("c", A10), 1)])
                 await session.remove_nodes(["c-0"])
                 content = await session.content()
@@ -157,40 +162,40 @@ def test_who_does_not_wait_gets_the_same(tmp_path: Path) -> None:
             assert filtered.failed_and_unresolvable_nodes == {"u": "node unregistered"}
             assert estimated.estimates[0].nodes == 3
             assert evaluation.refused[0].reason == "1/1 CardInsufficientMemory"
-            assert [each.uid for each in content[0].pods] == ["c"]
+            assert [entry.uid for entry in content[0].pods] == ["c"]
             assert removed.removed[0].uid == "c"
 
     run(work())
 
 
-def test_problems_are_exceptions_that_say_what_to_do(tmp_path: Path) -> None:
+def test_problem_responses_raise_typed_exceptions(tmp_path: Path) -> None:
     async def work() -> None:
-        async with simulator(tmp_path) as server, AsyncClient(reached(server)) as client:
+        async with simulator(tmp_path) as server, AsyncClient(client_config(server)) as client:
             async with client.session([node("t", A10)]) as session:
-                with pytest.raises(BadRequestError, match="no node elsewhere") as contradiction:
-                    await session.place([(named("a"), "elsewhere")])
-                await server.say(
+                with pytest.raises(BadRequestError, match="no node elsewhere") as invalid:
+                    await session.place([(pod_with_uid("a"), "elsewhere")])
+                await server.call_json(
                     "POST", f"/v1/sessions/{session.id}:fork", {"operationId": "another's"}
                 )
-                with pytest.raises(StaleRevisionError) as moved:
+                with pytest.raises(StaleRevisionError) as stale:
                     await session.commit()
-                await server.ask("DELETE", f"/v1/sessions/{session.id}")
+                await server.request("DELETE", f"/v1/sessions/{session.id}")
                 with pytest.raises(SessionGoneError):
                     await session.content()
             with pytest.raises(BadRequestError, match="two nodes with the name t"):
                 await client.filter(pod(), [node("t"), node("t")])
 
-            assert contradiction.value.problem.status == 422
-            assert moved.value.problem.revision == 1
+            assert invalid.value.problem.status == 422
+            assert stale.value.problem.revision == 1
 
     run(work())
 
 
-def test_strangers_are_told_so_by_both_kinds_of_calls(tmp_path: Path) -> None:
+def test_unlisted_client_gets_access_denied_from_filter_and_estimate(tmp_path: Path) -> None:
     async def work() -> None:
         async with (
             simulator(tmp_path) as server,
-            AsyncClient(reached(server, "stranger")) as client,
+            AsyncClient(client_config(server, "stranger")) as client,
         ):
             with pytest.raises(AccessDeniedError, match="stranger"):
                 await client.filter(pod(), [node("t")])
@@ -205,13 +210,13 @@ def test_a_token_is_read_for_every_call(tmp_path: Path) -> None:
         return "robot" if token == "good" else ""
 
     async def work() -> None:
-        settings = limited(access=AccessPolicy(identities=frozenset({"robot"})))
+        settings = settings_with(access=AccessPolicy(identities=frozenset({"robot"})))
         async with simulator(tmp_path, settings=settings, review=review) as server:
             file = tmp_path / "token"
             file.write_text("old\n")
-            authority = server.papers.files.client_authorities
-            access = Server(url=server.url, ca_file=authority, token_file=str(file))
-            async with AsyncClient(access) as client:
+            authority = server.pki.files.client_authorities
+            config = Server(url=server.url, ca_file=authority, token_file=str(file))
+            async with AsyncClient(config) as client:
                 with pytest.raises(AccessDeniedError):
                     await client.filter(pod(), [node("t")])
                 file.write_text("good\n")
@@ -221,28 +226,28 @@ def test_a_token_is_read_for_every_call(tmp_path: Path) -> None:
     run(work())
 
 
-def test_who_cannot_be_reached_is_named(tmp_path: Path) -> None:
+def test_unreachable_server_raises_service_unreachable(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            access = reached(server, tries_max=1)
-        async with AsyncClient(access) as client:
+            config = client_config(server, tries_max=1)
+        async with AsyncClient(config) as client:
             with pytest.raises(ServiceUnreachableError, match="did not respond"):
                 await client.filter(pod(), [node("t")])
 
     run(work())
 
 
-LOOK = get_call("s")
+GET_SESSION = get_call("s")
 BUSY = RawResponse(status=429, body=b"{}", retry_after="2")
-CLOSING: ApiCall[None] = ApiCall(method="DELETE", path="/v1/sessions/s")
+CLOSE_SESSION: ApiCall[None] = ApiCall(method="DELETE", path="/v1/sessions/s")
 
 
-def tried(
+def run_retries(
     call: ApiCall[T], *outcomes: AttemptResult, timeout_s: float = 10.0
 ) -> tuple[list[float], object]:
     """Return the retry delays and the final result."""
     steps = retry_steps(call, timeout_s=timeout_s, tries_max=3)
-    waits, left = [], list(outcomes)
+    waits, remaining = [], list(outcomes)
     step = next(steps)
     try:
         while True:
@@ -251,15 +256,15 @@ def tried(
                 step = steps.send((ServiceUnreachableError(""), step.seconds))
             else:
                 assert isinstance(step, SendStep)
-                step = steps.send((left.pop(0), 0.0))
+                step = steps.send((remaining.pop(0), 0.0))
     except StopIteration as end:
         return waits, end.value
-    except SimulationFault as fault:
-        return waits, type(fault)
+    except SimulationFault as error:
+        return waits, type(error)
 
 
 @pytest.mark.parametrize(
-    ("outcomes", "waits", "came"),
+    ("outcomes", "waits", "error"),
     [
         ([BUSY] * 3, [2.0, 2.0], OverloadedError),
         ([ServiceUnreachableError("")] * 3, [0.1, 0.2], ServiceUnreachableError),
@@ -268,19 +273,21 @@ def tried(
         ([RawResponse(status=200, body=b"<html>")] * 3, [0.1, 0.2], ServiceUnreachableError),
     ],
 )
-def test_a_call_is_made_again_where_it_may_help(
-    outcomes: list[AttemptResult], waits: list[float], came: type[SimulationFault]
+def test_retries_only_retryable_failures(
+    outcomes: list[AttemptResult], waits: list[float], error: type[SimulationFault]
 ) -> None:
-    assert tried(LOOK, *outcomes) == (waits, came)
+    assert run_retries(GET_SESSION, *outcomes) == (waits, error)
 
 
-def test_a_call_is_not_made_again_after_its_time() -> None:
-    assert tried(LOOK, BUSY, timeout_s=1.5) == ([], OverloadedError)
+def test_does_not_retry_past_the_timeout() -> None:
+    assert run_retries(GET_SESSION, BUSY, timeout_s=1.5) == ([], OverloadedError)
 
 
-def test_a_session_that_is_ended_twice_is_ended() -> None:
-    assert tried(CLOSING, ServiceUnreachableError(""), RawResponse(status=410, body=b"")) == (
+def test_retried_close_of_an_already_closed_session_succeeds() -> None:
+    assert run_retries(
+        CLOSE_SESSION, ServiceUnreachableError(""), RawResponse(status=410, body=b"")
+    ) == (
         [0.1],
         None,
     )
-    assert tried(CLOSING, RawResponse(status=410, body=b"")) == ([], SessionGoneError)
+    assert run_retries(CLOSE_SESSION, RawResponse(status=410, body=b"")) == ([], SessionGoneError)

@@ -18,8 +18,8 @@ from springtide.wire.origin import Origin
 from tests.support.builders.profiles import CARDS, POOL, document
 from tests.support.fakes.kube_api import KubeApi, ReceivedRequest, serve_api
 from tests.support.fakes.list_server import kubeconfig
-from tests.support.fakes.memory_cluster import LEASE_PLACE
-from tests.support.harness.deploy_extender import DEPLOY, documents, embedded
+from tests.support.fakes.memory_cluster import LEASE_RESOURCE
+from tests.support.harness.deploy_extender import DEPLOY, documents, embedded_files
 from tests.support.harness.extender import (
     NODES,
     PODS,
@@ -32,12 +32,12 @@ from tests.support.harness.extender import (
     until,
 )
 
-OURS = "springtide-extender"
+NAME = "springtide-extender"
 PROFILES = ("springtide.io", "deviceprofiles")
-SPACE = "kube-system"
+NAMESPACE = "kube-system"
 HOST = "springtide-extender-1"
 WRITES = {"POST": "create", "PATCH": "patch", "PUT": "update", "DELETE": "delete"}
-SELDOM = {("", "nodes", "get"), ("", "pods", "get"), ("", "events", "patch")}
+RARELY_USED = {("", "nodes", "get"), ("", "pods", "get"), ("", "events", "patch")}
 """Used only after a conflict, for another pod's lock, or for a repeated event."""
 ON_DEMAND = {
     ("authentication.k8s.io", "tokenreviews", "create"),
@@ -45,122 +45,122 @@ ON_DEMAND = {
 }
 """Used only for token clients of /v1/why, and when the lease watch stalls."""
 
-Right = tuple[str, str, str]
+Permission = tuple[str, str, str]
 
 
-def granted() -> set[Right]:
+def granted() -> set[Permission]:
     """Return the extender's permissions, without those of kube-scheduler."""
     return {
         (group, resource, verb)
-        for each in documents("rbac.yaml")
-        if each["kind"] in ("ClusterRole", "Role") and each["metadata"]["name"] == OURS
-        for rule in each["rules"]
+        for role in documents("rbac.yaml")
+        if role["kind"] in ("ClusterRole", "Role") and role["metadata"]["name"] == NAME
+        for rule in role["rules"]
         for group in rule["apiGroups"]
         for resource in rule["resources"]
         for verb in rule["verbs"]
     }
 
 
-def right(asked: ReceivedRequest) -> Right:
-    """Return the right that a request needs."""
-    steps = asked.path.removeprefix("/").split("/")
-    group, rest = ("", steps[2:]) if steps[0] == "api" else (steps[1], steps[3:])
+def required_permission(request: ReceivedRequest) -> Permission:
+    segments = request.path.removeprefix("/").split("/")
+    group, rest = ("", segments[2:]) if segments[0] == "api" else (segments[1], segments[3:])
     if rest[0] == "namespaces" and len(rest) > 2:
         rest = rest[2:]
     resource = "/".join([rest[0], *rest[2:]])
-    if asked.method != "GET":
-        return group, resource, WRITES[asked.method]
-    verb = "watch" if "watch" in asked.query else "get" if len(rest) > 1 else "list"
+    if request.method != "GET":
+        return group, resource, WRITES[request.method]
+    verb = "watch" if "watch" in request.query else "get" if len(rest) > 1 else "list"
     return group, resource, verb
 
 
 def conditions(world: FakeCluster) -> list[str]:
     status = world.store.read(PROFILES, "", "a10").get("status", {})
-    return [each["type"] for each in status.get("conditions", [])]
+    return [condition["type"] for condition in status.get("conditions", [])]
 
 
 def is_tainted(world: FakeCluster) -> bool:
-    """Return whether the node is kept from pods."""
     taints = world.store.read(NODES, "", "a")["spec"].get("taints") or []
-    return any(each["key"] == MISMATCH_TAINT for each in taints)
+    return any(taint["key"] == MISMATCH_TAINT for taint in taints)
 
 
-async def kept(extender: RunningExtender, world: FakeCluster) -> None:
+async def reconcile_profiles(extender: RunningExtender, world: FakeCluster) -> None:
     """Run the profile controller until its writes are done."""
-    profiles = extender.process.profiles
+    profiles = extender.server.profiles
     assert profiles is not None
     for _ in range(10_000):
         if conditions(world) and is_tainted(world):
             return
-        await profiles.turn()
+        await profiles.reconcile()
         await asyncio.sleep(0)
     raise AssertionError("it never came to that")
 
 
-def test_the_rights_are_enough_and_no_more(tmp_path: Path) -> None:
+def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
     world = FakeCluster()
     world.add_node("a")
     world.store.merge(NODES, "", "a", {"metadata": {"labels": POOL}})
     labels = {"app.kubernetes.io/component": "hami-scheduler"}
-    replica = {"metadata": {"name": HOST, "namespace": SPACE, "labels": labels}, "spec": {}}
-    world.store.create(PODS, SPACE, replica)
-    lease = Lease(namespace=SPACE, name="hami-scheduler", holder=f"{HOST}_1", duration_s=3600)
-    held = msgspec.structs.replace(lease, renewed="2026-01-01T00:00:00.000000Z")
-    world.store.create(LEASE_PLACE, SPACE, lease_object(held))
+    replica = {"metadata": {"name": HOST, "namespace": NAMESPACE, "labels": labels}, "spec": {}}
+    world.store.create(PODS, NAMESPACE, replica)
+    lease = Lease(namespace=NAMESPACE, name="hami-scheduler", holder=f"{HOST}_1", duration_s=3600)
+    renewed_lease = msgspec.structs.replace(lease, renewed="2026-01-01T00:00:00.000000Z")
+    world.store.create(LEASE_RESOURCE, NAMESPACE, lease_object(renewed_lease))
     settings = ExtenderSettings(
         pod_name=HOST,
-        pod_namespace=SPACE,
+        pod_namespace=NAMESPACE,
         keeps_profiles=True,
         deadlines=ExtenderDeadlines(drain_s=1.0),
     )
     api = KubeApi(world.store)
 
     async def work(folder: Path) -> None:
-        waiting = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
+        timing = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
         async with serve_api(api) as url:
-            access = ConnectionOptions(kubeconfig=kubeconfig(folder / "config", url))
+            options = ConnectionOptions(kubeconfig=kubeconfig(folder / "config", url))
             async with (
-                await connect(access) as connection,
+                await connect(options) as connection,
                 running_extender(
-                    KubeCluster(connection, waiting=waiting),
+                    KubeCluster(connection, waiting=timing),
                     settings=settings,
-                    live=new_scheduler(DeviceSchedulerSettings(evicts=True)),
-                    candidacy=LeaderElectionConfig(namespace=SPACE, name=lease.name, identity=HOST),
+                    scheduler=new_scheduler(DeviceSchedulerSettings(evicts=True)),
+                    election=LeaderElectionConfig(
+                        namespace=NAMESPACE, name=lease.name, identity=HOST
+                    ),
                 ) as extender,
             ):
-                await until(lambda: extender.process.scheduling.is_leading)
+                await until(lambda: extender.server.driver.is_leading)
                 pod = world.add_pod("train", gpu=1)
                 assert (await extender.filter(pod, "a"))["NodeNames"] == ["a"]
                 assert await extender.bind(pod, "a") == ""
                 urgent = pod_object("urgent", gpu=2)
                 urgent["spec"]["priority"] = 1
                 await extender.filter(world.store.create(PODS, "team", urgent), "a")
-                await until(lambda: extender.live.preemption.evicted)
-                await extender.settled()
+                await until(lambda: extender.scheduler.preemption.evicted)
+                await extender.wait_idle()
                 world.store.create(PROFILES, "", document(devices=[{**CARDS, "count": 3}]))
-                await kept(extender, world)
+                await reconcile_profiles(extender, world)
 
     run(work(tmp_path))
-    used = {right(each) for each in api.asked}
+    used = {required_permission(request) for request in api.requests}
 
     assert used <= granted()
-    assert granted() - used <= SELDOM | ON_DEMAND
+    assert granted() - used <= RARELY_USED | ON_DEMAND
 
 
-def test_the_configuration_of_the_extender_is_one() -> None:
-    found = dict(embedded())["extender.yaml"]
+def test_configuration_is_valid() -> None:
+    source = dict(embedded_files())["extender.yaml"]
 
-    document = read_extender(found.value, origin=Origin(source="extender.yaml", document=found))
+    document = read_extender(source.value, origin=Origin(source="extender.yaml", document=source))
 
     assert document.leader_election.enabled
-    assert Path(document.device_config_file).name in dict(embedded())
+    assert Path(document.device_config_file).name in dict(embedded_files())
     assert document.access.mode == "restricted"
     assert document.enable_ascend is False
 
 
-def test_kube_scheduler_offers_all_nodes_and_outwaits_a_bind() -> None:
+def test_kube_scheduler_sends_all_nodes_and_its_timeout_outlasts_a_bind() -> None:
     guide = (DEPLOY.parents[1] / "docs" / "concepts/extender.md").read_text()
-    examples = [each for each in guide.split("```")[1::2] if "bindVerb" in each]
+    examples = [block for block in guide.split("```")[1::2] if "bindVerb" in block]
 
     assert examples
     for text in (*examples, (DEPLOY / "configuration.yaml").read_text()):
@@ -168,9 +168,9 @@ def test_kube_scheduler_offers_all_nodes_and_outwaits_a_bind() -> None:
         assert "httpTimeout: 30s" in text
 
 
-def test_both_programs_of_the_pod_go_by_one_lease_and_one_name() -> None:
-    found = {name: each.value for name, each in embedded()}
-    scheduler, extender = found["scheduler.yaml"], found["extender.yaml"]
+def test_both_containers_use_the_same_lease_and_scheduler_name() -> None:
+    configs = {name: source.value for name, source in embedded_files()}
+    scheduler, extender = configs["scheduler.yaml"], configs["extender.yaml"]
 
     election = scheduler["leaderElection"]
     assert extender["leaderElection"] == {
@@ -183,7 +183,7 @@ def test_both_programs_of_the_pod_go_by_one_lease_and_one_name() -> None:
     assert scheduler["extenders"][0]["urlPrefix"].endswith(f":{port}")
 
 
-def test_the_webhook_reviews_what_the_service_of_the_leader_is_sent() -> None:
+def test_webhook_routes_to_the_service_of_the_leader() -> None:
     (registration,) = documents("webhook.yaml")
     _, service, deployment = documents("deployment.yaml")
 

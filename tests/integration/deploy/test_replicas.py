@@ -22,31 +22,31 @@ from springtide.replicas.store.kubernetes import (
 from tests.support.fakes.kube_api import DirectTransport, KubeApi, ReceivedRequest
 from tests.support.fakes.object_store import ObjectStore
 from tests.support.fakes.virtual_time import LoopClock, run
-from tests.support.harness.deploy_replicas import Right, granted
+from tests.support.harness.deploy_replicas import Permission, granted_permissions
 
 STATUS: Final = ScalingStatus(current=1, expect=2, start_ms=1, end_ms=2, scaling_ms=3, generation=1)
 SELECTED: Final = re.compile(r"metadata\.name=(?P<name>[^,]+)")
 
 
-def used(asked: ReceivedRequest) -> Right:
-    """Return the right that a request needs, by name where it may be granted so."""
+def required_permission(request: ReceivedRequest) -> Permission:
+    """Return the permission that a request needs, by resource name where RBAC allows that."""
     matched = re.fullmatch(
         r"/(?:api|apis/(?P<group>[^/]+))/v1/namespaces/default/(?P<resource>\w+)"
         r"(?:/(?P<name>[\w-]+))?(?:/(?P<part>\w+))?",
-        asked.path,
+        request.path,
     )
-    assert matched is not None, asked.path
+    assert matched is not None, request.path
     resource = "/".join(filter(None, (matched["resource"], matched["part"])))
-    selected = SELECTED.fullmatch(asked.query.get("fieldSelector", ""))
+    selected = SELECTED.fullmatch(request.query.get("fieldSelector", ""))
     name = matched["name"] or (selected["name"] if selected else "")
-    verb = {"POST": "create", "PUT": "update", "PATCH": "patch"}.get(asked.method, "get")
+    verb = {"POST": "create", "PUT": "update", "PATCH": "patch"}.get(request.method, "get")
     if not matched["name"] and verb == "get":
-        verb = "watch" if "watch" in asked.query else "list"
+        verb = "watch" if "watch" in request.query else "list"
     return matched["group"] or "", resource, "" if resource == "pods" else name, verb
 
 
-async def lived(api: KubeApi) -> None:
-    """Do all that a member ever does."""
+async def exercise_store(api: KubeApi) -> None:
+    """Call every store operation that a member uses."""
     clock = LoopClock()
     store = KubernetesStore(
         KubeCluster(DirectTransport(api), waiting=InformerTiming(clock=clock, rng=SeededRng(1))),
@@ -55,8 +55,8 @@ async def lived(api: KubeApi) -> None:
         ),
         pace=KubernetesStoreTiming(clock=clock, calendar=MachineWallClock(), rng=SeededRng(1)),
     )
-    told: asyncio.Queue[StoreEvent] = asyncio.Queue()
-    following = asyncio.create_task(store.follow(told.put_nowait))
+    events: asyncio.Queue[StoreEvent] = asyncio.Queue()
+    watch = asyncio.create_task(store.follow(events.put_nowait))
     member = await store.own_member(boot="b")
     assert member == Member(id=0, name="chat-0", has_ordinal=True, index=1, boot="b", target="chat")
     await store.join(member)
@@ -70,16 +70,16 @@ async def lived(api: KubeApi) -> None:
     await store.put_value(key, "9")
     await store.put_record(1, ProtectionRecord(member="chat-0", boot="b", at_ms=1))
     assert await store.replicas() == 3
-    while not isinstance(await told.get(), ValuesRead):
+    while not isinstance(await events.get(), ValuesRead):
         pass
     await store.delete_record(1, "b")
     await store.release(lock.token)
     await store.leave()
-    following.cancel()
-    await asyncio.wait([following])
+    watch.cancel()
+    await asyncio.wait([watch])
 
 
-def test_the_rights_of_members_are_enough_and_no_more() -> None:
+def test_member_role_grants_exactly_the_permissions_used() -> None:
     """Covers R-2 in part."""
     objects = ObjectStore()
     objects.create(
@@ -89,23 +89,27 @@ def test_the_rights_of_members_are_enough_and_no_more() -> None:
     objects.create(("apps", "statefulsets"), "default", workload)
     api = KubeApi(objects)
 
-    run(lived(api))
+    run(exercise_store(api))
 
-    assert {used(each) for each in api.asked} == set(granted())
+    assert {required_permission(request) for request in api.requests} == set(granted_permissions())
 
 
-def test_no_right_of_members_scales_anything() -> None:
+def test_member_role_cannot_scale_workloads() -> None:
     """Covers R-2."""
-    rights = list(granted())
+    allowed = list(granted_permissions())
 
-    others = [each for each in rights if each[1].startswith(("statefulsets", "deployments"))]
-    assert {verb for *_, verb in others} == {"get"}
-    assert not any("*" in each for right in rights for each in right)
+    on_workloads = [
+        permission
+        for permission in allowed
+        if permission[1].startswith(("statefulsets", "deployments"))
+    ]
+    assert {verb for *_, verb in on_workloads} == {"get"}
+    assert not any("*" in part for permission in allowed for part in permission)
 
 
-def test_a_composed_role_grants_what_the_example_does() -> None:
+def test_generated_role_grants_the_same_as_the_example() -> None:
     settings = ReplicaSettings(workload=WorkloadIdentity(name="chat", kind="StatefulSet"))
 
-    composed = build_role(settings, ManifestOptions(namespace="default"))
+    generated = build_role(settings, ManifestOptions(namespace="default"))
 
-    assert set(granted(composed["rules"])) == set(granted())
+    assert set(granted_permissions(generated["rules"])) == set(granted_permissions())

@@ -18,7 +18,7 @@ from tests.support.fakes.kube_api import ApiReply, KubeApi, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.fakes.object_store import ObjectStore
 from tests.support.harness.extender import run, until
-from tests.support.harness.simulation_server import limited, simulator
+from tests.support.harness.simulation_server import settings_with, simulator
 
 DEPLOY = Path(__file__).parents[3] / "deploy" / "simulation"
 NAME = "springtide-simulation"
@@ -29,15 +29,15 @@ REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 def documents(name: str) -> list[Any]:
     """Return the documents of an example."""
     path = DEPLOY / name
-    return [each.value for each in yaml.load_documents(path.read_bytes(), str(path))]
+    return [document.value for document in yaml.load_documents(path.read_bytes(), str(path))]
 
 
 def configured() -> ExtenderDocument:
     """Return the configuration in the ConfigMap."""
     (config_map,) = documents("configuration.yaml")
     ((name, text),) = config_map["data"].items()
-    (found,) = yaml.load_documents(text.encode(), name)
-    return read_extender(found.value, origin=Origin(source=name, document=found))
+    (source,) = yaml.load_documents(text.encode(), name)
+    return read_extender(source.value, origin=Origin(source=name, document=source))
 
 
 def section() -> SimulationEntry:
@@ -51,55 +51,61 @@ def granted() -> set[tuple[str, str, str]]:
     """Return what the role allows."""
     return {
         (group, resource, verb)
-        for each in documents("rbac.yaml")
-        if each["kind"] == "ClusterRole"
-        for rule in each["rules"]
+        for role in documents("rbac.yaml")
+        if role["kind"] == "ClusterRole"
+        for rule in role["rules"]
         for group in rule["apiGroups"]
         for resource in rule["resources"]
         for verb in rule["verbs"]
     }
 
 
-def test_the_configuration_is_one() -> None:
+def test_configuration_is_valid() -> None:
     check_simulation(section(), origin=Origin(source="simulation.yaml"))
 
     assert section().live_nodes
     assert configured().device_config is not None
 
 
-def test_what_is_granted_is_what_is_used(tmp_path: Path) -> None:
+def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
     api = KubeApi(ObjectStore())
     review = {"status": {"authenticated": True, "user": {"username": USER}, "audiences": ["us"]}}
     api.scripted.append((REVIEWS, ApiReply(status=201, body=msgspec.json.encode(review))))
 
     async def work(folder: Path) -> None:
-        waiting = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
+        timing = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
         async with (
             serve_api(api) as url,
             await connect(KubeAccess(kubeconfig=kubeconfig(folder / "config", url))) as connection,
             simulator(
                 folder,
-                settings=limited(access=AccessPolicy(identities=frozenset(section().identities))),
-                follow=ReadOnlyWatcher(connection, waiting=waiting).follow,
-                cluster=ReadOnlyWatcher(connection, waiting=waiting),
+                settings=settings_with(
+                    access=AccessPolicy(identities=frozenset(section().identities))
+                ),
+                follow=ReadOnlyWatcher(connection, waiting=timing).follow,
+                cluster=ReadOnlyWatcher(connection, waiting=timing),
                 review=TokenReviews(connection, audiences=["us"]).user,
             ) as server,
         ):
-            await server.process.ready.wait()
-            answer = await server.ask(
-                "GET", "/readyz", tls=server.papers.anonymous(), extra="Authorization: Bearer t\r\n"
+            await server.server.ready.wait()
+            response = await server.request(
+                "GET", "/readyz", tls=server.pki.anonymous(), extra="Authorization: Bearer t\r\n"
             )
-            assert answer.body == b"ok"
-            await until(lambda: sum("watch" in each.query for each in api.asked) == 3)
+            assert response.body == b"ok"
+            await until(lambda: sum("watch" in request.query for request in api.requests) == 3)
 
     run(work(tmp_path))
     used = {
         (
-            each.path.split("/")[2] if each.path.startswith("/apis/") else "",
-            each.path.split("/")[-1],
-            "create" if each.method == "POST" else "watch" if "watch" in each.query else "list",
+            request.path.split("/")[2] if request.path.startswith("/apis/") else "",
+            request.path.split("/")[-1],
+            "create"
+            if request.method == "POST"
+            else "watch"
+            if "watch" in request.query
+            else "list",
         )
-        for each in api.asked
+        for request in api.requests
     }
 
     assert used == granted()
@@ -110,14 +116,14 @@ def test_ports_names_and_files_are_those_of_the_configuration() -> None:
     (policy,) = documents("networkpolicy.yaml")
     pod = deployment["spec"]["template"]
     (container,) = pod["spec"]["containers"]
-    ports = {each["name"]: each["containerPort"] for each in container["ports"]}
-    mounts = {each["mountPath"] for each in container["volumeMounts"]}
+    ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+    mounts = {mount["mountPath"] for mount in container["volumeMounts"]}
     entry = section()
 
     assert entry.bind_address.endswith(f":{ports['https']}")
     assert entry.metrics_bind_address.endswith(f":{ports['metrics']}")
     files = (entry.tls.cert_file, entry.tls.key_file, entry.tls.client_ca_file)
-    assert {str(Path(each).parent) for each in files} <= mounts
+    assert {str(Path(path).parent) for path in files} <= mounts
     assert service["spec"]["selector"].items() <= pod["metadata"]["labels"].items()
     assert policy["spec"]["podSelector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
     used = {port["port"] for rule in policy["spec"]["ingress"] for port in rule["ports"]}

@@ -148,7 +148,7 @@ def test_another_autoscaler_conflicts_only_with_an_active_one(other, flag, count
 
     cluster.add_deployment("springtide-autoscaler", flag)
 
-    assert [each.check for each in cluster.report().findings] == ["autoscaler"] * count
+    assert [finding.check for finding in cluster.report().findings] == ["autoscaler"] * count
 
 
 def test_another_metrics_server_conflicts_once_the_adapter_is_installed():
@@ -159,7 +159,7 @@ def test_another_metrics_server_conflicts_once_the_adapter_is_installed():
 
     cluster.add_deployment("springtide-replicas-adapter")
 
-    assert [each.check for each in cluster.report().findings] == ["metrics-adapter"]
+    assert [finding.check for finding in cluster.report().findings] == ["metrics-adapter"]
 
 
 def test_an_unreachable_cluster_exits_with_3(tmp_path, capsys):

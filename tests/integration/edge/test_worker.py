@@ -11,54 +11,54 @@ from springtide.edge.worker import WorkerError, run_worker
 ECHO = "json.tool"
 
 
-def test_what_it_is_fed_in_pieces_is_answered_as_a_whole() -> None:
-    answer = asyncio.run(run_worker(ECHO, (b'{"a"', b": 1}"), time_s_max=20))
+def test_chunked_input_gives_one_output() -> None:
+    output = asyncio.run(run_worker(ECHO, (b'{"a"', b": 1}"), time_s_max=20))
 
-    assert answer.split() == [b"{", b'"a":', b"1", b"}"]
+    assert output.split() == [b"{", b'"a":', b"1", b"}"]
 
 
-def test_others_have_their_turn_between_the_pieces() -> None:
-    turns = []
+def test_other_tasks_run_between_input_chunks() -> None:
+    observed = []
 
-    async def look() -> None:
+    async def poll() -> None:
         while True:
-            turns.append(len(pieces_made))
+            observed.append(len(produced))
             await asyncio.sleep(0)
 
-    pieces_made: list[int] = []
+    produced: list[int] = []
 
-    def pieces() -> Iterator[bytes]:
+    def chunks() -> Iterator[bytes]:
         yield b"["
-        for each in range(100):
-            pieces_made.append(each)
+        for index in range(100):
+            produced.append(index)
             yield b"0,"
         yield b"0]"
 
     async def work() -> None:
-        looking = asyncio.create_task(look())
-        await run_worker(ECHO, pieces(), time_s_max=20)
-        looking.cancel()
+        poller = asyncio.create_task(poll())
+        await run_worker(ECHO, chunks(), time_s_max=20)
+        poller.cancel()
 
     asyncio.run(work())
 
-    assert len({each for each in turns if 0 < each < 100}) > 90
+    assert len({count for count in observed if 0 < count < 100}) > 90
 
 
 @pytest.mark.parametrize(
-    ("module", "sentence"), [("no.such.module", "exited with code 1"), (ECHO, "exited with code 1")]
+    ("module", "message"), [("no.such.module", "exited with code 1"), (ECHO, "exited with code 1")]
 )
-def test_one_that_fails_is_told_by_its_code(module: str, sentence: str) -> None:
-    with pytest.raises(WorkerError, match=sentence):
+def test_failed_worker_reports_its_exit_code(module: str, message: str) -> None:
+    with pytest.raises(WorkerError, match=message):
         asyncio.run(run_worker(module, (b"{",), time_s_max=20))
 
 
-def test_one_that_takes_too_long_is_ended() -> None:
-    def for_ever() -> Iterator[bytes]:
+def test_slow_worker_times_out() -> None:
+    def endless() -> Iterator[bytes]:
         while True:
             yield b" "
 
     with pytest.raises(WorkerError, match=r"timed out after 0\.3 s"):
-        asyncio.run(run_worker(ECHO, for_ever(), time_s_max=0.3))
+        asyncio.run(run_worker(ECHO, endless(), time_s_max=0.3))
 
 
 def test_an_exit_during_input_is_reported_on_uvloop():

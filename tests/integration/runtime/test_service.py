@@ -20,7 +20,7 @@ def test_shutdown_fails_readiness_then_closes_listeners_then_cancels_tasks(liste
     routes, both = probe_routes(readiness), (listeners.calls, listeners.pages)
 
     async def probe():
-        steps.append([(await call(each, "GET", "/readyz")).status for each in both])
+        steps.append([(await call(listener, "GET", "/readyz")).status for listener in both])
 
     async def task():
         await probe()
@@ -32,7 +32,9 @@ def test_shutdown_fails_readiness_then_closes_listeners_then_cancels_tasks(liste
 
     async def on_drained():
         await asyncio.sleep(0)
-        steps.append("closed" if all(each.socket.fileno() == -1 for each in both) else "open")
+        steps.append(
+            "closed" if all(listener.socket.fileno() == -1 for listener in both) else "open"
+        )
 
     service = Service(
         routes=routes,

@@ -12,8 +12,8 @@ from tests.support.harness.processes import Processes
 
 ROOT = Path(__file__).parents[3]
 LIMIT_S = 20.0
-# Holds a lock as long as it lives, which the system takes back however it ends.
-LASTING = """
+# Holds a lock until it exits; the kernel releases the lock however it ends.
+LOCK_HOLDER = """
 import fcntl, signal, sys
 stubborn, name = sys.argv[1:]
 if stubborn == "yes":
@@ -23,7 +23,7 @@ fcntl.flock(held, fcntl.LOCK_EX)
 print("first\\nup", flush=True)
 signal.pause()
 """
-# A test run that never comes to its end.
+# A test run that never finishes.
 HANGING = """
 import pathlib, sys
 from tests.support.harness.processes import Processes
@@ -36,26 +36,26 @@ with Processes(folder) as processes:
 """
 
 
-def lasting(folder: Path, *, stubborn: bool = False) -> Sequence[str]:
+def lock_holder_command(folder: Path, *, ignores_sigterm: bool = False) -> Sequence[str]:
     return [
-        *(sys.executable, "-S", "-c", LASTING, "yes" if stubborn else "no"),
+        *(sys.executable, "-S", "-c", LOCK_HOLDER, "yes" if ignores_sigterm else "no"),
         str(folder / "lock"),
     ]
 
 
-def started(processes: Processes, folder: Path, *, stubborn: bool = False) -> None:
+def started(processes: Processes, folder: Path, *, ignores_sigterm: bool = False) -> None:
     """Start the program and wait until it holds its lock."""
-    processes.start("lasting", lasting(folder, stubborn=stubborn))
+    processes.start("lasting", lock_holder_command(folder, ignores_sigterm=ignores_sigterm))
     wait_up(processes)
 
 
 def wait_up(processes: Processes) -> None:
     processes.wait_until(
-        lambda: "up" in processes.tail("lasting", 1), "up", name="lasting", limit_s=LIMIT_S
+        lambda: "up" in processes.tail("lasting", 1), "up", name="lasting", timeout_s=LIMIT_S
     )
 
 
-def is_held(folder: Path) -> bool:
+def is_locked(folder: Path) -> bool:
     with (folder / "lock").open() as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -64,56 +64,58 @@ def is_held(folder: Path) -> bool:
     return False
 
 
-@pytest.mark.parametrize("stubborn", [False, True])
-def test_programs_end_with_the_block(*, stubborn: bool, tmp_path: Path) -> None:
-    with Processes(tmp_path, patience_s=0.2) as processes:
-        started(processes, tmp_path, stubborn=stubborn)
-        held = is_held(tmp_path)
+@pytest.mark.parametrize("ignores_sigterm", [False, True])
+def test_programs_are_stopped_when_the_block_exits(
+    *, ignores_sigterm: bool, tmp_path: Path
+) -> None:
+    with Processes(tmp_path, stop_timeout_s=0.2) as processes:
+        started(processes, tmp_path, ignores_sigterm=ignores_sigterm)
+        was_locked = is_locked(tmp_path)
 
-    assert held
-    assert not is_held(tmp_path)
+    assert was_locked
+    assert not is_locked(tmp_path)
 
 
-def test_programs_end_with_a_run_that_is_killed(tmp_path: Path) -> None:
+def test_programs_exit_when_the_test_run_is_killed(tmp_path: Path) -> None:
     command = [sys.executable, "-c", HANGING, str(tmp_path)]
     with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as run:
         assert run.stdout is not None
         assert run.stdout.readline() == b"holding\n"
-        held = is_held(tmp_path)
+        was_locked = is_locked(tmp_path)
 
         run.kill()
 
     with (tmp_path / "lock").open() as lock:
         # Returns when the program is gone; the limit of the test ends it otherwise.
         fcntl.flock(lock, fcntl.LOCK_EX)
-    assert held
+    assert was_locked
 
 
 def test_a_program_can_be_stopped_and_started_again(tmp_path: Path) -> None:
     with Processes(tmp_path) as processes:
         started(processes, tmp_path)
         processes.stop("lasting")
-        between = is_held(tmp_path)
-        processes.again("lasting")
-        processes.wait_until(lambda: is_held(tmp_path), "up", name="lasting", limit_s=LIMIT_S)
+        was_locked_while_stopped = is_locked(tmp_path)
+        processes.restart("lasting")
+        processes.wait_until(lambda: is_locked(tmp_path), "up", name="lasting", timeout_s=LIMIT_S)
 
-        assert not between
+        assert not was_locked_while_stopped
         assert processes.names == ("lasting",)
 
 
-def test_a_program_that_ends_early_is_reported_with_its_last_words(tmp_path: Path) -> None:
+def test_early_exit_is_reported_with_the_log_tail(tmp_path: Path) -> None:
     failing = [sys.executable, "-S", "-c", "print('the port is taken'); raise SystemExit(3)"]
 
     with Processes(tmp_path) as processes:
         processes.start("failing", failing)
         with pytest.raises(AssertionError, match=r"failing ended with 3:\nthe port is taken"):
-            processes.wait_until(lambda: False, "ready", name="failing", limit_s=LIMIT_S)
+            processes.wait_until(lambda: False, "ready", name="failing", timeout_s=LIMIT_S)
 
 
-def test_a_program_that_does_not_get_ready_is_reported_with_its_last_words(
+def test_readiness_timeout_is_reported_with_the_log_tail(
     tmp_path: Path,
 ) -> None:
     with Processes(tmp_path) as processes:
         started(processes, tmp_path)
         with pytest.raises(AssertionError, match=r"lasting is not ready within 0 s:\nfirst\nup"):
-            processes.wait_until(lambda: False, "ready", name="lasting", limit_s=0)
+            processes.wait_until(lambda: False, "ready", name="lasting", timeout_s=0)

@@ -18,44 +18,44 @@ from tools.controlplane.build import (
 BUILD = MODULE / "build.py"
 
 
-def filled(folder: Path, names: Sequence[str] = PROGRAMS) -> Path:
+def create_programs(folder: Path, names: Sequence[str] = PROGRAMS) -> Path:
     folder.mkdir(parents=True)
     for name in names:
         (folder / name).touch()
     return folder
 
 
-def test_a_folder_that_is_named_comes_first(tmp_path: Path) -> None:
+def test_folder_from_the_environment_takes_precedence(tmp_path: Path) -> None:
     environ = {VARIABLE: str(tmp_path / "named"), "XDG_CACHE_HOME": str(tmp_path)}
-    filled(cache_dir(environ))
-    named = filled(tmp_path / "named")
+    create_programs(cache_dir(environ))
+    named = create_programs(tmp_path / "named")
 
     assert find_binaries(environ=environ) == named
 
 
-def test_a_folder_that_lacks_a_program_does_for_those_who_do_not_need_it(tmp_path: Path) -> None:
+def test_partial_folder_is_used_only_if_it_has_the_required_programs(tmp_path: Path) -> None:
     environ = {VARIABLE: str(tmp_path / "named"), "XDG_CACHE_HOME": str(tmp_path)}
-    named = filled(tmp_path / "named", PROGRAMS[:2])
-    built = filled(cache_dir(environ))
+    named = create_programs(tmp_path / "named", PROGRAMS[:2])
+    built = create_programs(cache_dir(environ))
 
     assert find_binaries(environ=environ) == built
     assert find_binaries(PROGRAMS[:2], environ=environ) == named
 
 
-def test_nothing_is_found_where_nothing_was_built(tmp_path: Path) -> None:
+def test_returns_none_before_the_first_build(tmp_path: Path) -> None:
     assert find_binaries(environ={"XDG_CACHE_HOME": str(tmp_path)}) is None
 
 
-def test_what_is_there_is_not_built_again(tmp_path: Path) -> None:
+def test_cached_binaries_are_not_rebuilt(tmp_path: Path) -> None:
     environ = {"XDG_CACHE_HOME": str(tmp_path), "PATH": ""}
-    folder = filled(cache_dir(environ))
+    folder = create_programs(cache_dir(environ))
 
     run = subprocess.run([sys.executable, BUILD], env=environ, capture_output=True, check=True)
 
     assert run.stdout.decode().strip() == str(folder)
 
 
-def test_without_go_it_says_what_to_do(tmp_path: Path) -> None:
+def test_missing_go_gets_an_install_hint(tmp_path: Path) -> None:
     environ = {"XDG_CACHE_HOME": str(tmp_path), "PATH": ""}
 
     run = subprocess.run([sys.executable, BUILD], env=environ, capture_output=True, check=False)
@@ -65,7 +65,7 @@ def test_without_go_it_says_what_to_do(tmp_path: Path) -> None:
     assert VARIABLE.encode() in run.stderr
 
 
-def test_a_build_that_fails_leaves_nothing_to_be_found(tmp_path: Path) -> None:
+def test_failed_build_leaves_no_binaries(tmp_path: Path) -> None:
     go = tmp_path / "bin" / "go"
     go.parent.mkdir()
     go.write_text("#!/bin/sh\nexit 3\n", encoding="utf-8")
@@ -78,7 +78,7 @@ def test_a_build_that_fails_leaves_nothing_to_be_found(tmp_path: Path) -> None:
     assert run.stderr.startswith(b"Building etcd")
     assert b"Building the test control plane failed" in run.stderr
     assert find_binaries(environ=environ) is None
-    assert [each.name for each in (tmp_path / "springtide").iterdir()] == [
+    assert [path.name for path in (tmp_path / "springtide").iterdir()] == [
         f"{cache_dir(environ).name}.lock"
     ]
 

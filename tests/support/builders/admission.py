@@ -62,10 +62,16 @@ CLASSES = (
 
 def _secured(context=None, pod_context=None, **fields: Any) -> Json:
     """Return a spec that passes the restricted level, unless the arguments change that."""
-    own = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}, **(context or {})}
-    shared = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
+    container_context = {
+        "allowPrivilegeEscalation": False,
+        "capabilities": {"drop": ["ALL"]},
+        **(context or {}),
+    }
+    pod_defaults = {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}}
     return spec(
-        container(securityContext=own), securityContext=shared | (pod_context or {}), **fields
+        container(securityContext=container_context),
+        securityContext=pod_defaults | (pod_context or {}),
+        **fields,
     )
 
 
@@ -264,9 +270,11 @@ CASES = {
 def workload(kind: str, pod: Json | None = None, name: str = "w", **fields: Any) -> Json:
     """Return a valid workload, unless the arguments change that."""
     labels = {"app": name}
-    own = {} if kind == "Job" else {"selector": {"matchLabels": labels}}
-    own["template"] = {"metadata": {"labels": labels}, "spec": pod or spec()}
-    return api_object("batch/v1" if kind == "Job" else "apps/v1", kind, name, spec=own | fields)
+    workload_spec = {} if kind == "Job" else {"selector": {"matchLabels": labels}}
+    workload_spec["template"] = {"metadata": {"labels": labels}, "spec": pod or spec()}
+    return api_object(
+        "batch/v1" if kind == "Job" else "apps/v1", kind, name, spec=workload_spec | fields
+    )
 
 
 WORKLOAD_CASES = {

@@ -16,7 +16,7 @@ def review(
     name: str,
     old: Any,
     new: Any,
-    sub: str = "",
+    subresource: str = "",
     user: str = "somebody",
     groups: tuple[str, ...] = ("system:authenticated",),
     operation: str = "UPDATE",
@@ -29,7 +29,7 @@ def review(
         "namespace": namespace,
         "operation": operation,
         "resource": {"group": GROUPS.get(resource, ""), "version": "v1", "resource": resource},
-        "subResource": sub,
+        "subResource": subresource,
         "userInfo": {"username": user, "groups": list(groups)},
         "object": new,
         "oldObject": old,
@@ -42,27 +42,32 @@ def review(
     return json.dumps(document).encode()
 
 
-def scaled(before: int, after: int, *, name: str = "chat", **more: Any) -> bytes:
+def scale_review(before: int, after: int, *, name: str = "chat", **overrides: Any) -> bytes:
     """Return a review of a scale; it leaves a zero out, as the API does."""
-    given = {"resource": "statefulsets", "sub": "scale", **more}
-    return review(name=name, old=_replicas(before), new=_replicas(after), **given)
+    options = {"resource": "statefulsets", "subresource": "scale", **overrides}
+    return review(name=name, old=_replicas(before), new=_replicas(after), **options)
 
 
-def maximum(
+def hpa_review(
     after: int,
     *,
     before: int | None = None,
     target: str = "chat",
     kind: str = "StatefulSet",
     version: str = "apps/v1",
-    **more: Any,
+    **overrides: Any,
 ) -> bytes:
     """Return a review of an autoscaler whose maximum is set."""
     old = None if before is None else _autoscaler(before, "chat", kind, version)
     new = _autoscaler(after, target, kind, version)
     operation = "CREATE" if before is None else "UPDATE"
     return review(
-        "horizontalpodautoscalers", name="scaler", old=old, new=new, operation=operation, **more
+        "horizontalpodautoscalers",
+        name="scaler",
+        old=old,
+        new=new,
+        operation=operation,
+        **overrides,
     )
 
 
@@ -70,6 +75,6 @@ def _replicas(number: int) -> Any:
     return {"kind": "Scale", "spec": {"replicas": number} if number else {}}
 
 
-def _autoscaler(most: int, target: str, kind: str, version: str) -> Any:
+def _autoscaler(max_replicas: int, target: str, kind: str, version: str) -> Any:
     reference = {"kind": kind, "name": target, "apiVersion": version}
-    return {"spec": {"maxReplicas": most, "scaleTargetRef": reference, "minReplicas": None}}
+    return {"spec": {"maxReplicas": max_replicas, "scaleTargetRef": reference, "minReplicas": None}}

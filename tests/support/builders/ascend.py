@@ -18,15 +18,15 @@ DEVICE_POLICY = "hami.io/gpu-scheduler-policy"
 NODE_POLICY = "hami.io/node-scheduler-policy"
 
 
-def allocated(word: str) -> str:
-    return f"hami.io/{word}-devices-allocated"
+def allocated(chip_type: str) -> str:
+    return f"hami.io/{chip_type}-devices-allocated"
 
 
 def chip(
     device_id: str = "NPU-0",
     /,
     *,
-    word: str = "Ascend910B3",
+    chip_type: str = "Ascend910B3",
     index: int = 0,
     slots: int = 4,
     memory_mib: int = 65536,
@@ -41,7 +41,7 @@ def chip(
         slots=slots,
         memory_mib=memory_mib,
         cores=cores,
-        type=word,
+        type=chip_type,
         mode=mode,
         network=network,
         is_healthy=is_healthy,
@@ -49,32 +49,35 @@ def chip(
 
 
 def chips(
-    *ids: str, word: str = "Ascend910B3", networks: Sequence[int | None] | None = None
+    *ids: str, chip_type: str = "Ascend910B3", networks: Sequence[int | None] | None = None
 ) -> list[Device]:
-    found = networks or [None] * len(ids)
+    network_ids = networks or [None] * len(ids)
     return [
-        chip(each, word=word, index=index, network=found[index]) for index, each in enumerate(ids)
+        chip(device_id, chip_type=chip_type, index=index, network=network_ids[index])
+        for index, device_id in enumerate(ids)
     ]
 
 
 def view(*devices: Device, uses: Sequence[DeviceUsage] | None = None) -> DeviceView:
     free = [DeviceUsage()] * len(devices)
-    return DeviceView(inventory=Inventory("Ascend", devices), uses=tuple(uses or free))
+    return DeviceView(inventory=Inventory("Ascend", devices), usages=tuple(uses or free))
 
 
-def resources(word: str, amounts: Mapping[str, str | int]) -> Resources:
+def resources(chip_type: str, amounts: Mapping[str, str | int]) -> Resources:
     """Return amounts of one kind of chip: `count`, `memory`, `core`; other names as they are."""
     names = {
-        "count": f"huawei.com/{word}",
-        "memory": f"huawei.com/{word}-memory",
-        "core": f"huawei.com/{word}-core",
+        "count": f"huawei.com/{chip_type}",
+        "memory": f"huawei.com/{chip_type}-memory",
+        "core": f"huawei.com/{chip_type}-core",
     }
-    named = {names.get(name, name): parse(str(amount)) for name, amount in amounts.items()}
-    return tuple(sorted(named.items(), key=lambda pair: pair[0]))
+    quantities = {names.get(name, name): parse(str(amount)) for name, amount in amounts.items()}
+    return tuple(sorted(quantities.items(), key=lambda pair: pair[0]))
 
 
-def container(name: str = "main", word: str = "Ascend910B3", /, **limits: str | int) -> Container:
-    amounts = resources(word, limits)
+def container(
+    name: str = "main", chip_type: str = "Ascend910B3", /, **limits: str | int
+) -> Container:
+    amounts = resources(chip_type, limits)
     return Container(name=name, limits=amounts, requests=amounts)
 
 
@@ -93,44 +96,47 @@ def pod(
     )
 
 
-def pod_request(wanted: Pod, *, family: Ascend | None = None) -> AscendPodRequest:
+def pod_request(pod: Pod, *, family: Ascend | None = None) -> AscendPodRequest:
     """Return the pod's device request after admission."""
     family = family or Ascend()
-    answer = family.ask(admitted(family, wanted))
-    assert isinstance(answer, AscendPodRequest), answer
-    return answer
+    result = family.parse_pod_request(admitted(family, pod))
+    assert isinstance(result, AscendPodRequest), result
+    return result
 
 
 def limits_after(
-    wanted: Container, *, annotations: Mapping[str, str] | None = None, family: Ascend | None = None
+    container: Container,
+    *,
+    annotations: Mapping[str, str] | None = None,
+    family: Ascend | None = None,
 ) -> Resources | str:
     """Return the container's limits after admission, or why the pod is denied."""
-    answer = (family or Ascend()).admit(pod(wanted, annotations=annotations))
-    return answer.text if isinstance(answer, Rejection) else answer.containers[0].limits
+    result = (family or Ascend()).admit(pod(container, annotations=annotations))
+    return result.text if isinstance(result, Rejection) else result.containers[0].limits
 
 
-def place(wanted: Pod, node: DeviceView, *, family: Ascend | None = None) -> list[list[str]] | str:
+def place(pod: Pod, node: DeviceView, *, family: Ascend | None = None) -> list[list[str]] | str:
     """Return each container's chip IDs, or the rejection text."""
     family = family or Ascend()
-    answer = family.place(pod_request(wanted, family=family), node)
-    return answer.text if isinstance(answer, Rejection) else ids(answer)
+    result = family.place(pod_request(pod, family=family), node)
+    return result.text if isinstance(result, Rejection) else ids(result)
 
 
 def ids(allocation: Allocation) -> list[list[str]]:
     return [[grant.device_id for grant in grants] for grants in allocation.containers]
 
 
-def registered(
+def registered_node(
     *devices: Device, name: str = "n1", annotations: Mapping[str, str] | None = None
 ) -> Node:
     """Return a node that registers these chips by type."""
-    notes = {
-        f"hami.io/node-register-{word}": register.encode(
-            [device for device in devices if device.type == word]
+    registrations = {
+        f"hami.io/node-register-{chip_type}": register.encode(
+            [device for device in devices if device.type == chip_type]
         )
-        for word in {device.type for device in devices}
+        for chip_type in {device.type for device in devices}
     }
-    return Node(name=name, annotations=notes | dict(annotations or {}))
+    return Node(name=name, annotations=registrations | dict(annotations or {}))
 
 
 class AscendCluster(DeviceCluster):
@@ -139,13 +145,13 @@ class AscendCluster(DeviceCluster):
     def __init__(self, *nodes: Node, family: Ascend | None = None) -> None:
         super().__init__(family or Ascend(), *nodes)
 
-    def run(self, name: str, node: str, word: str, text: str) -> None:
+    def run(self, name: str, node: str, chip_type: str, text: str) -> None:
         """Add a running pod with this allocation."""
-        self.hold(pod(name=name, annotations={VGPU_NODE: node, allocated(word): text}))
+        self.hold(pod(name=name, annotations={VGPU_NODE: node, allocated(chip_type): text}))
 
-    def picks(self, wanted: Pod) -> dict[str, list[list[str]] | str]:
+    def placements(self, pod: Pod) -> dict[str, list[list[str]] | str]:
         """Return each node's chips by container, or its rejection text."""
         return {
-            name: ids(answer) if isinstance(answer, Allocation) else answer.text
-            for name, answer in self.answers(wanted).items()
+            name: ids(result) if isinstance(result, Allocation) else result.text
+            for name, result in self.place_on_nodes(pod).items()
         }

@@ -35,7 +35,7 @@ def job(policy: str = "fgd", *, order: ArrivalOrder | None = None, repeat: int =
         nodes=source(EXAMPLE / "nodes.csv"),
         pods=source(EXAMPLE / "pods.csv"),
         repeat=repeat,
-        wanted=ALL,
+        outputs=ALL,
     )
 
 
@@ -46,18 +46,18 @@ def request(*policies: str, seeds: range = range(1, 3)) -> BenchRequest:
         policies=policies,
         tune=1.3,
         seeds=seeds,
-        wanted=ALL,
+        outputs=ALL,
     )
 
 
-def reported(
+def run_report(
     policy: str, *, trace: str = "default", at_100: float | None = None, at_130: float | None = None
 ) -> RunReport:
-    """Return a report with the given names and allocation figures."""
-    found = run_job(job()).report
-    alloc_pct = {**found.alloc_pct, "100": at_100, "130": at_130}
+    """Return a report with the given names and allocation percentages."""
+    base = run_job(job()).report
+    alloc_pct = {**base.alloc_pct, "100": at_100, "130": at_130}
     return msgspec.structs.replace(
-        found, policy=policy, trace=trace, alloc_pct=alloc_pct, gpu_pct=at_130 or found.gpu_pct
+        base, policy=policy, trace=trace, alloc_pct=alloc_pct, gpu_pct=at_130 or base.gpu_pct
     )
 
 
@@ -86,5 +86,5 @@ def recording(arrivals: str, ranks: str) -> RecordedOrder:
     )
 
 
-def done(report: RunReport, *, violation: str | None = None) -> BenchJobResult:
+def job_result(report: RunReport, *, violation: str | None = None) -> BenchJobResult:
     return msgspec.structs.replace(run_job(job()), report=report, violation=violation)

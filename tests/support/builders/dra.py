@@ -40,15 +40,15 @@ class AttributeSelectors:
     """A minimal selector language: `model=a100` compares a required attribute."""
 
     def __init__(self) -> None:
-        self.asked = 0
+        self.call_count = 0
 
     def matches(self, expression: str, device: DeviceProperties) -> bool:
-        self.asked += 1
-        name, _, wanted = expression.partition("=")
+        self.call_count += 1
+        name, _, expected = expression.partition("=")
         value = device.attributes.get(f"{DRIVER}/{name}")
         if value is None:
             raise DeviceSelectorError(f"no such key: {name}")
-        return str(value) == wanted
+        return str(value) == expected
 
 
 def dra_device(
@@ -57,25 +57,25 @@ def dra_device(
     *,
     capacity: Mapping[str, str] | None = None,
     policy: CapacityRequestPolicy | None = None,
-    takes: Mapping[str, str] | None = None,
+    consumes: Mapping[str, str] | None = None,
     taints: Sequence[Taint] = (),
     scope: NodeScope | None = None,
     is_shared: bool = False,
     binds: bool = False,
     conditions: Sequence[str] = (),
 ) -> SliceDevice:
-    """Return a device; it consumes from the counter set `set`."""
+    """Return a device; `consumes` refers to the counter set named `set`."""
     sizes = sorted((capacity or {}).items())
     return SliceDevice(
         name=name,
         attributes=tuple(
-            sorted((f"{DRIVER}/{key}", each) for key, each in (attributes or {}).items())
+            sorted((f"{DRIVER}/{key}", value) for key, value in (attributes or {}).items())
         ),
         capacity=tuple(
             DeviceCapacity(name=key, value=quantity.parse(size), policy=policy)
             for key, size in sizes
         ),
-        consumes=(counters(takes),) if takes else (),
+        consumes=(counters(consumes),) if consumes else (),
         taints=tuple(taints),
         scope=scope,
         allows_multiple=is_shared,
@@ -86,7 +86,7 @@ def dra_device(
 
 def counters(amounts: Mapping[str, str], name: str = "set") -> CounterSet:
     return CounterSet(
-        name, tuple((key, quantity.parse(each)) for key, each in sorted(amounts.items()))
+        name, tuple((key, quantity.parse(amount)) for key, amount in sorted(amounts.items()))
     )
 
 
@@ -102,14 +102,14 @@ def resource_slice(
     is_per_device: bool = False,
 ) -> ResourceSlice:
     """Return a slice of a pool that is named for its node."""
-    own = None if is_per_device else NodeScope(node_name=node)
+    node_scope = None if is_per_device else NodeScope(node_name=node)
     return ResourceSlice(
         name=name or f"{pool or node}-{generation}",
         driver=DRIVER,
         pool=pool or node,
         generation=generation,
         slice_count=count,
-        scope=scope or own,
+        scope=scope or node_scope,
         is_per_device=is_per_device,
         devices=devices,
         shared_counters=(counters(shared),) if shared else (),
@@ -134,7 +134,7 @@ def request(
         count=count,
         admin_access=admin,
         capacity=tuple(
-            (key, quantity.parse(each)) for key, each in sorted((capacity or {}).items())
+            (key, quantity.parse(amount)) for key, amount in sorted((capacity or {}).items())
         ),
     )
 
@@ -149,19 +149,20 @@ def content(
     constraints: Sequence[DeviceConstraint] = (),
 ) -> ClaimContent:
     """Return a claim's spec."""
-    wanted: list[ClaimRequest] = [
-        each if isinstance(each, FirstAvailableRequest) else ExactRequest(each) for each in requests
+    claim_requests: list[ClaimRequest] = [
+        entry if isinstance(entry, FirstAvailableRequest) else ExactRequest(entry)
+        for entry in requests
     ]
-    return ClaimContent(requests=tuple(wanted), constraints=tuple(constraints))
+    return ClaimContent(requests=tuple(claim_requests), constraints=tuple(constraints))
 
 
-def wanted(
+def prepared_claim(
     *requests: ClaimDeviceRequest | FirstAvailableRequest,
     constraints: Sequence[DeviceConstraint] = (),
 ) -> PreparedClaim:
     """Return a resolved claim of the class `gpu`."""
-    asked = content(*requests, constraints=constraints)
-    return prepare_claim("default/mine", asked, {CLASS.name: CLASS})
+    spec = content(*requests, constraints=constraints)
+    return prepare_claim("default/mine", spec, {CLASS.name: CLASS})
 
 
 def same(attribute: str, *requests: str) -> DeviceConstraint:
@@ -178,22 +179,22 @@ def claim_allocation(*devices: str, pool: str = "a", admin: bool = False) -> Cla
     """Return an allocation of devices of a pool."""
     return ClaimAllocation(
         tuple(
-            ClaimedDevice(request="r", driver=DRIVER, pool=pool, device=each, admin_access=admin)
-            for each in devices
+            ClaimedDevice(request="r", driver=DRIVER, pool=pool, device=device, admin_access=admin)
+            for device in devices
         )
     )
 
 
 def share(device: str, pool: str = "a", **amounts: str) -> ClaimAllocation:
     """Return an allocation of a share of a device."""
-    consumed = tuple((key, quantity.parse(each)) for key, each in sorted(amounts.items()))
+    consumed = tuple((key, quantity.parse(amount)) for key, amount in sorted(amounts.items()))
     use = ClaimedDevice(request="r", driver=DRIVER, pool=pool, device=device, consumed=consumed)
     return ClaimAllocation((use,))
 
 
 def claim(
     name: str = "mine",
-    asked: ClaimContent | None = None,
+    spec: ClaimContent | None = None,
     *,
     allocation: ClaimAllocation | None = None,
     users: Sequence[str] = (),
@@ -203,7 +204,7 @@ def claim(
         namespace="default",
         name=name,
         uid=name,
-        content=asked or content(request()),
+        content=spec or content(request()),
         allocation=allocation,
         reserved_for=tuple(users),
     )
@@ -211,21 +212,21 @@ def claim(
 
 def pod_with_claims(*claims: str, template: str = "", name: str = "pending") -> Pod:
     """Return a pod with these claims, and one that is made from a template."""
-    named = [PodClaim(name=each, claim=each) for each in claims]
+    pod_claims = [PodClaim(name=claim_name, claim=claim_name) for claim_name in claims]
     if template:
-        named.append(PodClaim(name=template, template=template))
-    spec = PodSpec(device_claims=tuple(named))
+        pod_claims.append(PodClaim(name=template, template=template))
+    spec = PodSpec(device_claims=tuple(pod_claims))
     return Pod(namespace="default", name=name, uid=name, spec=spec)
 
 
 def objects(
-    *found: ResourceClaim | ResourceSlice | DeviceClass | ClaimTemplate,
+    *items: ResourceClaim | ResourceSlice | DeviceClass | ClaimTemplate,
 ) -> DraObjects:
     """Return these device objects, and the class `gpu`."""
-    classes = [CLASS, *(each for each in found if isinstance(each, DeviceClass))]
+    classes = [CLASS, *(item for item in items if isinstance(item, DeviceClass))]
     return DraObjects(
-        claims={each.key: each for each in found if isinstance(each, ResourceClaim)},
-        templates={each.key: each for each in found if isinstance(each, ClaimTemplate)},
-        classes={each.name: each for each in classes},
-        slices={each.name: each for each in found if isinstance(each, ResourceSlice)},
+        claims={item.key: item for item in items if isinstance(item, ResourceClaim)},
+        templates={item.key: item for item in items if isinstance(item, ClaimTemplate)},
+        classes={item.name: item for item in classes},
+        slices={item.name: item for item in items if isinstance(item, ResourceSlice)},
     )

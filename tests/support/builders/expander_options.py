@@ -19,7 +19,7 @@ def option(
     *,
     nodes: int = 1,
     pods: Sequence[Pod] = (),
-    of: Node | None = None,
+    template_node: Node | None = None,
     price: float | None = None,
     priority: int = 0,
     card_count: int = 0,
@@ -36,30 +36,30 @@ def option(
     )
     return ExpansionOption(
         group=group(name, price=price, priority=priority),
-        template=template(of or node(), devices=cards(card_count)),
+        template=template(template_node or node(), devices=cards(card_count)),
         estimate=NodeEstimate(
             nodes=tuple(NewNode(f"{name}-{index}", ()) for index in range(nodes)),
             placed=tuple(pods),
-            left=(),
+            unplaced=(),
             devices=devices if card_count else (),
         ),
         size=0,
     )
 
 
-def kept(expander: Expander, options: Sequence[ExpansionOption]) -> list[str]:
+def best_groups(expander: Expander, options: Sequence[ExpansionOption]) -> list[str]:
     """Return the names of the groups whose options the expander keeps."""
-    return [each.option.group.name for each in expander.judge(options) if each.is_kept]
+    return [verdict.option.group.name for verdict in expander.evaluate(options) if verdict.is_kept]
 
 
-def priced(
+def priced_option(
     name: str, price: float, *, nodes: int, pods: int = 1, cores: int = 2
 ) -> ExpansionOption:
-    half = replicas(pods, pod(cpu="500m", memory="500Mi"))
-    return option(name, nodes=nodes, pods=half, of=node(cpu=cores), price=price)
+    pending = replicas(pods, pod(cpu="500m", memory="500Mi"))
+    return option(name, nodes=nodes, pods=pending, template_node=node(cpu=cores), price=price)
 
 
-def prices(*, preferred: int) -> PriceExpander:
+def price_expander(*, preferred: int) -> PriceExpander:
     """Return the price expander with a preferred node size in cores."""
     return PriceExpander(
         PriceModel(per_core_hour=20.0, per_gib_hour=0.0, preferred_cpu_milli=preferred * 1000)

@@ -21,7 +21,7 @@ class Sample(NamedTuple):
     variants: Sequence[Mapping[str, str]] = ({},)
 
     def node_object(self, name):
-        amounts = {"cpu": "64", "memory": "512Gi", "pods": "110", **self._named(self.capacity)}
+        amounts = {"cpu": "64", "memory": "512Gi", "pods": "110", **self._prefixed(self.capacity)}
         metadata = {
             "name": name,
             "labels": {"pool": "devices", "node.kubernetes.io/instance-type": "inf2.48xlarge"},
@@ -35,7 +35,7 @@ class Sample(NamedTuple):
             {
                 "name": f"c{index}",
                 "image": "app",
-                "resources": dict.fromkeys(("limits", "requests"), self._named(size)),
+                "resources": dict.fromkeys(("limits", "requests"), self._prefixed(size)),
             }
             for index, size in enumerate((*init, *(sizes or self.sizes[:1])))
         ]
@@ -55,7 +55,7 @@ class Sample(NamedTuple):
         raw["metadata"]["uid"] = name
         return decode_pod(json.dumps(raw).encode(), DecodeCache())
 
-    def _named(self, amounts):
+    def _prefixed(self, amounts):
         return {self.prefix + name: str(amount) for name, amount in amounts.items()}
 
 

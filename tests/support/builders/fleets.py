@@ -29,24 +29,24 @@ class Shape(NamedTuple):
 def group_documents(types, **extra):
     """Return NodeGroups and DeviceProfiles. `extra` has further fields by group name."""
     groups = {
-        each.name: {
-            "price": each.price,
-            "maxSize": each.max_size,
+        instance.name: {
+            "price": instance.price,
+            "maxSize": instance.max_size,
             "template": {
-                "labels": {"pool": each.name},
-                "capacity": {"cpu": str(each.cpu), "memory": f"{each.memory_gib}Gi"},
+                "labels": {"pool": instance.name},
+                "capacity": {"cpu": str(instance.cpu), "memory": f"{instance.memory_gib}Gi"},
             },
-            **extra.get(each.name, {}),
+            **extra.get(instance.name, {}),
         }
-        for each in types
+        for instance in types
     }
     return [node_groups(**groups)] + [
         profiles.document(
-            each.name,
-            nodeSelector={"matchLabels": {"pool": each.name}},
-            devices=[profiles.CARDS | {"count": each.cards, "memoryMiB": each.card_mib}],
+            instance.name,
+            nodeSelector={"matchLabels": {"pool": instance.name}},
+            devices=[profiles.CARDS | {"count": instance.cards, "memoryMiB": instance.card_mib}],
         )
-        for each in types
+        for instance in types
     ]
 
 

@@ -14,10 +14,10 @@ def gang(
     minimum: int,
     pods: Sequence[Pod],
     *,
-    standing: int = 0,
+    scheduled_count: int = 0,
     tasks: Sequence[GangTask] = (),
     task_names: Sequence[str] = (),
-    apart: int = 0,
+    blocked: int = 0,
 ) -> Gang:
     """Return a gang; `task_names` gives each pod's task."""
     names = task_names or [""] * len(pods)
@@ -27,21 +27,21 @@ def gang(
         name=name,
         minimum=minimum,
         tasks=tuple(tasks),
-        standing=standing,
-        waiting=tuple(GangMember(each, task) for each, task in zip(pods, names, strict=True)),
-        apart=apart,
+        scheduled_count=scheduled_count,
+        pending=tuple(GangMember(member, task) for member, task in zip(pods, names, strict=True)),
+        blocked=blocked,
     )
 
 
-def equal(name: str, count: int, minimum: int, *, cpu: int = 1, priority: int = 0) -> Gang:
+def uniform_gang(name: str, count: int, minimum: int, *, cpu: int = 1, priority: int = 0) -> Gang:
     """Return a gang of identical pods."""
     return gang(name, minimum, replicas(count, pod(name, cpu=cpu, priority=priority)))
 
 
-def sized(name: str, minimum: int, cores: Sequence[int]) -> Gang:
+def sized_gang(name: str, minimum: int, cores: Sequence[int]) -> Gang:
     """Return a gang with one pod per CPU request in `cores`."""
     pods = [
-        replace(pod(f"{name}-{index}", cpu=each), uid=f"{name}-{index}")
-        for index, each in enumerate(cores)
+        replace(pod(f"{name}-{index}", cpu=cpu), uid=f"{name}-{index}")
+        for index, cpu in enumerate(cores)
     ]
     return gang(name, minimum, pods)

@@ -1,14 +1,14 @@
 """API objects for clusters that mix stock device plugins, HAMi and DRA."""
 
 from springtide.wire.hami import register
-from tests.support.builders.manifests import api_object, configured
+from tests.support.builders.manifests import api_object, scheduler_config
 from tests.support.builders.records import REGISTRATION, card
 
 GPU = "nvidia.com/gpu"
 GPU_MEMORY = "nvidia.com/gpumem"
 MIG = "nvidia.com/mig-1g.10gb"
 HAMI = "hami-scheduler"
-HAMI_CONFIG = configured(
+HAMI_CONFIG = scheduler_config(
     profiles=[{"schedulerName": HAMI}],
     extenders=[
         {

@@ -55,13 +55,17 @@ TERMS = st.builds(
     namespaces=st.sampled_from([(), ("x",), ("default", "x")]),
     namespace_selector=st.sampled_from([None, None, label_selector({})]),
 )
-PRESENCES = st.builds(
-    lambda namespace, labels, terms, liked, is_terminating: make_indexed_pod(
+INDEXED_PODS = st.builds(
+    lambda namespace, labels, anti_affinity, affinity, is_terminating: make_indexed_pod(
         namespace,
         labels,
-        PodSpec(neighbours=InterPodConstraints(affinity=tuple(liked), anti_affinity=tuple(terms))),
+        PodSpec(
+            neighbours=InterPodConstraints(
+                affinity=tuple(affinity), anti_affinity=tuple(anti_affinity)
+            )
+        ),
         is_terminating=is_terminating,
-        preferences=Preferences(away=tuple(PreferredPods(2, each) for each in terms)),
+        preferences=Preferences(away=tuple(PreferredPods(2, term) for term in anti_affinity)),
     ),
     st.sampled_from(["default", "x"]),
     st.sampled_from([(), (("app", "a"),), (("app", "b"),)]),
@@ -95,7 +99,7 @@ def holdings(draw: st.DrawFn, row: int, kind: int) -> Holding:
         if draw(st.booleans())
     ]
     return Holding(
-        presence=draw(st.none() | PRESENCES),
+        indexed_pod=draw(st.none() | INDEXED_PODS),
         uid=f"pod-{draw(st.integers(0, 30))}",
         row=row,
         amounts=tuple(sorted(amounts.items())),
@@ -106,7 +110,7 @@ def holdings(draw: st.DrawFn, row: int, kind: int) -> Holding:
         device_claims=tuple(
             draw(st.lists(st.sampled_from(_DEVICE_CLAIMS), max_size=2, unique_by=lambda c: c.key))
         ),
-        unstated=draw(st.none() | st.tuples(st.integers(0, 100), st.integers(0, 100))),
+        default_requests=draw(st.none() | st.tuples(st.integers(0, 100), st.integers(0, 100))),
         namespace=draw(st.sampled_from(["a", "b"])),
         charges=draw(st.sampled_from([(), (("x/memory", 5),), (("x/cores", 1), ("x/memory", 0))])),
     )
@@ -151,18 +155,18 @@ def content(ledger: Ledger) -> dict[str, object]:
         "amounts": amounts,
         "ports": {row: dict(ports) for row, ports in ledger.ports.items()},
         "claims": {row: dict(claims) for row, claims in ledger.claims.items()},
-        "claimed": dict(ledger.claimed),
+        "claimed": dict(ledger.claim_users),
         "disks": {row: dict(disks) for row, disks in ledger.disks.items()},
         "devices": {
-            name: _devices(each, count)
-            for name, each in ledger.devices.items()
-            if each.closed or (each.inventory[:count] >= 0).any()
+            name: _devices(columns, count)
+            for name, columns in ledger.devices.items()
+            if columns.closed or (columns.inventory[:count] >= 0).any()
         },
         "quotas": ledger.quotas.counts(),
         "held claims": ledger.held_claims.counts(),
-        "presences": ledger.presences.content(),
-        "leanings": ledger.presences.leanings.content(),
-        "unstated": ledger.unstated[:, :count].tobytes(),
+        "presences": ledger.pod_index.content(),
+        "leanings": ledger.pod_index.affinity_scores.content(),
+        "unstated": ledger.default_requests[:, :count].tobytes(),
         "holdings": dict(ledger.holdings),
     }
 
@@ -176,7 +180,7 @@ def _devices(columns: DeviceColumns, count: int) -> dict[str, object]:
         "inventories": [columns.inventory_at(index) for index in range(count)],
         "cells": {name: [row(name, index) for index in range(count)] for name in _CELLS},
         "occupied": dict(columns.occupied),
-        "closed": {row: dict(whys) for row, whys in columns.closed.items()},
+        "closed": {row: dict(reasons) for row, reasons in columns.closed.items()},
     }
 
 
@@ -185,6 +189,11 @@ def table_content(tables: ClassTables, pod_class: PodClass) -> list[object]:
     ledger = tables.ledger
     candidates = tables.candidates(pod_class)
     table = tables.table(pod_class)
-    scores = table.rank[candidates].tobytes() if pod_class.asks else b""
-    answers = [tables.place(pod_class, row) for row in range(ledger.count)]
-    return [candidates.tolist(), scores, answers, tables.histogram(pod_class, below=ledger.count)]
+    scores = table.score[candidates].tobytes() if pod_class.device_requests else b""
+    placements = [tables.place(pod_class, row) for row in range(ledger.count)]
+    return [
+        candidates.tolist(),
+        scores,
+        placements,
+        tables.histogram(pod_class, below=ledger.count),
+    ]

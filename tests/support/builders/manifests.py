@@ -20,8 +20,8 @@ def node(**status: object) -> Json:
 def pod(name: str = "p", *, requests: object = None, **spec: object) -> Json:
     """Return a pending pod."""
     container = {"name": "main", "resources": {"requests": requests or {"cpu": "1"}}}
-    made = api_object("Pod", name, namespace="shop", uid=name, labels={"app": "a"})
-    return made | {"spec": {"containers": [container], **spec}, "status": {"phase": "Pending"}}
+    base = api_object("Pod", name, namespace="shop", uid=name, labels={"app": "a"})
+    return base | {"spec": {"containers": [container], **spec}, "status": {"phase": "Pending"}}
 
 
 def api_object(kind: str, name: str, *, version: str = "v1", **metadata: object) -> Json:
@@ -30,12 +30,12 @@ def api_object(kind: str, name: str, *, version: str = "v1", **metadata: object)
 
 def claim(*, is_bound: bool = False, **spec: object) -> Json:
     """Return a claim that waits for its first consumer."""
-    made = api_object(
+    base = api_object(
         "PersistentVolumeClaim", "data", namespace="shop", annotations=BOUND if is_bound else {}
     )
     requests = {"requests": {"storage": "1Gi"}}
     modes = ["ReadWriteOnce"]
-    return made | {
+    return base | {
         "spec": {"accessModes": modes, "storageClassName": "fast", "resources": requests, **spec}
     }
 
@@ -48,9 +48,9 @@ def volume(**spec: object) -> Json:
 
 
 def storage_class(**fields: object) -> Json:
-    made = api_object("StorageClass", "fast", version="storage.k8s.io/v1")
+    base = api_object("StorageClass", "fast", version="storage.k8s.io/v1")
     mode = "WaitForFirstConsumer"
-    return made | {"provisioner": "csi.example.com", "volumeBindingMode": mode, **fields}
+    return base | {"provisioner": "csi.example.com", "volumeBindingMode": mode, **fields}
 
 
 def pod_with_volume() -> Json:
@@ -59,13 +59,13 @@ def pod_with_volume() -> Json:
     return pod(volumes=volumes)
 
 
-def required(expression: Json) -> Json:
+def pod_with_node_affinity(expression: Json) -> Json:
     """Return a pod with one expression of required node affinity."""
     terms = {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}
     return pod(affinity={"nodeAffinity": {REQUIRED: terms}})
 
 
-def near(selector: object, key: str = "zone") -> Json:
+def pod_with_affinity(selector: object, key: str = "zone") -> Json:
     """Return a pod with one affinity term."""
     term = {"topologyKey": key, "labelSelector": selector}
     return pod(affinity={"podAffinity": {REQUIRED: [term]}})
@@ -77,7 +77,7 @@ def spread(**fields: object) -> Json:
     return pod(topologySpreadConstraints=[constraint | fields])
 
 
-def configured(**fields: object) -> Json:
+def scheduler_config(**fields: object) -> Json:
     """Return a scheduler configuration."""
     version = "kubescheduler.config.k8s.io/v1"
     return {"apiVersion": version, "kind": "KubeSchedulerConfiguration", **fields}
@@ -85,7 +85,7 @@ def configured(**fields: object) -> Json:
 
 def arguments(name: str, **args: object) -> Json:
     """Return a scheduler configuration with one plugin's arguments."""
-    return configured(profiles=[{"pluginConfig": [{"name": name, "args": args}]}])
+    return scheduler_config(profiles=[{"pluginConfig": [{"name": name, "args": args}]}])
 
 
 def groups(**fields: object) -> Json:
@@ -94,20 +94,23 @@ def groups(**fields: object) -> Json:
     return {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": [group]}
 
 
-def selecting(kind: str, *, form: str = "exactly", **fields: object) -> Json:
+def with_invalid_selector(kind: str, *, form: str = "exactly", **fields: object) -> Json:
     """Return a class of devices, or a claim or its template, with a selector that does not parse."""
     selectors = [{"cel": {"expression": "device.driver == 5 Gi"}}]
-    asked = {"name": "one", "deviceClassName": "gpu", "selectors": selectors, **fields}
-    request = {"name": "gpu", form: [asked] if form == "firstAvailable" else asked}
+    device_request = {"name": "one", "deviceClassName": "gpu", "selectors": selectors, **fields}
+    request = {
+        "name": "gpu",
+        form: [device_request] if form == "firstAvailable" else device_request,
+    }
     devices = {"devices": {"requests": [request]}}
-    made = api_object(kind, "gpu", version="resource.k8s.io/v1", namespace="shop")
+    base = api_object(kind, "gpu", version="resource.k8s.io/v1", namespace="shop")
     if kind == "DeviceClass":
         return api_object(kind, "gpu", version="resource.k8s.io/v1") | {
             "spec": {"selectors": selectors}
         }
-    return made | {"spec": {"spec": devices} if kind == "ResourceClaimTemplate" else devices}
+    return base | {"spec": {"spec": devices} if kind == "ResourceClaimTemplate" else devices}
 
 
-def claiming() -> Json:
+def pod_with_claim_template() -> Json:
     """Return a pod that gets a claim by the template."""
     return pod("p", resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}])

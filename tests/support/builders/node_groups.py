@@ -33,4 +33,6 @@ def device_profile(pool, *, device=None, **spec):
 
 
 def decoded(*documents):
-    return decode([InputSource("test.json", json.dumps(each).encode()) for each in documents])
+    return decode(
+        [InputSource("test.json", json.dumps(document).encode()) for document in documents]
+    )

@@ -109,7 +109,7 @@ def inventory(*devices: Device) -> Inventory:
 def view(*states: Device | tuple[Device, DeviceUsage]) -> DeviceView:
     pairs = [state if isinstance(state, tuple) else (state, DeviceUsage()) for state in states]
     return DeviceView(
-        inventory=inventory(*(device for device, _ in pairs)), uses=tuple(use for _, use in pairs)
+        inventory=inventory(*(device for device, _ in pairs)), usages=tuple(use for _, use in pairs)
     )
 
 
@@ -118,8 +118,8 @@ def used(slots: int = 1, memory_mib: int = 0, cores: int = 0) -> DeviceUsage:
 
 
 def resources(amounts: Mapping[str, str | int]) -> Resources:
-    named = {_NAMES.get(name, name): parse(str(amount)) for name, amount in amounts.items()}
-    return tuple(sorted(named.items(), key=lambda pair: pair[0]))
+    quantities = {_NAMES.get(name, name): parse(str(amount)) for name, amount in amounts.items()}
+    return tuple(sorted(quantities.items(), key=lambda pair: pair[0]))
 
 
 def container(name: str = "main", /, **limits: str | int) -> Container:
@@ -141,34 +141,34 @@ def pod(
     )
 
 
-def pod_request(wanted: Pod, *, family: Nvidia | None = None) -> NvidiaPodRequest:
+def pod_request(pod: Pod, *, family: Nvidia | None = None) -> NvidiaPodRequest:
     """Return the pod's device request after admission."""
     family = family or Nvidia()
-    answer = family.ask(admitted(family, wanted))
-    assert isinstance(answer, NvidiaPodRequest), answer
-    return answer
+    result = family.parse_pod_request(admitted(family, pod))
+    assert isinstance(result, NvidiaPodRequest), result
+    return result
 
 
-def place(wanted: Pod, node: DeviceView, *, family: Nvidia | None = None) -> list[list[str]] | str:
+def place(pod: Pod, node: DeviceView, *, family: Nvidia | None = None) -> list[list[str]] | str:
     """Return each container's card IDs, or the rejection text."""
     family = family or Nvidia()
-    answer = family.place(pod_request(wanted, family=family), node)
-    if isinstance(answer, Rejection):
-        return answer.text
-    return ids(answer)
+    result = family.place(pod_request(pod, family=family), node)
+    if isinstance(result, Rejection):
+        return result.text
+    return ids(result)
 
 
 def ids(allocation: Allocation) -> list[list[str]]:
     return [[grant.device_id for grant in grants] for grants in allocation.containers]
 
 
-def registered(devices: Sequence[Device], *, name: str = "n1", **annotations: str) -> Node:
+def registered_node(devices: Sequence[Device], *, name: str = "n1", **annotations: str) -> Node:
     """Return a node that registers these cards, their links included."""
-    notes = {REGISTER: register.encode(devices)} | annotations
-    links = [{"uuid": each.id, "score": dict(each.links)} for each in devices if each.links]
+    merged = {REGISTER: register.encode(devices)} | annotations
+    links = [{"uuid": device.id, "score": dict(device.links)} for device in devices if device.links]
     if links:
-        notes[PAIR_SCORES] = msgspec.json.encode(links).decode()
-    return Node(name=name, annotations=notes)
+        merged[PAIR_SCORES] = msgspec.json.encode(links).decode()
+    return Node(name=name, annotations=merged)
 
 
 class NvidiaCluster(DeviceCluster):
@@ -177,17 +177,17 @@ class NvidiaCluster(DeviceCluster):
     def __init__(self, *nodes: Node, family: Nvidia | None = None) -> None:
         super().__init__(family or Nvidia(), *nodes)
 
-    def run(self, name: str, node: str, allocated: str, **more: str) -> None:
+    def run(self, name: str, node: str, allocated: str, **annotations: str) -> None:
         """Add a running pod with this allocation."""
-        self.hold(pod(name=name, annotations={VGPU_NODE: node, ALLOCATED: allocated} | more))
+        self.hold(pod(name=name, annotations={VGPU_NODE: node, ALLOCATED: allocated} | annotations))
 
-    def texts(self, wanted: Pod) -> dict[str, str]:
+    def texts(self, pod: Pod) -> dict[str, str]:
         """Return each node's allocation or rejection text."""
         return {
-            name: self.family.encode(answer)[ALLOCATED]
-            if isinstance(answer, Allocation)
-            else answer.text
-            for name, answer in self.answers(wanted).items()
+            name: self.family.encode(result)[ALLOCATED]
+            if isinstance(result, Allocation)
+            else result.text
+            for name, result in self.place_on_nodes(pod).items()
         }
 
 

@@ -91,5 +91,8 @@ def node_groups(*groups: Json) -> Json:
 
 def decoded(*documents: Json) -> DecodedInput:
     return decode(
-        [InputSource(f"in-{n}", json.dumps(each).encode()) for n, each in enumerate(documents)]
+        [
+            InputSource(f"in-{n}", json.dumps(document).encode())
+            for n, document in enumerate(documents)
+        ]
     )

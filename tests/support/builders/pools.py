@@ -40,10 +40,10 @@ def pods(count, amounts=None, *, name="p", **spec):
         {
             "apiVersion": "v1",
             "kind": "Pod",
-            "metadata": {"name": each, "uid": each, **common},
+            "metadata": {"name": pod_name, "uid": pod_name, **common},
             "spec": spec,
         }
-        for each in (f"{name}-{index}" for index in range(count))
+        for pod_name in (f"{name}-{index}" for index in range(count))
     ]
 
 
@@ -132,7 +132,7 @@ def text_status(maxima, target=1, scale_up="NoActivity"):
 
 
 def added(report):
-    counts = {each["name"]: each["sizeAfter"] - each["sizeBefore"] for each in report["groups"]}
+    counts = {group["name"]: group["sizeAfter"] - group["sizeBefore"] for group in report["groups"]}
     return {name: count for name, count in counts.items() if count}
 
 

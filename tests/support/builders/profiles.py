@@ -27,8 +27,8 @@ SHAPE: Final[Document] = {
 
 def definition() -> Any:
     """Return the shipped CRD."""
-    (found,) = yaml.load_documents(DEFINITION.read_bytes(), DEFINITION.name)
-    return found.value
+    (loaded,) = yaml.load_documents(DEFINITION.read_bytes(), DEFINITION.name)
+    return loaded.value
 
 
 def document(name: str = "a10", **spec: Any) -> Document:
@@ -45,33 +45,33 @@ def stored(
     name: str = "a10", *, generation: int = 1, status: Document | None = None, **spec: Any
 ) -> StoredProfile:
     """Return a profile as it is read from the cluster."""
-    made = document(name, **spec)
+    profile = document(name, **spec)
     if status is not None:
-        made["status"] = status
-    return as_stored(made, generation=generation)
+        profile["status"] = status
+    return as_stored(profile, generation=generation)
 
 
-def as_stored(made: Document, *, generation: int = 1) -> StoredProfile:
+def as_stored(profile: Document, *, generation: int = 1) -> StoredProfile:
     """Return a document as it is read once it is stored."""
-    name = made["metadata"]["name"]
+    name = profile["metadata"]["name"]
     metadata = {"uid": f"uid-{name}", "generation": generation, "resourceVersion": "7"}
-    kept = {**made, "metadata": {**made["metadata"], **metadata}}
-    return decode_stored_profile(msgspec.Raw(msgspec.json.encode(kept)))
+    with_metadata = {**profile, "metadata": {**profile["metadata"], **metadata}}
+    return decode_stored_profile(msgspec.Raw(msgspec.json.encode(with_metadata)))
 
 
 def _with(**fields: Any) -> Document:
     return document(devices=[{**CARDS, **fields}])
 
 
-def _selecting(**fields: Any) -> Document:
+def _with_selector(**fields: Any) -> Document:
     return document(nodeSelector=fields)
 
 
-def _expressing(**fields: Any) -> Document:
-    return _selecting(matchExpressions=[{"key": "pool", "operator": "Exists", **fields}])
+def _with_expression(**fields: Any) -> Document:
+    return _with_selector(matchExpressions=[{"key": "pool", "operator": "Exists", **fields}])
 
 
-def good() -> Iterator[tuple[str, Document]]:
+def valid_documents() -> Iterator[tuple[str, Document]]:
     """Yield named valid documents."""
     yield "the least", document()
     yield "a name with dots", document("a10.8x")
@@ -91,20 +91,23 @@ def good() -> Iterator[tuple[str, Document]]:
     yield "a short timeout", document(registrationTimeout="500ms")
     yield "a long timeout", document(registrationTimeout="1h30m5.5s")
     yield "a timeout with a sign", document(registrationTimeout="+10m")
-    yield "a label with a prefix", _selecting(matchLabels={"node.kubernetes.io/type": "p4de.24"})
-    yield "a label without a value", _selecting(matchLabels={"pool": ""})
-    yield "an expression", _expressing()
-    yield "values", _expressing(operator="In", values=["a", "b"])
-    yield "no values", _expressing(operator="DoesNotExist", values=[])
+    yield (
+        "a label with a prefix",
+        _with_selector(matchLabels={"node.kubernetes.io/type": "p4de.24"}),
+    )
+    yield "a label without a value", _with_selector(matchLabels={"pool": ""})
+    yield "an expression", _with_expression()
+    yield "values", _with_expression(operator="In", values=["a", "b"])
+    yield "no values", _with_expression(operator="DoesNotExist", values=[])
 
 
-def bad() -> Iterator[tuple[str, Document]]:
+def invalid_documents() -> Iterator[tuple[str, Document]]:
     """Yield named invalid documents."""
-    yield from _bad_devices()
-    yield from _bad_rest()
+    yield from _invalid_devices()
+    yield from _invalid_other_fields()
 
 
-def _bad_devices() -> Iterator[tuple[str, Document]]:
+def _invalid_devices() -> Iterator[tuple[str, Document]]:
     yield "no devices", document(devices=[])
     yield "no device", _with(count=0)
     yield "too many devices", _with(count=1025)
@@ -137,7 +140,7 @@ def _bad_devices() -> Iterator[tuple[str, Document]]:
     yield "a misspelt field", _with(memory=1)
 
 
-def _bad_rest() -> Iterator[tuple[str, Document]]:
+def _invalid_other_fields() -> Iterator[tuple[str, Document]]:
     yield "a name with capitals", document("A10")
     yield "a name with a gap", document("a 10")
     yield "a misspelt field of the spec", document(onMissmatch="Report")
@@ -148,15 +151,15 @@ def _bad_rest() -> Iterator[tuple[str, Document]]:
     yield "a timeout of nothing", document(registrationTimeout="0s")
     yield "a negative timeout", document(registrationTimeout="-10m")
     yield "a timeout in days", document(registrationTimeout="1d")
-    yield "every node", _selecting()
-    yield "every node by no labels", _selecting(matchLabels={})
-    yield "a label that is none", _selecting(matchLabels={"a b": "c"})
-    yield "a label with two prefixes", _selecting(matchLabels={"a/b/c": "d"})
-    yield "a value that is none", _selecting(matchLabels={"pool": "a b"})
-    yield "a long value", _selecting(matchLabels={"pool": "a" * 64})
-    yield "a long prefix", _expressing(key=f"{'a' * 254}/b")
-    yield "an unknown operator", _expressing(operator="Maybe")
-    yield "an operator without values", _expressing(operator="In")
-    yield "an operator with needless values", _expressing(values=["a"])
-    yield "a key that is none", _expressing(key="-pool")
+    yield "every node", _with_selector()
+    yield "every node by no labels", _with_selector(matchLabels={})
+    yield "a label that is none", _with_selector(matchLabels={"a b": "c"})
+    yield "a label with two prefixes", _with_selector(matchLabels={"a/b/c": "d"})
+    yield "a value that is none", _with_selector(matchLabels={"pool": "a b"})
+    yield "a long value", _with_selector(matchLabels={"pool": "a" * 64})
+    yield "a long prefix", _with_expression(key=f"{'a' * 254}/b")
+    yield "an unknown operator", _with_expression(operator="Maybe")
+    yield "an operator without values", _with_expression(operator="In")
+    yield "an operator with needless values", _with_expression(values=["a"])
+    yield "a key that is none", _with_expression(key="-pool")
     yield "no selector", {**document(), "spec": {"devices": [CARDS]}}

@@ -45,13 +45,13 @@ def node(
 ) -> Node:
     """Return a node with its cards in the registration annotation."""
     amounts = resources({"cpu": cpu, "memory": memory, "pods": pods, **(others or {})})
-    notes = dict(annotations or {})
+    all_annotations = dict(annotations or {})
     if cards:
-        notes[REGISTRATION] = register.encode(cards)
+        all_annotations[REGISTRATION] = register.encode(cards)
     return Node(
         name=name,
         labels=dict(labels or {}),
-        annotations=notes,
+        annotations=all_annotations,
         taints=tuple(taints),
         is_unschedulable=is_unschedulable,
         provider_id=provider_id,
@@ -128,7 +128,7 @@ def pod(
     on: str = "",
 ) -> Pod:
     """Return a single-container pod whose device limits equal its requests."""
-    asked = resources(
+    requests = resources(
         {
             "cpu": cpu,
             "memory": memory,
@@ -138,10 +138,10 @@ def pod(
             **(others or {}),
         }
     )
-    limits = tuple(pair for pair in asked if "/" in pair[0])
+    limits = tuple(pair for pair in requests if "/" in pair[0])
     container = Container(
         name="main",
-        requests=asked,
+        requests=requests,
         limits=limits,
         host_ports=tuple(HostPort(port=port) for port in ports),
     )

@@ -22,7 +22,9 @@ Json = dict[str, Any]
 
 NAMESPACE: Final = "game"
 ORIGIN: Final = Origin(source="replicas.yaml")
-CHOSEN: Final = ManifestOptions(namespace=NAMESPACE, selector={"matchLabels": {"app": "chat"}})
+DEFAULT_OPTIONS: Final = ManifestOptions(
+    namespace=NAMESPACE, selector={"matchLabels": {"app": "chat"}}
+)
 HOOK: Final = {"httpGet": {"path": "/hpa/prestop?timeout=155", "port": "metrics"}}
 
 
@@ -43,9 +45,9 @@ def settings(**fields: Any) -> ReplicaSettings:
     return read_replicas(configuration(**fields), origin=ORIGIN)
 
 
-def chosen(choices: ManifestOptions = CHOSEN, **fields: Any) -> ManifestOptions:
+def resolved_options(options: ManifestOptions = DEFAULT_OPTIONS, **fields: Any) -> ManifestOptions:
     """Return resolved manifest options."""
-    return resolve_options(msgspec.structs.replace(choices, **fields), settings(), None)
+    return resolve_options(msgspec.structs.replace(options, **fields), settings(), None)
 
 
 def container(**fields: Any) -> Json:
@@ -68,13 +70,13 @@ def container(**fields: Any) -> Json:
 def workload(
     kind: str = "StatefulSet", *, pod: Json | None = None, labels: Json | None = None, **spec: Any
 ) -> Json:
-    own = {"serviceName": "chat", "podManagementPolicy": "Parallel"}
+    stateful_fields = {"serviceName": "chat", "podManagementPolicy": "Parallel"}
     return {
         "apiVersion": "apps/v1",
         "kind": kind,
         "metadata": {"name": "chat", "namespace": NAMESPACE},
         "spec": {
-            **(own if kind == "StatefulSet" else {}),
+            **(stateful_fields if kind == "StatefulSet" else {}),
             "selector": {"matchLabels": {"app": "chat"}},
             "template": {
                 "metadata": {"labels": {"app": "chat", **(labels or {})}},
@@ -103,14 +105,14 @@ def metric(name: str, *, target: Json | None = None, labels: Json | None = None)
     }
 
 
-def scaler(name: str = "chat", *, of: str = "chat", **spec: Any) -> Json:
+def hpa(name: str = "chat", *, target: str = "chat", **spec: Any) -> Json:
     rules = {"tolerance": "0", "selectPolicy": "Disabled"}
     return {
         "apiVersion": "autoscaling/v2",
         "kind": "HorizontalPodAutoscaler",
         "metadata": {"name": name, "namespace": NAMESPACE},
         "spec": {
-            "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": of},
+            "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": target},
             "minReplicas": 2,
             "maxReplicas": 40,
             "metrics": [metric("hpa_expect_replicas"), metric("hpa_stateful_index")],
@@ -122,24 +124,24 @@ def scaler(name: str = "chat", *, of: str = "chat", **spec: Any) -> Json:
 
 def read(*objects: Json) -> ScalingObjects:
     """Return objects as they are read from a file."""
-    data = b"---\n".join(msgspec.json.encode(each) + b"\n" for each in objects)
+    data = b"---\n".join(msgspec.json.encode(item) + b"\n" for item in objects)
     return read_scaling_objects([InputSource("installed.yaml", data)])
 
 
 def lint_objects(
-    *objects: Json, choices: ManifestOptions | None = None, **fields: Any
+    *objects: Json, options: ManifestOptions | None = None, **fields: Any
 ) -> tuple[tuple[LintFinding, ...], ManifestOptions]:
     """Return lint findings and the options used."""
-    known, scaled = settings(**fields), read(*objects)
+    replica_settings, decoded = settings(**fields), read(*objects)
     target: SourcedObject[WorkloadManifest] | None = None
-    given = choices or (ManifestOptions() if scaled.workloads else CHOSEN)
-    if scaled.workloads:
-        target = find_workload(scaled, known, given.namespace)
-    whole = resolve_options(given, known, target)
-    return lint(scaled, known, whole, target=target, origin=ORIGIN), whole
+    requested = options or (ManifestOptions() if decoded.workloads else DEFAULT_OPTIONS)
+    if decoded.workloads:
+        target = find_workload(decoded, replica_settings, requested.namespace)
+    resolved = resolve_options(requested, replica_settings, target)
+    return lint(decoded, replica_settings, resolved, target=target, origin=ORIGIN), resolved
 
 
-def rules(*objects: Json, choices: ManifestOptions | None = None, **fields: Any) -> list[str]:
+def rules(*objects: Json, options: ManifestOptions | None = None, **fields: Any) -> list[str]:
     """Return the rule and field path of each finding."""
-    findings, _ = lint_objects(*objects, choices=choices, **fields)
-    return [f"{each.rule} {each.where}" for each in findings]
+    findings, _ = lint_objects(*objects, options=options, **fields)
+    return [f"{finding.rule} {finding.where}" for finding in findings]

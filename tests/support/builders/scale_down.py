@@ -11,16 +11,16 @@ from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY, stored
 from tests.support.builders.manifests import api_object
 
 
-def running(name="web", node="a-1", resources=None, *, owner="ReplicaSet", meta=None, **spec):
+def running_pod(name="web", node="a-1", resources=None, *, owner="ReplicaSet", meta=None, **spec):
     pod = stored(name, resources or {}, nodeName=node, **spec)
     owners = [{"kind": owner, "name": "web", "uid": "web", "controller": True}] if owner else []
     pod["metadata"] |= {"ownerReferences": owners, "labels": {"app": "web"}, **(meta or {})}
     return pod
 
 
-def on_card(name, node, mib, card=0, cores=0, **fields):
+def pod_on_card(name, node, mib, card=0, cores=0, **fields):
     """Return a pod that holds part of a card of a `hami_node`."""
-    pod = running(name, node, {GPU: 1, GPU_MEMORY: mib, "nvidia.com/gpucores": cores}, **fields)
+    pod = running_pod(name, node, {GPU: 1, GPU_MEMORY: mib, "nvidia.com/gpucores": cores}, **fields)
     pod["metadata"]["annotations"] = {
         "hami.io/vgpu-node": node,
         "hami.io/vgpu-devices-allocated": f"GPU-{node}-{card},NVIDIA,{mib},{cores}:;",

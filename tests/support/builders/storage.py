@@ -26,8 +26,12 @@ CLASS = "fast"
 
 def pod_using(*volumes: Volume | str, name: str = "pending", on: str = "") -> Pod:
     """Return a pod with these volumes; a string is a claim name."""
-    named = tuple(ClaimVolume(each) if isinstance(each, str) else each for each in volumes)
-    return Pod(namespace="default", name=name, uid=name, spec=PodSpec(volumes=named), node_name=on)
+    sources = tuple(
+        ClaimVolume(source) if isinstance(source, str) else source for source in volumes
+    )
+    return Pod(
+        namespace="default", name=name, uid=name, spec=PodSpec(volumes=sources), node_name=on
+    )
 
 
 def bound_claim(name: str, volume: str, *, modes: Sequence[str] = ()) -> VolumeClaim:
@@ -79,7 +83,7 @@ def volume(
     )
 
 
-def late_class(*, provisioner: str = DRIVER, zones: Sequence[str] = ()) -> StorageClass:
+def delayed_binding_class(*, provisioner: str = DRIVER, zones: Sequence[str] = ()) -> StorageClass:
     """Return a class whose claims wait for their first consumer."""
     return StorageClass(
         name=CLASS,
@@ -94,11 +98,11 @@ def storage_of(
     attached: Mapping[str, tuple[str, ...]] | None = None,
 ) -> StorageObjects:
     return StorageObjects(
-        claims={each.key: each for each in objects if isinstance(each, VolumeClaim)},
-        volumes={each.name: each for each in of_kind(objects, PersistentVolume)},
-        classes={each.name: each for each in of_kind(objects, StorageClass)},
-        csi_nodes={each.name: each for each in of_kind(objects, CsiNode)},
-        drivers={each.name: each for each in of_kind(objects, CsiDriver)},
+        claims={item.key: item for item in objects if isinstance(item, VolumeClaim)},
+        volumes={item.name: item for item in of_kind(objects, PersistentVolume)},
+        classes={item.name: item for item in of_kind(objects, StorageClass)},
+        csi_nodes={item.name: item for item in of_kind(objects, CsiNode)},
+        drivers={item.name: item for item in of_kind(objects, CsiDriver)},
         capacities=tuple(of_kind(objects, StorageCapacity)),
         attached=attached or {},
     )
@@ -108,4 +112,4 @@ RecordT = TypeVar("RecordT")
 
 
 def of_kind(objects: Iterable[object], kind: type[RecordT]) -> list[RecordT]:
-    return [each for each in objects if isinstance(each, kind)]
+    return [item for item in objects if isinstance(item, kind)]

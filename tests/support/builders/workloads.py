@@ -38,12 +38,15 @@ def read(*objects):
     return decode([InputSource("in.json", as_list(objects).encode())])
 
 
-def gpus_by_pod(found):
+def gpus_by_pod(decoded):
     return {
         pod.name: sum(
-            q.value() for each in pod.spec.containers for name, q in each.requests if name == GPU
+            q.value()
+            for container in pod.spec.containers
+            for name, q in container.requests
+            if name == GPU
         )
-        for pod in found.manifests
+        for pod in decoded.manifests
     }
 
 
@@ -84,8 +87,8 @@ _GROUP = {"size": 3, "leaderTemplate": template(1), "workerTemplate": template(2
 _PREDICTOR = {"minReplicas": 2, "model": {"modelFormat": {"name": "huggingface"}}}
 
 MANIFESTS = {
-    each["kind"]: each
-    for each in (
+    workload["kind"]: workload
+    for workload in (
         manifest("batch.volcano.sh/v1alpha1", "Job", {"tasks": _TASKS}),
         _training("mindxdl.gitee.com/v1", "AscendJob", "replicaSpecs"),
         _training("kubeflow.org/v1", "PyTorchJob", "pytorchReplicaSpecs"),

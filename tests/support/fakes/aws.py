@@ -43,7 +43,7 @@ def fake_aws():
     """Point boto3 at the server. Set `is_stalled` to hide instances; append to `failures`."""
     with HTTPServer(("127.0.0.1", 0), _Handler) as server, pytest.MonkeyPatch.context() as patch:
         server.is_stalled, server.failures = False, []
-        for name in [each for each in os.environ if each.startswith("AWS_")]:
+        for name in [key for key in os.environ if key.startswith("AWS_")]:
             patch.delenv(name)
         for name, value in {
             "AWS_ENDPOINT_URL": f"http://127.0.0.1:{server.server_port}",

@@ -21,7 +21,7 @@ def timestamp(unix_s):
 
 @dataclass
 class Pool:
-    """Beyond `stock` instances, a launch fails: by "error", as a failed "instance", or "silent"."""
+    """Launches beyond `available` fail: by "error", as a failed "instance", or "silent"."""
 
     max_size: int = 10
     min_size: int = 0
@@ -29,7 +29,7 @@ class Pool:
     cards: int = 1
     boot_s: float = 60
     driver_s: float = 60
-    stock: float = inf
+    available: float = inf
     stock_out: str = "instance"
     registered_node: Callable[[str, int], dict] = hami_node
     machines: dict = field(default_factory=dict)
@@ -47,10 +47,10 @@ class Machine:
 class FakeCloud:
     """`calls` lists the applied writes. `around_call` is awaited before and after each call."""
 
-    def __init__(self, store, calendar, pools):
+    def __init__(self, store, wall_clock, pools):
         self.pools, self.calls = pools, []
         self.is_down = False
-        self._store, self._calendar = store, calendar
+        self._store, self._wall_clock = store, wall_clock
         self._numbers = itertools.count(1)
 
     async def around_call(self):
@@ -64,8 +64,8 @@ class FakeCloud:
                 group=NodeGroup(name=name, min_size=pool.min_size, max_size=pool.max_size),
                 target=pool.target,
                 instances=tuple(
-                    Instance(id=key, state=each.state, failure=each.failure)
-                    for key, each in pool.machines.items()
+                    Instance(id=key, state=machine.state, failure=machine.failure)
+                    for key, machine in pool.machines.items()
                 ),
             )
             for name, pool in self.pools.items()
@@ -73,7 +73,7 @@ class FakeCloud:
 
     async def increase_size(self, group, count):
         pool = self.pools[group.name]
-        if pool.stock_out == "error" and pool.target + count > pool.stock:
+        if pool.stock_out == "error" and pool.target + count > pool.available:
             raise ProviderError("out of stock", code="STOCKOUT", is_out_of_resources=True)
         await self._resize(group, count)
 
@@ -98,15 +98,15 @@ class FakeCloud:
 
     def tick(self):
         """Launch instances, and let those that are due join and register their cards."""
-        now_s = self._calendar.unix_s()
+        now_s = self._wall_clock.unix_s()
         for name, pool in self.pools.items():
             for index in range(len(pool.machines), pool.target):
                 machine = Machine(
                     now_s + pool.boot_s, now_s + pool.boot_s + pool.driver_s, pool.cards
                 )
-                if index >= pool.stock:
+                if index >= pool.available:
                     machine = Machine(inf, inf, 0, STOCK_OUT)
-                if index < pool.stock or pool.stock_out == "instance":
+                if index < pool.available or pool.stock_out == "instance":
                     pool.machines[f"{name}-{next(self._numbers)}"] = machine
             for key, machine in pool.machines.items():
                 if machine.joins_s <= now_s:

@@ -21,7 +21,7 @@ def field(number, value):
 
 def values(message, number):
     fields = UnknownFieldSet(Empty.FromString(message))
-    return [each.data for each in fields if each.field_number == number]
+    return [entry.data for entry in fields if entry.field_number == number]
 
 
 def _varint(value):
@@ -58,7 +58,7 @@ class GrpcCloud(grpc.GenericRpcHandler):
             case "NodeGroupTargetSize", [b"gpu"], []:
                 return field(1, self.target)
             case "NodeGroupNodes", [b"gpu"], []:
-                return b"".join(field(1, field(1, each)) for each in self.ids)
+                return b"".join(field(1, field(1, instance_id)) for instance_id in self.ids)
             case "NodeGroupIncreaseSize", [delta], [b"gpu"]:
                 if not self.is_stalled:
                     self.ids += [f"vm-{self.target + index}" for index in range(delta)]
@@ -78,10 +78,14 @@ class GrpcCloud(grpc.GenericRpcHandler):
 def grpc_cloud(folder, *, max_size):
     """Yield the cloud. Its `config` is the content of a client's --cloud-config."""
     ca, cloud = trustme.CA(), GrpcCloud(max_size)
-    own, client = ca.issue_cert("127.0.0.1"), ca.issue_cert("client")
-    pair = own.private_key_pem.bytes(), own.cert_chain_pems[0].bytes()
+    server_cert, client_cert = ca.issue_cert("127.0.0.1"), ca.issue_cert("client")
+    pair = server_cert.private_key_pem.bytes(), server_cert.cert_chain_pems[0].bytes()
     credentials = grpc.ssl_server_credentials([pair], ca.cert_pem.bytes(), require_client_auth=True)
-    pems = {"cacert": ca.cert_pem, "cert": client.cert_chain_pems[0], "key": client.private_key_pem}
+    pems = {
+        "cacert": ca.cert_pem,
+        "cert": client_cert.cert_chain_pems[0],
+        "key": client_cert.private_key_pem,
+    }
     with ThreadPoolExecutor(1) as threads:
         server = grpc.server(threads, [cloud])
         port = server.add_secure_port("127.0.0.1:0", credentials)

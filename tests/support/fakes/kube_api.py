@@ -33,12 +33,12 @@ WAIT_S_MIN = 0.001
 
 
 class ApiReply(msgspec.Struct, frozen=True, kw_only=True):
-    """A scripted response. `cuts` aborts the connection; `hangs` never responds."""
+    """A scripted response, which may instead abort the connection or never respond."""
 
     status: int = 200
     body: bytes = b""
     retry_after: str = ""
-    cuts: bool = False
+    aborts: bool = False
     hangs: bool = False
 
 
@@ -49,140 +49,146 @@ class ReceivedRequest(msgspec.Struct, frozen=True, kw_only=True):
     body: Any = None
 
 
-class _Address(msgspec.Struct, frozen=True, kw_only=True):
-    place: GroupResource
+class _RequestInfo(msgspec.Struct, frozen=True, kw_only=True):
+    resource: GroupResource
     namespace: str
     name: str
     subresource: str
 
 
-def status(refused: ApiStatusError, *, retry_after: str = "") -> ApiReply:
+def status(error: ApiStatusError, *, retry_after: str = "") -> ApiReply:
     """Return an error response with a Status body."""
-    cause = {"reason": refused.cause, "field": refused.field}
+    cause = {"reason": error.cause, "field": error.field}
     causes = [cause] if any(cause.values()) else []
     body = {
         "kind": "Status",
         "apiVersion": "v1",
         "status": "Failure",
-        "message": refused.message,
-        "reason": refused.reason,
-        "code": refused.code,
+        "message": error.message,
+        "reason": error.reason,
+        "code": error.code,
         "details": {"causes": causes},
     }
-    return ApiReply(status=refused.code, body=json.dumps(body).encode(), retry_after=retry_after)
+    return ApiReply(status=error.code, body=json.dumps(body).encode(), retry_after=retry_after)
 
 
 class _Watcher:
     """One watch, with a queue of events and injected failures."""
 
-    def __init__(self, api: "KubeApi", place: GroupResource, asked: ReceivedRequest) -> None:
+    def __init__(self, api: "KubeApi", resource: GroupResource, request: ReceivedRequest) -> None:
         self.queue: asyncio.Queue[bytes | WatchFailure] = asyncio.Queue()
-        self.asked = asked
+        self.request = request
         self._api = api
-        self._place = place
-        self._namespace = _address(asked.path).namespace
-        self._version = int(asked.query.get("resourceVersion", "0"))
+        self._place = resource
+        self._namespace = _parse_path(request.path).namespace
+        self._version = int(request.query.get("resourceVersion", "0"))
 
-    def hear(self, entry: ObjectChange) -> None:
+    def on_change(self, change: ObjectChange) -> None:
         """Queue the watch event for a change, after applying the selectors."""
-        if entry.place != self._place or not self._is_in_namespace(entry):
+        if change.resource != self._place or not self._is_in_namespace(change):
             return
-        self._version = entry.version
-        was, now = (matches_query(self.asked, each) for each in (entry.before, entry.after))
-        if now and entry.after is not None:
-            self.queue.put_nowait(self._line("MODIFIED" if was else "ADDED", entry.after))
-        elif was and entry.before is not None:
-            metadata = {**entry.before["metadata"], "resourceVersion": str(entry.version)}
-            self.queue.put_nowait(self._line("DELETED", {**entry.before, "metadata": metadata}))
+        self._version = change.version
+        matched_before, matches_now = (
+            matches_query(self.request, obj) for obj in (change.before, change.after)
+        )
+        if matches_now and change.after is not None:
+            self.queue.put_nowait(
+                self._encode_event("MODIFIED" if matched_before else "ADDED", change.after)
+            )
+        elif matched_before and change.before is not None:
+            metadata = {**change.before["metadata"], "resourceVersion": str(change.version)}
+            self.queue.put_nowait(
+                self._encode_event("DELETED", {**change.before, "metadata": metadata})
+            )
 
     def bookmark(self) -> bytes:
         """Return a BOOKMARK event for the current resource version."""
         version = self._api.store.version
         if version < self._version:
             return b""
-        return self._line("BOOKMARK", {"metadata": {"resourceVersion": str(version)}})
+        return self._encode_event("BOOKMARK", {"metadata": {"resourceVersion": str(version)}})
 
-    def _line(self, kind: str, each: Object) -> bytes:
-        whole = {"kind": KINDS[self._place], **each}
-        return json.dumps({"type": kind, "object": whole}).encode() + b"\n"
+    def _encode_event(self, kind: str, obj: Object) -> bytes:
+        with_kind = {"kind": KINDS[self._place], **obj}
+        return json.dumps({"type": kind, "object": with_kind}).encode() + b"\n"
 
-    def _is_in_namespace(self, entry: ObjectChange) -> bool:
-        each = entry.after or entry.before
-        assert each is not None
-        return not self._namespace or each["metadata"].get("namespace") == self._namespace
+    def _is_in_namespace(self, change: ObjectChange) -> bool:
+        obj = change.after or change.before
+        assert obj is not None
+        return not self._namespace or obj["metadata"].get("namespace") == self._namespace
 
 
 class KubeApi:
     def __init__(
-        self, store: ObjectStore, *, page_objects: int = 500, bookmark_s: float = 60.0
+        self, store: ObjectStore, *, page_size: int = 500, bookmark_s: float = 60.0
     ) -> None:
         self.store = store
-        self.asked: list[ReceivedRequest] = []
+        self.requests: list[ReceivedRequest] = []
         self.scripted: list[tuple[str, ApiReply]] = []
-        self.tells_gone_in_watch = False
+        self.reports_gone_in_stream = False
         self.watchers: set[_Watcher] = set()
-        self._page_objects = page_objects
+        self._page_size = page_size
         self._bookmark_s = bookmark_s
         self._snapshots: dict[str, tuple[int, list[Object]]] = {}
         self._tokens = itertools.count(1)
         self._watched = asyncio.Event()
 
-    def order(self, order: WatchFailure) -> None:
+    def fail_watches(self, failure: WatchFailure) -> None:
         """End, abort or stall all watches after their queued events."""
-        for each in self.watchers:
-            each.queue.put_nowait(order)
+        for watcher in self.watchers:
+            watcher.queue.put_nowait(failure)
 
     def bookmark(self) -> None:
         """Have all watches send a bookmark."""
-        for each in self.watchers:
-            each.queue.put_nowait(each.bookmark())
+        for watcher in self.watchers:
+            watcher.queue.put_nowait(watcher.bookmark())
 
-    def repeat(self, entry: ObjectChange) -> None:
+    def send_duplicate(self, change: ObjectChange) -> None:
         """Send a duplicate event on all watches."""
-        for each in self.watchers:
-            each.hear(entry)
+        for watcher in self.watchers:
+            watcher.on_change(change)
 
     def expire_pages(self) -> None:
         """Expire all continue tokens."""
         self._snapshots.clear()
 
-    async def until_watched(self) -> None:
+    async def wait_for_watch(self) -> None:
         """Wait until a watch is open."""
         while not self.watchers:
             self._watched.clear()
             await self._watched.wait()
 
-    def script(self, asked: ReceivedRequest) -> ApiReply | None:
+    def pop_scripted(self, request: ReceivedRequest) -> ApiReply | None:
         """Pop the scripted response for a request, if any."""
         for index, (prefix, reply) in enumerate(self.scripted):
-            if asked.path.startswith(prefix):
+            if request.path.startswith(prefix):
                 del self.scripted[index]
                 return reply
         return None
 
-    def answer(self, asked: ReceivedRequest) -> ApiReply:
+    def answer(self, request: ReceivedRequest) -> ApiReply:
         """Handle any request except a watch."""
-        if asked.path == "/apis":
+        if request.path == "/apis":
             return status(ApiStatusError(404, "NotFound", "discovery is not served"))
         try:
-            return self._answer(asked, _address(asked.path))
-        except ApiStatusError as refused:
-            return status(refused)
+            return self._dispatch(request, _parse_path(request.path))
+        except ApiStatusError as error:
+            return status(error)
 
-    async def watch(self, asked: ReceivedRequest) -> AsyncGenerator[bytes | ApiReply, None]:
+    async def watch(self, request: ReceivedRequest) -> AsyncGenerator[bytes | ApiReply, None]:
         """Yield watch events, or a reply that rejects or aborts the watch."""
         try:
-            place = _address(asked.path).place
-            missed = self.store.since(place, int(asked.query["resourceVersion"]))
-        except ApiStatusError as refused:
-            reply = status(refused)
-            yield b"" if self.tells_gone_in_watch else reply
+            resource = _parse_path(request.path).resource
+            missed = self.store.changes_since(resource, int(request.query["resourceVersion"]))
+        except ApiStatusError as error:
+            reply = status(error)
+            yield b"" if self.reports_gone_in_stream else reply
             yield b'{"type":"ERROR","object":' + reply.body + b"}\n"
             return
-        watcher = _Watcher(self, place, asked)
-        for entry in missed:
-            watcher.hear(entry)
-        self.store.heard.append(watcher.hear)
+        watcher = _Watcher(self, resource, request)
+        for change in missed:
+            watcher.on_change(change)
+        self.store.listeners.append(watcher.on_change)
         self.watchers.add(watcher)
         self._watched.set()
         try:
@@ -192,11 +198,11 @@ class KubeApi:
                     yield line
         finally:
             self.watchers.discard(watcher)
-            self.store.heard.remove(watcher.hear)
+            self.store.listeners.remove(watcher.on_change)
 
     async def _lines(self, watcher: _Watcher) -> AsyncGenerator[bytes | ApiReply, None]:
         now_s = asyncio.get_running_loop().time
-        end_s = now_s() + float(watcher.asked.query["timeoutSeconds"])
+        end_s = now_s() + float(watcher.request.query["timeoutSeconds"])
         while True:
             wait_s = min(self._bookmark_s, end_s - now_s())
             try:
@@ -213,7 +219,7 @@ class KubeApi:
                 case "end":
                     return
                 case "cut":
-                    yield ApiReply(cuts=True)
+                    yield ApiReply(aborts=True)
                     return
                 case "silence":
                     await asyncio.get_running_loop().create_future()
@@ -222,69 +228,69 @@ class KubeApi:
                 case bytes():
                     yield line
 
-    def _answer(self, asked: ReceivedRequest, at: _Address) -> ApiReply:
-        store, body = self.store, asked.body or {}
-        match asked.method, at.subresource:
+    def _dispatch(self, request: ReceivedRequest, info: _RequestInfo) -> ApiReply:
+        store, body = self.store, request.body or {}
+        match request.method, info.subresource:
             case "GET", _:
-                found = self._read(asked, at)
+                result = self._read(request, info)
             case "POST", "":
-                found = store.create(at.place, at.namespace, body)
+                result = store.create(info.resource, info.namespace, body)
             case "PUT", "":
-                found = store.replace(at.place, at.namespace, body)
+                result = store.replace(info.resource, info.namespace, body)
             case "PATCH", "":
-                found = store.merge(at.place, at.namespace, at.name, body)
+                result = store.merge(info.resource, info.namespace, info.name, body)
             case "PATCH", "status":
-                apart = {key: body[key] for key in ("metadata", "status") if key in body}
-                found = store.merge(at.place, at.namespace, at.name, apart)
+                status_patch = {key: body[key] for key in ("metadata", "status") if key in body}
+                result = store.merge(info.resource, info.namespace, info.name, status_patch)
             case "DELETE", "":
                 conditions = body.get("preconditions", {})
-                found = store.delete(at.place, at.namespace, at.name, conditions)
+                result = store.delete(info.resource, info.namespace, info.name, conditions)
             case "POST", "binding":
-                store.bind(at.namespace, at.name, body)
-                found = {"kind": "Status", "status": "Success"}
+                store.bind(info.namespace, info.name, body)
+                result = {"kind": "Status", "status": "Success"}
             case "POST", "eviction":
                 conditions = body.get("deleteOptions", {}).get("preconditions", {})
-                store.evict(at.namespace, at.name, conditions)
-                found = {"kind": "Status", "status": "Success"}
+                store.evict(info.namespace, info.name, conditions)
+                result = {"kind": "Status", "status": "Success"}
             case _:
                 raise ApiStatusError(
                     405, "MethodNotAllowed", "the server does not allow this method"
                 )
-        code = 201 if asked.method == "POST" else 200
-        return ApiReply(status=code, body=json.dumps(found).encode())
+        code = 201 if request.method == "POST" else 200
+        return ApiReply(status=code, body=json.dumps(result).encode())
 
-    def _read(self, asked: ReceivedRequest, at: _Address) -> Object:
-        if not at.name:
-            return self._page(asked, at)
-        found = self.store.read(at.place, at.namespace, at.name)
-        return _scale(found) if at.subresource == "scale" else found
+    def _read(self, request: ReceivedRequest, info: _RequestInfo) -> Object:
+        if not info.name:
+            return self._page(request, info)
+        result = self.store.read(info.resource, info.namespace, info.name)
+        return _scale(result) if info.subresource == "scale" else result
 
-    def _page(self, asked: ReceivedRequest, at: _Address) -> Object:
-        token = asked.query.get("continue", "")
+    def _page(self, request: ReceivedRequest, info: _RequestInfo) -> Object:
+        token = request.query.get("continue", "")
         name, _, offset = token.partition(":")
         if not token:
-            chosen = [
-                each
-                for each in self.store.listed(at.place)
-                if matches_query(asked, each)
-                and (not at.namespace or each["metadata"].get("namespace") == at.namespace)
+            selected = [
+                obj
+                for obj in self.store.list_objects(info.resource)
+                if matches_query(request, obj)
+                and (not info.namespace or obj["metadata"].get("namespace") == info.namespace)
             ]
             name = str(next(self._tokens))
-            self._snapshots[name] = (self.store.version, chosen)
+            self._snapshots[name] = (self.store.version, selected)
         if name not in self._snapshots:
             raise ApiStatusError(410, "Expired", "The provided continue parameter is too old")
-        version, chosen = self._snapshots[name]
+        version, selected = self._snapshots[name]
         start = int(offset or 0)
-        has_limit = "limit" in asked.query
-        end = start + self._page_objects if has_limit else len(chosen)
+        has_limit = "limit" in request.query
+        end = start + self._page_size if has_limit else len(selected)
         metadata = {"resourceVersion": str(version)}
-        if end < len(chosen):
+        if end < len(selected):
             metadata["continue"] = f"{name}:{end}"
         items = [
-            {key: value for key, value in each.items() if key not in {"kind", "apiVersion"}}
-            for each in chosen[start:end]
+            {key: value for key, value in obj.items() if key not in {"kind", "apiVersion"}}
+            for obj in selected[start:end]
         ]
-        return {"kind": f"{KINDS[at.place]}List", "metadata": metadata, "items": items}
+        return {"kind": f"{KINDS[info.resource]}List", "metadata": metadata, "items": items}
 
 
 def _scale(workload: Object) -> Object:
@@ -295,13 +301,13 @@ def _scale(workload: Object) -> Object:
     return {"kind": "Scale", "metadata": workload["metadata"], **parts}
 
 
-def matches_query(asked: ReceivedRequest, each: Object | None) -> bool:
-    """Return whether the selectors of a request choose an object."""
-    labels, fields = (asked.query.get(key, "") for key in ("labelSelector", "fieldSelector"))
-    return matches(labels, fields, each)
+def matches_query(request: ReceivedRequest, obj: Object | None) -> bool:
+    """Return whether an object matches the selectors of a request."""
+    labels, fields = (request.query.get(key, "") for key in ("labelSelector", "fieldSelector"))
+    return matches(labels, fields, obj)
 
 
-def _address(path: str) -> _Address:
+def _parse_path(path: str) -> _RequestInfo:
     root, group, *rest = path.strip("/").split("/")
     if root == "apis":
         _, *rest = rest
@@ -313,7 +319,9 @@ def _address(path: str) -> _Address:
     plural, name, subresource, *_ = (*rest, "", "")
     if (group, plural) not in KINDS:
         raise ApiStatusError(404, "NotFound", "the server could not find the requested resource")
-    return _Address(place=(group, plural), namespace=namespace, name=name, subresource=subresource)
+    return _RequestInfo(
+        resource=(group, plural), namespace=namespace, name=name, subresource=subresource
+    )
 
 
 class DirectTransport:
@@ -325,34 +333,36 @@ class DirectTransport:
 
     async def send(self, request: ApiRequest) -> ApiResponse:
         body = None if request.body is None else json.loads(json.dumps(request.body))
-        asked = ReceivedRequest(
+        received = ReceivedRequest(
             method=request.method, path=request.path, query=dict(request.query), body=body
         )
-        self._api.asked.append(asked)
-        reply = self._api.script(asked) or self._api.answer(asked)
+        self._api.requests.append(received)
+        reply = self._api.pop_scripted(received) or self._api.answer(received)
         # Yield to other tasks, as a network call would.
         await asyncio.sleep(self._latency_s)
-        return await _received(reply)
+        return await _to_response(reply)
 
     @asynccontextmanager
     async def stream(self, path: str, query: Query) -> AsyncIterator["_Lines"]:
         """Open a watch."""
-        asked = ReceivedRequest(method="GET", path=path, query=dict(query))
-        self._api.asked.append(asked)
-        scripted = self._api.script(asked)
-        async with aclosing(_scripted(scripted) if scripted else self._api.watch(asked)) as lines:
+        request = ReceivedRequest(method="GET", path=path, query=dict(query))
+        self._api.requests.append(request)
+        scripted = self._api.pop_scripted(request)
+        async with aclosing(_scripted(scripted) if scripted else self._api.watch(request)) as lines:
             first = await anext(lines)
             if isinstance(first, ApiReply):
-                answer = await _received(first)
-                yield _Lines(_once(answer.body), answer)
+                response = await _to_response(first)
+                yield _Lines(_once(response.body), response)
             else:
                 yield _Lines(lines, ApiResponse(status=200, body=b""))
 
 
 class _Lines:
-    def __init__(self, lines: AsyncGenerator[bytes | ApiReply, None], answer: ApiResponse) -> None:
-        self.status = answer.status
-        self.retry_after = answer.retry_after
+    def __init__(
+        self, lines: AsyncGenerator[bytes | ApiReply, None], response: ApiResponse
+    ) -> None:
+        self.status = response.status
+        self.retry_after = response.retry_after
         self._lines = lines
 
     async def chunk(self) -> bytes:
@@ -371,11 +381,11 @@ async def _once(body: bytes) -> AsyncGenerator[bytes | ApiReply, None]:
     yield body
 
 
-async def _received(reply: ApiReply) -> ApiResponse:
+async def _to_response(reply: ApiReply) -> ApiResponse:
     if reply.hangs:
         await asyncio.sleep(TIMEOUT_S)
         raise ClusterTimeoutError("Nothing came, as ordered.")
-    if reply.cuts:
+    if reply.aborts:
         raise ConnectionLostError("The connection was cut, as ordered.")
     return ApiResponse(status=reply.status, body=reply.body, retry_after=reply.retry_after)
 
@@ -400,27 +410,27 @@ async def serve_api(api: KubeApi) -> AsyncIterator[str]:
 def _handler(api: KubeApi) -> Any:
     async def handle(request: web.Request) -> web.StreamResponse:
         text = await request.read()
-        asked = ReceivedRequest(
+        received = ReceivedRequest(
             method=request.method,
             path=request.path,
             query=dict(request.query),
             body=json.loads(text) if text else None,
         )
-        api.asked.append(asked)
-        scripted = api.script(asked)
+        api.requests.append(received)
+        scripted = api.pop_scripted(received)
         if scripted is not None:
-            return await _sent(request, scripted)
-        if "watch" in asked.query:
-            return await _stream(api, request, asked)
-        return await _sent(request, api.answer(asked))
+            return await _send_reply(request, scripted)
+        if "watch" in received.query:
+            return await _stream(api, request, received)
+        return await _send_reply(request, api.answer(received))
 
     return handle
 
 
-async def _sent(request: web.Request, reply: ApiReply) -> web.StreamResponse:
+async def _send_reply(request: web.Request, reply: ApiReply) -> web.StreamResponse:
     if reply.hangs:
         await asyncio.get_running_loop().create_future()
-    if reply.cuts:
+    if reply.aborts:
         _abort(request)
     headers = {"Retry-After": reply.retry_after} if reply.retry_after else {}
     return web.Response(
@@ -428,12 +438,14 @@ async def _sent(request: web.Request, reply: ApiReply) -> web.StreamResponse:
     )
 
 
-async def _stream(api: KubeApi, request: web.Request, asked: ReceivedRequest) -> web.StreamResponse:
+async def _stream(
+    api: KubeApi, request: web.Request, received: ReceivedRequest
+) -> web.StreamResponse:
     response = web.StreamResponse(headers={"Content-Type": "application/json"})
-    async with aclosing(api.watch(asked)) as lines:
+    async with aclosing(api.watch(received)) as lines:
         first = await anext(lines)
         if isinstance(first, ApiReply):
-            return await _sent(request, first)
+            return await _send_reply(request, first)
         await response.prepare(request)
         # An empty line flushes the response headers.
         await response.write(b"\n")

@@ -20,20 +20,22 @@ import msgspec
 from springtide.wire.k8s.api_resources import RESOURCES
 
 Object = dict[str, Any]
-PATHS = {each.kind: each.path(each.versions[0]) for each in RESOURCES}
+PATHS = {resource.kind: resource.path(resource.versions[0]) for resource in RESOURCES}
 VERSIONS = {
-    each.kind: f"{each.group}/{each.versions[0]}" if each.group else each.versions[0]
-    for each in RESOURCES
+    resource.kind: f"{resource.group}/{resource.versions[0]}"
+    if resource.group
+    else resource.versions[0]
+    for resource in RESOURCES
 }
 
 
 class ListReply(msgspec.Struct, frozen=True, kw_only=True):
-    """A scripted response. `cuts` aborts the connection; `hangs` never responds."""
+    """A scripted response, which may instead abort the connection or never respond."""
 
     status: int = 200
     body: bytes = b""
     headers: tuple[tuple[str, str], ...] = ()
-    cuts: bool = False
+    aborts: bool = False
     hangs: bool = False
 
 
@@ -52,22 +54,22 @@ class ListRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ApiServer:
-    """Serves lists by path and records requests in `asked`."""
+    """Serves lists by path and records the requests."""
 
     def __init__(
-        self, objects: Sequence[Object], *, page_objects: int, tls: ssl.SSLContext | None
+        self, objects: Sequence[Object], *, page_size: int, tls: ssl.SSLContext | None
     ) -> None:
         self.lists: dict[str, tuple[str, list[Object]]] = {
             path: (kind, []) for kind, path in PATHS.items() if not path.startswith("/apis/spring")
         }
-        for each in objects:
-            self.lists.setdefault(PATHS[each["kind"]], (each["kind"], []))[1].append(each)
+        for obj in objects:
+            self.lists.setdefault(PATHS[obj["kind"]], (obj["kind"], []))[1].append(obj)
         self.scripted: dict[str, list[ListReply]] = defaultdict(list)
-        self.asked: list[ListRequest] = []
-        self.ended = threading.Event()
+        self.requests: list[ListRequest] = []
+        self.closed = threading.Event()
         self.has_hung = threading.Event()
-        self._page_objects = page_objects
-        self._server = _Listening(self)
+        self._page_size = page_size
+        self._server = _Server(self)
         if tls is not None:
             self._server.socket = tls.wrap_socket(
                 self._server.socket, server_side=True, do_handshake_on_connect=False
@@ -77,26 +79,26 @@ class ApiServer:
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.01,))
         self._thread.start()
 
-    def reply(self, asked: ListRequest) -> ListReply:
-        self.asked.append(asked)
-        if self.scripted[asked.path]:
-            return self.scripted[asked.path].pop(0)
-        if asked.path not in self.lists:
+    def reply(self, request: ListRequest) -> ListReply:
+        self.requests.append(request)
+        if self.scripted[request.path]:
+            return self.scripted[request.path].pop(0)
+        if request.path not in self.lists:
             return status(404, "the server could not find the requested resource")
-        return ListReply(body=json.dumps(self._page(asked)).encode())
+        return ListReply(body=json.dumps(self._page(request)).encode())
 
-    def _page(self, asked: ListRequest) -> Object:
-        kind, objects = self.lists[asked.path]
-        if name := asked.query.get("fieldSelector", "").partition("metadata.name=")[2]:
-            objects = [each for each in objects if each["metadata"]["name"] == name]
-        start = int(asked.query.get("continue", "0"))
+    def _page(self, request: ListRequest) -> Object:
+        kind, objects = self.lists[request.path]
+        if name := request.query.get("fieldSelector", "").partition("metadata.name=")[2]:
+            objects = [obj for obj in objects if obj["metadata"]["name"] == name]
+        start = int(request.query.get("continue", "0"))
         # Cap the page size so that small lists are paginated too.
-        size = min(int(asked.query.get("limit", "0")) or len(objects), self._page_objects)
-        size = size if "limit" in asked.query else len(objects)
+        size = min(int(request.query.get("limit", "0")) or len(objects), self._page_size)
+        size = size if "limit" in request.query else len(objects)
         end = start + size
         items = [
-            {key: value for key, value in each.items() if key not in {"kind", "apiVersion"}}
-            for each in objects[start:end]
+            {key: value for key, value in obj.items() if key not in {"kind", "apiVersion"}}
+            for obj in objects[start:end]
         ]
         metadata = {"resourceVersion": "7"}
         if end < len(objects):
@@ -106,11 +108,11 @@ class ApiServer:
 
     def count(self, path: str) -> int:
         """Return the number of requests for a path."""
-        return sum(each.path == path for each in self.asked)
+        return sum(request.path == path for request in self.requests)
 
     def close(self) -> None:
         """Release hanging requests and stop."""
-        self.ended.set()
+        self.closed.set()
         self._server.shutdown()
         self._thread.join()
         self._server.server_close()
@@ -118,9 +120,9 @@ class ApiServer:
 
 @contextmanager
 def api_server(
-    objects: Sequence[Object] = (), *, page_objects: int = 500, tls: ssl.SSLContext | None = None
+    objects: Sequence[Object] = (), *, page_size: int = 500, tls: ssl.SSLContext | None = None
 ) -> Iterator[ApiServer]:
-    server = ApiServer(objects, page_objects=page_objects, tls=tls)
+    server = ApiServer(objects, page_size=page_size, tls=tls)
     try:
         yield server
     finally:
@@ -147,7 +149,7 @@ def kubeconfig(
     return str(path)
 
 
-class _Listening(ThreadingHTTPServer):
+class _Server(ThreadingHTTPServer):
     daemon_threads = False
 
     def __init__(self, api: ApiServer) -> None:
@@ -168,20 +170,20 @@ class _Handler(BaseHTTPRequestHandler):
         self.do_GET()
 
     def do_GET(self) -> None:
-        assert isinstance(self.server, _Listening)
+        assert isinstance(self.server, _Server)
         api = self.server.api
         parts = urlsplit(self.path)
-        asked = ListRequest(
+        request = ListRequest(
             path=parts.path,
             query=dict(parse_qsl(parts.query)),
             headers=dict(self.headers),
             body=self.rfile.read(int(self.headers.get("Content-Length", "0"))),
         )
-        reply = api.reply(asked)
+        reply = api.reply(request)
         if reply.hangs:
             api.has_hung.set()
-            api.ended.wait()
-        if reply.hangs or reply.cuts:
+            api.closed.wait()
+        if reply.hangs or reply.aborts:
             self.close_connection = True
             return
         self.send_response(reply.status)

@@ -71,33 +71,33 @@ class MemberProcesses:
     """Reads the members' start and exit log."""
 
     def __init__(self, folder: Path) -> None:
-        self.births = folder / "births"
+        self.log_path = folder / "births"
         self.folder = folder
 
-    def command(self, *, is_stubborn: bool = False) -> tuple[str, ...]:
+    def command(self, *, ignores_sigterm: bool = False) -> tuple[str, ...]:
         """Return a member's command line."""
-        stubborn = ("stubborn",) if is_stubborn else ()
-        return (sys.executable, "-S", "-c", MEMBER, "{index}", str(self.births), *stubborn)
+        flags = ("stubborn",) if ignores_sigterm else ()
+        return (sys.executable, "-S", "-c", MEMBER, "{index}", str(self.log_path), *flags)
 
-    def told(self, what: str) -> list[tuple[int, int]]:
+    def log_entries(self, event: str) -> list[tuple[int, int]]:
         """Return the index and PID of each log line of a kind."""
-        lines = self.births.read_text().splitlines() if self.births.exists() else []
-        found = [each.split() for each in lines]
-        return [(int(index), int(pid)) for kind, index, pid in found if kind == what]
+        lines = self.log_path.read_text().splitlines() if self.log_path.exists() else []
+        entries = [line.split() for line in lines]
+        return [(int(index), int(pid)) for kind, index, pid in entries if kind == event]
 
-    def born(self) -> list[int]:
+    def started(self) -> list[int]:
         """Return member indexes in start order."""
-        return [index for index, _ in self.told("born")]
+        return [index for index, _ in self.log_entries("born")]
 
     def running(self) -> list[int]:
         """Return the indexes of running members, including duplicates."""
-        return sorted(index for index, pid in self.told("born") if is_alive(pid))
+        return sorted(index for index, pid in self.log_entries("born") if is_alive(pid))
 
-    def systemctl(self, *, is_stubborn: bool = False) -> dict[str, str]:
+    def systemctl(self, *, ignores_sigterm: bool = False) -> dict[str, str]:
         """Install the fake systemctl and return an environment that finds it."""
         path = self.folder / "bin" / "systemctl"
         path.parent.mkdir(exist_ok=True)
-        command = list(self.command(is_stubborn=is_stubborn))
+        command = list(self.command(ignores_sigterm=ignores_sigterm))
         path.write_text(SYSTEMCTL.format(python=sys.executable, command=command))
         path.chmod(0o755)
         search = f"{path.parent}{os.pathsep}{os.environ['PATH']}"
@@ -116,17 +116,17 @@ def is_alive(pid: int) -> bool:
 @contextmanager
 def members(folder: Path) -> Iterator[MemberProcesses]:
     """Track members and kill them on exit."""
-    found = MemberProcesses(folder)
+    processes = MemberProcesses(folder)
     try:
-        yield found
+        yield processes
     finally:
-        for _, pid in found.told("born"):
+        for _, pid in processes.log_entries("born"):
             if is_alive(pid):
                 with suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
 
 
-NUMBERS: Final = """
+REPLICA_COUNT_SCRIPT: Final = """
 import json, os, sys, time
 path, how = sys.argv[1], sys.argv[2]
 found = json.load(open(path))
@@ -153,16 +153,16 @@ class ReplicaCountFile:
         document = {"replicas": replicas, "orders": [], "refuses": False, "hangs": False}
         self.path.write_text(json.dumps(document))
 
-    def command(self, how: str) -> tuple[str, ...]:
+    def command(self, mode: str) -> tuple[str, ...]:
         """Return a command that reads or writes it."""
-        return (sys.executable, "-S", "-c", NUMBERS, str(self.path), how)
+        return (sys.executable, "-S", "-c", REPLICA_COUNT_SCRIPT, str(self.path), mode)
 
-    def put(self, **facts: object) -> None:
+    def put(self, **fields: object) -> None:
         """Update fields of the file."""
-        self.path.write_text(json.dumps({**json.loads(self.path.read_text()), **facts}))
+        self.path.write_text(json.dumps({**json.loads(self.path.read_text()), **fields}))
 
     @property
-    def orders(self) -> list[list[str]]:
+    def invocations(self) -> list[list[str]]:
         """Return the recorded invocations."""
-        found: list[list[str]] = json.loads(self.path.read_text())["orders"]
-        return found
+        invocations: list[list[str]] = json.loads(self.path.read_text())["orders"]
+        return invocations

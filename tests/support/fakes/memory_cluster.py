@@ -53,8 +53,8 @@ from tests.support.fakes.object_store import (
 T = TypeVar("T")
 
 EVENTS: Final = ("", "events")
-LEASE_PLACE: Final = ("coordination.k8s.io", "leases")
-CONFIG_MAP_PLACE: Final = ("", "configmaps")
+LEASE_RESOURCE: Final = ("coordination.k8s.io", "leases")
+CONFIG_MAP_RESOURCE: Final = ("", "configmaps")
 
 
 class MemoryCluster:
@@ -64,23 +64,25 @@ class MemoryCluster:
     async def follow(
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
-        follower = _Follower(kind, deliver, scope)
+        informer = _Informer(kind, deliver, scope)
         changes: asyncio.Queue[ObjectChange] = asyncio.Queue()
-        self.store.heard.append(changes.put_nowait)
+        self.store.listeners.append(changes.put_nowait)
         try:
             version = self.store.version
-            for each in self.store.listed(_place(kind.resource.group, kind.resource.plural)):
-                await follower.see(each)
+            for obj in self.store.list_objects(
+                _group_resource(kind.resource.group, kind.resource.plural)
+            ):
+                await informer.upsert(obj)
             await deliver(Synced(str(version)))
             while True:
-                await follower.hear(await changes.get())
+                await informer.on_change(await changes.get())
         finally:
-            self.store.heard.remove(changes.put_nowait)
+            self.store.listeners.remove(changes.put_nowait)
 
     async def read(self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
         target = ObjectRef(resource=kind.resource, name=name, namespace=namespace)
-        with _translated(target):
-            return kind.decode(_raw(self.store.read(_of(target), namespace, name)))
+        with _translate_errors(target):
+            return kind.decode(_raw(self.store.read(_resource_of(target), namespace, name)))
 
     async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
         metadata = {
@@ -88,81 +90,83 @@ class MemoryCluster:
             "labels": dict(change.labels),
             **_identity(target),
         }
-        with _translated(target):
-            made = self.store.merge(
-                _of(target), target.namespace, target.name, {"metadata": metadata}
+        with _translate_errors(target):
+            stored = self.store.merge(
+                _resource_of(target), target.namespace, target.name, {"metadata": metadata}
             )
-        return str(made["metadata"]["resourceVersion"])
+        return str(stored["metadata"]["resourceVersion"])
 
     async def patch_status(self, target: ObjectRef, status: Mapping[str, Any]) -> str:
         patch = {"metadata": _identity(target), "status": dict(status)}
-        with _translated(target):
-            made = self.store.merge(_of(target), target.namespace, target.name, patch)
-        return str(made["metadata"]["resourceVersion"])
+        with _translate_errors(target):
+            stored = self.store.merge(_resource_of(target), target.namespace, target.name, patch)
+        return str(stored["metadata"]["resourceVersion"])
 
     patch_inline_status = patch_status
 
     async def taint(self, node: ObjectRef, taint: Taint) -> None:
         others = [
-            each
-            for each in self._taints(node)
-            if (each["key"], each["effect"]) != (taint.key, taint.effect)
+            existing
+            for existing in self._taints(node)
+            if (existing["key"], existing["effect"]) != (taint.key, taint.effect)
         ]
-        said = {"key": taint.key, "value": taint.value, "effect": taint.effect}
-        self._write_taints(node, [*others, said])
+        added = {"key": taint.key, "value": taint.value, "effect": taint.effect}
+        self._write_taints(node, [*others, added])
 
     async def untaint(self, node: ObjectRef, taint: Taint) -> None:
         self._write_taints(
             node,
             [
-                each
-                for each in self._taints(node)
-                if (each["key"], each.get("value", ""), each["effect"])
+                existing
+                for existing in self._taints(node)
+                if (existing["key"], existing.get("value", ""), existing["effect"])
                 != (taint.key, taint.value, taint.effect)
             ],
         )
 
     def _taints(self, node: ObjectRef) -> list[Object]:
-        with _translated(node):
-            found = self.store.read(_of(node), "", node.name)
-        taints: list[Object] = found.get("spec", {}).get("taints") or []
+        with _translate_errors(node):
+            stored = self.store.read(_resource_of(node), "", node.name)
+        taints: list[Object] = stored.get("spec", {}).get("taints") or []
         return taints
 
     def _write_taints(self, node: ObjectRef, taints: list[Object]) -> None:
         if taints == self._taints(node):
             return
         patch = {"metadata": _identity(node), "spec": {"taints": taints or None}}
-        with _translated(node):
-            self.store.merge(_of(node), "", node.name, patch)
+        with _translate_errors(node):
+            self.store.merge(_resource_of(node), "", node.name, patch)
 
     async def bind(self, pod: ObjectRef, node: str, *, annotations=None, labels=None) -> None:
-        with _translated(pod):
+        with _translate_errors(pod):
             metadata = {**_identity(pod), "annotations": annotations, "labels": labels}
             binding = {"metadata": metadata, "target": {"name": node}}
             self.store.bind(pod.namespace, pod.name, binding)
 
     async def evict(self, pod: ObjectRef) -> None:
-        with _translated(pod):
+        with _translate_errors(pod):
             self.store.evict(pod.namespace, pod.name, _identity(pod))
 
     async def create_node(self, node: Node) -> ObjectRef:
         target = ObjectRef(resource=NODES, name=node.name)
-        with _translated(target):
-            made = self.store.create(_of(target), "", node_object(node))["metadata"]
-        return replace(target, uid=made["uid"], version=made["resourceVersion"])
+        with _translate_errors(target):
+            stored = self.store.create(_resource_of(target), "", node_object(node))["metadata"]
+        return replace(target, uid=stored["uid"], version=stored["resourceVersion"])
 
     async def delete(self, target: ObjectRef, *, grace_s: int | None = None) -> None:
         """Delete an object immediately, ignoring the grace period."""
         del grace_s
-        with _translated(target):
-            self.store.delete(_of(target), target.namespace, target.name, _identity(target))
+        with _translate_errors(target):
+            self.store.delete(
+                _resource_of(target), target.namespace, target.name, _identity(target)
+            )
 
     async def record(self, occurrence: KubeEvent) -> None:
-        with _translated(occurrence.name):
+        with _translate_errors(occurrence.name):
             self.store.create(EVENTS, occurrence.namespace, event_object(occurrence))
 
     async def recount(self, occurrence: KubeEvent) -> None:
-        with _translated(occurrence.name):
+        with _translate_errors(occurrence.name):
             changes = event_patch(occurrence)
             self.store.merge(EVENTS, occurrence.namespace, occurrence.name, changes)
 
@@ -170,75 +174,79 @@ class MemoryCluster:
         return await self.read(TypedResource(LEASES, decode_lease), name, namespace=namespace)
 
     async def create_lease(self, lease: Lease) -> Lease:
-        with _translated(lease.name):
-            made = self.store.create(LEASE_PLACE, lease.namespace, lease_object(lease))
-        return decode_lease(_raw(made))
+        with _translate_errors(lease.name):
+            stored = self.store.create(LEASE_RESOURCE, lease.namespace, lease_object(lease))
+        return decode_lease(_raw(stored))
 
     async def replace_lease(self, lease: Lease) -> Lease:
-        with _translated(lease.name):
-            made = self.store.replace(LEASE_PLACE, lease.namespace, lease_object(lease))
-        return decode_lease(_raw(made))
+        with _translate_errors(lease.name):
+            stored = self.store.replace(LEASE_RESOURCE, lease.namespace, lease_object(lease))
+        return decode_lease(_raw(stored))
 
     async def create_config_map(self, config: ConfigMap) -> ConfigMap:
-        with _translated(config.name):
-            made = self.store.create(CONFIG_MAP_PLACE, config.namespace, config_map_object(config))
-        return decode_config_map(_raw(made))
+        with _translate_errors(config.name):
+            stored = self.store.create(
+                CONFIG_MAP_RESOURCE, config.namespace, config_map_object(config)
+            )
+        return decode_config_map(_raw(stored))
 
     async def patch_data(self, target: ObjectRef, data: Mapping[str, str | None]) -> ConfigMap:
         patch = {"metadata": _identity(target), **data_patch(data)}
-        with _translated(target):
-            made = self.store.merge(_of(target), target.namespace, target.name, patch)
-        return decode_config_map(_raw(made))
+        with _translate_errors(target):
+            stored = self.store.merge(_resource_of(target), target.namespace, target.name, patch)
+        return decode_config_map(_raw(stored))
 
     async def read_scale(self, target: ObjectRef) -> WorkloadScale:
-        with _translated(target):
-            found = self.store.read(_of(target), target.namespace, target.name)
-        return decode_scale(_raw(found))
+        with _translate_errors(target):
+            stored = self.store.read(_resource_of(target), target.namespace, target.name)
+        return decode_scale(_raw(stored))
 
 
-class _Follower(Generic[T]):
+class _Informer(Generic[T]):
     """Converts store changes into informer events of one kind."""
 
     def __init__(self, kind: TypedResource[T], deliver: EventHandler[T], scope: WatchScope) -> None:
         self._kind = kind
         self._deliver = deliver
         self._scope = scope
-        self._told: dict[str, str] = {}
+        self._uids: dict[str, str] = {}
 
-    async def hear(self, entry: ObjectChange) -> None:
-        if entry.place != _place(self._kind.resource.group, self._kind.resource.plural):
+    async def on_change(self, object_change: ObjectChange) -> None:
+        if object_change.resource != _group_resource(
+            self._kind.resource.group, self._kind.resource.plural
+        ):
             return
-        if self._is_chosen(entry.after):
-            assert entry.after is not None
-            await self.see(entry.after)
-        elif entry.before is not None:
-            key = _key(entry.before)
-            if key in self._told:
-                await self._deliver(Deleted(key, self._told.pop(key)))
+        if self._is_in_scope(object_change.after):
+            assert object_change.after is not None
+            await self.upsert(object_change.after)
+        elif object_change.before is not None:
+            key = _key(object_change.before)
+            if key in self._uids:
+                await self._deliver(Deleted(key, self._uids.pop(key)))
 
-    async def see(self, each: Object) -> None:
-        if not self._is_chosen(each):
+    async def upsert(self, obj: Object) -> None:
+        if not self._is_in_scope(obj):
             return
-        key, uid, version = _key(each), each["metadata"]["uid"], each["metadata"]["resourceVersion"]
+        key, uid, version = _key(obj), obj["metadata"]["uid"], obj["metadata"]["resourceVersion"]
         try:
-            record = self._kind.decode(_raw(each))
-        except (SpringtideError, msgspec.MsgspecError) as fault:
-            await self._deliver(Skipped(key=key, version=version, why=str(fault)))
+            record = self._kind.decode(_raw(obj))
+        except (SpringtideError, msgspec.MsgspecError) as error:
+            await self._deliver(Skipped(key=key, version=version, why=str(error)))
             return
-        change = Updated if key in self._told else Added
-        self._told[key] = uid
+        change = Updated if key in self._uids else Added
+        self._uids[key] = uid
         await self._deliver(change(key=key, uid=uid, version=version, record=record))
 
-    def _is_chosen(self, each: Object | None) -> bool:
+    def _is_in_scope(self, obj: Object | None) -> bool:
         scope = self._scope
         return (
-            each is not None
-            and scope.namespace in ("", each["metadata"].get("namespace"))
-            and matches(scope.labels, scope.fields, each)
+            obj is not None
+            and scope.namespace in ("", obj["metadata"].get("namespace"))
+            and matches(scope.labels, scope.fields, obj)
         )
 
 
-_FAULTS: Final[Mapping[str, type[ClusterError]]] = {
+_ERROR_TYPES: Final[Mapping[str, type[ClusterError]]] = {
     "NotFound": NotFoundError,
     "AlreadyExists": AlreadyExistsError,
     "Conflict": ConflictError,
@@ -247,32 +255,34 @@ _FAULTS: Final[Mapping[str, type[ClusterError]]] = {
 
 
 @contextmanager
-def _translated(what: object) -> Iterator[None]:
+def _translate_errors(subject: object) -> Iterator[None]:
     try:
         yield
-    except ApiStatusError as refused:
-        fault = ConflictError if refused.field else _FAULTS.get(refused.reason, InvalidObjectError)
-        raise fault(f"{what}: {refused.message}") from refused
+    except ApiStatusError as error:
+        error_type = (
+            ConflictError if error.field else _ERROR_TYPES.get(error.reason, InvalidObjectError)
+        )
+        raise error_type(f"{subject}: {error.message}") from error
 
 
-def _raw(each: Object) -> msgspec.Raw:
-    return msgspec.Raw(msgspec.json.encode(each))
+def _raw(obj: Object) -> msgspec.Raw:
+    return msgspec.Raw(msgspec.json.encode(obj))
 
 
-def _key(each: Object) -> str:
-    metadata = each["metadata"]
+def _key(obj: Object) -> str:
+    metadata = obj["metadata"]
     namespace = metadata.get("namespace", "")
     return f"{namespace}/{metadata['name']}" if namespace else str(metadata["name"])
 
 
-def _place(group: str, plural: str) -> GroupResource:
+def _group_resource(group: str, plural: str) -> GroupResource:
     return group, plural
 
 
-def _of(target: ObjectRef) -> GroupResource:
-    return _place(target.resource.group, target.resource.plural)
+def _resource_of(target: ObjectRef) -> GroupResource:
+    return _group_resource(target.resource.group, target.resource.plural)
 
 
 def _identity(target: ObjectRef) -> dict[str, str]:
-    said = {"uid": target.uid, "resourceVersion": target.version}
-    return {key: each for key, each in said.items() if each}
+    fields = {"uid": target.uid, "resourceVersion": target.version}
+    return {key: value for key, value in fields.items() if value}

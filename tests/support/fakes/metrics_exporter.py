@@ -1,4 +1,4 @@
-"""Serves a fixed metrics page on loopback for Prometheus to scrape."""
+"""Serves fixed metrics on loopback for Prometheus to scrape."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -48,7 +48,7 @@ class ObjectChange(msgspec.Struct, frozen=True, kw_only=True):
     """One change: the object before and after, None where there is none."""
 
     version: int
-    place: GroupResource
+    resource: GroupResource
     before: Object | None
     after: Object | None
 
@@ -59,67 +59,67 @@ class ObjectStore:
     def __init__(self) -> None:
         self.version = 100
         self.objects: dict[GroupResource, dict[tuple[str, str], Object]] = {
-            each: {} for each in KINDS
+            resource: {} for resource in KINDS
         }
         self.log: list[ObjectChange] = []
         self.compacted = 0
         self.protected: set[str] = set()
-        self.heard: list[Callable[[ObjectChange], None]] = []
+        self.listeners: list[Callable[[ObjectChange], None]] = []
         self._uids = 0
 
-    def listed(self, place: GroupResource) -> list[Object]:
+    def list_objects(self, resource: GroupResource) -> list[Object]:
         """Return the objects of a kind, by namespace and name."""
-        return [each for _, each in sorted(self.objects.get(place, {}).items())]
+        return [obj for _, obj in sorted(self.objects.get(resource, {}).items())]
 
-    def read(self, place: GroupResource, namespace: str, name: str) -> Object:
-        found = self.objects[place].get((namespace, name))
-        if found is None:
-            raise ApiStatusError(404, "NotFound", f'{place[1]} "{name}" not found')
-        return found
+    def read(self, resource: GroupResource, namespace: str, name: str) -> Object:
+        stored = self.objects[resource].get((namespace, name))
+        if stored is None:
+            raise ApiStatusError(404, "NotFound", f'{resource[1]} "{name}" not found')
+        return stored
 
-    def create(self, place: GroupResource, namespace: str, given: Object) -> Object:
-        made = copy.deepcopy(given)
-        metadata = made.setdefault("metadata", {})
+    def create(self, resource: GroupResource, namespace: str, obj: Object) -> Object:
+        stored = copy.deepcopy(obj)
+        metadata = stored.setdefault("metadata", {})
         name = metadata["name"]
         if not NAME.fullmatch(name):
-            message = f'{place[1]} "{name}" is invalid: metadata.name: Invalid value: "{name}"'
+            message = f'{resource[1]} "{name}" is invalid: metadata.name: Invalid value: "{name}"'
             raise ApiStatusError(422, "Invalid", message)
-        if (namespace, name) in self.objects[place]:
-            raise ApiStatusError(409, "AlreadyExists", f'{place[1]} "{name}" already exists')
+        if (namespace, name) in self.objects[resource]:
+            raise ApiStatusError(409, "AlreadyExists", f'{resource[1]} "{name}" already exists')
         self._uids += 1
         metadata.setdefault("uid", f"uid-{self._uids}")
         if namespace:
             metadata["namespace"] = namespace
-        return self._put(place, None, made)
+        return self._put(resource, None, stored)
 
-    def replace(self, place: GroupResource, namespace: str, given: Object) -> Object:
-        before = self.read(place, namespace, given["metadata"]["name"])
-        self._match(place, before, given["metadata"])
-        return self._put(place, before, {**before, **copy.deepcopy(given)})
+    def replace(self, resource: GroupResource, namespace: str, obj: Object) -> Object:
+        before = self.read(resource, namespace, obj["metadata"]["name"])
+        self._check_preconditions(resource, before, obj["metadata"])
+        return self._put(resource, before, {**before, **copy.deepcopy(obj)})
 
-    def merge(self, place: GroupResource, namespace: str, name: str, patch: Object) -> Object:
+    def merge(self, resource: GroupResource, namespace: str, name: str, patch: Object) -> Object:
         """Merge a patch into an object."""
-        before = self.read(place, namespace, name)
-        said = patch.get("metadata", {})
-        if said.get("uid", before["metadata"]["uid"]) != before["metadata"]["uid"]:
-            message = f'{place[1]} "{name}" is invalid: metadata.uid: field is immutable'
+        before = self.read(resource, namespace, name)
+        patch_metadata = patch.get("metadata", {})
+        if patch_metadata.get("uid", before["metadata"]["uid"]) != before["metadata"]["uid"]:
+            message = f'{resource[1]} "{name}" is invalid: metadata.uid: field is immutable'
             raise ApiStatusError(422, "Invalid", message, field="metadata.uid")
-        self._match(place, before, said)
-        return self._put(place, before, _merged(before, patch))
+        self._check_preconditions(resource, before, patch_metadata)
+        return self._put(resource, before, _merged(before, patch))
 
     def delete(
-        self, place: GroupResource, namespace: str, name: str, conditions: Mapping[str, str]
+        self, resource: GroupResource, namespace: str, name: str, conditions: Mapping[str, str]
     ) -> Object:
-        before = self.read(place, namespace, name)
-        self._match(place, before, conditions)
-        self._note(place, before, None)
-        del self.objects[place][namespace, name]
+        before = self.read(resource, namespace, name)
+        self._check_preconditions(resource, before, conditions)
+        self._record_change(resource, before, None)
+        del self.objects[resource][namespace, name]
         return before
 
     def bind(self, namespace: str, name: str, binding: Object) -> None:
-        place = ("", "pods")
-        before = self.read(place, namespace, name)
-        self._match(place, before, binding["metadata"])
+        resource = ("", "pods")
+        before = self.read(resource, namespace, name)
+        self._check_preconditions(resource, before, binding["metadata"])
         if node := before.get("spec", {}).get("nodeName"):
             raise ApiStatusError(409, "Conflict", f"pod {name} is already assigned to node {node}")
         patch = {"spec": {"nodeName": binding["target"]["name"]}}
@@ -127,7 +127,7 @@ class ObjectStore:
         patch["metadata"] = {
             key: metadata[key] for key in ("annotations", "labels") if metadata.get(key)
         }
-        self._put(place, before, _merged(before, patch))
+        self._put(resource, before, _merged(before, patch))
 
     def evict(self, namespace: str, name: str, conditions: Mapping[str, str]) -> None:
         """Evict a pod unless it is in `protected`."""
@@ -137,7 +137,7 @@ class ObjectStore:
             raise ApiStatusError(429, "TooManyRequests", message, cause="DisruptionBudget")
         self.delete(("", "pods"), namespace, name, conditions)
 
-    def forget(self) -> None:
+    def compact(self) -> None:
         """Compact the change log."""
         self.compacted = self.version
         self.log.clear()
@@ -147,52 +147,60 @@ class ObjectStore:
         self.version = version
         self.log.clear()
 
-    def since(self, place: GroupResource, version: int) -> list[ObjectChange]:
+    def changes_since(self, resource: GroupResource, version: int) -> list[ObjectChange]:
         """Return what changed after a version."""
         if version < self.compacted:
             raise ApiStatusError(410, "Expired", f"too old resource version: {version}")
-        return [each for each in self.log if each.place == place and each.version > version]
+        return [
+            change
+            for change in self.log
+            if change.resource == resource and change.version > version
+        ]
 
-    def _match(self, place: GroupResource, before: Object, conditions: Mapping[str, Any]) -> None:
+    def _check_preconditions(
+        self, resource: GroupResource, before: Object, conditions: Mapping[str, Any]
+    ) -> None:
         metadata = before["metadata"]
         for field in ("uid", "resourceVersion"):
-            wanted = conditions.get(field)
-            if wanted and wanted != metadata[field]:
-                words = f"{place[1]} {metadata['name']}: the {field} is {metadata[field]}"
-                raise ApiStatusError(409, "Conflict", words)
+            expected = conditions.get(field)
+            if expected and expected != metadata[field]:
+                message = f"{resource[1]} {metadata['name']}: the {field} is {metadata[field]}"
+                raise ApiStatusError(409, "Conflict", message)
 
-    def _put(self, place: GroupResource, before: Object | None, after: Object) -> Object:
+    def _put(self, resource: GroupResource, before: Object | None, after: Object) -> Object:
         metadata = after["metadata"]
-        identity = before["metadata"]["uid"] if before else metadata["uid"]
-        made = {
+        uid = before["metadata"]["uid"] if before else metadata["uid"]
+        stored = {
             **after,
             "metadata": {
                 **metadata,
-                "uid": identity,
+                "uid": uid,
                 "resourceVersion": str(self.version + 1),
             },
         }
-        self.objects[place][metadata.get("namespace", ""), metadata["name"]] = made
-        self._note(place, before, made)
-        return made
+        self.objects[resource][metadata.get("namespace", ""), metadata["name"]] = stored
+        self._record_change(resource, before, stored)
+        return stored
 
-    def _note(self, place: GroupResource, before: Object | None, after: Object | None) -> None:
+    def _record_change(
+        self, resource: GroupResource, before: Object | None, after: Object | None
+    ) -> None:
         self.version += 1
-        entry = ObjectChange(version=self.version, place=place, before=before, after=after)
-        self.log.append(entry)
-        for each in self.heard:
-            each(entry)
+        change = ObjectChange(version=self.version, resource=resource, before=before, after=after)
+        self.log.append(change)
+        for listener in self.listeners:
+            listener(change)
 
 
-def matches(labels: str, fields: str, each: Object | None) -> bool:
-    """Return whether selectors of the form `a=b,c!=d,e` choose an object; only fields have `!=`."""
-    if each is None:
+def matches(labels: str, fields: str, obj: Object | None) -> bool:
+    """Return whether an object matches selectors like `a=b,c!=d,e`; only fields have `!=`."""
+    if obj is None:
         return False
-    said = each["metadata"].get("labels", {})
+    actual = obj["metadata"].get("labels", {})
     return all(
-        said.get(key) == value if value else key in said for key, value in _pairs(labels)
+        actual.get(key) == value if value else key in actual for key, value in _pairs(labels)
     ) and all(
-        ((_field(each, key.removesuffix("!")) or "") == value) != key.endswith("!")
+        ((_field(obj, key.removesuffix("!")) or "") == value) != key.endswith("!")
         for key, value in _pairs(fields)
     )
 
@@ -204,8 +212,8 @@ def _pairs(selector: str) -> list[tuple[str, str]]:
     ]
 
 
-def _field(each: Object, path: str) -> Any:
-    value: Any = each
+def _field(obj: Object, path: str) -> Any:
+    value: Any = obj
     for key in path.split("."):
         value = value.get(key, {})
     return value

@@ -38,11 +38,11 @@ class PromReply(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FakePrometheus:
-    """Records queries in `asked`; `fails_with` overrides the response."""
+    """Records queries; `fails_with` overrides the response."""
 
     def __init__(self) -> None:
         self.samples: list[StoredSample] = []
-        self.asked: list[str] = []
+        self.queries: list[str] = []
         self.headers: list[Labels] = []
         self.warnings: list[str] = []
         self.fails_with: PromReply | None = None
@@ -69,7 +69,7 @@ class FakePrometheus:
 
     def reply(self, form: Mapping[str, list[str]]) -> PromReply:
         query = form["query"][0]
-        self.asked.append(query)
+        self.queries.append(query)
         if self.fails_with is not None:
             return self.fails_with
         now_s = float(form["time"][0]) if "time" in form else time.time_ns() / 1e9
@@ -81,36 +81,38 @@ class FakePrometheus:
         return PromReply(body=json.dumps(document).encode())
 
     def _result(self, query: str, now_s: float) -> list[dict[str, Any]]:
-        found: dict[frozenset[tuple[str, str]], tuple[Labels, str]] = {}
+        series: dict[frozenset[tuple[str, str]], tuple[Labels, str]] = {}
         for part in query.split(" or "):
             for labels, text in self._part(part, now_s):
                 key = frozenset(pair for pair in labels.items() if pair[0] != _NAME)
-                found.setdefault(key, (labels, text))
+                series.setdefault(key, (labels, text))
         return [
             {"metric": dict(labels), "value": [round(now_s, 3), text]}
-            for labels, text in found.values()
+            for labels, text in series.values()
         ]
 
     def _part(self, part: str, now_s: float) -> Iterator[tuple[Labels, str]]:
         timed = _PART.fullmatch(part)
-        for each in self._selected(part if timed is None else timed["timed"], now_s):
+        for sample in self._selected(part if timed is None else timed["timed"], now_s):
             if timed is None:
-                yield each.labels, each.value
+                yield sample.labels, sample.value
             else:
-                bare = {key: value for key, value in each.labels.items() if key != _NAME}
-                yield {**bare, timed["label"]: timed["value"]}, f"{each.unix_s:.3f}"
+                bare = {key: value for key, value in sample.labels.items() if key != _NAME}
+                yield {**bare, timed["label"]: timed["value"]}, f"{sample.unix_s:.3f}"
 
     def _selected(self, text: str, now_s: float) -> Iterator[StoredSample]:
         selector = _SELECTOR.fullmatch(text)
         assert selector is not None, f"no such query is known here: {text}"
-        wanted = re.findall(r'(\w+)!=""', selector["matchers"])
+        required = re.findall(r'(\w+)!=""', selector["matchers"])
         equal = re.findall(r'(\w+)="([^"]*)"', selector["matchers"])
         newest: dict[frozenset[tuple[str, str]], StoredSample] = {}
-        for each in self.samples:
-            is_meant = each.labels[_NAME] == selector["name"] and each.unix_s > now_s - LOOKBACK_S
-            has_all = all(each.labels.get(key) for key in wanted)
-            if is_meant and has_all and all(each.labels.get(k) == v for k, v in equal):
-                newest[frozenset(each.labels.items())] = each
+        for sample in self.samples:
+            is_match = (
+                sample.labels[_NAME] == selector["name"] and sample.unix_s > now_s - LOOKBACK_S
+            )
+            has_all = all(sample.labels.get(key) for key in required)
+            if is_match and has_all and all(sample.labels.get(k) == v for k, v in equal):
+                newest[frozenset(sample.labels.items())] = sample
         yield from newest.values()
 
 
@@ -136,14 +138,14 @@ class _Handler(BaseHTTPRequestHandler):
 @contextmanager
 def prometheus(api: FakePrometheus | None = None, *, port: int = 0) -> Iterator[FakePrometheus]:
     """Serve the fake on loopback."""
-    found = api or FakePrometheus()
+    fake = api or FakePrometheus()
     server = ThreadingHTTPServer(("127.0.0.1", port), _Handler)
-    server.api = found  # type: ignore[attr-defined]
-    found.url = f"http://127.0.0.1:{server.server_port}"
+    server.api = fake  # type: ignore[attr-defined]
+    fake.url = f"http://127.0.0.1:{server.server_port}"
     thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
     thread.start()
     try:
-        yield found
+        yield fake
     finally:
         server.shutdown()
         thread.join()

@@ -14,12 +14,12 @@ Body = Mapping[str, Any]
 
 
 class ScriptedReply(msgspec.Struct, frozen=True, kw_only=True):
-    """A raw response. `cuts` truncates the body; `hangs` never responds."""
+    """A raw response, which may be truncated, trickle or never arrive."""
 
     status: int = 200
     body: bytes = b""
     headers: tuple[tuple[str, str], ...] = ()
-    cuts: bool = False
+    is_truncated: bool = False
     hangs: bool = False
     trickles: bool = False
 
@@ -29,15 +29,15 @@ Responder = Callable[[str, Body], ScriptedReply | Body | list[Any]]
 
 
 class ScriptedServer:
-    """Records (path, request) pairs in `asked` and raw bodies in `bodies`."""
+    """Records (path, request) pairs and raw bodies."""
 
-    def __init__(self, answer: Responder, *, tls: ssl.SSLContext | None = None) -> None:
-        self.asked: list[tuple[str, Body]] = []
+    def __init__(self, responder: Responder, *, tls: ssl.SSLContext | None = None) -> None:
+        self.requests: list[tuple[str, Body]] = []
         self.bodies: list[tuple[str, bytes]] = []
         self.headers: list[Mapping[str, str]] = []
         self.connections = 0
-        self.ended = threading.Event()
-        self._answer = answer
+        self.closed = threading.Event()
+        self._responder = responder
         self._server = _Server(self)
         if tls is not None:
             self._server.socket = tls.wrap_socket(
@@ -53,12 +53,12 @@ class ScriptedServer:
     def reply(self, path: str, data: bytes) -> ScriptedReply:
         request = json.loads(data or b"{}")
         self.bodies.append((path, data))
-        self.asked.append((path, request))
-        answer = self._answer(path, request)
+        self.requests.append((path, request))
+        response = self._responder(path, request)
         return (
-            answer
-            if isinstance(answer, ScriptedReply)
-            else ScriptedReply(body=json.dumps(answer).encode())
+            response
+            if isinstance(response, ScriptedReply)
+            else ScriptedReply(body=json.dumps(response).encode())
         )
 
     def _serve(self) -> None:
@@ -66,7 +66,7 @@ class ScriptedServer:
 
     def close(self) -> None:
         """Release hanging requests and stop."""
-        self.ended.set()
+        self.closed.set()
         self._server.shutdown()
         self._thread.join()
         self._server.server_close()
@@ -74,13 +74,13 @@ class ScriptedServer:
 
 @contextmanager
 def scripted_server(
-    answer: Responder, *, tls: ssl.SSLContext | None = None
+    responder: Responder, *, tls: ssl.SSLContext | None = None
 ) -> Iterator[ScriptedServer]:
-    extender = ScriptedServer(answer, tls=tls)
+    server = ScriptedServer(responder, tls=tls)
     try:
-        yield extender
+        yield server
     finally:
-        extender.close()
+        server.close()
 
 
 class _Server(ThreadingHTTPServer):
@@ -117,26 +117,26 @@ class _Handler(BaseHTTPRequestHandler):
         extender.headers.append(dict(self.headers))
         reply = extender.reply(self.path, data)
         if reply.hangs:
-            extender.ended.wait()
+            extender.closed.wait()
             self.close_connection = True
             return
         self.send_response(reply.status)
         for name, value in reply.headers:
             self.send_header(name, value)
-        self.send_header("Content-Length", str(len(reply.body) + reply.cuts))
+        self.send_header("Content-Length", str(len(reply.body) + reply.is_truncated))
         self.end_headers()
         if reply.trickles:
             self._trickle(reply.body)
         else:
             self.wfile.write(reply.body)
-        self.close_connection = reply.cuts
+        self.close_connection = reply.is_truncated
 
     def _trickle(self, body: bytes) -> None:
         """Send one byte at a time until the client times out."""
         for byte in body:
             self.wfile.write(bytes([byte]))
             self.wfile.flush()
-            if self._extender.ended.wait(0.02):
+            if self._extender.closed.wait(0.02):
                 return
 
     def log_message(self, *_: object) -> None:

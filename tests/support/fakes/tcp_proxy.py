@@ -20,45 +20,47 @@ class ProxyMode(Enum):
 
 
 class TcpProxy:
-    """Listens on `port` and forwards to the local port `before`."""
+    """Listens on `port` and forwards to `upstream_port` on loopback."""
 
-    def __init__(self, server: asyncio.Server, before: int) -> None:
-        self.before = before
+    def __init__(self, server: asyncio.Server, upstream_port: int) -> None:
+        self.upstream_port = upstream_port
         self.mode = ProxyMode.PASS
         self.port = int(server.sockets[0].getsockname()[1])
-        self.connected = 0
+        self.connections = 0
         self.requests = 0
-        self.asked_at_s: list[float] = []
+        self.connected_at_s: list[float] = []
         self.delay_s = 0.0
         self.cut_after_bytes = 0
         self._writers: set[asyncio.StreamWriter] = set()
         self._frozen: set[asyncio.StreamWriter] = set()
-        self._said: dict[asyncio.StreamWriter, bytes] = {}
-        self._held = b""
-        self._let = asyncio.Event()
+        self._last_requests: dict[asyncio.StreamWriter, bytes] = {}
+        self._hold_pattern = b""
+        self._released = asyncio.Event()
 
-    def turn(self, mode: ProxyMode) -> None:
+    def set_mode(self, mode: ProxyMode) -> None:
         """Set the mode. All modes but SWALLOW and DELAY close open connections."""
         self.mode = mode
         if mode not in {ProxyMode.SWALLOW, ProxyMode.DELAY}:
             self.drop()
 
-    def freeze(self, saying: bytes = b"") -> None:
-        """Stop responses on connections whose last request contains `saying`."""
-        self._frozen |= self.saying(saying)
+    def freeze(self, pattern: bytes = b"") -> None:
+        """Stop responses on connections whose last request contains `pattern`."""
+        self._frozen |= self.matching_connections(pattern)
 
-    def saying(self, what: bytes) -> frozenset[asyncio.StreamWriter]:
-        """Return the connections whose last request contains `what`."""
-        return frozenset(each for each, said in self._said.items() if what in said)
+    def matching_connections(self, pattern: bytes) -> frozenset[asyncio.StreamWriter]:
+        """Return the connections whose last request contains `pattern`."""
+        return frozenset(
+            writer for writer, request in self._last_requests.items() if pattern in request
+        )
 
-    def hold(self, saying: bytes) -> None:
-        """Hold requests that contain `saying`."""
-        self._held = saying
+    def hold(self, pattern: bytes) -> None:
+        """Hold requests that contain `pattern`."""
+        self._hold_pattern = pattern
 
-    def let(self) -> None:
+    def release(self) -> None:
         """Release held requests."""
-        self._held = b""
-        self._let.set()
+        self._hold_pattern = b""
+        self._released.set()
 
     def drop(self) -> None:
         """Abort all connections."""
@@ -66,43 +68,52 @@ class TcpProxy:
             writer.transport.abort()
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self.connected += 1
-        self.asked_at_s.append(time.monotonic())
+        self.connections += 1
+        self.connected_at_s.append(time.monotonic())
         if self.mode is ProxyMode.REFUSE:
             writer.transport.abort()
             return
         try:
             with suppress(OSError):
-                behind, ahead = await asyncio.open_connection("127.0.0.1", self.before)
-                self._writers |= {writer, ahead}
-                ways = self._pass(reader, ahead, of=writer), self._pass(behind, writer)
-                with closing(ahead):
-                    await asyncio.gather(*ways)
+                upstream_reader, upstream_writer = await asyncio.open_connection(
+                    "127.0.0.1", self.upstream_port
+                )
+                self._writers |= {writer, upstream_writer}
+                pumps = (
+                    self._forward(reader, upstream_writer, client=writer),
+                    self._forward(upstream_reader, writer),
+                )
+                with closing(upstream_writer):
+                    await asyncio.gather(*pumps)
         except asyncio.CancelledError:
             # asyncio logs cancelled connection handlers at shutdown.
             pass
         finally:
             writer.transport.abort()
 
-    async def _pass(
+    async def _forward(
         self,
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
         *,
-        of: asyncio.StreamWriter | None = None,
+        client: asyncio.StreamWriter | None = None,
     ) -> None:
         try:
             while data := await reader.read(CHUNK_BYTES):
-                if of is not None:
+                if client is not None:
                     # The head and the body of a request may arrive separately.
-                    before = b"" if REQUEST in data else self._said.get(of, b"")[-CHUNK_BYTES:]
-                    self._said[of] = before + data
+                    before = (
+                        b""
+                        if REQUEST in data
+                        else self._last_requests.get(client, b"")[-CHUNK_BYTES:]
+                    )
+                    self._last_requests[client] = before + data
                     self.requests += data.count(REQUEST)
-                    if self._held and self._held in data:
-                        await self._let.wait()
+                    if self._hold_pattern and self._hold_pattern in data:
+                        await self._released.wait()
                 if self.mode is ProxyMode.DELAY:
                     await asyncio.sleep(self.delay_s)
-                is_cut = self.mode is ProxyMode.CUT and of is None
+                is_cut = self.mode is ProxyMode.CUT and client is None
                 if self.mode is not ProxyMode.SWALLOW and writer not in self._frozen:
                     writer.write(data[: self.cut_after_bytes] if is_cut else data)
                     await writer.drain()
@@ -111,23 +122,23 @@ class TcpProxy:
         finally:
             writer.transport.abort()
             self._writers.discard(writer)
-            self._said.pop(writer, None)
+            self._last_requests.pop(writer, None)
 
 
 @asynccontextmanager
-async def tcp_proxy(before: int) -> AsyncIterator[TcpProxy]:
-    made: list[TcpProxy] = []
+async def tcp_proxy(upstream_port: int) -> AsyncIterator[TcpProxy]:
+    proxies: list[TcpProxy] = []
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await made[0].serve(reader, writer)
+        await proxies[0].serve(reader, writer)
 
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
-    made.append(TcpProxy(server, before))
+    proxies.append(TcpProxy(server, upstream_port))
     try:
-        yield made[0]
+        yield proxies[0]
     finally:
-        made[0].turn(ProxyMode.REFUSE)
+        proxies[0].set_mode(ProxyMode.REFUSE)
         # Connections that are still being set up would leak if the loop ended now.
         await asyncio.sleep(0.05)
         server.close()
-        made[0].drop()
+        proxies[0].drop()

@@ -61,29 +61,29 @@ class FakeAuthApi:
         self.records: dict[str, Mapping[str, str]] = {}
         self.is_down = False
         self.forbidden: set[str] = set()
-        self.asked: list[ApiRequest] = []
+        self.requests: list[ApiRequest] = []
 
     async def send(self, request: ApiRequest) -> ApiResponse:
-        self.asked.append(request)
+        self.requests.append(request)
         if self.is_down:
             return ApiResponse(status=500, body=b"{}")
         if request.path.rpartition("/")[2] in self.forbidden:
             return ApiResponse(status=403, body=b"{}")
-        found = self._found(request)
-        if found is None:
+        document = self._respond(request)
+        if document is None:
             return ApiResponse(status=404, body=b"{}")
         return ApiResponse(
-            status=201 if request.method == "POST" else 200, body=json.dumps(found).encode()
+            status=201 if request.method == "POST" else 200, body=json.dumps(document).encode()
         )
 
     def stream(self, path: str, query: Query) -> Any:
         raise AssertionError("the adapter follows nothing")
 
-    def of(self, word: str) -> list[ApiRequest]:
-        """Return the requests whose path contains `word`."""
-        return [each for each in self.asked if word in each.path]
+    def requests_to(self, fragment: str) -> list[ApiRequest]:
+        """Return the requests whose path contains `fragment`."""
+        return [request for request in self.requests if fragment in request.path]
 
-    def _found(self, request: ApiRequest) -> Any:
+    def _respond(self, request: ApiRequest) -> Any:
         path = request.path
         if path.endswith("/extension-apiserver-authentication"):
             data = {
@@ -100,8 +100,8 @@ class FakeAuthApi:
             return {"status": {"allowed": request.body["spec"]["user"] not in self.denied}}
         if path.endswith("-hpa-records"):
             name = path.rpartition("/")[2]
-            kept = self.records.get(name.removesuffix("-hpa-records"))
-            return None if kept is None else {"metadata": {"name": name}, "data": kept}
+            records = self.records.get(name.removesuffix("-hpa-records"))
+            return None if records is None else {"metadata": {"name": name}, "data": records}
         if path.endswith("/pods"):
             return {"items": self.pods}
         return self.scales.get(path)
@@ -123,28 +123,28 @@ class FakeAuthApi:
 
 class RunningAdapter:
     def __init__(
-        self, process: AdapterServer, endpoints: Listeners, log: CapturedLog, pki: "Pki"
+        self, server: AdapterServer, endpoints: Listeners, log: CapturedLog, pki: "Pki"
     ) -> None:
         assert endpoints.pages is not None
-        self.process = process
+        self.server = server
         self.calls: Listener = endpoints.calls
-        self.pages: Listener = endpoints.pages
+        self.probes: Listener = endpoints.pages
         self.certificates = endpoints.certificates
         self.log = log
         self.pki = pki
 
-    async def ask(
-        self, path: str, *, by: str = HPA, tls: ssl.SSLContext | None = None
+    async def get(
+        self, path: str, *, headers: str = HPA, tls: ssl.SSLContext | None = None
     ) -> loopback.RawResponse:
         """Send a request as the front proxy, on behalf of a user."""
-        return await call(self.calls, "GET", path, extra=by, tls=tls or self.pki.front_proxy())
+        return await call(self.calls, "GET", path, extra=headers, tls=tls or self.pki.front_proxy())
 
     async def value(self, metric: str, *, query: str = CHAT, namespace: str = "game") -> str:
         """Return a metric's value, or the error code and reason."""
-        answer = await self.ask(value_path(metric, namespace, query))
-        document = json.loads(answer.body)
-        if answer.status != 200:
-            return f"{answer.status} {document['message'].partition(':')[0]}"
+        response = await self.get(value_path(metric, namespace, query))
+        document = json.loads(response.body)
+        if response.status != 200:
+            return f"{response.status} {document['message'].partition(':')[0]}"
         (item,) = document["items"]
         return str(item["value"])
 
@@ -152,10 +152,10 @@ class RunningAdapter:
 class Pki:
     """Server and client certificates."""
 
-    def __init__(self, folder: Path, authority: FakeAuthApi) -> None:
+    def __init__(self, folder: Path, auth_api: FakeAuthApi) -> None:
         self.folder = folder
         self.serving_ca = trustme.CA()
-        self._authority = authority
+        self._auth_api = auth_api
         self.files = CertificateFiles(
             certificate=str(folder / "tls.pem"), key=str(folder / "tls.key")
         )
@@ -169,13 +169,13 @@ class Pki:
 
     def front_proxy(self, name: str = FRONT, ca: trustme.CA | None = None) -> ssl.SSLContext:
         """Return a TLS context with a front-proxy client certificate."""
-        context = self.stranger()
-        (ca or self._authority.front_ca).issue_cert(
-            f"{name}.test", common_name=name
-        ).configure_cert(context)
+        context = self.anonymous()
+        (ca or self._auth_api.front_ca).issue_cert(f"{name}.test", common_name=name).configure_cert(
+            context
+        )
         return context
 
-    def stranger(self) -> ssl.SSLContext:
+    def anonymous(self) -> ssl.SSLContext:
         """Return a TLS context without a client certificate."""
         context = ssl.create_default_context()
         self.serving_ca.configure_trust(context)
@@ -185,7 +185,7 @@ class Pki:
 @asynccontextmanager
 async def running_adapter(
     folder: Path,
-    authority: FakeAuthApi,
+    auth_api: FakeAuthApi,
     prometheus: FakePrometheus,
     *,
     served: Sequence[ServedMetric] = SERVED,
@@ -193,11 +193,11 @@ async def running_adapter(
     serves_custom_metrics: bool = False,
 ) -> AsyncIterator[RunningAdapter]:
     """Run an adapter and assert that it logs no unexpected exception."""
-    log, pki, stop = CapturedLog(), Pki(folder, authority), asyncio.Event()
-    calls, pages = open_listener("127.0.0.1:0"), open_listener("127.0.0.1:0")
+    log, pki, stop = CapturedLog(), Pki(folder, auth_api), asyncio.Event()
+    calls, probes = open_listener("127.0.0.1:0"), open_listener("127.0.0.1:0")
     async with PrometheusClient(PrometheusConfig(url=prometheus.url)) as client:
-        process = AdapterServer(
-            authority,
+        server = AdapterServer(
+            auth_api,
             client,
             settings=AdapterSettings(
                 served=tuple(served),
@@ -208,22 +208,22 @@ async def running_adapter(
             log=log,
             upstream=upstream,
         )
-        endpoints = Listeners(calls=calls, certificates=ServerCertificates(pki.files), pages=pages)
-        task = asyncio.create_task(process.run(endpoints, stop))
+        endpoints = Listeners(calls=calls, certificates=ServerCertificates(pki.files), pages=probes)
+        task = asyncio.create_task(server.run(endpoints, stop))
         try:
-            await _serving(log, task)
-            yield RunningAdapter(process, endpoints, log, pki)
+            await _wait_until_serving(log, task)
+            yield RunningAdapter(server, endpoints, log, pki)
         finally:
             stop.set()
             try:
                 await task
             finally:
                 calls.socket.close()
-                pages.socket.close()
+                probes.socket.close()
     assert not log.of("bug"), log.of("bug")
 
 
-async def _serving(log: CapturedLog, task: asyncio.Task[None]) -> None:
+async def _wait_until_serving(log: CapturedLog, task: asyncio.Task[None]) -> None:
     await until(lambda: log.of("serving") or task.done())
     if task.done():
         task.result()

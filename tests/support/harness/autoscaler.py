@@ -49,7 +49,7 @@ def in_virtual_time(test):
     return run
 
 
-class VirtualCalendar:
+class VirtualWallClock:
     def __init__(self):
         self.monotonic_s = asyncio.get_running_loop().time
 
@@ -58,11 +58,11 @@ class VirtualCalendar:
 
 
 class FlakyCluster(MemoryCluster):
-    """Watches can be interrupted. `refuses_evictions` acts like an exhausted budget."""
+    """Watches can be interrupted. `rejects_evictions` acts like an exhausted budget."""
 
     def __init__(self, store):
         super().__init__(store)
-        self.evicted, self.refuses_evictions = [], False
+        self.evicted, self.rejects_evictions = [], False
         self._handlers, self._connected = [], asyncio.Event()
         self._connected.set()
 
@@ -84,7 +84,7 @@ class FlakyCluster(MemoryCluster):
             await deliver(Resumed() if is_up else Interrupted(ClusterUnreachableError("cut"), 1))
 
     async def evict(self, pod):
-        if self.refuses_evictions:
+        if self.rejects_evictions:
             raise EvictionBlockedError("the budget is exhausted")
         await super().evict(pod)
         self.evicted.append(pod.name)
@@ -94,9 +94,9 @@ class AutoscaledCluster:
     """Groups have descending priorities. `documents` is the autoscaler's `-f` input."""
 
     def __init__(self, **pools):
-        self.store, self.calendar = ObjectStore(), VirtualCalendar()
+        self.store, self.wall_clock = ObjectStore(), VirtualWallClock()
         self.cluster = FlakyCluster(self.store)
-        self.cloud = FakeCloud(self.store, self.calendar, pools)
+        self.cloud = FakeCloud(self.store, self.wall_clock, pools)
         self.logs, self.killed = [], []
         self._workloads, self._numbers, self._version = {}, itertools.count(), 0
         capacity = {"cpu": "32", "memory": "128Gi"}
@@ -134,8 +134,8 @@ class AutoscaledCluster:
             cluster=self.cluster,
             informers=informers,
             settings=AutoscalerSettings(**{"expanders": ("priority",), "scan_s": 30, **settings}),
-            clock=self.calendar,
-            calendar=self.calendar,
+            clock=self.wall_clock,
+            wall_clock=self.wall_clock,
             rng=SeededRng(0),
             log=log,
             offload=inline,
@@ -166,7 +166,7 @@ class AutoscaledCluster:
                 self._schedule()
                 self._version = self.store.version
             await asyncio.sleep(TICK_S)
-        bugs = [each["traceback"] for each in self.logs if each["event"] == "bug"]
+        bugs = [entry["traceback"] for entry in self.logs if entry["event"] == "bug"]
         assert not bugs, bugs[0]
         assert not self.killed, "a node was deleted under running pods"
 
@@ -176,39 +176,39 @@ class AutoscaledCluster:
 
     @property
     def pending(self):
-        return [each for each in self.store.listed(POD_KIND) if "nodeName" not in each["spec"]]
+        return [pod for pod in self.store.list_objects(POD_KIND) if "nodeName" not in pod["spec"]]
 
     @property
     def tainted(self):
         return {
             node["metadata"]["name"]
-            for node in self.store.listed(NODE_KIND)
-            if any(each["effect"] == "NoSchedule" for each in node["spec"].get("taints", ()))
+            for node in self.store.list_objects(NODE_KIND)
+            if any(taint["effect"] == "NoSchedule" for taint in node["spec"].get("taints", ()))
         }
 
     @property
     def status(self):
-        (stored_status,) = self.store.listed(("", "configmaps"))
+        (stored_status,) = self.store.list_objects(("", "configmaps"))
         return decode_status(stored_status["data"]["status"], "status")
 
     def events(self, reason):
-        found = self.store.listed(("", "events"))
-        return [each["message"] for each in found if each["reason"] == reason]
+        events = self.store.list_objects(("", "events"))
+        return [event["message"] for event in events if event["reason"] == reason]
 
     def _replicate(self):
-        pods = self.store.listed(POD_KIND)
+        pods = self.store.list_objects(POD_KIND)
         for app, (replicas, mib, annotations, spec) in self._workloads.items():
-            own = [each["metadata"] for each in pods if each["metadata"]["labels"]["app"] == app]
-            for each in own[replicas:]:
-                self.store.delete(POD_KIND, "default", each["name"], {})
-            for _ in range(len(own), replicas):
+            app_pods = [pod["metadata"] for pod in pods if pod["metadata"]["labels"]["app"] == app]
+            for metadata in app_pods[replicas:]:
+                self.store.delete(POD_KIND, "default", metadata["name"], {})
+            for _ in range(len(app_pods), replicas):
                 pod = stored(f"{app}-{next(self._numbers)}", {GPU: 1, GPU_MEMORY: mib}, **spec)
                 owner = {"kind": "ReplicaSet", "name": app, "uid": app, "controller": True}
                 pod["metadata"] |= {
                     "labels": {"app": app},
                     "annotations": annotations,
                     "ownerReferences": [owner],
-                    "creationTimestamp": timestamp(self.calendar.unix_s()),
+                    "creationTimestamp": timestamp(self.wall_clock.unix_s()),
                 }
                 pod["status"]["conditions"] = [UNSCHEDULABLE]
                 self.store.create(POD_KIND, "default", pod)
@@ -216,13 +216,15 @@ class AutoscaledCluster:
     def _schedule(self):
         """Place pending pods first fit, avoiding soft taints."""
         used, tainted = Counter(), self.tainted
-        for pod in self.store.listed(POD_KIND):
+        for pod in self.store.list_objects(POD_KIND):
             if allocation := pod["metadata"]["annotations"].get(ALLOCATED):
                 card, _, mib, _ = allocation.split(",")
                 used[card] += int(mib)
                 if ("", pod["spec"]["nodeName"]) not in self.store.objects[NODE_KIND]:
                     self.killed.append(pod["metadata"]["name"])
-        nodes = sorted(self.store.listed(NODE_KIND), key=lambda node: "taints" in node["spec"])
+        nodes = sorted(
+            self.store.list_objects(NODE_KIND), key=lambda node: "taints" in node["spec"]
+        )
         cards = [
             (name, f"GPU-{name}-{index}")
             for node in nodes

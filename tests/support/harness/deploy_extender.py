@@ -12,12 +12,12 @@ DEPLOY = Path(__file__).parents[3] / "deploy" / "extender"
 def documents(name: str) -> list[Any]:
     """Return the documents of an example."""
     path = DEPLOY / name
-    return [each.value for each in yaml.load_documents(path.read_bytes(), str(path))]
+    return [document.value for document in yaml.load_documents(path.read_bytes(), str(path))]
 
 
-def embedded() -> Iterator[tuple[str, Any]]:
+def embedded_files() -> Iterator[tuple[str, Any]]:
     """Yield the files of the ConfigMap with their content."""
     (config_map,) = documents("configuration.yaml")
     for name, text in config_map["data"].items():
-        (found,) = yaml.load_documents(text.encode(), name)
-        yield name, found
+        (document,) = yaml.load_documents(text.encode(), name)
+        yield name, document

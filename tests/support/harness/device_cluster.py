@@ -13,11 +13,11 @@ from springtide.model.rejection import Rejection
 VGPU_NODE = "hami.io/vgpu-node"
 
 
-def admitted(family: DeviceFamily, wanted: Pod) -> Pod:
+def admitted(family: DeviceFamily, pod: Pod) -> Pod:
     """Return the pod as admission stores it."""
-    spec = family.admit(wanted)
+    spec = family.admit(pod)
     assert not isinstance(spec, Rejection), spec.text
-    return structs.replace(wanted, spec=spec)
+    return structs.replace(pod, spec=spec)
 
 
 class DeviceCluster:
@@ -27,53 +27,55 @@ class DeviceCluster:
         self.family = family
         self.ledger = Ledger()
         for node in nodes:
-            found = family.inventory(node)
-            assert not isinstance(found, Rejection), found
-            self.ledger.add_node(node, {} if found is None else {family.name: found})
+            inventory = family.inventory(node)
+            assert not isinstance(inventory, Rejection), inventory
+            self.ledger.add_node(node, {} if inventory is None else {family.name: inventory})
 
     def hold(self, running: Pod) -> None:
         """Charge the allocation in a pod's annotations."""
         allocation = self.family.decode(running)
         assert isinstance(allocation, Allocation), allocation
         row = self.ledger.rows[running.annotations[VGPU_NODE]]
-        found = self.ledger.devices[self.family.name].inventory_at(row)
-        assert found is not None
-        shares = self.family.shares(allocation, found)
+        inventory = self.ledger.devices[self.family.name].inventory_at(row)
+        assert inventory is not None
+        shares = self.family.shares(allocation, inventory)
         self.ledger.hold(Holding(uid=running.uid, row=row, shares=((self.family.name, shares),)))
 
-    def ask(self, wanted: Pod) -> PodDeviceRequest:
+    def parse_pod_request(self, pod: Pod) -> PodDeviceRequest:
         """Return the pod's device request after admission."""
-        answer = self.family.ask(admitted(self.family, wanted))
-        assert answer is not None
-        assert not isinstance(answer, Rejection), answer.text
-        return answer
+        result = self.family.parse_pod_request(admitted(self.family, pod))
+        assert result is not None
+        assert not isinstance(result, Rejection), result.text
+        return result
 
-    def answers(self, wanted: Pod) -> dict[str, Allocation | Rejection]:
+    def place_on_nodes(self, pod: Pod) -> dict[str, Allocation | Rejection]:
         """Return each node's allocation or rejection."""
-        wish = self.ask(wanted)
-        found: dict[str, Allocation | Rejection] = {}
+        request = self.parse_pod_request(pod)
+        results: dict[str, Allocation | Rejection] = {}
         for name, row in self.ledger.rows.items():
             node = self.ledger.view(row, self.family.name)
             assert node is not None, f"{name} registered nothing"
-            found[name] = self.family.place(wish, node)
-            self._agree(wish, row, found[name])
-        return found
+            results[name] = self.family.place(request, node)
+            self._assert_vectorized_agrees(request, row, results[name])
+        return results
 
-    def schedule(self, wanted: Pod) -> tuple[str, Allocation]:
+    def schedule(self, pod: Pod) -> tuple[str, Allocation]:
         """Place the pod on the best node and charge it there."""
         fits = {
-            name: answer
-            for name, answer in self.answers(wanted).items()
-            if isinstance(answer, Allocation)
+            name: result
+            for name, result in self.place_on_nodes(pod).items()
+            if isinstance(result, Allocation)
         }
         rows = np.array([self.ledger.rows[name] for name in fits])
         columns = self.ledger.devices[self.family.name]
-        scores = self.family.scores(self.ask(wanted), columns, rows, loads=columns.load.take(rows))
+        scores = self.family.scores(
+            self.parse_pod_request(pod), columns, rows, loads=columns.load.take(rows)
+        )
         node = list(fits)[int(scores.argmax())]
-        notes = self.family.encode(fits[node]) | {VGPU_NODE: node}
-        placed = admitted(self.family, wanted)
+        annotations = self.family.encode(fits[node]) | {VGPU_NODE: node}
+        placed = admitted(self.family, pod)
         self._hold_and_release(
-            structs.replace(placed, annotations=dict(placed.annotations) | notes)
+            structs.replace(placed, annotations=dict(placed.annotations) | annotations)
         )
         assert not self.ledger.overcommitted()
         return node, fits[node]
@@ -88,20 +90,22 @@ class DeviceCluster:
         assert self.ledger.view(row, self.family.name) == before
         self.hold(placed)
 
-    def use(self, node: str) -> dict[str, tuple[int, int, int]]:
+    def usage(self, node: str) -> dict[str, tuple[int, int, int]]:
         """Return slots, MiB and cores in use by device id."""
-        found = self.ledger.view(self.ledger.rows[node], self.family.name)
-        assert found is not None
+        view = self.ledger.view(self.ledger.rows[node], self.family.name)
+        assert view is not None
         return {
             device.id: (use.slots, use.memory_mib, use.cores)
-            for device, use in zip(found.inventory.devices, found.uses, strict=True)
+            for device, use in zip(view.inventory.devices, view.usages, strict=True)
         }
 
-    def _agree(self, wish: PodDeviceRequest, row: int, answer: Allocation | Rejection) -> None:
+    def _assert_vectorized_agrees(
+        self, request: PodDeviceRequest, row: int, result: Allocation | Rejection
+    ) -> None:
         columns = self.ledger.devices[self.family.name]
-        verdicts = self.family.evaluate(wish, columns, np.array([row]))
-        if isinstance(answer, Allocation):
+        verdicts = self.family.evaluate(request, columns, np.array([row]))
+        if isinstance(result, Allocation):
             assert verdicts.fits[0]
         elif verdicts.is_exact[0]:
             assert not verdicts.fits[0]
-            assert self.family.refusal(wish, verdicts.codes[0]) == answer
+            assert self.family.rejection(request, verdicts.codes[0]) == result

@@ -59,16 +59,16 @@ class SchedulerCluster:
     def __init__(self, settings: DeviceSchedulerSettings | None = None, families=None) -> None:
         self.families = families or both_families()
         self.settings = settings or DeviceSchedulerSettings(scheduler_name="hami-scheduler")
-        self.live = DeviceScheduler(self.families, self.settings)
+        self.scheduler = DeviceScheduler(self.families, self.settings)
         self.now_s = NOW_S
         self.nodes: dict[str, Node] = {}
         self.versions: dict[str, int] = {}
         self.pods: dict[str, Pod] = {}
-        self.faults: dict[type, list[CommandFailed]] = {}
-        self.bind_faults: dict[type, list[CommandFailed]] = {}
-        self.performed: list[Command] = []
-        self.answers: dict[str, str] = {}
-        self.tells = True
+        self.failures: dict[type, list[CommandFailed]] = {}
+        self.bind_failures: dict[type, list[CommandFailed]] = {}
+        self.executed: list[Command] = []
+        self.bind_results: dict[str, str] = {}
+        self.delivers_events = True
         self.rejects_cleanup = False
         self.binding_copies_labels = True
 
@@ -76,36 +76,36 @@ class SchedulerCluster:
 
     def add(self, *nodes: Node) -> None:
         """Add nodes or change them."""
-        for each in nodes:
-            self.nodes[each.name] = each
-            self.versions[each.name] = self.versions.get(each.name, 0) + 1
-            self.perform(self.tell_node(each.name))
+        for added in nodes:
+            self.nodes[added.name] = added
+            self.versions[added.name] = self.versions.get(added.name, 0) + 1
+            self.execute_all(self.notify_node(added.name))
 
     def remove_node(self, name: str) -> None:
         """Delete a node."""
         del self.nodes[name]
-        self.perform(self.live.node_gone(name, now_s=self.now_s))
+        self.execute_all(self.scheduler.delete_node(name, now_s=self.now_s))
 
-    def annotate(self, name: str, notes: Mapping[str, str | None]) -> None:
+    def annotate(self, name: str, annotations: Mapping[str, str | None]) -> None:
         """Change annotations of a node."""
         node = self.nodes[name]
-        self.add(replace(node, annotations=merged(node.annotations, notes)))
+        self.add(replace(node, annotations=merged(node.annotations, annotations)))
 
     def create(self, pod: Pod) -> Pod:
         """Create a pod as admission lets it, or as it is if it exists already."""
         self.pods[pod.uid] = pod
-        self.tell_pod(pod.uid)
+        self.notify_pod(pod.uid)
         return pod
 
-    def change(self, uid: str, **fields: object) -> None:
+    def update_pod(self, uid: str, **fields: object) -> None:
         """Change a pod as its kubelet does."""
         self.pods[uid] = replace(self.pods[uid], **fields)
-        self.tell_pod(uid)
+        self.notify_pod(uid)
 
     def delete(self, uid: str) -> None:
         """Delete a pod."""
         self.pods.pop(uid, None)
-        self.perform(self.live.pod_gone(uid, now_s=self.now_s))
+        self.execute_all(self.scheduler.delete_pod(uid, now_s=self.now_s))
 
     def allocate(self, name: str) -> None:
         """Act as the device plugin: allocate for the lock holder and release the lock."""
@@ -115,8 +115,8 @@ class SchedulerCluster:
         owner = tuple(value.split(",")[1:])
         for uid, pod in list(self.pods.items()):
             if (pod.namespace, pod.name) == owner and not pod.is_finished:
-                notes = merged(pod.annotations, {BIND_PHASE: "success"})
-                self.change(uid, annotations=notes, phase="Running")
+                annotations = merged(pod.annotations, {BIND_PHASE: "success"})
+                self.update_pod(uid, annotations=annotations, phase="Running")
         self.annotate(name, {NODE_LOCK: None})
 
     # kube-scheduler
@@ -127,30 +127,32 @@ class SchedulerCluster:
         """Filter a pod and apply the reservation patch, unless it is set to be lost."""
         if pod.uid not in self.pods:
             self.create(pod)
-        asked = list(self.nodes) if names is None else list(names)
-        answer = self.live.filter(self.pods[pod.uid], asked, now_s=self.now_s)
-        self.perform((*answer.commands, *answer.events))
-        if answer.patch is not None and (is_lost or not self._is_written(answer.patch)):
-            self.perform(self.live.take_back(pod.uid))
+        candidates = list(self.nodes) if names is None else list(names)
+        decision = self.scheduler.filter(self.pods[pod.uid], candidates, now_s=self.now_s)
+        self.execute_all((*decision.commands, *decision.events))
+        if decision.patch is not None and (is_lost or not self._try_patch(decision.patch)):
+            self.execute_all(self.scheduler.roll_back(pod.uid))
             return FilterDecision(error="the annotation could not be written")
-        return answer
+        return decision
 
-    def _is_written(self, patch: PatchPod) -> bool:
-        return isinstance(self.outcome(patch), CommandSucceeded)
+    def _try_patch(self, patch: PatchPod) -> bool:
+        return isinstance(self.execute(patch), CommandSucceeded)
 
     def bind(self, uid: str, node: str) -> str | None:
         """Bind a pod; return None while the bind is pending."""
         pod = self.pods.get(uid)
         namespace, name = (pod.namespace, pod.name) if pod else ("default", "gone")
-        self.answers.pop(uid, None)
-        self.perform(
-            self.live.bind(uid=uid, namespace=namespace, name=name, node=node, now_s=self.now_s)
+        self.bind_results.pop(uid, None)
+        self.execute_all(
+            self.scheduler.bind(
+                uid=uid, namespace=namespace, name=name, node=node, now_s=self.now_s
+            )
         )
-        return self.answers.get(uid)
+        return self.bind_results.get(uid)
 
     def fail_bind_without_cleanup(self, uid: str, node: str) -> None:
         """Let a binding fail, and also the patch that would remove the pod's annotations."""
-        self.bind_faults[CreateBinding] = [server_error()]
+        self.bind_failures[CreateBinding] = [server_error()]
         self.rejects_cleanup = True
         assert self.bind(uid, node)
         self.rejects_cleanup = False
@@ -159,63 +161,63 @@ class SchedulerCluster:
     def wait(self, seconds: float) -> None:
         """Advance the clock."""
         self.now_s += seconds
-        self.perform(self.live.tick(now_s=self.now_s))
+        self.execute_all(self.scheduler.tick(now_s=self.now_s))
 
     # Command execution
 
-    def perform(self, commands: Commands) -> None:
+    def execute_all(self, commands: Commands) -> None:
         """Execute commands and their follow-up commands."""
-        waiting = list(commands)
-        while waiting:
-            command = waiting.pop(0)
-            outcome = self.outcome(command)
+        queue = list(commands)
+        while queue:
+            command = queue.pop(0)
+            outcome = self.execute(command)
             bind = getattr(command, "bind", "")
             if bind and outcome is not None:
-                waiting += self.live.outcome(bind, outcome, now_s=self.now_s)
+                queue += self.scheduler.outcome(bind, outcome, now_s=self.now_s)
 
-    def outcome(self, command: Command) -> CommandResult | None:
+    def execute(self, command: Command) -> CommandResult | None:
         """Execute one command or its injected failure."""
-        self.performed.append(command)
-        planned = self.faults.get(type(command))
+        self.executed.append(command)
+        planned = self.failures.get(type(command))
         if getattr(command, "bind", ""):
-            planned = planned or self.bind_faults.get(type(command))
+            planned = planned or self.bind_failures.get(type(command))
         if not planned:
-            return self._done(command)
+            return self._apply(command)
         failure = planned.pop(0)
         if failure.message == LOST:
-            self._done(command)
+            self._apply(command)
         return failure
 
-    def _done(self, command: Command) -> CommandResult | None:  # noqa: PLR0911 - one each
+    def _apply(self, command: Command) -> CommandResult | None:  # noqa: PLR0911 - one each
         match command:
             case AnswerBind(uid=uid, error=error):
-                self.answers[uid] = error
+                self.bind_results[uid] = error
                 return None
             case RecordEvent():
                 return None
             case PatchNode():
-                return self._patched_node(command)
+                return self._patch_node(command)
             case PatchPod():
-                return self._patched_pod(command)
+                return self._patch_pod(command)
             case ReadNode(name=name):
                 return self._read_node(name)
             case ReadPod(namespace=namespace, name=name):
                 return self._read_pod(namespace, name)
             case CreateBinding():
-                return self._bound(command)
+                return self._bind_pod(command)
             case EvictPod():
                 return self._evict(command)
 
     def _evict(self, command: EvictPod) -> CommandResult:
         if command.uid not in self.pods:
-            return missing("pod", command.name)
-        self.change(command.uid, is_terminating=True)
+            return not_found("pod", command.name)
+        self.update_pod(command.uid, is_terminating=True)
         return CommandSucceeded()
 
-    def _patched_node(self, command: PatchNode) -> CommandResult:
+    def _patch_node(self, command: PatchNode) -> CommandResult:
         node = self.nodes.get(command.name)
         if node is None:
-            return missing("node", command.name)
+            return not_found("node", command.name)
         if command.version and command.version != str(self.versions[command.name]):
             return CommandFailed(fault=FailureKind.CONFLICT, message="the object has been modified")
         self.nodes[command.name] = replace(
@@ -223,28 +225,28 @@ class SchedulerCluster:
         )
         self.versions[command.name] += 1
         version = str(self.versions[command.name])
-        if self.tells and not command.bind:
-            self.perform(self.tell_node(command.name))
+        if self.delivers_events and not command.bind:
+            self.execute_all(self.notify_node(command.name))
         return CommandSucceeded(version=version)
 
-    def _patched_pod(self, command: PatchPod) -> CommandResult:
+    def _patch_pod(self, command: PatchPod) -> CommandResult:
         if self.rejects_cleanup and not command.bind:
             return server_error()
         pod = self.pods.get(command.uid)
         if pod is None:
-            return missing("pod", command.name)
+            return not_found("pod", command.name)
         self.pods[pod.uid] = replace(
             pod,
             annotations=merged(pod.annotations, command.annotations),
             labels=merged(pod.labels, command.labels),
         )
-        if self.tells:
-            self.tell_pod(pod.uid)
+        if self.delivers_events:
+            self.notify_pod(pod.uid)
         return CommandSucceeded()
 
     def _read_node(self, name: str) -> CommandResult:
         if name not in self.nodes:
-            return missing("node", name)
+            return not_found("node", name)
         node = self.nodes[name]
         return NodeRead(annotations=node.annotations, version=str(self.versions[name]))
 
@@ -252,12 +254,12 @@ class SchedulerCluster:
         for pod in self.pods.values():
             if (pod.namespace, pod.name) == (namespace, name):
                 return PodRead(is_finished=pod.is_finished, node=pod.node_name)
-        return missing("pod", name)
+        return not_found("pod", name)
 
-    def _bound(self, command: CreateBinding) -> CommandResult:
+    def _bind_pod(self, command: CreateBinding) -> CommandResult:
         pod = self.pods.get(command.uid)
         if pod is None:
-            return missing("pod", command.name)
+            return not_found("pod", command.name)
         if pod.node_name:
             return CommandFailed(
                 fault=FailureKind.CONFLICT, message=f"pod {pod.name} is already assigned"
@@ -270,19 +272,21 @@ class SchedulerCluster:
             annotations=merged(pod.annotations, command.annotations),
             labels=merged(pod.labels, command.labels if self.binding_copies_labels else {}),
         )
-        if self.tells:
-            self.tell_pod(pod.uid)
+        if self.delivers_events:
+            self.notify_pod(pod.uid)
         return CommandSucceeded()
 
-    def tell_node(self, name: str) -> Commands:
+    def notify_node(self, name: str) -> Commands:
         """Deliver an informer event for a node."""
         version = str(self.versions[name])
-        return self.live.node_seen(self.nodes[name], now_s=self.now_s, version=version)
+        return self.scheduler.update_node(self.nodes[name], now_s=self.now_s, version=version)
 
-    def tell_pod(self, uid: str) -> None:
+    def notify_pod(self, uid: str) -> None:
         """Deliver an informer event for a pod."""
-        self.perform(
-            self.live.pod_seen(self.pods[uid], now_s=self.now_s, version=self.pod_version(uid))
+        self.execute_all(
+            self.scheduler.update_pod(
+                self.pods[uid], now_s=self.now_s, version=self.pod_version(uid)
+            )
         )
 
     def pod_version(self, uid: str) -> str:
@@ -294,67 +298,67 @@ class SchedulerCluster:
     def rebuilt(self) -> DeviceScheduler:
         """Return a new scheduler built from the current objects."""
         fresh = DeviceScheduler(self.families, self.settings)
-        for name, each in self.nodes.items():
-            fresh.node_seen(each, now_s=self.now_s, version=str(self.versions[name]))
+        for name, existing in self.nodes.items():
+            fresh.update_node(existing, now_s=self.now_s, version=str(self.versions[name]))
         for pod in self.pods.values():
-            fresh.pod_seen(pod, now_s=self.now_s)
+            fresh.update_pod(pod, now_s=self.now_s)
         return fresh
 
     def used(self, name: str, family: str = "NVIDIA") -> dict[str, tuple[int, int, int]]:
         """Return slots, memory and cores in use by device of a node, those in use only."""
-        return used(self.live, name, family)
+        return used(self.scheduler, name, family)
 
     def quota(self, namespace: str) -> dict[str, int]:
         """Return a namespace's usage by resource."""
-        return dict(self.live.ledger.quotas.counts().get(namespace, {}))
+        return dict(self.scheduler.ledger.quotas.counts().get(namespace, {}))
 
     def events(self) -> list[str]:
         """Return the events so far, as `Reason: message`."""
-        return [f"{e.reason}: {e.message}" for e in self.performed if isinstance(e, RecordEvent)]
+        return [f"{e.reason}: {e.message}" for e in self.executed if isinstance(e, RecordEvent)]
 
     def patches(self, name: str) -> list[PatchNode]:
         """Return the patches of a node so far."""
-        return [e for e in self.performed if isinstance(e, PatchNode) and e.name == name]
+        return [e for e in self.executed if isinstance(e, PatchNode) and e.name == name]
 
 
 def used(
-    live: DeviceScheduler, name: str, family: str = "NVIDIA"
+    scheduler: DeviceScheduler, name: str, family: str = "NVIDIA"
 ) -> dict[str, tuple[int, int, int]]:
     """Return slots, memory and cores in use by device of a node, those in use only."""
-    row = live.ledger.rows.get(name)
-    view = None if row is None else live.ledger.view(row, family)
+    row = scheduler.ledger.rows.get(name)
+    view = None if row is None else scheduler.ledger.view(row, family)
     if view is None:
         return {}
-    pairs = zip(view.inventory.devices, view.uses, strict=True)
-    found = {device.id: (use.slots, use.memory_mib, use.cores) for device, use in pairs}
-    return {device: use for device, use in found.items() if any(use)}
+    pairs = zip(view.inventory.devices, view.usages, strict=True)
+    usages = {device.id: (use.slots, use.memory_mib, use.cores) for device, use in pairs}
+    return {device: use for device, use in usages.items() if any(use)}
 
 
 def gpu_node(
     name: str,
     *cards: Device,
     count: int | None = None,
-    notes: Mapping[str, str] | None = None,
+    annotations: Mapping[str, str] | None = None,
 ) -> Node:
     """Return a node with cards; `count` is its allocatable, by default ten per card."""
-    counted = 10 * len(cards) if count is None else count
-    others = {"nvidia.com/gpu": counted} if counted else {}
-    return node(name, cards=cards, others=others, annotations=notes)
+    allocatable = 10 * len(cards) if count is None else count
+    others = {"nvidia.com/gpu": allocatable} if allocatable else {}
+    return node(name, cards=cards, others=others, annotations=annotations)
 
 
 def stored(pod: Pod) -> Pod:
     """Return a pod as admission stores it."""
-    answer = admit_pod(pod, both_families())
-    assert not isinstance(answer, Rejection), answer.text
-    return answer
+    result = admit_pod(pod, both_families())
+    assert not isinstance(result, Rejection), result.text
+    return result
 
 
-def merged(before: Mapping[str, str], notes: Mapping[str, str | None]) -> dict[str, str]:
+def merged(before: Mapping[str, str], annotations: Mapping[str, str | None]) -> dict[str, str]:
     """Return annotations after a merge patch."""
-    return {key: value for key, value in {**before, **notes}.items() if value is not None}
+    return {key: value for key, value in {**before, **annotations}.items() if value is not None}
 
 
-def missing(kind: str, name: str) -> CommandFailed:
+def not_found(kind: str, name: str) -> CommandFailed:
     """Return a NotFound failure."""
     return CommandFailed(fault=FailureKind.NOT_FOUND, message=f'{kind}s "{name}" not found')
 
@@ -363,9 +367,9 @@ def server_error(message: str = "apiserver 500") -> CommandFailed:
     return CommandFailed(fault=FailureKind.OTHER, message=message)
 
 
-def placed_pod(pod: Pod, *, on: str, text: str, **notes: str) -> Pod:
+def placed_pod(pod: Pod, *, on: str, text: str, **annotations: str) -> Pod:
     """Return a pod with an allocation of NVIDIA cards on a node."""
-    allocated = {NODE: on, "hami.io/vgpu-devices-allocated": text, **notes}
+    allocated = {NODE: on, "hami.io/vgpu-devices-allocated": text, **annotations}
     return replace(pod, annotations={**pod.annotations, **allocated})
 
 

@@ -32,12 +32,14 @@ class ManualClock:
         return self.now_s
 
 
-def template(of: Node, *, pods: Sequence[Pod] = (), devices: Sequence[Device] = ()) -> NodeTemplate:
+def template(
+    template_node: Node, *, pods: Sequence[Pod] = (), devices: Sequence[Device] = ()
+) -> NodeTemplate:
     """Return a template of this node, with the pods that run on it and its cards."""
     inventory = Inventory(NVIDIA.name, tuple(devices))
     return NodeTemplate(
         group=group("group"),
-        node=of,
+        node=template_node,
         source=TemplateSource.INPUT,
         inventories=((NVIDIA.name, inventory),) if devices else (),
         pods=tuple(pods),
@@ -51,7 +53,7 @@ def tables_of(ledger: Ledger) -> ClassTables:
 
 
 def run_estimate(
-    asked: NodeTemplate,
+    node_template: NodeTemplate,
     items: Sequence[Sequence[Pod]],
     *,
     nodes_max: int = 0,
@@ -63,16 +65,16 @@ def run_estimate(
     overlay = Overlay(Ledger())
     for index in range(existing):
         overlay.add_node(node(f"old-{index}", cpu="100m", pods=0))
-    found = batched(items)
+    batches = batched(items)
     start = prepare_estimate(
-        asked, tables_of(overlay.ledger), overlay, [each.pod_class for each in found]
+        node_template, tables_of(overlay.ledger), overlay, [batch.pod_class for batch in batches]
     )
     for index in range(settled):
         overlay.add_node(node(f"settled-{index}", cpu="100m", pods=0))
     with overlay.trial():
-        answer = estimate(found, start, limiter(nodes_max), fastpath=fastpath)
+        result = estimate(batches, start, limiter(nodes_max), fastpath=fastpath)
     overlay.ledger.check()
-    return answer
+    return result
 
 
 def batched(items: Sequence[Sequence[Pod]]) -> list[PodBatch]:
@@ -83,7 +85,7 @@ def batched(items: Sequence[Sequence[Pod]]) -> list[PodBatch]:
 
 def in_batches(pods: Sequence[Pod]) -> list[Sequence[Pod]]:
     """Group pods into batches as the planner does."""
-    return [each.pods for each in batch_pods(pods, PodClassifier(FAMILIES))]
+    return [batch.pods for batch in batch_pods(pods, PodClassifier(FAMILIES))]
 
 
 def limiter(nodes_max: int = 0) -> EstimationLimiter:

@@ -21,7 +21,7 @@ from tools.controlplane.build import VARIABLE, find_binaries
 
 NAME: Final = "etcd"
 START_S: Final = 30.0
-ANSWER_S: Final = 5.0
+PROBE_TIMEOUT_S: Final = 5.0
 MISSING: Final = (
     f"There is no etcd: run `make controlplane`, or name a folder with one in {VARIABLE}"
 )
@@ -45,30 +45,30 @@ class _Any(msgspec.Struct, frozen=True):
 
 
 class Etcd:
-    """A running etcd. `hand` is its admin client."""
+    """A running etcd with an admin client."""
 
-    def __init__(self, processes: Processes, folder: Path, given: EtcdOptions) -> None:
+    def __init__(self, processes: Processes, folder: Path, options: EtcdOptions) -> None:
         self.data = folder / "etcd"
         self.port, self._peer = free_port(), free_port()
-        self.url = f"{'https' if given.tls else 'http'}://127.0.0.1:{self.port}"
+        self.url = f"{'https' if options.tls else 'http'}://127.0.0.1:{self.port}"
         self._processes = processes
-        self._more = given.options
+        self._extra_flags = options.options
         self._probe = free_port()
-        self.hand = EtcdGateway(EtcdConfig(endpoints=(self.url,), tls=given.tls))
+        self.admin = EtcdGateway(EtcdConfig(endpoints=(self.url,), tls=options.tls))
 
     async def start(self) -> None:
         """Start it, and wait until it is ready."""
         if NAME in self._processes.names:
-            self._processes.again(NAME)
+            self._processes.restart(NAME)
         else:
             self._processes.start(NAME, self._command())
         health = f"http://127.0.0.1:{self._probe}/health"
         await asyncio.to_thread(
             self._processes.wait_until,
-            lambda: _answers(health),
+            lambda: _is_healthy(health),
             "ready",
             name=NAME,
-            limit_s=START_S,
+            timeout_s=START_S,
         )
 
     async def stop(self) -> None:
@@ -80,20 +80,20 @@ class Etcd:
         await asyncio.to_thread(shutil.rmtree, self.data)
         await self.start()
 
-    async def tell(self, path: str, fields: Fields) -> None:
+    async def send(self, path: str, fields: Fields) -> None:
         """Send a request and ignore the response."""
-        await self.hand.ask(path, fields, _Any)
+        await self.admin.request(path, fields, _Any)
 
-    async def do(self, *operations: Fields) -> TxnResponse:
+    async def transact(self, *operations: Fields) -> TxnResponse:
         """Run operations in one transaction."""
-        return await self.hand.ask("/v3/kv/txn", txn(operations), TxnResponse)
+        return await self.admin.request("/v3/kv/txn", txn(operations), TxnResponse)
 
     async def revision(self) -> int:
-        return (await self.do(get("/"))).header.revision
+        return (await self.transact(get("/"))).header.revision
 
     async def compact(self) -> None:
         fields = {"revision": str(await self.revision()), "physical": True}
-        await self.tell("/v3/kv/compaction", fields)
+        await self.send("/v3/kv/compaction", fields)
 
     def _command(self) -> list[str]:
         path = program()
@@ -111,24 +111,24 @@ class Etcd:
             "--heartbeat-interval=20",
             "--election-timeout=200",
             "--log-level=warn",
-            *self._more,
+            *self._extra_flags,
         ]
 
 
 @asynccontextmanager
-async def running_etcd(folder: Path, given: EtcdOptions = EtcdOptions()) -> AsyncIterator[Etcd]:  # noqa: B008
+async def running_etcd(folder: Path, options: EtcdOptions = EtcdOptions()) -> AsyncIterator[Etcd]:  # noqa: B008
     with Processes(folder / "logs") as processes:
-        etcd = Etcd(processes, folder, given)
+        etcd = Etcd(processes, folder, options)
         try:
             await etcd.start()
             yield etcd
         finally:
-            await etcd.hand.close()
+            await etcd.admin.close()
 
 
-def _answers(url: str) -> bool:
+def _is_healthy(url: str) -> bool:
     try:
-        with urllib.request.urlopen(url, timeout=ANSWER_S) as response:
+        with urllib.request.urlopen(url, timeout=PROBE_TIMEOUT_S) as response:
             return b"true" in response.read()
     except (OSError, urllib.error.URLError):
         return False

@@ -16,7 +16,7 @@ from tests.support.fakes.tcp_proxy import ProxyMode, TcpProxy, tcp_proxy
 from tests.support.harness.etcd import MISSING, Etcd, program, running_etcd
 from tests.support.harness.stores import BackendFactory, BackendTraits, StoreEvents
 
-PACE = EtcdTiming(member_ttl_s=3.0, confirm_s=1.0, again_s_min=0.1, again_s_max=0.4)
+TIMING = EtcdTiming(member_ttl_s=3.0, confirm_s=1.0, again_s_min=0.1, again_s_max=0.4)
 TIMEOUT_S = 20.0
 SERVICES = "/atapp/services/"
 WORKLOAD = WorkloadIdentity(
@@ -29,28 +29,28 @@ class EtcdBackend:
     def __init__(self, etcd: Etcd, stack: AsyncExitStack) -> None:
         self.etcd = etcd
         self._stack = stack
-        self._lines: dict[str, TcpProxy] = {}
+        self._proxies: dict[str, TcpProxy] = {}
         self.traits = BackendTraits(
-            patience_s=TIMEOUT_S,
-            member_ttl_s=PACE.member_ttl_s,
+            timeout_s=TIMEOUT_S,
+            member_ttl_s=TIMING.member_ttl_s,
             lock_ttl_ms=3_000,
-            confirm_s=PACE.confirm_s,
+            confirm_s=TIMING.confirm_s,
         )
 
     async def store(self, name: str) -> Store:
-        port = (await self._line(name)).port
-        access = EtcdConfig(endpoints=(f"http://127.0.0.1:{port}",), timeout_s=2.0, pace=PACE)
-        store = EtcdStore(access, WORKLOAD, rng=SeededRng(port))
+        port = (await self._proxy(name)).port
+        config = EtcdConfig(endpoints=(f"http://127.0.0.1:{port}",), timeout_s=2.0, pace=TIMING)
+        store = EtcdStore(config, WORKLOAD, rng=SeededRng(port))
         return await self._stack.enter_async_context(store)
 
     async def kill(self, name: str) -> None:
         """Do nothing: the member's lease expires."""
 
     async def cut(self, name: str) -> None:
-        (await self._line(name)).turn(ProxyMode.REFUSE)
+        (await self._proxy(name)).set_mode(ProxyMode.REFUSE)
 
     async def heal(self, name: str) -> None:
-        (await self._line(name)).turn(ProxyMode.PASS)
+        (await self._proxy(name)).set_mode(ProxyMode.PASS)
 
     async def stop(self) -> None:
         await self.etcd.stop()
@@ -65,47 +65,47 @@ class EtcdBackend:
         await self.etcd.compact()
         return True
 
-    async def damage(self, text: bytes) -> None:
-        await self.etcd.do(put(KEYS.status, text))
+    async def corrupt_status(self, text: bytes) -> None:
+        await self.etcd.transact(put(KEYS.status, text))
 
-    async def erase(self) -> None:
-        await self.etcd.do(delete(KEYS.status))
+    async def delete_status(self) -> None:
+        await self.etcd.transact(delete(KEYS.status))
 
     async def writes(self) -> int:
         return await self.etcd.revision()
 
-    async def _line(self, name: str) -> TcpProxy:
-        if name not in self._lines:
-            made = await self._stack.enter_async_context(tcp_proxy(self.etcd.port))
-            self._lines[name] = made
-        return self._lines[name]
+    async def _proxy(self, name: str) -> TcpProxy:
+        if name not in self._proxies:
+            proxy = await self._stack.enter_async_context(tcp_proxy(self.etcd.port))
+            self._proxies[name] = proxy
+        return self._proxies[name]
 
 
 @asynccontextmanager
-async def _site(folder: Path) -> AsyncIterator[EtcdBackend]:
+async def _open_backend(folder: Path) -> AsyncIterator[EtcdBackend]:
     async with running_etcd(folder) as etcd, AsyncExitStack() as stack:
         yield EtcdBackend(etcd, stack)
 
 
 ETCD = BackendFactory(
-    name="etcd", site=_site, run=asyncio.run, missing="" if program() else MISSING
+    name="etcd", open_backend=_open_backend, run=asyncio.run, missing="" if program() else MISSING
 )
 
 
 @asynccontextmanager
 async def watching_store(store: EtcdStore) -> AsyncIterator[StoreEvents]:
     """Watch a store, and close it on exit."""
-    heard = StoreEvents(TIMEOUT_S)
+    events = StoreEvents(TIMEOUT_S)
     async with store:
-        task = asyncio.create_task(store.follow(heard))
+        task = asyncio.create_task(store.follow(events))
         try:
-            yield heard
+            yield events
         finally:
             task.cancel()
             await asyncio.wait([task])
 
 
-def store_at(*endpoints: str, is_observing: bool = False, **facts: Any) -> EtcdStore:
+def store_at(*endpoints: str, is_observing: bool = False, **overrides: Any) -> EtcdStore:
     """Return a store at these endpoints."""
-    access = EtcdConfig(endpoints=endpoints, **{"timeout_s": 1.0, "pace": PACE, **facts})
-    return EtcdStore(access, WORKLOAD, rng=SeededRng(1), is_observing=is_observing)
+    config = EtcdConfig(endpoints=endpoints, **{"timeout_s": 1.0, "pace": TIMING, **overrides})
+    return EtcdStore(config, WORKLOAD, rng=SeededRng(1), is_observing=is_observing)

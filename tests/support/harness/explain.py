@@ -24,35 +24,35 @@ class ExplainCluster:
         placed: Sequence[Pod] = (),
         *,
         groups: Sequence[NodeGroup] = (),
-        asked: Sequence[Pod] = (),
+        pending: Sequence[Pod] = (),
     ) -> None:
-        found = DecodedInput(nodes=tuple(nodes), pods=(*placed, *asked), groups=tuple(groups))
+        decoded = DecodedInput(nodes=tuple(nodes), pods=(*placed, *pending), groups=tuple(groups))
         with open_cluster_state(
-            found, policies=PlacementPolicies(), calls=None, clock=FixedClock()
-        ) as stage:
-            self.stage: ClusterState = stage
-        self.scene = ExplainInput(
-            tables=stage.tables,
-            classifier=stage.classifier,
-            overlay=Overlay(stage.picture.ledger),
-            evictable=stage.picture.evictable,
-            groups=stage.picture.groups,
+            decoded, policies=PlacementPolicies(), calls=None, clock=FixedClock()
+        ) as state:
+            self.state: ClusterState = state
+        self.explain_input = ExplainInput(
+            tables=state.tables,
+            classifier=state.classifier,
+            overlay=Overlay(state.snapshot.ledger),
+            evictable=state.snapshot.evictable,
+            groups=state.snapshot.groups,
             clock=FixedClock(),
         )
 
-    def explain(self, who: Pod) -> PodExplanation:
-        return explain(who, self.scene)
+    def explain(self, pod: Pod) -> PodExplanation:
+        return explain(pod, self.explain_input)
 
-    def fits(self, who: Pod) -> bool:
+    def fits(self, pod: Pod) -> bool:
         """Return whether any node fits the pod, using fresh tables."""
-        stage = self.stage
-        tables = ClassTables(stage.picture.ledger, stage.judges.framework, stage.families)
-        pod_class = PodClassifier(stage.families, keys=stage.picture.read_keys).classify(who)
-        rows = range(stage.picture.ledger.count)
+        state = self.state
+        tables = ClassTables(state.snapshot.ledger, state.frameworks.framework, state.families)
+        pod_class = PodClassifier(state.families, keys=state.snapshot.label_keys).classify(pod)
+        rows = range(state.snapshot.ledger.count)
         return any(isinstance(tables.place(pod_class, row), Placement) for row in rows)
 
 
-def running(
+def running_pod(
     name: str,
     on: str,
     *,
@@ -65,9 +65,11 @@ def running(
     """Return a pod that runs on a node and holds a part of one of its cards."""
     if not card:
         return pod(name, on=on, priority=priority, cpu=cpu)
-    notes = {
+    annotations = {
         "hami.io/vgpu-node": on,
         "hami.io/vgpu-devices-allocated": f"{card},NVIDIA,{gpumem},{gpucores}:;",
         "hami.io/bind-phase": "success",
     }
-    return pod(name, gpu=1, gpumem=gpumem, on=on, priority=priority, cpu=cpu, annotations=notes)
+    return pod(
+        name, gpu=1, gpumem=gpumem, on=on, priority=priority, cpu=cpu, annotations=annotations
+    )

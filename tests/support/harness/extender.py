@@ -29,7 +29,7 @@ from tests.support.fakes.object_store import Object, ObjectStore
 from tests.support.harness.loopback import CapturedLog, RawResponse, call
 
 T = TypeVar("T")
-LIMIT_S: Final = 20.0
+TIMEOUT_S: Final = 20.0
 """Long enough for a machine that is busy with other tests."""
 NODES, PODS, EVENTS, QUOTAS = ("", "nodes"), ("", "pods"), ("", "events"), ("", "resourcequotas")
 LOCK = "hami.io/mutex.lock"
@@ -43,10 +43,10 @@ def run(work: Coroutine[Any, Any, T]) -> T:
     return asyncio.run(asyncio.wait_for(work, 30))
 
 
-async def until(holds: Callable[[], object]) -> None:
+async def until(condition: Callable[[], object]) -> None:
     """Yield to the event loop until a condition holds."""
-    end_s = time.monotonic() + LIMIT_S
-    while not holds():
+    end_s = time.monotonic() + TIMEOUT_S
+    while not condition():
         assert time.monotonic() < end_s, "it never came to that"
         await asyncio.sleep(0)
 
@@ -83,14 +83,14 @@ class FailingCluster(MemoryCluster):
 
     def __init__(self, store: ObjectStore) -> None:
         super().__init__(store)
-        self.faults: list[ClusterError] = []
-        self.held = asyncio.Event()
-        self.held.set()
+        self.errors: list[ClusterError] = []
+        self.unblocked = asyncio.Event()
+        self.unblocked.set()
 
     async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
-        await self.held.wait()
-        if target.resource.plural == "pods" and self.faults:
-            raise self.faults.pop(0)
+        await self.unblocked.wait()
+        if target.resource.plural == "pods" and self.errors:
+            raise self.errors.pop(0)
         return await super().patch(target, change)
 
 
@@ -102,8 +102,8 @@ class FakeCluster:
 
     def add_node(self, name: str, *cards: Device) -> None:
         """Add a node, by default with two cards."""
-        own = cards or (card(f"{name}-0"), card(f"{name}-1"))
-        self.store.create(NODES, "", node_object(name, own))
+        devices = cards or (card(f"{name}-0"), card(f"{name}-1"))
+        self.store.create(NODES, "", node_object(name, devices))
 
     def add_pod(self, name: str, **limits: str | int) -> Object:
         return self.store.create(PODS, "team", pod_object(name, **limits))
@@ -124,38 +124,38 @@ class FakeCluster:
         lock = self.lock(node)
         assert lock is not None, "nobody is to be served"
         namespace, name = lock.split(",")[1:]
-        done = {"metadata": {"annotations": {PHASE: "success"}}, "status": {"phase": "Running"}}
-        self.store.merge(PODS, namespace, name, done)
+        patch = {"metadata": {"annotations": {PHASE: "success"}}, "status": {"phase": "Running"}}
+        self.store.merge(PODS, namespace, name, patch)
         self.store.merge(NODES, "", node, {"metadata": {"annotations": {LOCK: None}}})
 
     def events(self, reason: str) -> list[Object]:
         """Return the events of a reason."""
-        return [each for each in self.store.listed(EVENTS) if each["reason"] == reason]
+        return [event for event in self.store.list_objects(EVENTS) if event["reason"] == reason]
 
 
 class RunningExtender:
     def __init__(
-        self, process: ExtenderServer, calls: Listener, pages: Listener, log: CapturedLog
+        self, server: ExtenderServer, calls: Listener, probes: Listener, log: CapturedLog
     ) -> None:
-        self.process = process
+        self.server = server
         self.calls = calls
-        self.pages = pages
+        self.probes = probes
         self.log = log
 
     @property
-    def live(self) -> DeviceScheduler:
-        return self.process.scheduling.live
+    def scheduler(self) -> DeviceScheduler:
+        return self.server.driver.scheduler
 
     async def post(self, path: str, body: object) -> Any:
         data = body if isinstance(body, bytes) else msgspec.json.encode(body)
         extra = "Content-Type: application/json\r\n"
-        answer = await call(self.calls, "POST", path, data, extra=extra)
-        assert answer.status == 200, answer
-        return msgspec.json.decode(answer.body)
+        response = await call(self.calls, "POST", path, data, extra=extra)
+        assert response.status == 200, response
+        return msgspec.json.decode(response.body)
 
     async def get(self, path: str) -> RawResponse:
         """GET a probe or metrics endpoint."""
-        return await call(self.pages, "GET", path)
+        return await call(self.probes, "GET", path)
 
     async def filter(self, pod: Object, *names: str) -> Any:
         """Call /filter with node names."""
@@ -173,14 +173,14 @@ class RunningExtender:
         error: str = (await self.post("/bind", body))["Error"]
         return error
 
-    async def settled(self) -> None:
+    async def wait_idle(self) -> None:
         """Wait for pending API writes."""
-        await self.process.performer.idle()
+        await self.server.writer.wait_idle()
 
 
 def new_scheduler(settings: DeviceSchedulerSettings | None = None) -> DeviceScheduler:
-    chosen = settings or DeviceSchedulerSettings(scheduler_name=SCHEDULER, single_wait_s=5.0)
-    return DeviceScheduler(build_families(None, PlacementPolicies()), chosen)
+    resolved = settings or DeviceSchedulerSettings(scheduler_name=SCHEDULER, single_wait_s=5.0)
+    return DeviceScheduler(build_families(None, PlacementPolicies()), resolved)
 
 
 @asynccontextmanager
@@ -188,33 +188,33 @@ async def running_extender(
     cluster: Cluster,
     *,
     settings: ExtenderSettings | None = None,
-    live: DeviceScheduler | None = None,
-    candidacy: LeaderElectionConfig | None = None,
+    scheduler: DeviceScheduler | None = None,
+    election: LeaderElectionConfig | None = None,
     certificates: ServerCertificates | None = None,
-    waits: bool = True,
+    wait_ready: bool = True,
     watchdog: Watchdog | None = None,
     guard: RequestGuard | None = None,
 ) -> AsyncIterator[RunningExtender]:
     """Run an extender; by default, wait until it is ready."""
     log = CapturedLog()
-    process = ExtenderServer(
+    server = ExtenderServer(
         cluster,
-        live or new_scheduler(),
+        scheduler or new_scheduler(),
         settings=settings or ExtenderSettings(deadlines=ExtenderDeadlines(drain_s=1.0)),
         times=ExtenderClocks(MachineClock(), MachineWallClock()),
         log=log,
-        candidacy=candidacy,
+        candidacy=election,
         watchdog=watchdog,
         guard=guard,
     )
-    calls, pages = open_listener("127.0.0.1:0"), open_listener("127.0.0.1:0")
+    calls, probes = open_listener("127.0.0.1:0"), open_listener("127.0.0.1:0")
     stop = asyncio.Event()
-    endpoints = Listeners(calls=calls, certificates=certificates, pages=pages)
-    task = asyncio.create_task(process.run(endpoints, stop))
+    endpoints = Listeners(calls=calls, certificates=certificates, pages=probes)
+    task = asyncio.create_task(server.run(endpoints, stop))
     try:
-        if waits:
-            await process.scheduling.ready.wait()
-        yield RunningExtender(process, calls, pages, log)
+        if wait_ready:
+            await server.driver.ready.wait()
+        yield RunningExtender(server, calls, probes, log)
     finally:
         stop.set()
         await task

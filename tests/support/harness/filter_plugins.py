@@ -47,9 +47,9 @@ def ledger_of(
     ledger.namespaces = namespaces or {}
     for node in nodes:
         ledger.add_node(node)
-    for each in running:
-        row = ledger.rows[each.node_name]
-        ledger.hold(bound_holding(each, row, presence=to_indexed_pod(each)))
+    for running_pod in running:
+        row = ledger.rows[running_pod.node_name]
+        ledger.hold(bound_holding(running_pod, row, indexed_pod=to_indexed_pod(running_pod)))
     return ledger
 
 
@@ -74,7 +74,7 @@ def filter_nodes(
         strict=True,
     )
     return [
-        None if code == PASSES else framework.refusal(prepared, code, bits, is_final)
+        None if code == PASSES else framework.rejection(prepared, code, bits, is_final)
         for code, bits, is_final in rows
     ]
 
@@ -86,9 +86,11 @@ def filter_node(
     config: FrameworkConfig | None = None,
 ) -> Rejection | None:
     """Filter one node that runs pods with the given specs."""
-    others = [pod(each, name=f"other-{index}", on=node.name) for index, each in enumerate(running)]
-    (refusal,) = filter_nodes(pod(spec), [node], others, config)
-    return refusal
+    others = [
+        pod(other, name=f"other-{index}", on=node.name) for index, other in enumerate(running)
+    ]
+    (rejection,) = filter_nodes(pod(spec), [node], others, config)
+    return rejection
 
 
 def resolvable(rule: str, *reasons: str) -> Rejection:

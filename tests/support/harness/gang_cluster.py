@@ -134,14 +134,14 @@ class GangCluster:
 
     def dump(self):
         kinds = (self.nodes, self.pods, self.groups, self.others)
-        items = [each for objects in kinds for each in objects.values()]
+        items = [obj for objects in kinds for obj in objects.values()]
         return json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
 
     def snapshot(self):
         """Return the arguments of a cycle."""
-        found = decode([InputSource("cluster.json", self.dump().encode())], with_preferences=True)
-        state = build_cluster_state(found, with_preferences=True)
-        return build_gang_input(found, state, config=self.config), state.tables, state.classifier
+        decoded = decode([InputSource("cluster.json", self.dump().encode())], with_preferences=True)
+        state = build_cluster_state(decoded, with_preferences=True)
+        return build_gang_input(decoded, state, config=self.config), state.tables, state.classifier
 
     def decide(self, snapshot=None):
         """Run a cycle without carrying out its decisions."""
@@ -157,17 +157,22 @@ class GangCluster:
         gang_input, tables, _ = snapshot = self.snapshot()
         result = self.decide(snapshot)
         jobs = {job.key: job for job in gang_input.jobs}
-        for each in result.assignments:
-            pod, node = self.pods[each.task.pod.name], tables.ledger.nodes[each.holding.row]
-            npu = gang_input.npu_nodes.get(each.node)
-            pod["metadata"]["annotations"] |= pod_annotations(jobs[each.job], each, npu, node)
-            for allocation in each.allocations:
+        for assignment in result.assignments:
+            pod, node = (
+                self.pods[assignment.task.pod.name],
+                tables.ledger.nodes[assignment.holding.row],
+            )
+            npu = gang_input.npu_nodes.get(assignment.node)
+            pod["metadata"]["annotations"] |= pod_annotations(
+                jobs[assignment.job], assignment, npu, node
+            )
+            for allocation in assignment.allocations:
                 pod["metadata"]["annotations"] |= tables.families[allocation.family].encode(
                     allocation
                 )
-            pod["spec"]["nodeName"], pod["status"]["phase"] = each.node, "Running"
-        for each in result.evictions:
-            del self.pods[each.task.pod.name]
+            pod["spec"]["nodeName"], pod["status"]["phase"] = assignment.node, "Running"
+        for eviction in result.evictions:
+            del self.pods[eviction.task.pod.name]
         if result.assignments:
             self.scheduler.history.observe(self.snapshot()[0], self.now_s)
         return result

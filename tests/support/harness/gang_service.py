@@ -11,10 +11,10 @@ from springtide.runtime.service import freeze_heap_after
 from springtide.state.informers import ClusterInformers
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import KINDS, ObjectStore
-from tests.support.harness.autoscaler import VirtualCalendar
+from tests.support.harness.autoscaler import VirtualWallClock
 from tests.support.harness.gang_cluster import GangCluster
 
-PLACES = {kind: place for place, kind in KINDS.items()}
+RESOURCES = {kind: resource for resource, kind in KINDS.items()}
 
 
 async def _inline(work):
@@ -37,14 +37,14 @@ class LiveGangs(MemoryCluster):
 
     def create(self, objects):
         """Create those objects of a `GangCluster` that do not exist."""
-        for each in json.loads(objects.dump())["items"]:
-            metadata, place = each["metadata"], PLACES[each["kind"]]
+        for obj in json.loads(objects.dump())["items"]:
+            metadata, resource = obj["metadata"], RESOURCES[obj["kind"]]
             metadata.pop("uid", None)
             namespace = (
-                "" if each["kind"] in {"Node", "Queue"} else metadata.get("namespace", "default")
+                "" if obj["kind"] in {"Node", "Queue"} else metadata.get("namespace", "default")
             )
-            if (namespace, metadata["name"]) not in self.store.objects[place]:
-                self.store.create(place, namespace, each)
+            if (namespace, metadata["name"]) not in self.store.objects[resource]:
+                self.store.create(resource, namespace, obj)
 
     def submit(self, *arguments, **options):
         objects = GangCluster()
@@ -52,17 +52,17 @@ class LiveGangs(MemoryCluster):
         self.create(objects)
 
     def get(self, name, kind="Pod"):
-        return self.store.read(PLACES[kind], "default", name)
+        return self.store.read(RESOURCES[kind], "default", name)
 
     def remove(self, name):
-        self.store.delete(PLACES["Pod"], "default", name, {})
+        self.store.delete(RESOURCES["Pod"], "default", name, {})
 
     def placement(self):
-        pods = self.store.listed(PLACES["Pod"])
+        pods = self.store.list_objects(RESOURCES["Pod"])
         return {pod["metadata"]["name"]: pod["spec"].get("nodeName") for pod in pods}
 
     async def post(self, verb, body):
-        route = next(each for each in self.service.routes if each.endpoint.path == f"/{verb}")
+        route = next(route for route in self.service.routes if route.endpoint.path == f"/{verb}")
         data = body if isinstance(body, bytes) else json.dumps(body).encode()
         response = await route.answer(HttpRequest(path=f"/{verb}", body=data))
         return json.loads(response.body) if response.status == 200 else response.status
@@ -71,15 +71,15 @@ class LiveGangs(MemoryCluster):
     async def running(self, *, behind_volcano=False, **settings):
         """Run a process, which is killed on exit."""
 
-        def log(event, **facts):
-            self.logged.append((event, facts))
+        def log(event, **fields):
+            self.logged.append((event, fields))
 
         context = GangContext(
             cluster=self,
             informers=ClusterInformers(self, log=log, with_preferences=True),
             settings=GangSettings(scheduler_name="volcano", namespace="default", **settings),
-            clock=VirtualCalendar(),
-            calendar=VirtualCalendar(),
+            clock=VirtualWallClock(),
+            wall_clock=VirtualWallClock(),
             log=log,
             offload=_inline,
         )
@@ -90,11 +90,11 @@ class LiveGangs(MemoryCluster):
             work = [
                 w for w in self.service.tasks if getattr(w, "func", None) is not freeze_heap_after
             ]
-            tasks = [group.create_task(each()) for each in work]
+            tasks = [group.create_task(service_task()) for service_task in work]
             if behind_volcano:
                 await self.post("onSessionClose", {})
             await asyncio.sleep(2)
             yield context
             for task in tasks:
                 task.cancel()
-        assert not [facts for event, facts in self.logged if event == "bug"]
+        assert not [fields for event, fields in self.logged if event == "bug"]

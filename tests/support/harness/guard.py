@@ -29,7 +29,7 @@ GUARDED: Final = GuardSettings(
 
 
 def workload(
-    authority: FakeAuthApi,
+    auth_api: FakeAuthApi,
     name: str,
     *,
     replicas: int,
@@ -38,25 +38,25 @@ def workload(
 ) -> None:
     """Add a workload with running pods; it is guarded by default."""
     path = f"/apis/apps/v1/namespaces/game/{resource}/{name}"
-    given = {"annotations": {MARK: "true"}} if marks is None else marks
-    authority.scales[path] = {"metadata": given, "spec": {"replicas": replicas}}
+    metadata = {"annotations": {MARK: "true"}} if marks is None else marks
+    auth_api.scales[path] = {"metadata": metadata, "spec": {"replicas": replicas}}
     status = {"replicas": replicas, "selector": f"app={name}"}
-    authority.scales[f"{path}/scale"] = {"spec": {"replicas": replicas}, "status": status}
+    auth_api.scales[f"{path}/scale"] = {"spec": {"replicas": replicas}, "status": status}
 
 
 class RunningGuard:
     def __init__(self, endpoints: Listeners, log: CapturedLog, pki: Pki) -> None:
         assert endpoints.pages is not None
         self.calls = endpoints.calls
-        self.pages = endpoints.pages
+        self.probes = endpoints.pages
         self.log = log
         self.pki = pki
 
     async def review(self, data: bytes) -> tuple[bool, str]:
         """Return whether the change is allowed, and the message."""
-        answer = await call(self.calls, "POST", "/validate", data, tls=self.pki.stranger())
-        assert answer.status == 200
-        response = json.loads(answer.body)["response"]
+        reply = await call(self.calls, "POST", "/validate", data, tls=self.pki.anonymous())
+        assert reply.status == 200
+        response = json.loads(reply.body)["response"]
         return response["allowed"], response.get("status", {}).get("message", "")
 
     async def reason(self, data: bytes) -> str:
@@ -65,34 +65,34 @@ class RunningGuard:
         assert is_allowed == (not message)
         return message.partition(":")[0]
 
-    async def page(self, path: str) -> tuple[int, str]:
+    async def get(self, path: str) -> tuple[int, str]:
         """GET a probe or metrics endpoint."""
-        answer = await call(self.pages, "GET", path)
-        return answer.status, answer.body.decode()
+        response = await call(self.probes, "GET", path)
+        return response.status, response.body.decode()
 
 
 @asynccontextmanager
 async def running_guard(
     folder: Path,
-    authority: FakeAuthApi,
+    auth_api: FakeAuthApi,
     prometheus: FakePrometheus,
     *,
     settings: GuardSettings = GUARDED,
 ) -> AsyncIterator[RunningGuard]:
     """Run a guard and assert that it logs no unexpected exception."""
-    log, pki, stop = CapturedLog(), Pki(folder, authority), asyncio.Event()
-    calls, pages = open_listener("127.0.0.1:0"), open_listener("127.0.0.1:0")
+    log, pki, stop = CapturedLog(), Pki(folder, auth_api), asyncio.Event()
+    calls, probes = open_listener("127.0.0.1:0"), open_listener("127.0.0.1:0")
     async with PrometheusClient(PrometheusConfig(url=prometheus.url)) as client:
-        process = GuardServer(
-            authority,
+        server = GuardServer(
+            auth_api,
             client,
             settings=settings,
             times=AdapterClocks(MachineClock(), MachineWallClock()),
             log=log,
             renewal_s=0.01,
         )
-        endpoints = Listeners(calls=calls, certificates=ServerCertificates(pki.files), pages=pages)
-        task = asyncio.create_task(process.run(endpoints, stop))
+        endpoints = Listeners(calls=calls, certificates=ServerCertificates(pki.files), pages=probes)
+        task = asyncio.create_task(server.run(endpoints, stop))
         try:
             await until(lambda: bool(log.of("serving")) or task.done())
             yield RunningGuard(endpoints, log, pki)
@@ -102,5 +102,5 @@ async def running_guard(
                 await task
             finally:
                 calls.socket.close()
-                pages.socket.close()
+                probes.socket.close()
     assert not log.of("bug"), log.of("bug")

@@ -18,7 +18,7 @@ from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from tests.support.harness.estimator import FAMILIES, NVIDIA, tables_of
 
-Counted = tuple[list[int], dict[int, Rejection]]
+CountsAndRejections = tuple[list[int], dict[int, Rejection]]
 
 
 def ledger_of(
@@ -49,29 +49,29 @@ def headroom_of(pod: Pod, ledger: Ledger) -> ClassHeadroom:
     return compute_headroom(class_of(pod), tables, Overlay(ledger), ExactHeadroom(tables))
 
 
-def counts_and_rejections(answer: ClassHeadroom) -> Counted:
-    refusals: dict[int, Rejection] = {}
-    for refusal, rows in answer.refusals:
+def counts_and_rejections(headroom: ClassHeadroom) -> CountsAndRejections:
+    rejections: dict[int, Rejection] = {}
+    for rejection, rows in headroom.refusals:
         for row in rows.tolist():
-            assert row not in refusals
-            refusals[row] = refusal
-    return answer.counts.tolist(), refusals
+            assert row not in rejections
+            rejections[row] = rejection
+    return headroom.counts.tolist(), rejections
 
 
-def one_by_one(pod: Pod, tables: ClassTables) -> Counted:
+def one_by_one(pod: Pod, tables: ClassTables) -> CountsAndRejections:
     """Compute counts and rejections by placing pods until none fits."""
     pod_class, overlay = class_of(pod), Overlay(tables.ledger)
     counts: Counter[int] = Counter()
     with overlay.trial():
-        while (placement := _anywhere(pod_class, tables)) is not None:
+        while (placement := _place_anywhere(pod_class, tables)) is not None:
             overlay.hold(holding_of(f"more-{counts.total()}", pod_class, placement))
             counts[placement.row] += 1
         rows = range(tables.ledger.count)
-        refusals = {row: tables.refusal(pod_class, row) for row in rows}
-    return [counts[row] for row in rows], refusals
+        rejections = {row: tables.rejection(pod_class, row) for row in rows}
+    return [counts[row] for row in rows], rejections
 
 
-def _anywhere(pod_class: PodClass, tables: ClassTables) -> Placement | None:
+def _place_anywhere(pod_class: PodClass, tables: ClassTables) -> Placement | None:
     rows = tables.candidates(pod_class)
-    scores = tables.table(pod_class).rank[rows]
+    scores = tables.table(pod_class).score[rows]
     return tables.first_fit(pod_class, rows[np.argsort(-scores, kind="stable")].tolist())

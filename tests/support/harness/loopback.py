@@ -21,12 +21,12 @@ class CapturedLog:
     def __init__(self) -> None:
         self.events: list[tuple[str, Mapping[str, object]]] = []
 
-    def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        self.events.append((event, {"is_fault": is_fault, **facts}))
+    def __call__(self, event: str, *, is_fault: bool = False, **fields: object) -> None:
+        self.events.append((event, {"is_fault": is_fault, **fields}))
 
     def of(self, event: str) -> list[Mapping[str, object]]:
         """Return the fields of all events with this name."""
-        return [facts for name, facts in self.events if name == event]
+        return [fields for name, fields in self.events if name == event]
 
 
 @asynccontextmanager

@@ -35,7 +35,7 @@ SETTINGS: Final = ReplicaSettings(
     pull=PullSettings(interval_ms=20_000, labels={"zone.name": "a"}),
 )
 STATUS: Final = ScalingStatus(current=3, expect=5, start_ms=1, end_ms=2, scaling_ms=3, generation=7)
-ANSWERED: Final = PolicySnapshot(
+ROOMS_SNAPSHOT: Final = PolicySnapshot(
     name="rooms",
     value=450.0,
     pulled_ms=NOW_MS - 4_000,
@@ -56,7 +56,7 @@ LEADER: Final = Snapshot(
     mask=0x833,
     clock_offset_ms=-250,
     suggestion_up=5,
-    policies=(ANSWERED,),
+    policies=(ROOMS_SNAPSHOT,),
     tally=MemberCounters(
         label_transitions={("hpa_scaling_target", "1"): 1},
         backend_errors={"renew": 3},
@@ -66,16 +66,16 @@ LEADER: Final = Snapshot(
 
 
 class ManualTime:
-    """A monotonic and a wall clock, advanced through `passed_s`."""
+    """A monotonic and a wall clock, advanced through `elapsed_s`."""
 
     def __init__(self) -> None:
-        self.passed_s = 0.0
+        self.elapsed_s = 0.0
 
     def monotonic_s(self) -> float:
-        return self.passed_s
+        return self.elapsed_s
 
     def unix_s(self) -> float:
-        return NOW_MS / 1000 + self.passed_s
+        return NOW_MS / 1000 + self.elapsed_s
 
 
 class FakeUsage:
@@ -101,41 +101,44 @@ class ScrapedMember:
         settings: ReplicaSettings = SETTINGS,
         *,
         suffix: str = "",
-        calendar: WallClock | None = None,
+        wall_clock: WallClock | None = None,
         has_load: bool = True,
     ) -> None:
         self.snapshot = snapshot
-        self.hand = ManualTime()
-        self.used = FakeUsage()
-        self.observers = Observers(self.hand, spawn=lambda work: work())
-        self.tasks = RecentTasks(self.hand, period_s=EXPORT_S)
-        process = ProcessLoad(self.used, self.hand, export_interval_s=EXPORT_S)
-        self.exported = MemberExporter(
+        self.clock = ManualTime()
+        self.usage = FakeUsage()
+        self.observers = Observers(self.clock, spawn=lambda work: work())
+        self.tasks = RecentTasks(self.clock, period_s=EXPORT_S)
+        process = ProcessLoad(self.usage, self.clock, export_interval_s=EXPORT_S)
+        self.exporter = MemberExporter(
             lambda: self.snapshot,
             settings,
             observers=self.observers,
             load=BuiltInLoad(process=process, tasks=self.tasks) if has_load else None,
-            calendar=calendar or self.hand,
+            calendar=wall_clock or self.clock,
             naming=MetricNaming(suffix=suffix, discovery_labels={"zone": "b"}),
         )
-        self.registry = registry_of(self.exported)
+        self.registry = registry_of(self.exporter)
 
-    def page(self) -> str:
+    def scrape(self) -> str:
         """Return the exposition text."""
         return render_metrics(self.registry).decode()
 
     def samples(self, name: str) -> list[tuple[dict[str, str], float]]:
         """Return a metric's samples without the common labels."""
-        shared = self.exported.labels()
+        shared = self.exporter.labels()
         return [
-            ({key: value for key, value in each.labels.items() if key not in shared}, each.value)
-            for family in text_string_to_metric_families(self.page())
-            for each in family.samples
-            if each.name == name
+            (
+                {key: value for key, value in sample.labels.items() if key not in shared},
+                sample.value,
+            )
+            for family in text_string_to_metric_families(self.scrape())
+            for sample in family.samples
+            if sample.name == name
         ]
 
     def value(self, name: str) -> float | None:
         """Return the one value of a metric, None if there is none."""
-        found = [value for _, value in self.samples(name)]
-        assert len(found) <= 1
-        return found[0] if found else None
+        values = [value for _, value in self.samples(name)]
+        assert len(values) <= 1
+        return values[0] if values else None

@@ -75,15 +75,15 @@ class FakeLoad:
         self.total = total
         self.reporting = 0
         self.age_s = 1.0
-        self.asked = 0
-        self.answer_with: QueryResult | None = None
+        self.query_count = 0
+        self.result_override: QueryResult | None = None
 
     async def answer(self, text: str) -> QueryResult:
         """Return the series for value, reporting members and sample age."""
-        self.asked += 1
+        self.query_count += 1
         await asyncio.sleep(0.01)
-        if self.answer_with is not None:
-            return self.answer_with
+        if self.result_override is not None:
+            return self.result_override
         if self.total is None:
             return Unreachable("nobody is there")
         assert text
@@ -103,35 +103,35 @@ def _row(name: str, value: float) -> TimeSeries:
 
 class MemberLog:
     def __init__(self) -> None:
-        self.told: list[dict[str, object]] = []
+        self.entries: list[dict[str, object]] = []
 
-    def __call__(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
-        self.told.append({"event": event, "is_fault": is_fault, **facts})
+    def __call__(self, event: str, *, is_fault: bool = False, **fields: object) -> None:
+        self.entries.append({"event": event, "is_fault": is_fault, **fields})
 
     def named(self, event: str) -> list[dict[str, object]]:
-        return [each for each in self.told if each["event"] == event]
+        return [entry for entry in self.entries if entry["event"] == event]
 
 
 class RecordingListener:
     def __init__(self) -> None:
-        self.all: list[tuple[str, ...]] = []
+        self.calls: list[tuple[str, ...]] = []
 
     def __call__(self, *arguments: str) -> None:
-        self.all.append(arguments)
+        self.calls.append(arguments)
 
 
 class CrashingStore(MemoryStore):
-    """A store whose watch raises when `follow_breaks` is set."""
+    """A store whose watch raises when `watch_fails` is set."""
 
-    follow_breaks = False
+    watch_fails = False
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        def told(what: StoreEvent) -> None:
-            if self.follow_breaks:
+        def on_event(event: StoreEvent) -> None:
+            if self.watch_fails:
                 raise RuntimeError("a bug")
-            deliver(what)
+            deliver(event)
 
-        await super().follow(told)
+        await super().follow(on_event)
 
 
 class FleetMember:
@@ -141,39 +141,39 @@ class FleetMember:
         self, fleet: "MemberFleet", index: int | None, *, name: str = "", offset_s: float = 0.0
     ) -> None:
         self.name = name or f"chat-{(index or 1) - 1}"
-        self.calendar = LoopWallClock(offset_s)
-        self.store = CrashingStore(fleet.site, replicas=fleet.replicas)
+        self.wall_clock = LoopWallClock(offset_s)
+        self.store = CrashingStore(fleet.backend, replicas=fleet.replicas)
         self.holds_state = True
         self.is_loaded = True
-        self.lines = MemberLog()
-        self.told: list[object] = []
+        self.log = MemberLog()
+        self.events: list[object] = []
         self.controller = ReplicaController(
             fleet.settings,
             Identity(name=self.name, id=0, index=index, service="chat"),
             store=self.store,
             clock=LoopClock(),
-            calendar=self.calendar,
-            log=self.lines,
+            calendar=self.wall_clock,
+            log=self.log,
             metrics=fleet.load,
             drawn_permille=lambda: 500,
         )
         self.controller.set_ready_check(lambda: self.is_loaded)
         self.controller.set_stateful_check(lambda: self.holds_state)
         for kind in ("target_changed", "ready_changed", "round", "leader", "member_lost"):
-            self.controller.subscribe(kind, self.told.append)
+            self.controller.subscribe(kind, self.events.append)
 
     @property
     def labels(self) -> tuple[bool, bool]:
         """Return Target and Ready."""
-        found = self.controller.snapshot()
-        return found.is_target, found.is_ready
+        snapshot = self.controller.snapshot()
+        return snapshot.is_target, snapshot.is_ready
 
     async def kill(self) -> None:
         """Stop without cleanup, as with SIGKILL."""
-        running = self.controller._running  # noqa: SLF001 - nothing public kills
-        assert running is not None
-        running.cancel()
-        await asyncio.wait([running])
+        task = self.controller._task  # noqa: SLF001 - nothing public kills
+        assert task is not None
+        task.cancel()
+        await asyncio.wait([task])
 
 
 class MemberFleet:
@@ -181,26 +181,30 @@ class MemberFleet:
 
     def __init__(self, settings: ReplicaSettings = SETTINGS, *, load: float | None = 0) -> None:
         self.settings = settings
-        self.site = MemoryBackend(LoopClock())
+        self.backend = MemoryBackend(LoopClock())
         self.load = FakeLoad(load)
         self.replicas: int | None = None
         self.members: dict[str, FleetMember] = {}
 
     async def add(self, index: int | None, *, name: str = "", offset_s: float = 0.0) -> FleetMember:
         """Start a member and count it as reporting."""
-        one = FleetMember(self, index, name=name, offset_s=offset_s)
-        self.members[one.name] = one
+        member = FleetMember(self, index, name=name, offset_s=offset_s)
+        self.members[member.name] = member
         self.load.reporting = len(self.members)
-        await one.controller.start()
-        return one
+        await member.controller.start()
+        return member
 
     @property
     def leaders(self) -> list[str]:
-        return [each.name for each in self.members.values() if each.controller.snapshot().is_leader]
+        return [
+            member.name
+            for member in self.members.values()
+            if member.controller.snapshot().is_leader
+        ]
 
     async def close(self) -> None:
-        for each in self.members.values():
-            await each.controller.close()
+        for member in self.members.values():
+            await member.controller.close()
 
 
 @asynccontextmanager
@@ -208,13 +212,13 @@ async def fleet(
     count: int, settings: ReplicaSettings = SETTINGS, *, load: float | None = 0
 ) -> AsyncIterator[MemberFleet]:
     """Members 1 to `count`, started at the same time."""
-    found = MemberFleet(settings, load=load)
+    members = MemberFleet(settings, load=load)
     for index in range(1, count + 1):
-        await found.add(index)
+        await members.add(index)
     try:
-        yield found
+        yield members
     finally:
-        await found.close()
+        await members.close()
 
 
 def with_policies(*policies: MetricPolicy, settings: ReplicaSettings = SETTINGS) -> ReplicaSettings:
@@ -222,26 +226,26 @@ def with_policies(*policies: MetricPolicy, settings: ReplicaSettings = SETTINGS)
     return msgspec.structs.replace(settings, custom=policies)
 
 
-def status_of(found: MemberFleet) -> ScalingStatus | None:
+def status_of(members: MemberFleet) -> ScalingStatus | None:
     """Return the stored status."""
-    return found.site.status.status if isinstance(found.site.status, StatusRead) else None
+    return members.backend.status.status if isinstance(members.backend.status, StatusRead) else None
 
 
-async def until(found: MemberFleet, expect: int, *, limit_s: int = 600) -> None:
+async def until(members: MemberFleet, expect: int, *, timeout_s: int = 600) -> None:
     """Wait until the expected replica count is `expect`."""
-    for _ in range(limit_s):
-        status = status_of(found)
+    for _ in range(timeout_s):
+        status = status_of(members)
         if status is not None and status.expect == expect:
             return
         await asyncio.sleep(1)
-    raise AssertionError(f"never {expect}: {found.site.status}")
+    raise AssertionError(f"never {expect}: {members.backend.status}")
 
 
-async def seconds_until(holds: Callable[[], bool], *, limit_s: float = 600.0) -> float:
+async def seconds_until(condition: Callable[[], bool], *, timeout_s: float = 600.0) -> float:
     """Wait for a condition and return the elapsed time."""
-    begun_s = asyncio.get_running_loop().time()
-    for _ in range(int(limit_s * 10)):
-        if holds():
-            return asyncio.get_running_loop().time() - begun_s
+    start_s = asyncio.get_running_loop().time()
+    for _ in range(int(timeout_s * 10)):
+        if condition():
+            return asyncio.get_running_loop().time() - start_s
         await asyncio.sleep(0.1)
-    raise AssertionError(f"it did not come within {limit_s:g} s")
+    raise AssertionError(f"it did not come within {timeout_s:g} s")

@@ -6,27 +6,27 @@ from typing import Final, TypeVar
 
 T = TypeVar("T")
 
-LIMIT_S: Final = 60.0
+TIMEOUT_S: Final = 60.0
 POLL_S: Final = 0.1
 
 
 def eventually(
-    look: Callable[[], T], is_enough: Callable[[T], bool], *, limit_s: float = LIMIT_S
+    poll: Callable[[], T], condition: Callable[[T], bool], *, timeout_s: float = TIMEOUT_S
 ) -> T:
     """Poll until the value satisfies the condition and return it, or fail at the timeout."""
-    end_s = time.monotonic() + limit_s
-    while not is_enough(seen := look()):
-        assert time.monotonic() < end_s, f"after {limit_s:g} s there is still only {seen!r}"
+    end_s = time.monotonic() + timeout_s
+    while not condition(value := poll()):
+        assert time.monotonic() < end_s, f"after {timeout_s:g} s there is still only {value!r}"
         time.sleep(POLL_S)
-    return seen
+    return value
 
 
-def consistently(look: Callable[[], T], is_so: Callable[[T], bool], *, for_s: float) -> T:
+def consistently(poll: Callable[[], T], condition: Callable[[T], bool], *, for_s: float) -> T:
     """Assert that the condition holds for `for_s` seconds, and return the last value."""
     end_s = time.monotonic() + for_s
     while True:
-        seen = look()
-        assert is_so(seen), f"it has become {seen!r}"
+        value = poll()
+        assert condition(value), f"it has become {value!r}"
         if time.monotonic() >= end_s:
-            return seen
+            return value
         time.sleep(POLL_S)

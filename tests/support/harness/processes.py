@@ -29,9 +29,9 @@ TAIL_BYTES: Final = 64 << 10
 class Processes:
     """A context manager for named subprocesses."""
 
-    def __init__(self, logs: Path, *, patience_s: float = STOP_S) -> None:
+    def __init__(self, logs: Path, *, stop_timeout_s: float = STOP_S) -> None:
         self._logs = logs
-        self._patience_s = patience_s
+        self._stop_timeout_s = stop_timeout_s
         self._commands: dict[str, Sequence[str]] = {}
         self._running: dict[str, subprocess.Popen[bytes]] = {}
 
@@ -45,7 +45,7 @@ class Processes:
     def __exit__(
         self,
         kind: type[BaseException] | None,
-        fault: BaseException | None,
+        error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
         try:
@@ -81,23 +81,23 @@ class Processes:
                 process_group=self._guard.pid,
             )
 
-    def again(self, name: str) -> None:
+    def restart(self, name: str) -> None:
         """Restart a stopped process with the same command."""
         self.start(name, self._commands[name])
 
-    def stop(self, name: str, *, how: signal.Signals = signal.SIGTERM) -> int:
+    def stop(self, name: str, *, sig: signal.Signals = signal.SIGTERM) -> int:
         """Stop a process, killing it after a timeout, and return its exit code."""
         process = self._running.pop(name)
-        process.send_signal(how)
+        process.send_signal(sig)
         try:
-            return process.wait(self._patience_s)
+            return process.wait(self._stop_timeout_s)
         except subprocess.TimeoutExpired:
             process.kill()
             return process.wait()
 
-    def ended(self, name: str, *, limit_s: float) -> int:
+    def wait(self, name: str, *, timeout_s: float) -> int:
         """Wait for a process to exit and return its code."""
-        code = self._running[name].wait(limit_s)
+        code = self._running[name].wait(timeout_s)
         del self._running[name]
         return code
 
@@ -105,15 +105,15 @@ class Processes:
         return self._running[name].pid
 
     def wait_until(
-        self, is_so: Callable[[], bool], what: str, *, name: str, limit_s: float
+        self, condition: Callable[[], bool], description: str, *, name: str, timeout_s: float
     ) -> None:
         """Wait for a condition; on failure, show the process's log tail."""
-        end_s = time.monotonic() + limit_s
-        while not is_so():
+        end_s = time.monotonic() + timeout_s
+        while not condition():
             code = self._running[name].poll()
             assert code is None, f"{name} ended with {code}:\n{self.tail(name)}"
             assert time.monotonic() < end_s, (
-                f"{name} is not {what} within {limit_s:g} s:\n{self.tail(name)}"
+                f"{name} is not {description} within {timeout_s:g} s:\n{self.tail(name)}"
             )
             time.sleep(POLL_S)
 

@@ -27,18 +27,18 @@ from tests.support.builders.records import REGISTRATION, card, node
 READY: Final = "2026-11-30T08:00:00Z"
 READY_S: Final = 1_796_025_600.0
 NOW_S: Final = READY_S + 60
-TURNS_MAX: Final = 10
+TICKS_MAX: Final = 10
 
 
 def cards(count: int = 2, **fields: Any) -> tuple[Device, ...]:
     """Return cards that match the test profile by default."""
     return tuple(
-        replace(card(f"GPU-{each}"), index=each, **{"mode": "hami-core", **fields})
-        for each in range(count)
+        replace(card(f"GPU-{index}"), index=index, **{"mode": "hami-core", **fields})
+        for index in range(count)
     )
 
 
-def a_node(
+def ready_node(
     name: str = "n1",
     devices: Sequence[Device] | None = None,
     *,
@@ -49,16 +49,16 @@ def a_node(
     is_ready: bool = True,
 ) -> Node:
     """Return a node that has been ready for a minute, by default with two cards."""
-    notes = {**(annotations or {}), **({REGISTRATION: text} if text else {})}
-    made = node(
+    all_annotations = {**(annotations or {}), **({REGISTRATION: text} if text else {})}
+    base = node(
         name,
         cards=cards() if devices is None and not text else devices or (),
         labels=POOL if labels is None else labels,
-        annotations=notes,
+        annotations=all_annotations,
         taints=taints,
         is_ready=is_ready,
     )
-    return replace(made, uid=f"uid-{name}", ready_since=READY if is_ready else "")
+    return replace(base, uid=f"uid-{name}", ready_since=READY if is_ready else "")
 
 
 class ProfileCluster:
@@ -68,90 +68,93 @@ class ProfileCluster:
         self.nodes: dict[str, Node] = {}
         self.profiles: dict[str, Document] = {}
         self.generations: dict[str, int] = {}
-        self.told: list[TellNode] = []
-        self.machine = self.another()
+        self.node_events: list[TellNode] = []
+        self.verifier = self.new_verifier()
 
-    def another(self) -> ProfileVerifier:
+    def new_verifier(self) -> ProfileVerifier:
         """Return a new leading verifier, synced with the current objects."""
-        machine = ProfileVerifier(build_families(None, PlacementPolicies()))
-        for each in self.profiles.values():
-            machine.roster.profile_seen(as_stored(each, generation=self._generation(each)))
-        for node_seen in self.nodes.values():
-            machine.roster.node_seen(node_seen)
-        machine.lead(is_leading=True)
-        return machine
+        verifier = ProfileVerifier(build_families(None, PlacementPolicies()))
+        for profile in self.profiles.values():
+            verifier.cache.update_profile(as_stored(profile, generation=self._generation(profile)))
+        for existing in self.nodes.values():
+            verifier.cache.update_node(existing)
+        verifier.set_leading(is_leading=True)
+        return verifier
 
     def put(self, *nodes: Node) -> None:
         """Add or update nodes."""
-        for each in nodes:
-            self.nodes[each.name] = each
-            self.machine.roster.node_seen(each)
+        for updated in nodes:
+            self.nodes[updated.name] = updated
+            self.verifier.cache.update_node(updated)
 
-    def drop(self, name: str) -> None:
+    def delete_node(self, name: str) -> None:
         """Delete a node."""
         del self.nodes[name]
-        self.machine.roster.node_gone(name)
+        self.verifier.cache.delete_node(name)
 
-    def promise(self, name: str = "a10", **spec: Any) -> None:
+    def put_profile(self, name: str = "a10", **spec: Any) -> None:
         """Create or update a profile."""
-        made = document(name, **spec)
+        profile = document(name, **spec)
         before = self.profiles.get(name)
         if before is not None and "status" in before:
-            made["status"] = before["status"]
+            profile["status"] = before["status"]
         self.generations[name] = self.generations.get(name, 0) + 1
-        self.profiles[name] = made
-        self.show(name)
+        self.profiles[name] = profile
+        self.notify_profile(name)
 
-    def withdraw(self, name: str = "a10") -> None:
+    def delete_profile(self, name: str = "a10") -> None:
         """Delete a profile."""
         del self.profiles[name]
-        self.machine.roster.profile_gone(name)
+        self.verifier.cache.delete_profile(name)
 
     def settle(self, *, now_s: float = NOW_S) -> ProfileCommands:
         """Advance time until the verifier is idle, and return its commands."""
-        asked: list[ProfileCommand] = []
-        for turn in range(TURNS_MAX):
-            commands = self.machine.tick(now_s=now_s + turn * 10)
-            if not commands and turn:
-                return tuple(asked)
-            for each in commands:
-                self.perform(each)
-            asked += commands
-        raise AssertionError(f"it never comes to rest: {asked}")
+        issued: list[ProfileCommand] = []
+        for tick in range(TICKS_MAX):
+            commands = self.verifier.tick(now_s=now_s + tick * 10)
+            if not commands and tick:
+                return tuple(issued)
+            for command in commands:
+                self.execute(command)
+            issued += commands
+        raise AssertionError(f"it never comes to rest: {issued}")
 
     def status(self, name: str = "a10") -> ProfileStatus:
         return as_stored(self.profiles[name], generation=self.generations[name]).status
 
-    def said(self, name: str = "a10") -> dict[str, tuple[str, str]]:
+    def conditions(self, name: str = "a10") -> dict[str, tuple[str, str]]:
         """Return the conditions of a profile: status and reason by type."""
-        return {each.type: (each.status, each.reason) for each in self.status(name).conditions}
+        return {
+            condition.type: (condition.status, condition.reason)
+            for condition in self.status(name).conditions
+        }
 
     def tainted(self) -> list[str]:
         """Return the nodes that have any taint."""
-        return sorted(name for name, each in self.nodes.items() if each.taints)
+        return sorted(name for name, existing in self.nodes.items() if existing.taints)
 
     def events(self) -> list[tuple[str, str]]:
         """Return the node and reason of each event."""
-        return [(each.node, each.reason.value) for each in self.told]
+        return [(event.node, event.reason.value) for event in self.node_events]
 
-    def perform(self, command: ProfileCommand) -> None:
+    def execute(self, command: ProfileCommand) -> None:
         match command:
             case Quarantine(node=name, taint=taint):
                 self.put(replace(self.nodes[name], taints=(*self.nodes[name].taints, taint)))
             case Release(node=name, taint=taint):
-                left = tuple(each for each in self.nodes[name].taints if each != taint)
-                self.put(replace(self.nodes[name], taints=left))
+                remaining = tuple(other for other in self.nodes[name].taints if other != taint)
+                self.put(replace(self.nodes[name], taints=remaining))
             case TellNode():
-                self.told.append(command)
+                self.node_events.append(command)
             case WriteStatus(profile=name, status=status):
                 merged = {k: v for k, v in status_object(status).items() if v is not None}
                 self.profiles[name]["status"] = msgspec.json.decode(msgspec.json.encode(merged))
-                self.show(name)
+                self.notify_profile(name)
 
-    def show(self, name: str) -> None:
+    def notify_profile(self, name: str) -> None:
         """Deliver an informer event for a profile."""
-        made = self.profiles[name]
-        self.machine.roster.profile_seen(as_stored(made, generation=self._generation(made)))
+        profile = self.profiles[name]
+        self.verifier.cache.update_profile(as_stored(profile, generation=self._generation(profile)))
 
-    def _generation(self, made: Document) -> int:
-        return self.generations[made["metadata"]["name"]]
+    def _generation(self, profile: Document) -> int:
+        return self.generations[profile["metadata"]["name"]]

@@ -1,4 +1,4 @@
-"""Runs a real Prometheus that scrapes a fixed metrics page."""
+"""Runs a real Prometheus that scrapes fixed metrics."""
 
 import asyncio
 import json
@@ -17,15 +17,15 @@ from tests.support.harness.ports import free_port
 
 @contextmanager
 def real_prometheus(
-    program: str, folder: Path, text: str, *, every: str = "200ms", honor_labels: bool = False
+    program: str, folder: Path, text: str, *, interval: str = "200ms", honor_labels: bool = False
 ) -> Iterator[str]:
-    """Run a real Prometheus that has scraped a page."""
+    """Run a real Prometheus that has scraped the metrics in `text`."""
     port = free_port()
     with serve_metrics(text) as target:
         scrape = {
             "job_name": "pods",
-            "scrape_interval": every,
-            "scrape_timeout": every,
+            "scrape_interval": interval,
+            "scrape_timeout": interval,
             "honor_labels": honor_labels,
             "static_configs": [{"targets": [target]}],
         }
@@ -41,7 +41,7 @@ def real_prometheus(
         )
         try:
             url = f"http://127.0.0.1:{port}"
-            eventually(lambda: has_scraped(url), lambda found: found)
+            eventually(lambda: has_scraped(url), lambda is_scraped: is_scraped)
             yield url
         finally:
             process.kill()
@@ -51,8 +51,8 @@ def real_prometheus(
 def has_scraped(url: str) -> bool:
     """Return whether a Prometheus has samples."""
     try:
-        with urllib.request.urlopen(f"{url}/api/v1/query?query={E}", timeout=5) as answer:
-            return bool(json.load(answer)["data"]["result"])
+        with urllib.request.urlopen(f"{url}/api/v1/query?query={E}", timeout=5) as response:
+            return bool(json.load(response)["data"]["result"])
     except OSError:
         return False
 

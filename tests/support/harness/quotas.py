@@ -22,7 +22,7 @@ from tests.support.harness.estimator import tables_of
 GPUMEM = "nvidia.com/gpumem"
 GPUCORES = "nvidia.com/gpucores"
 TEAM = "team-a"
-ROOM = resources({"cpu": 64, "memory": "256Gi", "pods": 110})
+ALLOCATABLE = resources({"cpu": 64, "memory": "256Gi", "pods": 110})
 
 
 class QuotaCluster:
@@ -36,36 +36,36 @@ class QuotaCluster:
         self.ledger = Ledger()
         self.ledger.quotas = QuotaTracker(limits or {})
         for node in nodes:
-            found = self.family.inventory(node)
-            assert isinstance(found, Inventory), found
-            roomy = replace(node, allocatable=ROOM)
-            self.ledger.add_node(roomy, {self.family.name: found})
+            inventory = self.family.inventory(node)
+            assert isinstance(inventory, Inventory), inventory
+            large = replace(node, allocatable=ALLOCATABLE)
+            self.ledger.add_node(large, {self.family.name: inventory})
         self.tables: ClassTables = tables_of(self.ledger)
         self.classifier = PodClassifier(self.families, quotas=self.ledger.quotas)
 
-    def classified(self, wanted: Pod) -> PodClass:
+    def classify(self, pod: Pod) -> PodClass:
         """Return the class of the pod, as it was admitted."""
-        stored = admit_pod(wanted, self.families)
+        stored = admit_pod(pod, self.families)
         assert not isinstance(stored, Rejection), stored.text
         return self.classifier.classify(stored)
 
-    def denied(self, wanted: Pod) -> Rejection | None:
+    def denial(self, pod: Pod) -> Rejection | None:
         """Return why admission would deny the pod, None if it would not."""
-        stored = admit_pod(wanted, self.families)
+        stored = admit_pod(pod, self.families)
         return (
             stored
             if isinstance(stored, Rejection)
             else quota_denial(stored, self.families, quotas=self.ledger.quotas)
         )
 
-    def place(self, wanted: Pod) -> str:
+    def place(self, pod: Pod) -> str:
         """Place the pod on the best node and return its name, or the reasons of all nodes."""
-        pod_class = self.classified(wanted)
+        pod_class = self.classify(pod)
         placement = best_fit(pod_class, self.tables)
         if placement is None:
-            found = self.tables.histogram(pod_class, below=self.ledger.count)
-            return "; ".join(refusal.text for refusal, _ in found)
-        self.ledger.hold(holding_of(wanted.uid, pod_class, placement))
+            histogram = self.tables.histogram(pod_class, below=self.ledger.count)
+            return "; ".join(rejection.text for rejection, _ in histogram)
+        self.ledger.hold(holding_of(pod.uid, pod_class, placement))
         self.ledger.check()
         return self.ledger.names[placement.row]
 

@@ -16,16 +16,16 @@ ALLOCATED = "hami.io/vgpu-devices-allocated"
 VGPU_NODE = "hami.io/vgpu-node"
 
 
-def created(at: int, like: Pod) -> Pod:
+def created_at(second: int, pod: Pod) -> Pod:
     """Return the pod as one that was created in this second."""
-    return replace(like, created=f"2026-11-30T06:00:{at:02}Z")
+    return replace(pod, created=f"2026-11-30T06:00:{second:02}Z")
 
 
-def running(on: str, like: Pod, *, gpu: str = "", memory: int = 0) -> Pod:
+def running_on(on: str, pod: Pod, *, gpu: str = "", memory: int = 0) -> Pod:
     """Return the pod bound to a node, with memory allocated on one card."""
-    notes = {VGPU_NODE: on, ALLOCATED: f"{gpu},NVIDIA,{memory},0:;"} if gpu else {}
-    annotations = {**like.annotations, **notes}
-    return replace(like, node_name=on, phase="Running", annotations=annotations)
+    allocation = {VGPU_NODE: on, ALLOCATED: f"{gpu},NVIDIA,{memory},0:;"} if gpu else {}
+    annotations = {**pod.annotations, **allocation}
+    return replace(pod, node_name=on, phase="Running", annotations=annotations)
 
 
 def run_replay(
@@ -33,18 +33,18 @@ def run_replay(
     pods: Sequence[Pod] = (),
     manifests: Sequence[Pod] = (),
     request: ReplayRequest = BOTH,
-    **rest: object,
+    **fields: object,
 ) -> ReplayReport:
     """Return the report of a replay of these objects."""
-    found = DecodedInput(nodes=nodes, pods=tuple(pods), manifests=tuple(manifests), **rest)  # type: ignore[arg-type]  # any field
-    return run(found, request, clock=FixedClock())
+    decoded = DecodedInput(nodes=nodes, pods=tuple(pods), manifests=tuple(manifests), **fields)  # type: ignore[arg-type]  # any field
+    return run(decoded, request, clock=FixedClock())
 
 
 def run_of(report: ReplayReport, policy: str) -> RunReport:
     """Return the run of a policy."""
-    return next(each for each in report.runs if each.policy == policy)
+    return next(policy_run for policy_run in report.runs if policy_run.policy == policy)
 
 
-def places(difference: DifferenceReport) -> tuple[str, ...]:
+def outcomes(difference: DifferenceReport) -> tuple[str, ...]:
     """Return where a pod went in each run, or why it went nowhere."""
-    return tuple(each.node or each.reason for each in difference.decisions)
+    return tuple(decision.node or decision.reason for decision in difference.decisions)

@@ -52,7 +52,7 @@ class Shell:
 
     def run(self, command: str) -> str:
         """Run a command, assert success and return its output."""
-        done = subprocess.run(
+        result = subprocess.run(
             ["/bin/sh", "-e", "-c", command],
             cwd=self.folder,
             env=self._environment,
@@ -61,5 +61,5 @@ class Shell:
             check=False,
             timeout=COMMAND_S_MAX,
         )
-        assert done.returncode == 0, f"{command}\n{done.stderr}"
-        return done.stdout
+        assert result.returncode == 0, f"{command}\n{result.stderr}"
+        return result.stdout

@@ -58,11 +58,11 @@ def pod(
     )
 
 
-def setting(
+def attempt_context(
     nodes: Sequence[Node],
     running: Sequence[Pod] = (),
     *,
-    waiting: Sequence[Pod] = (),
+    nominated: Sequence[Pod] = (),
     budgets: Sequence[DisruptionBudget] = (),
     config: FrameworkConfig | None = None,
     storage: StorageObjects | None = None,
@@ -71,15 +71,17 @@ def setting(
     ledger = Ledger()
     for node in nodes:
         ledger.add_node(node)
-    placed = [(ledger.rows[each.node_name], each) for each in running]
-    for row, each in placed:
-        ledger.hold(bound_holding(each, row, presence=to_indexed_pod(each)))
+    placed = [(ledger.rows[placed_pod.node_name], placed_pod) for placed_pod in running]
+    for row, placed_pod in placed:
+        ledger.hold(bound_holding(placed_pod, row, indexed_pod=to_indexed_pod(placed_pod)))
     nominees = [
         NominatedPod(
-            each,
-            bound_holding(each, ledger.rows[each.nominated_node], presence=to_indexed_pod(each)),
+            nominee,
+            bound_holding(
+                nominee, ledger.rows[nominee.nominated_node], indexed_pod=to_indexed_pod(nominee)
+            ),
         )
-        for each in waiting
+        for nominee in nominated
     ]
     return AttemptContext(
         overlay=Overlay(ledger),
@@ -90,7 +92,7 @@ def setting(
 
 
 def run_attempt(
-    pending: Pod, there: AttemptContext, *, deallocation: str = "", offset: int = 0
+    pending: Pod, context: AttemptContext, *, deallocation: str = "", offset: int = 0
 ) -> SchedulingAttempt:
-    ask = build_pod_info(pending, with_identity=True)
-    return try_schedule(pending, ask, there, deallocation=deallocation, offset=offset)
+    pod_info = build_pod_info(pending, with_identity=True)
+    return try_schedule(pending, pod_info, context, deallocation=deallocation, offset=offset)

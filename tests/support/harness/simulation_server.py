@@ -42,9 +42,9 @@ class SimulationPki:
             key=str(folder / "tls.key"),
             client_authorities=str(folder / "clients.crt"),
         )
-        made = self.authority.issue_cert("localhost", "127.0.0.1")
-        made.private_key_pem.write_to_path(self.files.key)
-        made.cert_chain_pems[0].write_to_path(self.files.certificate)
+        cert = self.authority.issue_cert("localhost", "127.0.0.1")
+        cert.private_key_pem.write_to_path(self.files.key)
+        cert.cert_chain_pems[0].write_to_path(self.files.certificate)
         self.authority.cert_pem.write_to_path(self.files.client_authorities)
 
     def anonymous(self) -> ssl.SSLContext:
@@ -53,7 +53,7 @@ class SimulationPki:
         self.authority.configure_trust(context)
         return context
 
-    def of(
+    def client_context(
         self,
         name: str,
         *sans: str,
@@ -63,45 +63,45 @@ class SimulationPki:
         """Return a TLS context for this common name."""
         context = self.anonymous()
         issuer = authority or self.authority
-        ends = datetime(2001, 1, 1, tzinfo=UTC) if expired else None
+        not_after = datetime(2001, 1, 1, tzinfo=UTC) if expired else None
         issuer.issue_cert(
-            *(sans or (f"{name}.example",)), common_name=name, not_after=ends
+            *(sans or (f"{name}.example",)), common_name=name, not_after=not_after
         ).configure_cert(context)
         return context
 
-    def written(self, name: str) -> tuple[str, str, str]:
+    def write_client_cert(self, name: str) -> tuple[str, str, str]:
         """Write a client certificate and return the certificate, key and CA paths."""
-        made = self.authority.issue_cert(f"{name}.example", common_name=name)
-        paths = tuple(str(self.folder / f"{name}.{end}") for end in ("crt", "key"))
-        made.cert_chain_pems[0].write_to_path(paths[0])
-        made.private_key_pem.write_to_path(paths[1])
+        cert = self.authority.issue_cert(f"{name}.example", common_name=name)
+        paths = tuple(str(self.folder / f"{name}.{suffix}") for suffix in ("crt", "key"))
+        cert.cert_chain_pems[0].write_to_path(paths[0])
+        cert.private_key_pem.write_to_path(paths[1])
         return paths[0], paths[1], self.files.client_authorities
 
 
 class RunningSimulator:
     def __init__(
         self,
-        process: simulation.SimulationServer,
-        where: Listeners,
-        papers: SimulationPki,
+        server: simulation.SimulationServer,
+        listeners: Listeners,
+        pki: SimulationPki,
         log: CapturedLog,
     ) -> None:
-        self.process = process
-        self.where = where
-        self.papers = papers
+        self.server = server
+        self.listeners = listeners
+        self.pki = pki
         self.log = log
-        self.client = papers.of(CLIENT)
+        self.client = pki.client_context(CLIENT)
         self._operations = count()
 
     @property
     def listener(self) -> Listener:
-        return self.where.calls
+        return self.listeners.calls
 
     @property
     def url(self) -> str:
         return f"https://localhost:{self.listener.port}"
 
-    async def ask(
+    async def request(
         self,
         method: str,
         path: str,
@@ -114,27 +114,27 @@ class RunningSimulator:
         data = body if isinstance(body, bytes | None) else msgspec.json.encode(body)
         return await call(self.listener, method, path, data, extra=extra, tls=tls or self.client)
 
-    async def say(self, method: str, path: str, body: object = None, **options: Any) -> Json:
+    async def call_json(self, method: str, path: str, body: object = None, **options: Any) -> Json:
         """Send a request, assert success and return the decoded body."""
-        answer = await self.ask(method, path, body, **options)
-        assert answer.status < 300, answer
-        found: Json = msgspec.json.decode(answer.body)
-        return found
+        response = await self.request(method, path, body, **options)
+        assert response.status < 300, response
+        document: Json = msgspec.json.decode(response.body)
+        return document
 
-    async def opened(self, *nodes: Json, **options: Any) -> str:
+    async def open_session(self, *nodes: Json, **options: Any) -> str:
         """Open a session on nodes and return its id."""
-        answer = await self.say(
-            "POST", "/v1/sessions", {"operationId": self.operation(), "nodes": nodes}, **options
+        response = await self.call_json(
+            "POST", "/v1/sessions", {"operationId": self.operation_id(), "nodes": nodes}, **options
         )
-        name: str = answer["id"]
+        name: str = response["id"]
         return name
 
-    def operation(self) -> str:
+    def operation_id(self) -> str:
         """Return a new operation ID."""
         return f"operation-{next(self._operations)}"
 
     async def metrics(self) -> str:
-        return (await self.ask("GET", "/metrics")).body.decode()
+        return (await self.request("GET", "/metrics")).body.decode()
 
 
 @asynccontextmanager
@@ -145,23 +145,23 @@ async def simulator(
     profiles: tuple[DeviceProfile, ...] = (),
     follow: simulation.WatchProfiles | None = None,
     review: simulation.ReviewToken | None = None,
-    papers: SimulationPki | None = None,
+    pki: SimulationPki | None = None,
     pages: bool = False,
     cluster: Watcher | None = None,
 ) -> AsyncIterator[RunningSimulator]:
-    papers = papers or SimulationPki(folder)
+    pki = pki or SimulationPki(folder)
     log, stop, numbers = CapturedLog(), asyncio.Event(), count()
-    where = Listeners(
+    listeners = Listeners(
         calls=open_listener("127.0.0.1:0"),
-        certificates=ServerCertificates(papers.files),
+        certificates=ServerCertificates(pki.files),
         pages=open_listener("127.0.0.1:0") if pages else None,
     )
     live_nodes = None
     if cluster is not None:
         live_nodes = simulation.LiveNodeCache(
-            new_scheduler(), cluster, calendar=MachineWallClock(), log=log
+            new_scheduler(), cluster, wall_clock=MachineWallClock(), log=log
         )
-    process = simulation.SimulationServer(
+    server = simulation.SimulationServer(
         simulation.context_factory(
             None, PlacementPolicies(), node_selector={}, bounds=settings.bounds
         ),
@@ -172,17 +172,17 @@ async def simulator(
         review=review,
         live_nodes=live_nodes,
     )
-    running = asyncio.create_task(process.run(where, stop, profiles=profiles, follow=follow))
+    running = asyncio.create_task(server.run(listeners, stop, profiles=profiles, follow=follow))
     try:
         if follow is None and cluster is None:
-            await process.ready.wait()
-        yield RunningSimulator(process, where, papers, log)
+            await server.ready.wait()
+        yield RunningSimulator(server, listeners, pki, log)
     finally:
         stop.set()
         await running
 
 
-def limited(
+def settings_with(
     *, bounds: SimulationBounds | None = None, access: AccessPolicy | None = None, **limits: Any
 ) -> SimulationSettings:
     """Return settings with other limits."""

@@ -38,18 +38,18 @@ A10 = card("GPU-a")
 def node(
     name: str = "t",
     *cards: Device,
-    standing: Sequence[Json] | None = None,
+    pods: Sequence[Json] | None = None,
     labels: Mapping[str, str] | None = None,
-    notes: Mapping[str, str] | None = None,
+    annotations: Mapping[str, str] | None = None,
 ) -> Json:
-    """Return a template node; `standing` are its pods and `notes` extra annotations."""
-    notes = dict(notes or {})
+    """Return a template node with these simulated pods and extra annotations."""
+    annotations = dict(annotations or {})
     if cards:
-        notes[REGISTRATION] = register.encode(cards)
-    if standing is not None:
-        notes[PODS] = json.dumps(standing)
+        annotations[REGISTRATION] = register.encode(cards)
+    if pods is not None:
+        annotations[PODS] = json.dumps(pods)
     return {
-        "metadata": {"name": name, "labels": dict(labels or {}), "annotations": notes},
+        "metadata": {"name": name, "labels": dict(labels or {}), "annotations": annotations},
         "spec": {},
         "status": {"allocatable": {"cpu": "8", "memory": "64Gi", "pods": "110"}},
     }
@@ -57,12 +57,12 @@ def node(
 
 def pod(name: str = "p", *, annotations: Mapping[str, str] | None = None, **limits: int) -> Json:
     """Return a pod with these NVIDIA limits."""
-    made = pod_object(name, **(limits or {"gpu": 1, "gpumem": 1000}))
-    made["metadata"]["annotations"] = dict(annotations or {})
-    return made
+    obj = pod_object(name, **(limits or {"gpu": 1, "gpumem": 1000}))
+    obj["metadata"]["annotations"] = dict(annotations or {})
+    return obj
 
 
-def short(name: str, **limits: int) -> Json:
+def simulated_pod(name: str, **limits: int) -> Json:
     """Return a pod in the format of the simulated-pods annotation."""
     resources = {f"nvidia.com/{key}": str(amount) for key, amount in limits.items()}
     return {"namespace": "n", "name": name, "containers": [{"resources": {"limits": resources}}]}
@@ -82,33 +82,38 @@ def profile(name: str, *, count: int = 1, memory: int = 24576, **labels: str) ->
     return read_device_profile(document, origin=Origin(source="test"))
 
 
-def body(asked: Json, *nodes: Json) -> bytes:
+def body(pending: Json, *nodes: Json) -> bytes:
     """The body of a filter call."""
-    return json.dumps({"Pod": asked, "Nodes": {"items": nodes}}).encode()
+    return json.dumps({"Pod": pending, "Nodes": {"items": nodes}}).encode()
 
 
-def simulated(
-    asked: Json, *nodes: Json, given: SimulationContext | None = None, keeps: bool = False
+def simulate_filter(
+    pending: Json,
+    *nodes: Json,
+    context: SimulationContext | None = None,
+    keeps_dynamic: bool = False,
 ) -> Json:
     """Return the response to a filter simulation."""
-    answer = filter_simulation(body(asked, *nodes), given or build_context(), keeps_dynamic=keeps)
-    return read(answer.body)
+    response = filter_simulation(
+        body(pending, *nodes), context or build_context(), keeps_dynamic=keeps_dynamic
+    )
+    return read(response.body)
 
 
 def read(data: bytes) -> Json:
-    found: Json = json.loads(data)
-    return found
+    document: Json = json.loads(data)
+    return document
 
 
-def fitting(answer: Json) -> list[str]:
+def fitting_nodes(response: Json) -> list[str]:
     """The names of the nodes that fit."""
-    return [each["metadata"]["name"] for each in answer["Nodes"]["items"]]
+    return [item["metadata"]["name"] for item in response["Nodes"]["items"]]
 
 
-def reasons(answer: Json) -> dict[str, str]:
+def reasons(response: Json) -> dict[str, str]:
     """Return resolvable and unresolvable rejection reasons by node."""
-    found: dict[str, str] = {**answer["FailedNodes"], **answer["FailedAndUnresolvableNodes"]}
-    return found
+    by_node: dict[str, str] = {**response["FailedNodes"], **response["FailedAndUnresolvableNodes"]}
+    return by_node
 
 
 class SessionCaller:
@@ -129,42 +134,42 @@ class SessionCaller:
         self._count = 0
 
     @property
-    def at(self) -> RequestTime:
+    def now(self) -> RequestTime:
         return RequestTime(elapsed_s=self.now_s, unix_s=1_800_000_000 + self.now_s)
 
-    def operation(self) -> str:
+    def operation_id(self) -> str:
         """Return a new operation ID."""
         self._count += 1
         return f"operation-{self._count}"
 
     def open(self, *nodes: Json, name: str = NAME, **fields: Any) -> ServiceResponse:
         """Open a session."""
-        call = {"operationId": self.operation(), "nodes": nodes, **fields}
-        return self.service.open(self.client, name, msgspec.json.encode(call), self.at)
+        call = {"operationId": self.operation_id(), "nodes": nodes, **fields}
+        return self.service.open(self.client, name, msgspec.json.encode(call), self.now)
 
     def call(self, verb: str, *, name: str = NAME, **fields: Any) -> ServiceResponse:
         """Call a session; changes get a new id unless one is given."""
-        call = fields if verb == "evaluate" else {"operationId": self.operation(), **fields}
-        return self.service.call(self.client, name, verb, msgspec.json.encode(call), self.at)
+        call = fields if verb == "evaluate" else {"operationId": self.operation_id(), **fields}
+        return self.service.call(self.client, name, verb, msgspec.json.encode(call), self.now)
 
-    def place(self, asked: Json, on: str, **fields: Any) -> Json:
+    def place(self, pending: Json, on: str, **fields: Any) -> Json:
         """Place one pod and return its result."""
-        reply = self.call("place", pods=[{"pod": asked, "node": on}], **fields)
+        reply = self.call("place", pods=[{"pod": pending, "node": on}], **fields)
         assert reply.status == 200, reply.body
         (result,) = read(reply.body)["results"]
-        found: Json = result
-        return found
+        typed: Json = result
+        return typed
 
-    def evaluate(self, asked: Json, **fields: Any) -> Json:
+    def evaluate(self, pending: Json, **fields: Any) -> Json:
         """Evaluate one pod."""
-        reply = self.call("evaluate", pods=[asked], **fields)
+        reply = self.call("evaluate", pods=[pending], **fields)
         assert reply.status == 200, reply.body
         (evaluation,) = read(reply.body)["evaluations"]
-        found: Json = evaluation
-        return found
+        typed: Json = evaluation
+        return typed
 
     def content(self, name: str = NAME) -> Json:
         """Return the session's placements."""
-        reply = self.service.content(self.client, name, self.at)
+        reply = self.service.content(self.client, name, self.now)
         assert reply.status == 200, reply.body
         return read(reply.body)

@@ -38,10 +38,10 @@ class BackendTraits(msgspec.Struct, frozen=True, kw_only=True):
     """A backend's timing and capabilities.
 
     With `has_leases`, a silent member expires after `member_ttl_s`. `lock_ttl_ms` is the minimum
-    lock TTL, `confirm_s` the confirmation interval and `patience_s` the test timeout.
+    lock TTL, `confirm_s` the confirmation interval and `timeout_s` the test timeout.
     """
 
-    patience_s: float
+    timeout_s: float
     member_ttl_s: float
     lock_ttl_ms: int
     confirm_s: float
@@ -86,11 +86,11 @@ class StoreBackend(Protocol):
         """Compact the history; return False if unsupported."""
         ...
 
-    async def damage(self, text: bytes) -> None:
+    async def corrupt_status(self, text: bytes) -> None:
         """Overwrite the status, bypassing the lock."""
         ...
 
-    async def erase(self) -> None:
+    async def delete_status(self) -> None:
         """Delete the status, as an operator might."""
         ...
 
@@ -107,80 +107,80 @@ class BackendFactory(msgspec.Struct, frozen=True, kw_only=True):
     """Creates one type of backend. `missing` is the reason to skip it, if any."""
 
     name: str
-    site: Callable[[Path], AbstractAsyncContextManager[StoreBackend]]
+    open_backend: Callable[[Path], AbstractAsyncContextManager[StoreBackend]]
     run: Callable[[Coroutine[Any, Any, None]], None]
     missing: str = ""
 
-    def play(self, scene: StoreScenario, folder: Path) -> None:
+    def run_scenario(self, scenario: StoreScenario, folder: Path) -> None:
         """Run a scenario on a new backend."""
 
-        async def played() -> None:
-            async with self.site(folder) as site:
-                await scene(site)
+        async def main() -> None:
+            async with self.open_backend(folder) as backend:
+                await scenario(backend)
 
-        self.run(played())
+        self.run(main())
 
 
 class StoreEvents:
     """The events received by one watcher, in order."""
 
-    def __init__(self, patience_s: float) -> None:
-        self.told: list[StoreEvent] = []
-        self._patience_s = patience_s
-        self._more = asyncio.Event()
+    def __init__(self, timeout_s: float) -> None:
+        self.received: list[StoreEvent] = []
+        self._timeout_s = timeout_s
+        self._changed = asyncio.Event()
 
-    def __call__(self, told: StoreEvent) -> None:
-        self.told.append(told)
-        self._more.set()
+    def __call__(self, event: StoreEvent) -> None:
+        self.received.append(event)
+        self._changed.set()
 
     @property
     def mark(self) -> int:
         """The current position, for use as `since`."""
-        return len(self.told)
+        return len(self.received)
 
     def all(self, kind: type[T], *, since: int = 0) -> list[T]:
-        return [each for each in self.told[since:] if isinstance(each, kind)]
+        return [event for event in self.received[since:] if isinstance(event, kind)]
 
-    async def hears(
-        self, kind: type[T], is_so: Callable[[T], bool] = lambda _: True, *, since: int = 0
+    async def wait_for(
+        self, kind: type[T], condition: Callable[[T], bool] = lambda _: True, *, since: int = 0
     ) -> T:
         """Wait for the first matching event after a mark."""
 
-        def found() -> T | None:
-            return next(filter(is_so, self.all(kind, since=since)), None)
+        def first_match() -> T | None:
+            return next(filter(condition, self.all(kind, since=since)), None)
 
-        await self._until(lambda: found() is not None, f"no such {kind.__name__} was told")
-        first = found()
+        await self._until(lambda: first_match() is not None, f"no such {kind.__name__} was told")
+        first = first_match()
         assert first is not None
         return first
 
-    async def settles(self, kind: type[T], is_so: Callable[[T], bool]) -> T:
+    async def wait_for_latest(self, kind: type[T], condition: Callable[[T], bool]) -> T:
         """Wait until the latest event of a kind matches."""
 
-        def fits() -> bool:
-            return any(is_so(each) for each in self.all(kind)[-1:])
+        def latest_matches() -> bool:
+            return any(condition(event) for event in self.all(kind)[-1:])
 
-        await self._until(fits, f"the last {kind.__name__} is another one")
+        await self._until(latest_matches, f"the last {kind.__name__} is another one")
         return self.all(kind)[-1]
 
-    async def _until(self, is_so: Callable[[], bool], else_what: str) -> None:
+    async def _until(self, condition: Callable[[], bool], failure: str) -> None:
         try:
-            async with asyncio.timeout(self._patience_s):
-                while not is_so():
-                    self._more.clear()
-                    await self._more.wait()
+            async with asyncio.timeout(self._timeout_s):
+                while not condition():
+                    self._changed.clear()
+                    await self._changed.wait()
         except TimeoutError:
-            told = "\n".join(map(str, self.told))
-            raise AssertionError(f"{else_what}; there was:\n{told}") from None
+            history = "\n".join(map(str, self.received))
+            raise AssertionError(f"{failure}; there was:\n{history}") from None
 
 
 @asynccontextmanager
-async def watching(site: StoreBackend, store: Store) -> AsyncIterator[StoreEvents]:
+async def watching(backend: StoreBackend, store: Store) -> AsyncIterator[StoreEvents]:
     """Watch a store and yield its events."""
-    heard = StoreEvents(site.traits.patience_s)
-    task = asyncio.create_task(store.follow(heard))
+    events = StoreEvents(backend.traits.timeout_s)
+    task = asyncio.create_task(store.follow(events))
     try:
-        yield heard
+        yield events
     finally:
         assert not task.done(), f"it ended by itself: {task}"
         task.cancel()
@@ -188,60 +188,71 @@ async def watching(site: StoreBackend, store: Store) -> AsyncIterator[StoreEvent
             await task
 
 
-async def eventually(is_so: Callable[[], Awaitable[bool]], *, patience_s: float) -> None:
+async def eventually(condition: Callable[[], Awaitable[bool]], *, timeout_s: float) -> None:
     """Poll until a condition holds."""
     for _ in range(POLLS):
-        if await is_so():
+        if await condition():
             return
-        await asyncio.sleep(patience_s / POLLS)
-    raise AssertionError(f"it does not hold within {patience_s:g} s")
+        await asyncio.sleep(timeout_s / POLLS)
+    raise AssertionError(f"it does not hold within {timeout_s:g} s")
 
 
-def member(name: str, **facts: Any) -> Member:
+def member(name: str, **fields: Any) -> Member:
     """Return a member whose id is in its name."""
-    made = {"id": int(name.rpartition("-")[2]), "name": name, "boot": f"{name}/1", "target": "chat"}
-    return Member(**{**made, **facts})
+    defaults = {
+        "id": int(name.rpartition("-")[2]),
+        "name": name,
+        "boot": f"{name}/1",
+        "target": "chat",
+    }
+    return Member(**{**defaults, **fields})
 
 
-def status(expect: int, generation: int = 1, **facts: Any) -> ScalingStatus:
+def status(expect: int, generation: int = 1, **fields: Any) -> ScalingStatus:
     """Return a status with this expected replica count."""
-    made = {"current": 1, "expect": expect, "start_ms": 1_000, "end_ms": 2_000, "scaling_ms": 3_000}
-    return ScalingStatus(**{**made, "generation": generation, **facts})
+    defaults = {
+        "current": 1,
+        "expect": expect,
+        "start_ms": 1_000,
+        "end_ms": 2_000,
+        "scaling_ms": 3_000,
+    }
+    return ScalingStatus(**{**defaults, "generation": generation, **fields})
 
 
 def record(name: str, boot: str = "") -> ProtectionRecord:
     return ProtectionRecord(member=name, boot=boot or f"{name}/1", at_ms=1_700_000_000_000)
 
 
-async def acquire_lock(site: StoreBackend, store: Store, holder: str = "chat-0") -> LockGrant:
+async def acquire_lock(backend: StoreBackend, store: Store, holder: str = "chat-0") -> LockGrant:
     """Retry until the lock is acquired."""
-    taken: list[LockGrant] = []
+    grants: list[LockGrant] = []
 
-    async def is_taken() -> bool:
-        found = await store.acquire(holder, ttl_ms=site.traits.lock_ttl_ms)
-        taken.extend([] if found is None else [found])
-        return bool(taken)
+    async def try_acquire() -> bool:
+        grant = await store.acquire(holder, ttl_ms=backend.traits.lock_ttl_ms)
+        grants.extend([] if grant is None else [grant])
+        return bool(grants)
 
-    await eventually(is_taken, patience_s=site.traits.patience_s)
-    return taken[0]
+    await eventually(try_acquire, timeout_s=backend.traits.timeout_s)
+    return grants[0]
 
 
 async def overwrite_status(store: Store, token: int, document: ScalingStatus) -> int:
-    """Write a status over what is there, and return its revision."""
-    there = await store.read_status()
+    """Overwrite the stored status, and return its revision."""
+    current = await store.read_status()
     return await store.put_status(
-        StatusWrite(token=token, revision=there.revision, status=document)
+        StatusWrite(token=token, revision=current.revision, status=document)
     )
 
 
 def names(read: MembersRead) -> list[str]:
-    return [each.name for each in read.members]
+    return [entry.name for entry in read.members]
 
 
-def repeats(heard: StoreEvents) -> list[StoreEvent]:
+def duplicate_events(events: StoreEvents) -> list[StoreEvent]:
     """Return the events that repeat an unchanged value."""
-    found: list[StoreEvent] = []
+    duplicates: list[StoreEvent] = []
     for kinds in ((StatusRead, StatusDamaged), (MembersRead,), (RecordsRead,), (LockRead,)):
-        told = [each for each in heard.told if isinstance(each, kinds)]
-        found += [after for before, after in pairwise(told) if before == after]
-    return found
+        of_kind = [event for event in events.received if isinstance(event, kinds)]
+        duplicates += [after for before, after in pairwise(of_kind) if before == after]
+    return duplicates

@@ -12,46 +12,46 @@ import msgspec
 
 from tests.support.harness.ports import free_port
 
-STARTING_S: Final = 30
+STARTUP_TIMEOUT_S: Final = 30
 ROOT: Final = Path(__file__).resolve().parents[3]
 PATH: Final = os.pathsep.join([str(ROOT), str(ROOT / "src"), os.environ.get("PYTHONPATH", "")])
 """PYTHONPATH for worker processes."""
 
 
 class Sum(msgspec.Struct, frozen=True, kw_only=True):
-    one: int = 0
-    other: int = 0
-    mark: str = ""
+    left: int = 0
+    right: int = 0
+    fifo: str = ""
 
     @property
     def name(self) -> str:
         """The job's name in error messages."""
-        return f"{self.one} + {self.other}"
+        return f"{self.left} + {self.right}"
 
 
-def added(job: Sum) -> int:
-    return job.one + job.other
+def add(job: Sum) -> int:
+    return job.left + job.right
 
 
-def place(job: Sum) -> int:
+def worker_pid(job: Sum) -> int:
     """Return the worker's PID."""
     return os.getpid()
 
 
-def fatal(job: Sum) -> int:
+def add_or_exit(job: Sum) -> int:
     """Kill the worker if the first operand is zero."""
-    if not job.one:
+    if not job.left:
         os._exit(9)
-    return added(job)
+    return add(job)
 
 
-def refused(job: Sum) -> int:
+def raise_error(job: Sum) -> int:
     raise ValueError(job.name)
 
 
-def endless(job: Sum) -> int:
-    """Loop forever. `mark` is a FIFO that closes when the worker exits."""
-    with Path(job.mark).open("w", encoding="utf-8") as pipe:
+def loop_forever(job: Sum) -> int:
+    """Loop forever. `fifo` closes when the worker exits."""
+    with Path(job.fifo).open("w", encoding="utf-8") as pipe:
         pipe.write("begun\n")
         pipe.flush()
         while True:
@@ -66,7 +66,7 @@ def dask_cluster(folder: Path) -> Iterator[str]:
 
     port = free_port()
     address = f"tcp://127.0.0.1:{port}"
-    run = [
+    scheduler = [
         "distributed.cli.dask_scheduler",
         "--host",
         "127.0.0.1",
@@ -74,10 +74,10 @@ def dask_cluster(folder: Path) -> Iterator[str]:
         str(port),
         "--no-show",
     ]
-    work = ["distributed.cli.dask_worker", address, "--nworkers", "1", "--nthreads", "1"]
+    worker = ["distributed.cli.dask_worker", address, "--nworkers", "1", "--nthreads", "1"]
     env = {**os.environ, "PYTHONPATH": PATH}
     with (folder / "log").open("w") as log, contextlib.ExitStack() as stack:
-        for command in (run, [*work, "--no-nanny"]):
+        for command in (scheduler, [*worker, "--no-nanny"]):
             process = subprocess.Popen(
                 [sys.executable, "-m", *command, "--no-dashboard"],
                 cwd=folder,
@@ -87,6 +87,6 @@ def dask_cluster(folder: Path) -> Iterator[str]:
             )
             stack.callback(process.wait)
             stack.callback(process.terminate)
-        with Client(address, timeout=STARTING_S, set_as_default=False) as client:
-            client.wait_for_workers(1, timeout=STARTING_S)
+        with Client(address, timeout=STARTUP_TIMEOUT_S, set_as_default=False) as client:
+            client.wait_for_workers(1, timeout=STARTUP_TIMEOUT_S)
         yield address

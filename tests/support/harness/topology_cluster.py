@@ -40,15 +40,15 @@ class TopologyCluster(GangCluster):
         for name in names:
             self.nodes[name]["spec"]["unschedulable"] = True
 
-    def remember(self, nodes, job="job"):
+    def restore_ranks(self, nodes, job="job"):
         """Record where ranks ran, as in `a00 - b01`."""
-        known = {rank: node for rank, node in enumerate(nodes.split()) if node != "-"}
-        self.scheduler.cache.restore(job, known, touched_s=self.now_s)
+        node_by_rank = {rank: node for rank, node in enumerate(nodes.split()) if node != "-"}
+        self.scheduler.cache.restore(job, node_by_rank, last_seen_s=self.now_s)
 
     def place(self, size, annotations, *, name="job", **options):
         """Create a job's missing pods, run a cycle, and return its nodes or why it waits."""
         self.add_job(name, size, annotations=annotations, **options)
         result = self.cycle()
-        if not any(each.job == f"default/{name}" for each in result.assignments):
+        if not any(assignment.job == f"default/{name}" for assignment in result.assignments):
             return result.waiting[f"default/{name}"].message
         return " ".join(node or "-" for node in self.nodes_of(name))

@@ -15,50 +15,50 @@ Picks = list[tuple[str, int, int]]
 F = np.float32
 
 
-def verdict(ask: AscendPodRequest, view: DeviceView) -> str | list[Picks]:
+def verdict(pod_request: AscendPodRequest, view: DeviceView) -> str | list[Picks]:
     """Return each container's (chip ID, MiB, cores) picks, or the rejection reason."""
-    found: list[Picks] = []
+    by_container: list[Picks] = []
     running = cards_of(view)
-    for index, wanted in enumerate(ask.requests):
-        ends = index < ask.init_count and index not in ask.sidecars
-        trial = deepcopy(running) if ends else running
+    for index, requests in enumerate(pod_request.requests):
+        is_init = index < pod_request.init_count and index not in pod_request.sidecars
+        trial = deepcopy(running) if is_init else running
         picks: Picks = []
-        ordered = trial[:] = sorted_cards(ask, wanted, trial) if wanted else trial
-        for request in wanted or ():
-            answer = fit(ask, request, ordered)
-            if isinstance(answer, str):
-                return answer
-            picks += answer
-        found.append(picks)
-    return found
+        ordered = trial[:] = sorted_cards(pod_request, requests, trial) if requests else trial
+        for request in requests or ():
+            result = fit(pod_request, request, ordered)
+            if isinstance(result, str):
+                return result
+            picks += result
+        by_container.append(picks)
+    return by_container
 
 
 def cards_of(view: DeviceView) -> list[Card]:
     """Return the node's chips with their usage."""
     return [
         {"device": device, "used": use.slots, "memory": use.memory_mib, "cores": use.cores}
-        for device, use in zip(view.inventory.devices, view.uses, strict=True)
+        for device, use in zip(view.inventory.devices, view.usages, strict=True)
     ]
 
 
-def fit(ask: AscendPodRequest, request: ChipRequest, ordered: list[Card]) -> str | Picks:
+def fit(pod_request: AscendPodRequest, request: ChipRequest, ordered: list[Card]) -> str | Picks:
     """Allocate and charge one request, or return the rejection reason."""
-    word, count = request.chip.word, request.count
+    word, count = request.chip.common_word, request.count
     candidates = [card for card in ordered if word.lower() in card["device"].type.lower()]
     if count > len(candidates):
         return "NodeInsufficientDevice"
-    if ask.is_soft and any(card["device"].mode != "hami-core" for card in candidates):
+    if pod_request.is_soft and any(card["device"].mode != "hami-core" for card in candidates):
         return f"1/{len(candidates)} ModeNotFit"
     in_pairs = word == "Ascend910C" and count > 1
     in_networks = word.startswith("Ascend910") and all(
         card["device"].network is not None for card in candidates
     )
-    why: Counter[str] = Counter()
+    reasons: Counter[str] = Counter()
     picked: list[Card] = []
     for card in reversed(candidates):
-        reason = refusal(ask, request, card)
+        reason = rejection(pod_request, request, card)
         if reason:
-            why[reason] += 1
+            reasons[reason] += 1
             continue
         picked.append(card)
         if len(picked) == count and not in_pairs and not in_networks:
@@ -70,19 +70,19 @@ def fit(ask: AscendPodRequest, request: ChipRequest, ordered: list[Card]) -> str
         picked = networks(picked, count)
     if len(picked) != count:
         if picked or in_pairs:
-            why["AllocatedCardsInsufficientRequest"] = len(picked)
-        return ", ".join(sorted(f"{number}/{total} {reason}" for reason, number in why.items()))
+            reasons["AllocatedCardsInsufficientRequest"] = len(picked)
+        return ", ".join(sorted(f"{number}/{total} {reason}" for reason, number in reasons.items()))
     return [charge(request, card) for card in picked]
 
 
 def pairs(picked: list[Card], count: int) -> list[Card]:
     """Return whole modules until there are enough chips."""
-    taken: list[Card] = []
+    selected: list[Card] = []
     for module in sorted({card["device"].index // 2 for card in picked}):
         both = [card for card in picked if card["device"].index // 2 == module]
-        if len(both) == 2 and len(taken) < count:
-            taken += both
-    return taken
+        if len(both) == 2 and len(selected) < count:
+            selected += both
+    return selected
 
 
 def networks(picked: list[Card], count: int) -> list[Card]:
@@ -95,12 +95,12 @@ def networks(picked: list[Card], count: int) -> list[Card]:
     return ordered[:count]
 
 
-def refusal(  # noqa: PLR0911 - one line a rule, in their order
-    ask: AscendPodRequest, request: ChipRequest, card: Card
+def rejection(  # noqa: PLR0911 - one line a rule, in their order
+    pod_request: AscendPodRequest, request: ChipRequest, card: Card
 ) -> str:
     """Return why the chip does not serve this request."""
     device = card["device"]
-    cores, total = min(request.cores, 100), 100 if ask.is_soft else device.cores
+    cores, total = min(request.cores, 100), 100 if pod_request.is_soft else device.cores
     if not device.is_healthy:
         return "CardNotHealth"
     if request.use_ids and device.id not in request.use_ids:
@@ -109,7 +109,10 @@ def refusal(  # noqa: PLR0911 - one line a rule, in their order
         return "CardUuidMismatch"
     if device.slots <= card["used"]:
         return "CardTimeSlicingExhausted"
-    if "mutex" in [part.strip() for part in ask.device_policy.split(",")] and card["used"] > 0:
+    if (
+        "mutex" in [part.strip() for part in pod_request.device_policy.split(",")]
+        and card["used"] > 0
+    ):
         return "ExclusiveDeviceAllocateConflict"
     if device.memory_mib - card["memory"] < (request.memory_mib or device.memory_mib):
         return "CardInsufficientMemory"
@@ -132,39 +135,41 @@ def charge(request: ChipRequest, card: Card) -> tuple[str, int, int]:
     return card["device"].id, memory, cores
 
 
-def sorted_cards(ask: AscendPodRequest, wanted: ChipRequests, trial: list[Card]) -> list[Card]:
+def sorted_cards(
+    pod_request: AscendPodRequest, requests: ChipRequests, trial: list[Card]
+) -> list[Card]:
     """Return the chips in policy order; the last one is tried first."""
-    load = {id(card): score(ask, wanted, card) for card in trial}
+    load = {id(card): score(pod_request, requests, card) for card in trial}
     numa = {id(card): card["device"].numa for card in trial}
-    match ask.device_policy:
+    match pod_request.device_policy:
         case "mutex":
             return sorted(trial, key=lambda card: (-card["used"], numa[id(card)]))
-        case "binpack" if ask.numa_bind:
+        case "binpack" if pod_request.numa_bind:
             return sorted(trial, key=lambda card: (-numa[id(card)], load[id(card)]))
         case "binpack":
             return sorted(trial, key=lambda card: (load[id(card)], numa[id(card)]))
         case "binpack,mutex":
-            first = [numa[id(card)] if ask.numa_bind else 0 for card in trial]
+            first = [numa[id(card)] if pod_request.numa_bind else 0 for card in trial]
             rank = {id(card): place for card, place in zip(trial, first, strict=True)}
             return sorted(trial, key=lambda c: (rank[id(c)], load[id(c)], c["device"].index))
-        case _ if ask.numa_bind:
+        case _ if pod_request.numa_bind:
             return sorted(trial, key=lambda card: (numa[id(card)], -load[id(card)]))
         case _:
             return sorted(trial, key=lambda card: (-load[id(card)], numa[id(card)]))
 
 
-def score(ask: AscendPodRequest, wanted: ChipRequests, card: Card) -> np.float32:
+def score(pod_request: AscendPodRequest, requests: ChipRequests, card: Card) -> np.float32:
     """Return the chip's load in single precision, operation by operation."""
     device = card["device"]
     if not device.slots or not device.cores or not device.memory_mib:
         return F(0)
     slots, cores, memory = card["used"], card["cores"], card["memory"]
-    for request in wanted:
-        if request.chip.word == device.type:
+    for request in requests:
+        if request.chip.common_word == device.type:
             slots += 1
             cores += request.cores
             memory += request.memory_mib or device.memory_mib
-    weights = ask.weights
+    weights = pod_request.weights
     parts = (
         F(weights.slot) * (F(slots) / F(device.slots)),
         F(weights.core) * (F(cores) / F(device.cores)),

@@ -34,7 +34,7 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     victims: list[Pod]
-    broken: int
+    violations: int
 
 
 def statuses(pod: Pod, cluster: AttemptInput) -> dict[str, Status | None]:
@@ -46,82 +46,88 @@ def preemption(pod: Pod, cluster: AttemptInput) -> tuple[str, Candidate | None]:
     """Return the preemption result for an unschedulable pod, trying all nodes."""
     if not pod.spec.may_preempt:
         return "not eligible due to preemptionPolicy=Never.", None
-    if _waits(pod, cluster):
+    if _has_terminating_victim(pod, cluster):
         return "not eligible due to a terminating pod on the nominated node.", None
-    told = statuses(pod, cluster)
-    worth = [node for node in cluster.nodes if (status := told[node.name]) and not status[1]]
-    answers = {node.name: _dry_run(pod, node, cluster) for node in worth}
-    candidates = [each for each in answers.values() if isinstance(each, Candidate)]
+    by_node = statuses(pod, cluster)
+    resolvable = [
+        node for node in cluster.nodes if (status := by_node[node.name]) and not status[1]
+    ]
+    dry_runs = {node.name: _dry_run(pod, node, cluster) for node in resolvable}
+    candidates = [result for result in dry_runs.values() if isinstance(result, Candidate)]
     if candidates:
         chosen = _best(candidates)
-        where, count = chosen.node, len(chosen.victims)
-        told_of = f"found a potential placement for pod on node {where}, preempting {count} victims"
-        return told_of, chosen
+        node_name, count = chosen.node, len(chosen.victims)
+        message = (
+            f"found a potential placement for pod on node {node_name}, preempting {count} victims"
+        )
+        return message, chosen
     counts: Counter[str] = Counter()
     for node in cluster.nodes:
-        answer = answers.get(node.name, (NO_HELP,))
-        assert not isinstance(answer, Candidate)
-        counts.update(answer)
+        result = dry_runs.get(node.name, (NO_HELP,))
+        assert not isinstance(result, Candidate)
+        counts.update(result)
     parts = sorted(f"{count} {reason}" for reason, count in counts.items())
     total = len(cluster.nodes)
     return f"0/{total} nodes are available: {', '.join(parts)}.", None
 
 
 def _status(pod: Pod, node: Node, cluster: AttemptInput, running: Sequence[Pod]) -> Status | None:
-    coming = [
-        replace(each, node_name=node.name)
-        for each in cluster.nominated
-        if each.nominated_node == node.name
-        and each.spec.priority >= pod.spec.priority
-        and each.uid != pod.uid
+    nominees = [
+        replace(other, node_name=node.name)
+        for other in cluster.nominated
+        if other.nominated_node == node.name
+        and other.spec.priority >= pod.spec.priority
+        and other.uid != pod.uid
     ]
-    with_them = _filtered(pod, node, cluster, [*running, *coming])
-    return with_them or _filtered(pod, node, cluster, running)
+    with_nominees = _filtered(pod, node, cluster, [*running, *nominees])
+    return with_nominees or _filtered(pod, node, cluster, running)
 
 
 def _filtered(pod: Pod, node: Node, cluster: AttemptInput, running: Sequence[Pod]) -> Status | None:
     return framework.verdicts(pod, cluster.nodes, running, cluster.config)[node.name]
 
 
-def _waits(pod: Pod, cluster: AttemptInput) -> bool:
-    told = statuses(pod, cluster)
-    if pod.nominated_node not in told:
+def _has_terminating_victim(pod: Pod, cluster: AttemptInput) -> bool:
+    by_node = statuses(pod, cluster)
+    if pod.nominated_node not in by_node:
         return False
-    status = told[pod.nominated_node]
+    status = by_node[pod.nominated_node]
     if status is not None and status[1]:
         return False
     return any(
-        each.is_preempted and each.spec.priority < pod.spec.priority
-        for each in cluster.running
-        if each.node_name == pod.nominated_node
+        other.is_preempted and other.spec.priority < pod.spec.priority
+        for other in cluster.running
+        if other.node_name == pod.nominated_node
     )
 
 
 def _dry_run(pod: Pod, node: Node, cluster: AttemptInput) -> Candidate | tuple[str, ...]:
     """Return the node as a candidate, or the rejection reasons."""
     lower = [
-        each
-        for each in cluster.running
-        if each.node_name == node.name and each.spec.priority < pod.spec.priority
+        other
+        for other in cluster.running
+        if other.node_name == node.name and other.spec.priority < pod.spec.priority
     ]
     if not lower:
         return (NO_VICTIMS,)
-    there = [each for each in cluster.running if each not in lower]
-    status = _status(pod, node, cluster, there)
+    remaining = [other for other in cluster.running if other not in lower]
+    status = _status(pod, node, cluster, remaining)
     if status is not None:
         return status[2]
     lower.sort(key=_importance)
     protected = _protected(lower, cluster.budgets)
-    order = [each for each in lower if each in protected]
-    order += [each for each in lower if each not in protected]
+    order = [other for other in lower if other in protected]
+    order += [other for other in lower if other not in protected]
     victims = []
-    for each in order:
-        if _status(pod, node, cluster, [*there, each]) is None:
-            there.append(each)
+    for other in order:
+        if _status(pod, node, cluster, [*remaining, other]) is None:
+            remaining.append(other)
         else:
-            victims.append(each)
-    broken = sum(each in protected for each in victims)
-    return Candidate(node=node.name, victims=sorted(victims, key=_importance), broken=broken)
+            victims.append(other)
+    violations = sum(other in protected for other in victims)
+    return Candidate(
+        node=node.name, victims=sorted(victims, key=_importance), violations=violations
+    )
 
 
 def _importance(pod: Pod) -> tuple[int, str]:
@@ -130,38 +136,43 @@ def _importance(pod: Pod) -> tuple[int, str]:
 
 def _protected(pods: Iterable[Pod], budgets: Sequence[DisruptionBudget]) -> list[Pod]:
     allowed = {budget.key: budget.allowed for budget in budgets}
-    found = []
+    protected = []
     for pod in pods:
-        mine = [budget for budget in budgets if _is_about(budget, pod)]
-        for budget in mine:
+        matching = [budget for budget in budgets if _budget_matches(budget, pod)]
+        for budget in matching:
             allowed[budget.key] -= 1
-        if any(allowed[budget.key] < 0 for budget in mine):
-            found.append(pod)
-    return found
+        if any(allowed[budget.key] < 0 for budget in matching):
+            protected.append(pod)
+    return protected
 
 
-def _is_about(budget: DisruptionBudget, pod: Pod) -> bool:
+def _budget_matches(budget: DisruptionBudget, pod: Pod) -> bool:
     selector = compile_selector(budget.selector)
     return (
         bool(pod.labels)
         and not selector.is_empty
         and selector.matches(pod.labels)
         and pod.namespace == budget.namespace
-        and pod.name not in budget.going
+        and pod.name not in budget.disrupted_pods
     )
 
 
 def _best(candidates: Sequence[Candidate]) -> Candidate:
-    def pain(each: Candidate) -> tuple[int, int, int, int]:
-        priorities = [pod.spec.priority for pod in each.victims]
-        return each.broken, max(priorities), sum(p + 2**31 for p in priorities), len(priorities)
+    def cost(candidate: Candidate) -> tuple[int, int, int, int]:
+        priorities = [pod.spec.priority for pod in candidate.victims]
+        return (
+            candidate.violations,
+            max(priorities),
+            sum(p + 2**31 for p in priorities),
+            len(priorities),
+        )
 
-    least = min(map(pain, candidates))
-    left = [each for each in candidates if pain(each) == least]
-    latest = max(map(_eldest, left))
-    return next(each for each in left if _eldest(each) == latest)
+    least = min(map(cost, candidates))
+    cheapest = [candidate for candidate in candidates if cost(candidate) == least]
+    latest = max(map(_earliest_start, cheapest))
+    return next(candidate for candidate in cheapest if _earliest_start(candidate) == latest)
 
 
-def _eldest(candidate: Candidate) -> str:
+def _earliest_start(candidate: Candidate) -> str:
     highest = max(pod.spec.priority for pod in candidate.victims)
     return min(pod.started or LATE for pod in candidate.victims if pod.spec.priority == highest)

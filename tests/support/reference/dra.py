@@ -29,8 +29,8 @@ def first_solution(
 ) -> list[Choice] | None:
     """Return the first choice of devices for all claims, None if there is none."""
     slots = [(index, request) for index, claim in enumerate(claims) for request in claim.requests]
-    world = ExhaustiveSearch(claims, devices, used, shared)
-    return next(world.solutions(slots, []), None)
+    search = ExhaustiveSearch(claims, devices, used, shared)
+    return next(search.solutions(slots, []), None)
 
 
 class ExhaustiveSearch:
@@ -53,31 +53,36 @@ class ExhaustiveSearch:
         if not slots:
             yield chosen
             return
-        (claim, asked), rest = slots[0], slots[1:]
-        forms = (
-            [(asked.request.name, asked.request)]
-            if isinstance(asked, ExactRequest)
-            else [(f"{asked.name}/{each.name}", each) for each in asked.alternatives]
+        (claim, claim_request), rest = slots[0], slots[1:]
+        alternatives = (
+            [(claim_request.request.name, claim_request.request)]
+            if isinstance(claim_request, ExactRequest)
+            else [
+                (f"{claim_request.name}/{option.name}", option)
+                for option in claim_request.alternatives
+            ]
         )
-        for name, request in forms:
-            for more in self.form(claim, name, request, chosen):
-                yield from self.solutions(rest, more)
+        for name, request in alternatives:
+            for extended in self.allocate_request(claim, name, request, chosen):
+                yield from self.solutions(rest, extended)
 
-    def form(
+    def allocate_request(
         self, claim: int, name: str, request: ClaimDeviceRequest, chosen: list[Choice]
     ) -> Iterator[list[Choice]]:
         """Yield the allocations of one request or alternative."""
         if request.mode != ALL:
             yield from self.picks(claim, name, request, chosen, request.count)
             return
-        everything = [device for device in self.devices if selects(request, device)]
-        for device in everything:
-            if not self.is_free(claim, request, device, chosen) or not self.counts(device, chosen):
+        matching = [device for device in self.devices if selects(request, device)]
+        for device in matching:
+            if not self.is_free(claim, request, device, chosen) or not self.fits_counters(
+                device, chosen
+            ):
                 return
             chosen = [*chosen, (claim, name, request, device)]
-            if not self.meets(claim, chosen):
+            if not self.meets_constraints(claim, chosen):
                 raise UnsatisfiableError
-        if everything:
+        if matching:
             yield chosen
 
     def picks(
@@ -90,9 +95,9 @@ class ExhaustiveSearch:
         for device in self.devices:
             if not selects(request, device) or not self.is_free(claim, request, device, chosen):
                 continue
-            more = [*chosen, (claim, name, request, device)]
-            if self.counts(device, chosen) and self.meets(claim, more):
-                yield from self.picks(claim, name, request, more, count - 1)
+            extended = [*chosen, (claim, name, request, device)]
+            if self.fits_counters(device, chosen) and self.meets_constraints(claim, extended):
+                yield from self.picks(claim, name, request, extended, count - 1)
 
     def is_free(
         self, claim: int, request: ClaimDeviceRequest, device: SliceDevice, chosen: Sequence[Choice]
@@ -103,38 +108,39 @@ class ExhaustiveSearch:
             return claim not in users
         return not users and device.name not in self.used
 
-    def counts(self, device: SliceDevice, chosen: Sequence[Choice]) -> bool:
+    def fits_counters(self, device: SliceDevice, chosen: Sequence[Choice]) -> bool:
         """Return whether the counters allow one more device."""
-        left = dict(self.shared)
-        for each in self.devices:
-            if each.name in self.used:
-                take(left, each)
-        if any(amount < 0 for amount in left.values()):
+        remaining = dict(self.shared)
+        for other in self.devices:
+            if other.name in self.used:
+                consume(remaining, other)
+        if any(amount < 0 for amount in remaining.values()):
             return False
-        for _, _, _, each in chosen:
-            take(left, each)
-        take(left, device)
-        return not device.consumes or all(amount >= 0 for amount in left.values())
+        for _, _, _, other in chosen:
+            consume(remaining, other)
+        consume(remaining, device)
+        return not device.consumes or all(amount >= 0 for amount in remaining.values())
 
-    def meets(self, claim: int, chosen: Sequence[Choice]) -> bool:
+    def meets_constraints(self, claim: int, chosen: Sequence[Choice]) -> bool:
         """Return whether the constraints of a claim hold."""
-        own = [choice for choice in chosen if choice[0] == claim]
-        return all(holds(each, own) for each in self.claims[claim].constraints)
+        of_claim = [choice for choice in chosen if choice[0] == claim]
+        return all(holds(constraint, of_claim) for constraint in self.claims[claim].constraints)
 
 
 def selects(request: ClaimDeviceRequest, device: SliceDevice) -> bool:
     """Return whether the device matches the request's attribute selectors."""
     values = {name.partition("/")[2]: str(value) for name, value in device.attributes}
     return all(
-        values[each.partition("=")[0]] == each.partition("=")[2] for each in request.selectors
+        values[selector.partition("=")[0]] == selector.partition("=")[2]
+        for selector in request.selectors
     )
 
 
-def take(left: dict[str, int], device: SliceDevice) -> None:
+def consume(remaining: dict[str, int], device: SliceDevice) -> None:
     """Take what the device consumes off the counters."""
     for use in device.consumes:
         for name, amount in use.counters:
-            left[name] -= amount.value()
+            remaining[name] -= amount.value()
 
 
 def holds(constraint: DeviceConstraint, chosen: Sequence[Choice]) -> bool:

@@ -42,16 +42,16 @@ def verdicts(
     rejection = None if storage is None else volumes.rejection(pod, storage)
     if rejection is not None:
         return {node.name: rejection for node in nodes}
-    world = _world(nodes, running, namespaces)
+    cluster = _inter_pod_input(nodes, running, namespaces)
     return {
-        node.name: _first(each_rule(pod, node, world, config, storage), config)
+        node.name: _first(run_plugins(pod, node, cluster, config, storage), config)
         if allowed is None or node.name in allowed
         else outside
         for node in nodes
     }
 
 
-def alone(
+def statuses_by_plugin(
     pod: Pod,
     nodes: Sequence[Node],
     running: Sequence[Pod],
@@ -61,15 +61,15 @@ def alone(
     storage: StorageObjects | None = None,
 ) -> dict[str, list[Status | None]]:
     """Return each plugin's status per node. The pod must pass PreFilter."""
-    world = _world(nodes, running, namespaces)
-    found: dict[str, list[Status | None]] = {}
+    cluster = _inter_pod_input(nodes, running, namespaces)
+    statuses: dict[str, list[Status | None]] = {}
     for node in nodes:
-        for rule, status in each_rule(pod, node, world, config, storage).items():
-            found.setdefault(rule, []).append(status)
-    return found
+        for rule, status in run_plugins(pod, node, cluster, config, storage).items():
+            statuses.setdefault(rule, []).append(status)
+    return statuses
 
 
-def _world(
+def _inter_pod_input(
     nodes: Sequence[Node], running: Sequence[Pod], namespaces: inter_pod.Namespaces | None
 ) -> inter_pod.InterPodInput:
     return inter_pod.InterPodInput(
@@ -93,11 +93,11 @@ def _allowed(pod: Pod) -> tuple[set[str] | None, Status]:
         sets["NodeAffinity"] = named
     if not sets:
         return None, ("", True, ())
-    left = set.intersection(*sets.values())
-    told = f"{NO_NODE} [{' '.join(sorted(sets))}]"
-    if not left:
-        told += " simultaneously"
-    return left, ("", True, (told,))
+    allowed = set.intersection(*sets.values())
+    message = f"{NO_NODE} [{' '.join(sorted(sets))}]"
+    if not allowed:
+        message += " simultaneously"
+    return allowed, ("", True, (message,))
 
 
 def _named_nodes(terms: Sequence[NodeSelectorTerm]) -> set[str] | None:
@@ -113,15 +113,15 @@ def _named_nodes(terms: Sequence[NodeSelectorTerm]) -> set[str] | None:
     return union if terms else None
 
 
-def each_rule(
+def run_plugins(
     pod: Pod,
     node: Node,
-    world: inter_pod.InterPodInput,
+    cluster: inter_pod.InterPodInput,
     config: FrameworkConfig,
     storage: StorageObjects | None,
 ) -> dict[str, Status | None]:
     """Return each plugin's status for one node, in plugin order."""
-    running = world.on(node)
+    running = cluster.on(node)
     return {
         "NodeName": _node_name(pod, node),
         "NodeUnschedulable": _node_unschedulable(pod.spec, node),
@@ -129,33 +129,36 @@ def each_rule(
         "NodeAffinity": _node_affinity(pod.spec, node, config),
         "NodePorts": _node_ports(pod.spec, running),
         "NodeResourcesFit": _node_resources_fit(pod.spec, node, running, config),
-        **(_volume_rules(pod, node, world, storage) if storage is not None else {}),
-        "PodTopologySpread": inter_pod.spread(pod, node, world),
-        "InterPodAffinity": inter_pod.affinity(pod, node, world),
+        **(_volume_rules(pod, node, cluster, storage) if storage is not None else {}),
+        "PodTopologySpread": inter_pod.spread(pod, node, cluster),
+        "InterPodAffinity": inter_pod.affinity(pod, node, cluster),
     }
 
 
 def _volume_rules(
-    pod: Pod, node: Node, world: inter_pod.InterPodInput, storage: StorageObjects
+    pod: Pod, node: Node, cluster: inter_pod.InterPodInput, storage: StorageObjects
 ) -> dict[str, Status | None]:
     keys = {key for key, _ in volumes.claim_keys(pod)}
-    users = world.once("users", lambda: volumes.using_any(keys, world.running))
-    here = world.on(node)
-    found = {
-        "VolumeRestrictions": (False, volumes.restrictions(pod, node, [*here, *users], storage)),
-        "NodeVolumeLimits": (False, volumes.limits(pod, node, here, storage)),
+    users = cluster.cached("users", lambda: volumes.using_any(keys, cluster.running))
+    node_pods = cluster.on(node)
+    results = {
+        "VolumeRestrictions": (
+            False,
+            volumes.restrictions(pod, node, [*node_pods, *users], storage),
+        ),
+        "NodeVolumeLimits": (False, volumes.limits(pod, node, node_pods, storage)),
         "VolumeBinding": (True, volumes.binding(pod, node, storage)),
         "VolumeZone": (True, volumes.zone(pod, node, storage)),
     }
     return {
         rule: (rule, is_final, reasons) if reasons else None
-        for rule, (is_final, reasons) in found.items()
+        for rule, (is_final, reasons) in results.items()
     }
 
 
 def _first(statuses: Mapping[str, Status | None], config: FrameworkConfig) -> Status | None:
-    judging = (status for rule, status in statuses.items() if rule not in config.disabled)
-    return next((status for status in judging if status is not None), None)
+    enabled = (status for rule, status in statuses.items() if rule not in config.disabled)
+    return next((status for status in enabled if status is not None), None)
 
 
 def _node_name(pod: Pod, node: Node) -> Status | None:
@@ -166,7 +169,9 @@ def _node_name(pod: Pod, node: Node) -> Status | None:
 
 def _node_unschedulable(spec: PodSpec, node: Node) -> Status | None:
     cordon = Taint(key="node.kubernetes.io/unschedulable", value="", effect="NoSchedule")
-    if not node.is_unschedulable or any(tolerates(each, cordon) for each in spec.tolerations):
+    if not node.is_unschedulable or any(
+        tolerates(toleration, cordon) for toleration in spec.tolerations
+    ):
         return None
     return "NodeUnschedulable", True, ("node(s) were unschedulable",)
 
@@ -174,7 +179,7 @@ def _node_unschedulable(spec: PodSpec, node: Node) -> Status | None:
 def _taint_toleration(spec: PodSpec, node: Node) -> Status | None:
     for taint in node.taints:
         if taint.effect in {"NoSchedule", "NoExecute"} and not any(
-            tolerates(each, taint) for each in spec.tolerations
+            tolerates(toleration, taint) for toleration in spec.tolerations
         ):
             return "TaintToleration", True, ("node(s) had untolerated taint(s)",)
     return None
@@ -212,32 +217,32 @@ def meets_term(term: NodeSelectorTerm, node: Node) -> bool:
     if term_errors(term, path="") or not (term.expressions or term.fields):
         return False
     fields = {"metadata.name": node.name}
-    return all(_expression(each, node.labels) for each in term.expressions) and all(
-        (fields.get(each.key, "") == each.values[0]) == (each.operator == "In")
-        for each in term.fields
+    return all(_meets_expression(expr, node.labels) for expr in term.expressions) and all(
+        (fields.get(expr.key, "") == expr.values[0]) == (expr.operator == "In")
+        for expr in term.fields
     )
 
 
-def _expression(each: NodeSelectorRequirement, labels: Mapping[str, str]) -> bool:
-    value = labels.get(each.key)
-    match each.operator:
+def _meets_expression(expr: NodeSelectorRequirement, labels: Mapping[str, str]) -> bool:
+    value = labels.get(expr.key)
+    match expr.operator:
         case "In":
-            return value in each.values
+            return value in expr.values
         case "NotIn":
-            return value not in each.values
+            return value not in expr.values
         case "Exists":
             return value is not None
         case "DoesNotExist":
             return value is None
         case _:
-            return value is not None and _compares(value, each)
+            return value is not None and _compares(value, expr)
 
 
-def _compares(value: str, each: NodeSelectorRequirement) -> bool:
+def _compares(value: str, expr: NodeSelectorRequirement) -> bool:
     if not value.lstrip("-").isdigit():
         return False
-    bound = int(each.values[0])
-    return int(value) > bound if each.operator == "Gt" else int(value) < bound
+    bound = int(expr.values[0])
+    return int(value) > bound if expr.operator == "Gt" else int(value) < bound
 
 
 def _node_ports(spec: PodSpec, running: Iterable[Pod]) -> Status | None:
@@ -248,8 +253,11 @@ def _node_ports(spec: PodSpec, running: Iterable[Pod]) -> Status | None:
 
 
 def _ports(spec: PodSpec) -> list[HostPort]:
-    keeping = [*spec.containers, *(each for each in spec.init_containers if each.is_sidecar)]
-    return [port for each in keeping for port in each.host_ports if port.port > 0]
+    long_running = [
+        *spec.containers,
+        *(container for container in spec.init_containers if container.is_sidecar),
+    ]
+    return [port for container in long_running for port in container.host_ports if port.port > 0]
 
 
 def _collide(port: HostPort, other: HostPort) -> bool:
@@ -262,18 +270,18 @@ def _collide(port: HostPort, other: HostPort) -> bool:
 def _node_resources_fit(
     spec: PodSpec, node: Node, running: Sequence[Pod], config: FrameworkConfig
 ) -> Status | None:
-    have = _units(_sum([node.allocatable]))
+    allocatable = _units(_sum([node.allocatable]))
     reasons, is_final = [], False
-    if len(running) + 1 > have.get("pods", 0):
+    if len(running) + 1 > allocatable.get("pods", 0):
         reasons.append("Too many pods")
     used = [_units_of(pod.spec) for pod in running]
-    wanted = _units_of(spec)
-    for name in (*NATIVE, *sorted(set(wanted) - set(NATIVE))):
-        ask = wanted.get(name, 0)
-        free = have.get(name, 0) - sum(each.get(name, 0) for each in used)
-        if ask > 0 and ask > free and _counts(name, config):
+    requested = _units_of(spec)
+    for name in (*NATIVE, *sorted(set(requested) - set(NATIVE))):
+        amount = requested.get(name, 0)
+        free = allocatable.get(name, 0) - sum(usage.get(name, 0) for usage in used)
+        if amount > 0 and amount > free and _is_checked(name, config):
             reasons.append(f"Insufficient {name}")
-            is_final |= ask > have.get(name, 0)
+            is_final |= amount > allocatable.get(name, 0)
     return ("NodeResourcesFit", is_final, tuple(reasons)) if reasons else None
 
 
@@ -282,7 +290,7 @@ def _units_of(spec: PodSpec) -> dict[str, int]:
     return _units(requests(spec))
 
 
-def _counts(name: str, config: FrameworkConfig) -> bool:
+def _is_checked(name: str, config: FrameworkConfig) -> bool:
     if name in NATIVE:
         return True
     group = name.split("/", maxsplit=1)[0]
@@ -292,10 +300,12 @@ def _counts(name: str, config: FrameworkConfig) -> bool:
 
 def requests(spec: PodSpec) -> dict[str, Fraction]:
     """Return a pod's exact effective requests."""
-    total = _sum(each.requests for each in (*spec.containers, *_sidecars(spec.init_containers)))
-    for index, each in enumerate(spec.init_containers):
+    total = _sum(
+        container.requests for container in (*spec.containers, *_sidecars(spec.init_containers))
+    )
+    for index, container in enumerate(spec.init_containers):
         started = _sidecars(spec.init_containers[:index])
-        during = _sum([each.requests, *(other.requests for other in started)])
+        during = _sum([container.requests, *(other.requests for other in started)])
         for name, amount in during.items():
             total[name] = max(total.get(name, amount), amount)
     for name, amount in _sum([spec.requests]).items():
@@ -307,16 +317,18 @@ def requests(spec: PodSpec) -> dict[str, Fraction]:
 
 
 def _sidecars(containers: Iterable[Container]) -> list[Container]:
-    return [each for each in containers if each.is_sidecar]
+    return [container for container in containers if container.is_sidecar]
 
 
 def _sum(lists: Iterable[Resources]) -> dict[str, Fraction]:
     total: dict[str, Fraction] = {}
-    for each in lists:
-        for name, quantity in each:
+    for resources in lists:
+        for name, quantity in resources:
             total[name] = total.get(name, Fraction(0)) + Fraction(quantity.nano, NANO)
     return total
 
 
 def _units(exact: Mapping[str, Fraction]) -> dict[str, int]:
-    return {name: ceil(each * 1000 if name == "cpu" else each) for name, each in exact.items()}
+    return {
+        name: ceil(amount * 1000 if name == "cpu" else amount) for name, amount in exact.items()
+    }

@@ -11,13 +11,13 @@ from springtide.model.pod_affinity import AffinityTerm, SpreadConstraint
 
 Status = tuple[str, bool, tuple[str, ...]]
 Namespaces = Mapping[str, Mapping[str, str]]
-Place = tuple[str, str]
+Domain = tuple[str, str]
 """A label's key and value."""
-MadeT = TypeVar("MadeT")
+T = TypeVar("T")
 
 
 class InterPodInput:
-    """The cluster for one incoming pod. `once` memoizes node-independent values."""
+    """The cluster for one incoming pod. `cached` memoizes node-independent values."""
 
     def __init__(
         self,
@@ -33,51 +33,51 @@ class InterPodInput:
         self.namespaces = namespaces
         self.meets_affinity = meets_affinity
         self.tolerates = tolerates
-        self._on: dict[str, list[Pod]] = {}
-        for each in running:
-            self._on.setdefault(each.node_name, []).append(each)
-        self._made: dict[object, object] = {}
+        self._pods_by_node: dict[str, list[Pod]] = {}
+        for pod in running:
+            self._pods_by_node.setdefault(pod.node_name, []).append(pod)
+        self._cache: dict[object, object] = {}
 
     def on(self, node: Node) -> list[Pod]:
         """Return the pods on a node."""
-        return self._on.get(node.name, [])
+        return self._pods_by_node.get(node.name, [])
 
-    def once(self, key: object, make: Callable[[], MadeT]) -> MadeT:
-        if key not in self._made:
-            self._made[key] = make()
-        return self._made[key]  # type: ignore[return-value]  # made under the same key
+    def cached(self, key: object, compute: Callable[[], T]) -> T:
+        if key not in self._cache:
+            self._cache[key] = compute()
+        return self._cache[key]  # type: ignore[return-value]  # made under the same key
 
 
-def spread(pod: Pod, node: Node, world: InterPodInput) -> Status | None:
-    hard = [each for each in pod.spec.neighbours.spread if each.is_hard]
-    uneven = "node(s) didn't match pod topology spread constraints"
+def spread(pod: Pod, node: Node, cluster: InterPodInput) -> Status | None:
+    hard = [c for c in pod.spec.neighbours.spread if c.is_hard]
+    reason = "node(s) didn't match pod topology spread constraints"
     for constraint in hard:
         value = node.labels.get(constraint.topology_key)
         if value is None:
-            return "PodTopologySpread", True, (f"{uneven} (missing required label)",)
-        counts = world.once(constraint, partial(_counts, constraint, hard, pod, world))
-        least = min(counts.values(), default=0)
+            return "PodTopologySpread", True, (f"{reason} (missing required label)",)
+        counts = cluster.cached(constraint, partial(_counts, constraint, hard, pod, cluster))
+        min_count = min(counts.values(), default=0)
         if len(counts) < constraint.domains_min:
-            least = 0
-        own = 1 if _selects(constraint, pod, pod) else 0
-        if counts.get(value, 0) + own - least > constraint.max_skew:
-            return "PodTopologySpread", False, (uneven,)
+            min_count = 0
+        self_match = 1 if _selects(constraint, pod, pod) else 0
+        if counts.get(value, 0) + self_match - min_count > constraint.max_skew:
+            return "PodTopologySpread", False, (reason,)
     return None
 
 
 def _counts(
-    constraint: SpreadConstraint, hard: Sequence[SpreadConstraint], pod: Pod, world: InterPodInput
+    constraint: SpreadConstraint, hard: Sequence[SpreadConstraint], pod: Pod, cluster: InterPodInput
 ) -> dict[str, int]:
     counts: dict[str, int] = {}
-    for node in world.nodes:
-        if any(each.topology_key not in node.labels for each in hard):
+    for node in cluster.nodes:
+        if any(other.topology_key not in node.labels for other in hard):
             continue
-        if constraint.honors_affinity and not world.meets_affinity(pod, node):
+        if constraint.honors_affinity and not cluster.meets_affinity(pod, node):
             continue
-        if constraint.honors_taints and not world.tolerates(pod, node):
+        if constraint.honors_taints and not cluster.tolerates(pod, node):
             continue
         value = node.labels[constraint.topology_key]
-        counts[value] = counts.get(value, 0) + count_matching(constraint, pod, world.on(node))
+        counts[value] = counts.get(value, 0) + count_matching(constraint, pod, cluster.on(node))
     return counts
 
 
@@ -108,66 +108,68 @@ def _selects(constraint: SpreadConstraint, other: Pod, pod: Pod) -> bool:
     return same and matches(constraint.selector, other.labels)
 
 
-def affinity(pod: Pod, node: Node, world: InterPodInput) -> Status | None:
-    if not _has_all(pod, node, world):
+def affinity(pod: Pod, node: Node, cluster: InterPodInput) -> Status | None:
+    if not _meets_affinity_terms(pod, node, cluster):
         return "InterPodAffinity", True, ("node(s) didn't match pod affinity rules",)
     for term in pod.spec.neighbours.anti_affinity:
-        if _place(term, node) in _places_of(term, [term], pod, world):
+        if _domain(term, node) in _matching_domains(term, [term], pod, cluster):
             return "InterPodAffinity", False, ("node(s) didn't match pod anti-affinity rules",)
-    repelled = world.once("repelled", lambda: _repelled(pod, world))
-    if any((key, node.labels.get(key)) in repelled for key in {key for key, _ in repelled}):
+    blocked = cluster.cached("repelled", lambda: _anti_affinity_domains(pod, cluster))
+    if any((key, node.labels.get(key)) in blocked for key in {key for key, _ in blocked}):
         text = "node(s) didn't satisfy existing pods anti-affinity rules"
         return "InterPodAffinity", False, (text,)
     return None
 
 
-def _repelled(pod: Pod, world: InterPodInput) -> set[Place]:
+def _anti_affinity_domains(pod: Pod, cluster: InterPodInput) -> set[Domain]:
     """Return the domains with pods whose anti-affinity matches this pod."""
     return {
-        place
-        for other, where in _standing(world)
+        domain
+        for other, node in _scheduled_pods(cluster)
         for term in other.spec.neighbours.anti_affinity
-        if term_matches(term, other, pod, world.namespaces)
-        and (place := _place(term, where)) is not None
+        if term_matches(term, other, pod, cluster.namespaces)
+        and (domain := _domain(term, node)) is not None
     }
 
 
-def _has_all(pod: Pod, node: Node, world: InterPodInput) -> bool:
+def _meets_affinity_terms(pod: Pod, node: Node, cluster: InterPodInput) -> bool:
     terms = pod.spec.neighbours.affinity
-    places = [_places_of(term, terms, pod, world) for term in terms]
-    if any(_place(term, node) is None for term in terms):
+    domains = [_matching_domains(term, terms, pod, cluster) for term in terms]
+    if any(_domain(term, node) is None for term in terms):
         return False
-    if all(_place(term, node) in found for term, found in zip(terms, places, strict=True)):
+    if all(_domain(term, node) in matched for term, matched in zip(terms, domains, strict=True)):
         return True
-    is_first = not any(places)
-    return is_first and all(term_matches(term, pod, pod, world.namespaces) for term in terms)
+    is_first = not any(domains)
+    return is_first and all(term_matches(term, pod, pod, cluster.namespaces) for term in terms)
 
 
-def _places_of(
-    term: AffinityTerm, terms: Sequence[AffinityTerm], pod: Pod, world: InterPodInput
-) -> set[Place]:
+def _matching_domains(
+    term: AffinityTerm, terms: Sequence[AffinityTerm], pod: Pod, cluster: InterPodInput
+) -> set[Domain]:
     """Return the domains, by one term's key, of pods that match all terms."""
-    found = world.once((term, *terms), lambda: _with_all(terms, pod, world))
-    return {place for node in found if (place := _place(term, node)) is not None}
+    nodes = cluster.cached((term, *terms), lambda: _nodes_matching_all(terms, pod, cluster))
+    return {domain for node in nodes if (domain := _domain(term, node)) is not None}
 
 
-def _with_all(terms: Iterable[AffinityTerm], pod: Pod, world: InterPodInput) -> list[Node]:
+def _nodes_matching_all(
+    terms: Iterable[AffinityTerm], pod: Pod, cluster: InterPodInput
+) -> list[Node]:
     """Return the nodes with pods that match all terms."""
     return [
         node
-        for node in world.nodes
+        for node in cluster.nodes
         if any(
-            all(term_matches(each, pod, other, world.namespaces) for each in terms)
-            for other in world.on(node)
+            all(term_matches(term, pod, other, cluster.namespaces) for term in terms)
+            for other in cluster.on(node)
         )
     ]
 
 
-def _standing(world: InterPodInput) -> Iterable[tuple[Pod, Node]]:
-    return ((pod, node) for node in world.nodes for pod in world.on(node))
+def _scheduled_pods(cluster: InterPodInput) -> Iterable[tuple[Pod, Node]]:
+    return ((pod, node) for node in cluster.nodes for pod in cluster.on(node))
 
 
-def _place(term: AffinityTerm, node: Node) -> Place | None:
+def _domain(term: AffinityTerm, node: Node) -> Domain | None:
     value = node.labels.get(term.topology_key)
     return None if value is None else (term.topology_key, value)
 
@@ -188,14 +190,14 @@ def matches(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
     for key, value in selector.match_labels:
         if labels.get(key) != value:
             return False
-    for each in selector.match_expressions:
-        value_here = labels.get(each.key)
+    for expr in selector.match_expressions:
+        actual = labels.get(expr.key)
         holds = {
-            "In": value_here is not None and value_here in each.values,
-            "NotIn": value_here not in each.values,
-            "Exists": value_here is not None,
-            "DoesNotExist": value_here is None,
-        }[each.operator]
+            "In": actual is not None and actual in expr.values,
+            "NotIn": actual not in expr.values,
+            "Exists": actual is not None,
+            "DoesNotExist": actual is None,
+        }[expr.operator]
         if not holds:
             return False
     return True

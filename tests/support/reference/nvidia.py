@@ -19,21 +19,21 @@ Picks = list[tuple[str, int, int]]
 F = np.float32
 
 
-def verdict(ask: NvidiaPodRequest, view: DeviceView) -> str | list[Picks]:
+def verdict(pod_request: NvidiaPodRequest, view: DeviceView) -> str | list[Picks]:
     """Return each container's (card ID, MiB, cores) picks, or the rejection reason."""
-    found: list[Picks] = []
+    by_container: list[Picks] = []
     running = cards_of(view)
-    for index, request in enumerate(ask.requests):
-        ends = index < ask.init_count and index not in ask.sidecars
-        trial = deepcopy(running) if ends else running
+    for index, request in enumerate(pod_request.requests):
+        is_init = index < pod_request.init_count and index not in pod_request.sidecars
+        trial = deepcopy(running) if is_init else running
         if request is None:
-            found.append([])
+            by_container.append([])
             continue
-        answer = container(ask, request, trial, found)
-        if isinstance(answer, str):
-            return answer
-        found.append(answer)
-    return found
+        result = container(pod_request, request, trial, by_container)
+        if isinstance(result, str):
+            return result
+        by_container.append(result)
+    return by_container
 
 
 def cards_of(view: DeviceView) -> list[Card]:
@@ -47,32 +47,32 @@ def cards_of(view: DeviceView) -> list[Card]:
             "cores": use.cores,
             "occupied": list(use.occupied),
         }
-        for device, use in zip(view.inventory.devices, view.uses, strict=True)
+        for device, use in zip(view.inventory.devices, view.usages, strict=True)
     ]
 
 
 def container(
-    ask: NvidiaPodRequest, request: GpuRequest, trial: list[Card], before: list[Picks]
+    pod_request: NvidiaPodRequest, request: GpuRequest, trial: list[Card], before: list[Picks]
 ) -> str | Picks:
     """Allocate and charge one container, or return the rejection reason."""
-    ordered = trial[:] = sorted_cards(ask, request, trial)
+    ordered = trial[:] = sorted_cards(pod_request, request, trial)
     candidates = [card for card in ordered if "nvidia" in card["device"].type.lower()]
     has_mig = any(card["device"].mode == "mig" for card in candidates)
-    by_instance = has_mig and (ask.vgpu_mode is None or "mig" in ask.vgpu_mode)
+    by_instance = has_mig and (pod_request.vgpu_mode is None or "mig" in pod_request.vgpu_mode)
     if request.count > len(candidates) and not by_instance:
         return "NodeInsufficientDevice"
-    picked, why = walk(ask, request, candidates, before)
+    picked, reasons = walk(pod_request, request, candidates, before)
     if picked is None:
-        words = (f"{count}/{len(candidates)} {reason}" for reason, count in why.items())
-        return ", ".join(sorted(words))
+        parts = (f"{count}/{len(candidates)} {reason}" for reason, count in reasons.items())
+        return ", ".join(sorted(parts))
     return [charge(card, memory, cores) for card, memory, cores in picked]
 
 
 def walk(
-    ask: NvidiaPodRequest, request: GpuRequest, candidates: list[Card], before: list[Picks]
+    pod_request: NvidiaPodRequest, request: GpuRequest, candidates: list[Card], before: list[Picks]
 ) -> tuple[list[tuple[Card, int, int]] | None, Counter[str]]:
     """Try candidates from the last; return the picks, or None and the reasons."""
-    why: Counter[str] = Counter()
+    reasons: Counter[str] = Counter()
     picked: list[tuple[Card, int, int]] = []
     last_numa = -1
     position = len(candidates) - 1
@@ -80,33 +80,35 @@ def walk(
         card = candidates[position]
         device = card["device"]
         position -= 1
-        early = early_refusal(ask, card)
+        early = early_rejection(pod_request, card)
         if early:
-            why[early] += 1
+            reasons[early] += 1
             continue
-        if ask.numa_bind and device.numa != last_numa:
+        if pod_request.numa_bind and device.numa != last_numa:
             if picked:
-                why["NumaNotFit"] += len(picked)
+                reasons["NumaNotFit"] += len(picked)
             picked, last_numa = [], device.numa
         cores = min(request.cores, 100)
         memory = request.memory_mib or device.memory_mib * (request.memory_pct or 0) // 100
-        mine = [(each["device"].id, mib, share) for each, mib, share in picked]
-        is_beyond = beyond_quota(ask, [*before, [*mine, (device.id, memory, cores)]])
-        late = late_refusal(ask, card, memory, cores, picked, is_beyond=is_beyond)
+        container_picks = [(pick["device"].id, mib, share) for pick, mib, share in picked]
+        is_over_quota = exceeds_quota(
+            pod_request, [*before, [*container_picks, (device.id, memory, cores)]]
+        )
+        late = late_rejection(pod_request, card, memory, cores, picked, is_over_quota=is_over_quota)
         if late:
-            why[late] += 1
+            reasons[late] += 1
             continue
         picked.append((card, memory, cores))
         if len(picked) == request.count:
-            return picked, why
+            return picked, reasons
         if device.mode == "mig":
             position += 1  # The same card may hold another instance.
     if picked:
-        why["AllocatedCardsInsufficientRequest"] = len(picked)
-    return None, why
+        reasons["AllocatedCardsInsufficientRequest"] = len(picked)
+    return None, reasons
 
 
-def early_refusal(ask: NvidiaPodRequest, card: Card) -> str:
+def early_rejection(pod_request: NvidiaPodRequest, card: Card) -> str:
     """Run the checks that precede the NUMA check."""
     device = card["device"]
     if not card["healthy"]:
@@ -114,35 +116,38 @@ def early_refusal(ask: NvidiaPodRequest, card: Card) -> str:
     if device.is_cordoned:
         return "CardCordoned"
     model = device.type.upper()
-    if ask.use_types and not any(item.upper() in model for item in ask.use_types):
+    if pod_request.use_types and not any(item.upper() in model for item in pod_request.use_types):
         return "CardTypeMismatch"
-    if ask.avoid_types and any(item.upper() in model for item in ask.avoid_types):
+    if pod_request.avoid_types and any(item.upper() in model for item in pod_request.avoid_types):
         return "CardTypeMismatch"
-    if ask.vgpu_mode is not None and device.mode not in ask.vgpu_mode:
+    if pod_request.vgpu_mode is not None and device.mode not in pod_request.vgpu_mode:
         return "CardTypeMismatch"
     return ""
 
 
-def late_refusal(  # noqa: C901, PLR0911, PLR0912 - one line a rule, in their order
-    ask: NvidiaPodRequest,
+def late_rejection(  # noqa: C901, PLR0911, PLR0912 - one line a rule, in their order
+    pod_request: NvidiaPodRequest,
     card: Card,
     memory: int,
     cores: int,
     picked: list[tuple[Card, int, int]],
     *,
-    is_beyond: bool,
+    is_over_quota: bool,
 ) -> str:
     """Run the checks that follow the NUMA check."""
     device = card["device"]
-    if ask.use_ids and device.id not in ask.use_ids:
+    if pod_request.use_ids and device.id not in pod_request.use_ids:
         return "CardUuidMismatch"
-    if ask.avoid_ids and device.id in ask.avoid_ids:
+    if pod_request.avoid_ids and device.id in pod_request.avoid_ids:
         return "CardUuidMismatch"
     if device.slots <= card["used"]:
         return "CardTimeSlicingExhausted"
-    if "mutex" in [part.strip() for part in ask.device_policy.split(",")] and card["used"] > 0:
+    if (
+        "mutex" in [part.strip() for part in pod_request.device_policy.split(",")]
+        and card["used"] > 0
+    ):
         return "ExclusiveDeviceAllocateConflict"
-    if is_beyond:
+    if is_over_quota:
         return "ResourceQuotaNotFit"
     if device.memory_mib - card["memory"] < memory:
         return "CardInsufficientMemory"
@@ -162,47 +167,49 @@ def late_refusal(  # noqa: C901, PLR0911, PLR0912 - one line a rule, in their or
     return ""
 
 
-def beyond_quota(ask: NvidiaPodRequest, containers: list[Picks]) -> bool:
+def exceeds_quota(pod_request: NvidiaPodRequest, containers: list[Picks]) -> bool:
     """Return whether these containers hold more than the namespace has left, init ones first."""
-    left = ask.allowance
-    if left is None:
+    allowance = pod_request.allowance
+    if allowance is None:
         return False
     memory = [[(name, mib) for name, mib, _ in picks] for picks in containers]
     cores = [[(name, share) for name, _, share in picks] for picks in containers]
-    for amounts, most in ((memory, left.memory_mib), (cores, left.cores)):
+    for amounts, limit in ((memory, allowance.memory_mib), (cores, allowance.cores)):
         init: dict[str, int] = {}
         app: dict[str, int] = {}
         for index, picks in enumerate(amounts):
             for name, amount in picks:
-                if index < ask.init_count and index not in ask.sidecars:
+                if index < pod_request.init_count and index not in pod_request.sidecars:
                     init[name] = max(init.get(name, 0), app.get(name, 0) + amount)
                 else:
                     app[name] = app.get(name, 0) + amount
         total = sum(max(init.get(name, 0), app.get(name, 0)) for name in {*init, *app})
-        if most is not None and total > most:
+        if limit is not None and total > limit:
             return True
     return False
 
 
 def instance(card: Card, occupied: list[MigPlacement], memory: int) -> Any:
-    """Return the smallest profile with enough memory that has a free place, and that place."""
+    """Return the smallest profile with enough memory and a free placement, and that placement."""
     for profile in sorted(
         card["device"].mig_profiles, key=lambda item: (item.memory_mib, item.slices)
     ):
         if profile.memory_mib < memory:
             continue
-        falling = profile.name.startswith(("1g.", "3g."))
-        for place in sorted(profile.placements, key=lambda item: item.start, reverse=falling):
-            if not any(place.overlaps(other) for other in occupied):
-                return profile, place
+        is_descending = profile.name.startswith(("1g.", "3g."))
+        for placement in sorted(
+            profile.placements, key=lambda item: item.start, reverse=is_descending
+        ):
+            if not any(placement.overlaps(other) for other in occupied):
+                return profile, placement
     return None
 
 
 def charge(card: Card, memory: int, cores: int) -> tuple[str, int, int]:
     """Charge one pick to the trial usage and return it as it is recorded."""
     if card["device"].mode == "mig":
-        profile, place = instance(card, card["occupied"], memory)
-        card["occupied"].append(place)
+        profile, placement = instance(card, card["occupied"], memory)
+        card["occupied"].append(placement)
         memory, cores = profile.memory_mib, profile.cores
     card["used"] += 1
     card["memory"] += memory
@@ -210,16 +217,18 @@ def charge(card: Card, memory: int, cores: int) -> tuple[str, int, int]:
     return card["device"].id, memory, cores
 
 
-def sorted_cards(ask: NvidiaPodRequest, request: GpuRequest, trial: list[Card]) -> list[Card]:
+def sorted_cards(
+    pod_request: NvidiaPodRequest, request: GpuRequest, trial: list[Card]
+) -> list[Card]:
     """Return the cards in policy order; the last one is tried first."""
-    policy = ask.device_policy
-    load = {id(card): score(ask, request, card) for card in trial}
+    policy = pod_request.device_policy
+    load = {id(card): score(pod_request, request, card) for card in trial}
     numa = {id(card): card["device"].numa for card in trial}
     if "," in policy or policy == "numa":
-        known = [part.strip() for part in policy.split(",")]
-        keys = list(dict.fromkeys(k for k in known if k in {"binpack", "spread", "numa"}))
+        parts = [part.strip() for part in policy.split(",")]
+        keys = list(dict.fromkeys(k for k in parts if k in {"binpack", "spread", "numa"}))
         keys = keys or ["spread"]
-        if ask.numa_bind and keys[0] != "numa":
+        if pod_request.numa_bind and keys[0] != "numa":
             keys = ["numa", *(key for key in keys if key != "numa")]
         by: dict[str, Callable[[Card], Any]] = {
             "binpack": lambda card: load[id(card)],
@@ -230,15 +239,15 @@ def sorted_cards(ask: NvidiaPodRequest, request: GpuRequest, trial: list[Card]) 
     if policy == "mutex":
         return sorted(trial, key=lambda c: (-c["used"], numa[id(c)]))
     if policy == "binpack":
-        if ask.numa_bind:
+        if pod_request.numa_bind:
             return sorted(trial, key=lambda c: (-numa[id(c)], load[id(c)]))
         return sorted(trial, key=lambda c: (load[id(c)], numa[id(c)]))
-    if ask.numa_bind:
+    if pod_request.numa_bind:
         return sorted(trial, key=lambda c: (numa[id(c)], -load[id(c)]))
     return sorted(trial, key=lambda c: (-load[id(c)], numa[id(c)]))
 
 
-def score(ask: NvidiaPodRequest, request: GpuRequest, card: Card) -> np.float32:
+def score(pod_request: NvidiaPodRequest, request: GpuRequest, card: Card) -> np.float32:
     """Return the card's load in single precision, operation by operation."""
     device = card["device"]
     if not device.slots or not device.cores or not device.memory_mib:
@@ -249,7 +258,7 @@ def score(ask: NvidiaPodRequest, request: GpuRequest, card: Card) -> np.float32:
         cores += request.cores
         pct = request.memory_pct or 0
         memory += device.memory_mib * pct // 100 if pct else request.memory_mib
-    weights = ask.weights
+    weights = pod_request.weights
     parts = (
         F(weights.slot) * (F(slots) / F(device.slots)),
         F(weights.core) * (F(cores) / F(device.cores)),

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import NamedTuple
 
-MOST = 2**31 - 1
+INT32_MAX = 2**31 - 1
 
 
 class Metric(NamedTuple):
@@ -25,32 +25,34 @@ def replicas_for(total: Decimal, per_replica: int) -> int:
     return count
 
 
-def wanted(metrics: Sequence[Metric], expect: int) -> int:
+def recommend(metrics: Sequence[Metric], expect: int) -> int:
     """Return the recommendation before step limits, bounds and stabilization."""
     ups = [
-        replicas_for(each.up_total, each.up_per_replica)
-        for each in metrics
-        if each.up_per_replica and each.up_total is not None
+        replicas_for(metric.up_total, metric.up_per_replica)
+        for metric in metrics
+        if metric.up_per_replica and metric.up_total is not None
     ]
     if ups and max(ups) > expect:
         return max(ups)
-    shrinking = [each for each in metrics if each.down_per_replica]
-    known = [each for each in shrinking if each.down_total is not None]
-    if not known or any(each.is_required and each.down_total is None for each in shrinking):
+    down_metrics = [metric for metric in metrics if metric.down_per_replica]
+    known = [metric for metric in down_metrics if metric.down_total is not None]
+    if not known or any(
+        metric.is_required and metric.down_total is None for metric in down_metrics
+    ):
         return expect
     downs = [
-        replicas_for(each.down_total, each.down_per_replica)
-        for each in known
-        if each.down_total is not None
+        replicas_for(metric.down_total, metric.down_per_replica)
+        for metric in known
+        if metric.down_total is not None
     ]
     return min(expect, max(ups + downs))
 
 
-def stabilize(asked: Sequence[tuple[int, int]], expect: int, up_ms: int, down_ms: int) -> int:
+def stabilize(history: Sequence[tuple[int, int]], expect: int, up_ms: int, down_ms: int) -> int:
     """Apply stabilization windows to (time, count) pairs; the last pair is current."""
-    now_ms, raw = asked[-1]
-    in_up = [number for at_ms, number in asked if now_ms - at_ms < up_ms] or [raw]
-    in_down = [number for at_ms, number in asked if now_ms - at_ms < down_ms] or [raw]
+    now_ms, raw = history[-1]
+    in_up = [number for at_ms, number in history if now_ms - at_ms < up_ms] or [raw]
+    in_down = [number for at_ms, number in history if now_ms - at_ms < down_ms] or [raw]
     if expect < min(in_up):
         return min(in_up)
     return min(expect, max(in_down))

@@ -23,9 +23,9 @@ from tests.support.reference import inter_pod
 
 ScoreByNode = dict[str, int]
 """Node to raw or normalised score."""
-Answer = tuple[ScoreByNode, ScoreByNode]
+PluginScores = tuple[ScoreByNode, ScoreByNode]
 MIB = 2**20
-ASSUMED = {"cpu": quantity.parse("100m"), "memory": quantity.parse("200Mi")}
+DEFAULT_REQUESTS = {"cpu": quantity.parse("100m"), "memory": quantity.parse("200Mi")}
 HOSTNAME = "kubernetes.io/hostname"
 
 
@@ -35,7 +35,7 @@ class ScoreInput(msgspec.Struct, frozen=True, kw_only=True):
     pod: Pod
     nodes: Sequence[Node]
     running: Sequence[Pod]
-    fitting: Sequence[Node]
+    feasible: Sequence[Node]
     namespaces: inter_pod.Namespaces
 
     def on(self, node: Node) -> list[Pod]:
@@ -43,29 +43,29 @@ class ScoreInput(msgspec.Struct, frozen=True, kw_only=True):
         return [pod for pod in self.running if pod.node_name == node.name]
 
 
-def scores(world: ScoreInput, config: ScoringConfig) -> dict[str, Answer]:
+def scores(cluster: ScoreInput, config: ScoringConfig) -> dict[str, PluginScores]:
     """Return the scores of each plugin that does not skip."""
-    found = {
-        "TaintToleration": taints(world),
-        "NodeAffinity": node_affinity(world, config),
-        "NodeResourcesFit": fit(world, config),
-        "NodeResourcesBalancedAllocation": balanced(world, config),
-        "ImageLocality": images(world),
-        "PodTopologySpread": spread(world),
-        "InterPodAffinity": affinity(world, config),
+    by_plugin = {
+        "TaintToleration": taints(cluster),
+        "NodeAffinity": node_affinity(cluster, config),
+        "NodeResourcesFit": fit(cluster, config),
+        "NodeResourcesBalancedAllocation": balanced(cluster, config),
+        "ImageLocality": images(cluster),
+        "PodTopologySpread": spread(cluster),
+        "InterPodAffinity": affinity(cluster, config),
     }
-    return {name: answer for name, answer in found.items() if answer is not None}
+    return {name: result for name, result in by_plugin.items() if result is not None}
 
 
-def taints(world: ScoreInput) -> Answer:
+def taints(cluster: ScoreInput) -> PluginScores:
     """Fewer PreferNoSchedule taints are better."""
     raw = {
         node.name: sum(
-            not any(filters.tolerates(each, taint) for each in world.pod.spec.tolerations)
+            not any(filters.tolerates(t, taint) for t in cluster.pod.spec.tolerations)
             for taint in node.taints
             if taint.effect == "PreferNoSchedule"
         )
-        for node in world.fitting
+        for node in cluster.feasible
     }
     highest = max(raw.values(), default=0)
     if highest == 0:
@@ -73,14 +73,14 @@ def taints(world: ScoreInput) -> Answer:
     return raw, {name: 100 - 100 * value // highest for name, value in raw.items()}
 
 
-def node_affinity(world: ScoreInput, config: ScoringConfig) -> Answer | None:
+def node_affinity(cluster: ScoreInput, config: ScoringConfig) -> PluginScores | None:
     """More weight of preferred terms is better."""
-    preferred = (*config.preferred_nodes, *world.pod.preferences.nodes)
+    preferred = (*config.preferred_nodes, *cluster.pod.preferences.nodes)
     if not preferred:
         return None
     raw = {
-        node.name: sum(each.weight for each in preferred if filters.meets_term(each.term, node))
-        for node in world.fitting
+        node.name: sum(p.weight for p in preferred if filters.meets_term(p.term, node))
+        for node in cluster.feasible
     }
     highest = max(raw.values(), default=0)
     if highest == 0:
@@ -88,77 +88,82 @@ def node_affinity(world: ScoreInput, config: ScoringConfig) -> Answer | None:
     return raw, {name: 100 * value // highest for name, value in raw.items()}
 
 
-def images(world: ScoreInput) -> Answer:
+def images(cluster: ScoreInput) -> PluginScores:
     """Prefer nodes with the pod's images, scaled by image spread."""
     names = [
         name if ":" in name.rpartition("/")[2] else f"{name}:latest"
-        for name in world.pod.preferences.images
+        for name in cluster.pod.preferences.images
     ]
-    most = 1000 * MIB * max(len(names), 1)
-    found = {}
-    for node in world.fitting:
-        worth = 0
+    size_max = 1000 * MIB * max(len(names), 1)
+    by_node = {}
+    for node in cluster.feasible:
+        total_size = 0
         for name in names:
             size = _size(name, node)
             if size is not None:
-                having = sum(_size(name, other) is not None for other in world.nodes)
-                worth += int(size * (having / len(world.nodes)))
-        worth = min(max(worth, 23 * MIB), most)
-        found[node.name] = 100 * (worth - 23 * MIB) // (most - 23 * MIB)
-    return found, found
+                node_count = sum(_size(name, other) is not None for other in cluster.nodes)
+                total_size += int(size * (node_count / len(cluster.nodes)))
+        total_size = min(max(total_size, 23 * MIB), size_max)
+        by_node[node.name] = 100 * (total_size - 23 * MIB) // (size_max - 23 * MIB)
+    return by_node, by_node
 
 
 def _size(name: str, node: Node) -> int | None:
-    return next((each.size_bytes for each in node.images if name in each.names), None)
+    return next((image.size_bytes for image in node.images if name in image.names), None)
 
 
 # Resources
 
 
-def fit(world: ScoreInput, config: ScoringConfig) -> Answer:
+def fit(cluster: ScoreInput, config: ScoringConfig) -> PluginScores:
     """Score by allocation strategy, with default requests for containers that have none."""
-    found = {}
+    by_node = {}
     strategy = config.strategy
-    for node in world.fitting:
+    for node in cluster.feasible:
         parts = [
-            (each.weight, needed, there)
-            for each in strategy.resources
-            for asked in [_asked(world.pod, each.name, assumes=True, whole=False)]
-            for needed in [asked + _used(node, each.name, world, assumes=True)]
-            for there in [_units(node.allocatable, each.name)]
-            if there and (asked or not is_scalar_resource(each.name))
+            (resource.weight, needed, allocatable)
+            for resource in strategy.resources
+            for requested in [
+                _request(cluster.pod, resource.name, with_defaults=True, pod_level=False)
+            ]
+            for needed in [requested + _used(node, resource.name, cluster, with_defaults=True)]
+            for allocatable in [_units(node.allocatable, resource.name)]
+            if allocatable and (requested or not is_scalar_resource(resource.name))
         ]
         if strategy.type == "RequestedToCapacityRatio":
             assert strategy.requested_to_capacity_ratio is not None
             shape = strategy.requested_to_capacity_ratio.shape
-            found[node.name] = _by_line(parts, shape)
+            by_node[node.name] = _ratio_score(parts, shape)
         else:
-            of_each = _STRATEGIES[strategy.type]
+            score_resource = _STRATEGIES[strategy.type]
             weights = sum(weight for weight, _, _ in parts)
-            total = sum(weight * of_each(needed, there) for weight, needed, there in parts)
-            found[node.name] = total // weights if weights else 0
-    return found, found
+            total = sum(
+                weight * score_resource(needed, allocatable)
+                for weight, needed, allocatable in parts
+            )
+            by_node[node.name] = total // weights if weights else 0
+    return by_node, by_node
 
 
 _STRATEGIES: Mapping[str, Callable[[int, int], int]] = {
-    "LeastAllocated": lambda needed, there: max(there - needed, 0) * 100 // there,
-    "MostAllocated": lambda needed, there: min(needed, there) * 100 // there,
+    "LeastAllocated": lambda needed, allocatable: max(allocatable - needed, 0) * 100 // allocatable,
+    "MostAllocated": lambda needed, allocatable: min(needed, allocatable) * 100 // allocatable,
 }
 
 
-def _by_line(parts: Iterable[tuple[int, int, int]], shape: Sequence[ShapePoint]) -> int:
+def _ratio_score(parts: Iterable[tuple[int, int, int]], shape: Sequence[ShapePoint]) -> int:
     scored = [
-        (weight, _line(100 if needed > there else needed * 100 // there, shape))
-        for weight, needed, there in parts
+        (weight, _interpolate(100 if needed > allocatable else needed * 100 // allocatable, shape))
+        for weight, needed, allocatable in parts
     ]
-    counting = [(weight, score) for weight, score in scored if score > 0]
-    if not counting:
+    positive = [(weight, score) for weight, score in scored if score > 0]
+    if not positive:
         return 0
-    mean = Fraction(sum(w * s for w, s in counting), sum(w for w, _ in counting))
+    mean = Fraction(sum(w * s for w, s in positive), sum(w for w, _ in positive))
     return math.floor(mean + Fraction(1, 2))
 
 
-def _line(utilization: int, shape: Sequence[ShapePoint]) -> int:
+def _interpolate(utilization: int, shape: Sequence[ShapePoint]) -> int:
     if utilization <= shape[0].utilization:
         return shape[0].score * 10
     for first, second in itertools.pairwise(shape):
@@ -168,28 +173,32 @@ def _line(utilization: int, shape: Sequence[ShapePoint]) -> int:
     return shape[-1].score * 10
 
 
-def balanced(world: ScoreInput, config: ScoringConfig) -> Answer | None:
+def balanced(cluster: ScoreInput, config: ScoringConfig) -> PluginScores | None:
     """Prefer nodes whose resource balance the pod improves."""
-    names = [each.name for each in config.balanced]
-    asked = {name: _asked(world.pod, name, assumes=False, whole=True) for name in names}
-    if not any(asked.values()):
+    names = [resource.name for resource in config.balanced]
+    requested = {
+        name: _request(cluster.pod, name, with_defaults=False, pod_level=True) for name in names
+    }
+    if not any(requested.values()):
         return None
-    found = {}
-    for node in world.fitting:
+    by_node = {}
+    for node in cluster.feasible:
         counted = [
             name
             for name in names
-            if _units(node.allocatable, name) and (asked[name] or not is_scalar_resource(name))
+            if _units(node.allocatable, name) and (requested[name] or not is_scalar_resource(name))
         ]
-        there = [_units(node.allocatable, name) for name in counted]
-        used = [_used(node, name, world, assumes=False) for name in counted]
-        after = [each + asked[name] for each, name in zip(used, counted, strict=True)]
-        found[node.name] = 50 + (50 + _evenness(after, there) - _evenness(used, there)) // 2
-    return found, found
+        allocatable = [_units(node.allocatable, name) for name in counted]
+        used = [_used(node, name, cluster, with_defaults=False) for name in counted]
+        after = [amount + requested[name] for amount, name in zip(used, counted, strict=True)]
+        by_node[node.name] = (
+            50 + (50 + _balance(after, allocatable) - _balance(used, allocatable)) // 2
+        )
+    return by_node, by_node
 
 
-def _evenness(used: Sequence[int], there: Sequence[int]) -> int:
-    parts = [min(each / total, 1.0) for each, total in zip(used, there, strict=True)]
+def _balance(used: Sequence[int], allocatable: Sequence[int]) -> int:
+    parts = [min(amount / total, 1.0) for amount, total in zip(used, allocatable, strict=True)]
     if len(parts) == 2:
         deviation = abs((parts[0] - parts[1]) / 2)
     elif parts:
@@ -200,64 +209,68 @@ def _evenness(used: Sequence[int], there: Sequence[int]) -> int:
     return int((1 - deviation) * 100)
 
 
-def _used(node: Node, name: str, world: ScoreInput, *, assumes: bool) -> int:
-    return sum(_asked(pod, name, assumes=assumes, whole=True) for pod in world.on(node))
+def _used(node: Node, name: str, cluster: ScoreInput, *, with_defaults: bool) -> int:
+    return sum(
+        _request(pod, name, with_defaults=with_defaults, pod_level=True) for pod in cluster.on(node)
+    )
 
 
-def _asked(pod: Pod, name: str, *, assumes: bool, whole: bool) -> int:
-    """Return a request, rounded up; `whole` includes pod-level resources."""
-    spec = pod.spec if whole else replace(pod.spec, requests=())
-    if assumes:
-        stated = filters.requests(spec) if spec.requests else {}
-        missing = {each: amount for each, amount in ASSUMED.items() if each not in stated}
+def _request(pod: Pod, name: str, *, with_defaults: bool, pod_level: bool) -> int:
+    """Return a request, rounded up; `pod_level` includes pod-level resources."""
+    spec = pod.spec if pod_level else replace(pod.spec, requests=())
+    if with_defaults:
+        explicit = filters.requests(spec) if spec.requests else {}
+        missing = {key: amount for key, amount in DEFAULT_REQUESTS.items() if key not in explicit}
         spec = replace(
             spec,
-            containers=tuple(_stating(each, missing) for each in spec.containers),
-            init_containers=tuple(_stating(each, missing) for each in spec.init_containers),
+            containers=tuple(_with_defaults(c, missing) for c in spec.containers),
+            init_containers=tuple(_with_defaults(c, missing) for c in spec.init_containers),
         )
-    asked = filters.requests(spec).get(name, Fraction(0))
-    return math.ceil(asked * 1000 if name == "cpu" else asked)
+    requested = filters.requests(spec).get(name, Fraction(0))
+    return math.ceil(requested * 1000 if name == "cpu" else requested)
 
 
-def _stating(container: Container, missing: Mapping[str, Quantity]) -> Container:
+def _with_defaults(container: Container, missing: Mapping[str, Quantity]) -> Container:
     return replace(container, requests=tuple({**missing, **dict(container.requests)}.items()))
 
 
 def _units(resources: Resources, name: str) -> int:
-    there = dict(resources).get(name)
-    if there is None:
+    amount = dict(resources).get(name)
+    if amount is None:
         return 0
-    return there.milli() if name == "cpu" else there.value()
+    return amount.milli() if name == "cpu" else amount.value()
 
 
 # Other pods
 
 
-def spread(world: ScoreInput) -> Answer | None:
+def spread(cluster: ScoreInput) -> PluginScores | None:
     """Prefer domains with fewer matching pods."""
-    soft = [each for each in world.pod.spec.neighbours.spread if not each.is_hard]
+    soft = [
+        constraint for constraint in cluster.pod.spec.neighbours.spread if not constraint.is_hard
+    ]
     if not soft:
         return None
-    keys = [each.topology_key for each in soft]
-    compared = [node for node in world.fitting if all(key in node.labels for key in keys)]
-    raw = dict.fromkeys((node.name for node in world.fitting), 0)
+    keys = [constraint.topology_key for constraint in soft]
+    compared = [node for node in cluster.feasible if all(key in node.labels for key in keys)]
+    raw = dict.fromkeys((node.name for node in cluster.feasible), 0)
     for node in compared:
-        marks = 0.0
-        for each in soft:
-            key = each.topology_key
+        score = 0.0
+        for constraint in soft:
+            key = constraint.topology_key
             if key == HOSTNAME:
-                number, count = len(compared), _alike(each, node, world)
+                domains, count = len(compared), _matching_pods(constraint, node, cluster)
             else:
-                number = len({other.labels[key] for other in compared})
+                domains = len({other.labels[key] for other in compared})
                 count = sum(
-                    _alike(each, other, world)
-                    for other in world.nodes
+                    _matching_pods(constraint, other, cluster)
+                    for other in cluster.nodes
                     if other.labels.get(key) == node.labels[key]
                     and all(key in other.labels for key in keys)
-                    and _is_counted(each, other, world)
+                    and _is_counted(constraint, other, cluster)
                 )
-            marks += count * math.log(number + 2) + (each.max_skew - 1)
-        raw[node.name] = math.floor(marks + 0.5)
+            score += count * math.log(domains + 2) + (constraint.max_skew - 1)
+        raw[node.name] = math.floor(score + 0.5)
     values = [raw[node.name] for node in compared]
     highest, lowest = max(values, default=0), min(values, default=0)
     normalised = dict.fromkeys(raw, 0)
@@ -267,33 +280,33 @@ def spread(world: ScoreInput) -> Answer | None:
     return raw, normalised
 
 
-def _is_counted(constraint: SpreadConstraint, node: Node, world: ScoreInput) -> bool:
-    if constraint.honors_affinity and not filters.meets_affinity(world.pod, node):
+def _is_counted(constraint: SpreadConstraint, node: Node, cluster: ScoreInput) -> bool:
+    if constraint.honors_affinity and not filters.meets_affinity(cluster.pod, node):
         return False
-    return not constraint.honors_taints or filters.is_tolerated(world.pod, node)
+    return not constraint.honors_taints or filters.is_tolerated(cluster.pod, node)
 
 
-def _alike(constraint: SpreadConstraint, node: Node, world: ScoreInput) -> int:
-    return inter_pod.count_matching(constraint, world.pod, world.on(node))
+def _matching_pods(constraint: SpreadConstraint, node: Node, cluster: ScoreInput) -> int:
+    return inter_pod.count_matching(constraint, cluster.pod, cluster.on(node))
 
 
-def affinity(world: ScoreInput, config: ScoringConfig) -> Answer | None:
+def affinity(cluster: ScoreInput, config: ScoringConfig) -> PluginScores | None:
     """Prefer domains with a higher total affinity weight."""
-    own = world.pod.preferences
-    if config.ignores_preferences_of_others and not (own.near or own.away):
+    preferences = cluster.pod.preferences
+    if config.ignores_existing_preferences and not (preferences.near or preferences.away):
         return None
-    places: dict[inter_pod.Place, int] = {}
-    for node in world.nodes:
-        for other in world.on(node):
-            for weight, term in _drawing(world.pod, other, world, config):
+    weights: dict[inter_pod.Domain, int] = {}
+    for node in cluster.nodes:
+        for other in cluster.on(node):
+            for weight, term in _matching_terms(cluster.pod, other, cluster, config):
                 if term.topology_key in node.labels:
-                    place = term.topology_key, node.labels[term.topology_key]
-                    places[place] = places.get(place, 0) + weight
-    if not places:
+                    domain = term.topology_key, node.labels[term.topology_key]
+                    weights[domain] = weights.get(domain, 0) + weight
+    if not weights:
         return None
     raw = {
-        node.name: sum(places.get(place, 0) for place in node.labels.items())
-        for node in world.fitting
+        node.name: sum(weights.get(domain, 0) for domain in node.labels.items())
+        for node in cluster.feasible
     }
     lowest, highest = min(raw.values()), max(raw.values())
     span = highest - lowest
@@ -302,20 +315,20 @@ def affinity(world: ScoreInput, config: ScoringConfig) -> Answer | None:
     }
 
 
-def _drawing(
-    pod: Pod, other: Pod, world: ScoreInput, config: ScoringConfig
+def _matching_terms(
+    pod: Pod, other: Pod, cluster: ScoreInput, config: ScoringConfig
 ) -> Iterable[tuple[int, AffinityTerm]]:
     """Yield the weights of the matching terms between an incoming and a scheduled pod."""
-    for owner, met in ((pod, other), (other, pod)):
+    for owner, target in ((pod, other), (other, pod)):
         for weight, preferred in _preferred(owner):
-            if inter_pod.term_matches(preferred.term, owner, met, world.namespaces):
+            if inter_pod.term_matches(preferred.term, owner, target, cluster.namespaces):
                 yield weight, preferred.term
     if config.required_affinity_weight > 0:
         for term in other.spec.neighbours.affinity:
-            if inter_pod.term_matches(term, other, pod, world.namespaces):
+            if inter_pod.term_matches(term, other, pod, cluster.namespaces):
                 yield config.required_affinity_weight, term
 
 
 def _preferred(pod: Pod) -> Iterable[tuple[int, PreferredPods]]:
-    yield from ((each.weight, each) for each in pod.preferences.near)
-    yield from ((-each.weight, each) for each in pod.preferences.away)
+    yield from ((preferred.weight, preferred) for preferred in pod.preferences.near)
+    yield from ((-preferred.weight, preferred) for preferred in pod.preferences.away)

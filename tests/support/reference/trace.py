@@ -71,10 +71,10 @@ class ReferenceReplay:
         if policy == "random":
             row = rows[self.rng.choice_index(len(rows))]
         else:
-            marks = {row: NODE_SCORES[policy](self, self.machines[row], pod) for row in rows}
+            scores = {row: NODE_SCORES[policy](self, self.machines[row], pod) for row in rows}
             if policy == "bestfit":
-                marks = normalize(marks)
-            row = max(rows, key=lambda each: (marks[each], -each))
+                scores = normalize(scores)
+            row = max(rows, key=lambda r: (scores[r], -r))
         devices = self.devices(self.machines[row], pod, policy)
         self.machines[row].pods.append((pod, devices))
         return row, devices
@@ -86,7 +86,9 @@ class ReferenceReplay:
         if policy == "random":
             return (fitting[self.rng.choice_index(len(fitting))],)
         if policy == "fgd":
-            return (max(fitting, key=lambda index: (self.worth(machine, pod, [index]), -index)),)
+            return (
+                max(fitting, key=lambda index: (self.fgd_score(machine, pod, [index]), -index)),
+            )
         if policy.startswith("hami"):
             sign = 1 if policy == "hami-binpack" else -1
             shares = {index: device_share(machine, pod, index) for index in fitting}
@@ -94,7 +96,7 @@ class ReferenceReplay:
             return (max(with_slot, key=lambda index: (sign * shares[index], -index)),)
         return (min(fitting, key=lambda index: (machine.gpus[index], index)),)
 
-    def worth(self, machine: Machine, pod: TracePod, devices: Sequence[int]) -> int:
+    def fgd_score(self, machine: Machine, pod: TracePod, devices: Sequence[int]) -> int:
         """Return the fragmentation score, from 0 to 100, of using these GPUs."""
         before = self.fragment(machine.node.model, machine.cpu, machine.gpus)
         gpus = list(machine.gpus)
@@ -130,18 +132,18 @@ class ReferenceReplay:
 
     def cluster_labels(self) -> dict[str, float]:
         """Return the cluster's idle GPU capacity by fragmentation label."""
-        each = [self.labels(m.node.model, m.cpu, m.gpus) for m in self.machines]
-        return {label: math.fsum(labels[label] for labels in each) for label in LABELS}
+        by_machine = [self.labels(m.node.model, m.cpu, m.gpus) for m in self.machines]
+        return {label: math.fsum(labels[label] for labels in by_machine) for label in LABELS}
 
 
-Mark = float | Fraction
+Score = float | Fraction
 
 
-def normalize(marks: dict[int, Mark]) -> dict[int, Mark]:
-    least, most = min(marks.values()), max(marks.values())
-    if least == most:
-        return dict.fromkeys(marks, 0)
-    return {row: (mark - least) * 100 // (most - least) for row, mark in marks.items()}
+def normalize(scores: dict[int, Score]) -> dict[int, Score]:
+    lowest, highest = min(scores.values()), max(scores.values())
+    if lowest == highest:
+        return dict.fromkeys(scores, 0)
+    return {row: (score - lowest) * 100 // (highest - lowest) for row, score in scores.items()}
 
 
 def bestfit(_: ReferenceReplay, machine: Machine, pod: TracePod) -> int:
@@ -161,16 +163,16 @@ def gpu_packing(_: ReferenceReplay, machine: Machine, pod: TracePod) -> int:
         return 0
     if set(machine.gpus) == {1000}:
         return max(33 - machine.node.gpus, machine.node.gpus)
-    taken = sorted(free for free in machine.gpus if free >= pod.gpu_milli)[: pod.gpus]
-    if 1000 in taken:
-        return max(50 - taken.count(1000), 33)
-    return max(100 - sum(math.floor(100 * free / 1000) for free in taken) // 10, 50)
+    picked = sorted(free for free in machine.gpus if free >= pod.gpu_milli)[: pod.gpus]
+    if 1000 in picked:
+        return max(50 - picked.count(1000), 33)
+    return max(100 - sum(math.floor(100 * free / 1000) for free in picked) // 10, 50)
 
 
 def gpu_clustering(_: ReferenceReplay, machine: Machine, pod: TracePod) -> int:
     if not pod.gpus:
         return 0
-    kinds = {kind(each) for each, _ in machine.pods if each.gpus}
+    kinds = {kind(other) for other, _ in machine.pods if other.gpus}
     base = math.floor(25 * (8000 - sum(machine.gpus)) / 8000)
     if not kinds:
         return base + 25
@@ -183,11 +185,11 @@ def kind(pod: TracePod) -> tuple[int, bool]:
     return pod.gpus, pod.gpu_milli == 1000
 
 
-def fgd(world: ReferenceReplay, machine: Machine, pod: TracePod) -> int:
+def fgd(replay: ReferenceReplay, machine: Machine, pod: TracePod) -> int:
     fitting = [index for index, free in enumerate(machine.gpus) if free >= pod.gpu_milli]
     if pod.gpus == 1 and pod.gpu_milli < 1000:
-        return max(world.worth(machine, pod, [index]) for index in fitting)
-    return world.worth(machine, pod, fitting[: pod.gpus])
+        return max(replay.fgd_score(machine, pod, [index]) for index in fitting)
+    return replay.fgd_score(machine, pod, fitting[: pod.gpus])
 
 
 def with_slots(machine: Machine, pod: TracePod) -> list[int]:
@@ -212,7 +214,7 @@ def device_share(machine: Machine, pod: TracePod, index: int) -> Fraction:
     return 10 * (Fraction(machine.slots(index) + 1, 10) + used + used)
 
 
-NODE_SCORES: dict[str, Callable[[ReferenceReplay, Machine, TracePod], Mark]] = {
+NODE_SCORES: dict[str, Callable[[ReferenceReplay, Machine, TracePod], Score]] = {
     "fgd": fgd,
     "bestfit": bestfit,
     "dotprod": dotprod,

@@ -32,17 +32,17 @@ def claim_keys(pod: Pod) -> Iterator[tuple[str, bool]]:
 
 def using_any(keys: Collection[str], running: Sequence[Pod]) -> list[Pod]:
     """Return the pods that use one of these claims."""
-    return [each for each in running if any(key in keys for key, _ in claim_keys(each))]
+    return [pod for pod in running if any(key in keys for key, _ in claim_keys(pod))]
 
 
 def rejection(pod: Pod, storage: StorageObjects) -> Status | None:
     """Return the first PreFilter rejection, or None."""
-    faults = (
+    failures = (
         ("VolumeRestrictions", _missing_claim(pod, storage)),
-        ("VolumeBinding", _binding_fault(pod, storage)),
-        ("VolumeZone", _zone_fault(pod, storage)),
+        ("VolumeBinding", _binding_error(pod, storage)),
+        ("VolumeZone", _zone_error(pod, storage)),
     )
-    return next(((rule, True, fault) for rule, fault in faults if fault), None)
+    return next(((rule, True, reasons) for rule, reasons in failures if reasons), None)
 
 
 def _missing_claim(pod: Pod, storage: StorageObjects) -> Reasons:
@@ -54,83 +54,90 @@ def _missing_claim(pod: Pod, storage: StorageObjects) -> Reasons:
 
 def restrictions(pod: Pod, node: Node, running: Sequence[Pod], storage: StorageObjects) -> Reasons:
     """Evaluate VolumeRestrictions."""
-    fault = _missing_claim(pod, storage)
-    if fault:
-        return fault
-    once = [
+    reasons = _missing_claim(pod, storage)
+    if reasons:
+        return reasons
+    exclusive = [
         key
         for key, is_ephemeral in claim_keys(pod)
         if not is_ephemeral and "ReadWriteOncePod" in storage.claims[key].access_modes
     ]
     for other in running:
         if other.node_name == node.name and any(
-            _meet(mine, theirs) for mine in _disks(pod) for theirs in _disks(other)
+            _conflicts(disk, other_disk) for disk in _disks(pod) for other_disk in _disks(other)
         ):
             return ("node(s) had no available disk",)
     used = {key for other in running for key, _ in claim_keys(other)}
-    if used & set(once):
+    if used & set(exclusive):
         return (CLAIM_IN_USE,)
     return ()
 
 
 def _disks(pod: Pod) -> list[DiskVolume]:
-    return [each for each in pod.spec.volumes if isinstance(each, DiskVolume)]
+    return [volume for volume in pod.spec.volumes if isinstance(volume, DiskVolume)]
 
 
-def _meet(mine: DiskVolume, theirs: DiskVolume) -> bool:
-    if mine.kind != theirs.kind or mine.name != theirs.name:
+def _conflicts(disk: DiskVolume, other: DiskVolume) -> bool:
+    if disk.kind != other.kind or disk.name != other.name:
         return False
-    both_read = mine.is_read_only and theirs.is_read_only
-    match mine.kind:
+    both_read = disk.is_read_only and other.is_read_only
+    match disk.kind:
         case DiskKind.AWS:
             return True
         case DiskKind.GCE | DiskKind.ISCSI:
             return not both_read
         case DiskKind.RBD:
-            shared = set(mine.monitors) & set(theirs.monitors)
-            return bool(shared) and mine.pool == theirs.pool and not both_read
+            shared = set(disk.monitors) & set(other.monitors)
+            return bool(shared) and disk.pool == other.pool and not both_read
         case DiskKind.AZURE:
             return False
 
 
 def limits(pod: Pod, node: Node, running: Sequence[Pod], storage: StorageObjects) -> Reasons:
     """Evaluate NodeVolumeLimits."""
-    mine: set[tuple[str, str]] = set()
+    requested: set[tuple[str, str]] = set()
     for key, _ in claim_keys(pod):
         if key not in storage.claims:
             name = key.split("/")[1]
             return (f'looking up PVC {key}: persistentvolumeclaim "{name}" not found',)
-        mine |= _attachables(storage.claims[key], storage)
-    theirs: set[tuple[str, str]] = set()
+        requested |= _attachables(storage.claims[key], storage)
+    in_use: set[tuple[str, str]] = set()
     for other in running:
         if other.node_name == node.name:
             for key, _ in claim_keys(other):
                 if key in storage.claims:
-                    theirs |= _attachables(storage.claims[key], storage)
-    return _missing_driver(mine, node, storage) or _over_limit(mine, theirs, node, storage)
+                    in_use |= _attachables(storage.claims[key], storage)
+    return _missing_driver(requested, node, storage) or _over_limit(
+        requested, in_use, node, storage
+    )
 
 
-def _missing_driver(mine: set[tuple[str, str]], node: Node, storage: StorageObjects) -> Reasons:
+def _missing_driver(
+    requested: set[tuple[str, str]], node: Node, storage: StorageObjects
+) -> Reasons:
     installed = _installed(node, storage)
-    for driver in sorted({driver for driver, _ in mine}):
-        known = storage.drivers.get(driver)
-        if known is not None and known.must_be_installed and driver not in installed:
+    for driver in sorted({driver for driver, _ in requested}):
+        csi_driver = storage.drivers.get(driver)
+        if csi_driver is not None and csi_driver.must_be_installed and driver not in installed:
             return (f"{driver} CSI driver is not installed on the node",)
     return ()
 
 
 def _over_limit(
-    mine: set[tuple[str, str]], theirs: set[tuple[str, str]], node: Node, storage: StorageObjects
+    requested: set[tuple[str, str]],
+    in_use: set[tuple[str, str]],
+    node: Node,
+    storage: StorageObjects,
 ) -> Reasons:
-    attached = set(theirs)
+    attached = set(in_use)
     for name in storage.attached.get(node.name, ()):
         volume = storage.volumes.get(name)
         if volume is not None and volume.driver:
             attached.add((volume.driver, volume.handle))
     for driver, limit in _installed(node, storage).items():
-        new = [each for each in mine - theirs if each[0] == driver]
-        held = [each for each in attached if each[0] == driver]
-        if limit is not None and new and len(new) + len(held) > limit:
+        new = [entry for entry in requested - in_use if entry[0] == driver]
+        existing = [entry for entry in attached if entry[0] == driver]
+        if limit is not None and new and len(new) + len(existing) > limit:
             return ("node(s) exceed max volume count",)
     return ()
 
@@ -150,32 +157,34 @@ def _attachables(claim: VolumeClaim, storage: StorageObjects) -> set[tuple[str, 
 
 def binding(pod: Pod, node: Node, storage: StorageObjects) -> Reasons:
     """Evaluate VolumeBinding."""
-    fault = _binding_fault(pod, storage)
-    if fault:
-        return fault
+    error = _binding_error(pod, storage)
+    if error:
+        return error
     claims = [storage.claims[key] for key, _ in claim_keys(pod)]
     reasons = [*_bound(claims, node, storage), *_unbound(claims, node, storage)]
-    missing = [each for each in reasons if "non-existent" in each]
-    return tuple([each for each in reasons if each not in missing] + missing)
+    missing = [reason for reason in reasons if "non-existent" in reason]
+    return tuple([reason for reason in reasons if reason not in missing] + missing)
 
 
-def _binding_fault(pod: Pod, storage: StorageObjects) -> Reasons:
+def _binding_error(pod: Pod, storage: StorageObjects) -> Reasons:
     keys = list(claim_keys(pod))
     for key, is_ephemeral in keys:
         name = key.split("/")[1]
         claim = storage.claims.get(key)
         if claim is None:
             if is_ephemeral:
-                waits = "waiting for ephemeral volume controller to create the"
-                return (f'{waits} persistentvolumeclaim "{name}"',)
+                prefix = "waiting for ephemeral volume controller to create the"
+                return (f'{prefix} persistentvolumeclaim "{name}"',)
             return (f'persistentvolumeclaim "{name}" not found',)
         if claim.is_terminating:
             return (f'persistentvolumeclaim "{name}" is being deleted',)
     claims = [storage.claims[key] for key, _ in keys]
     for claim in claims:
         storage_class = storage.classes.get(claim.class_name)
-        is_late = storage_class is not None and storage_class.binding_mode == "WaitForFirstConsumer"
-        if not claim.is_bound and (not is_late or claim.volume):
+        is_delayed = (
+            storage_class is not None and storage_class.binding_mode == "WaitForFirstConsumer"
+        )
+        if not claim.is_bound and (not is_delayed or claim.volume):
             return ("pod has unbound immediate PersistentVolumeClaims",)
     return ()
 
@@ -188,12 +197,12 @@ def _bound(claims: Sequence[VolumeClaim], node: Node, storage: StorageObjects) -
         if volume is None:
             yield "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"
             return
-        if not _reaches(volume, node):
+        if not _is_accessible(volume, node):
             yield "node(s) didn't match PersistentVolume's node affinity"
             return
 
 
-def _reaches(volume: PersistentVolume, node: Node) -> bool:
+def _is_accessible(volume: PersistentVolume, node: Node) -> bool:
     return volume.node_terms is None or any_term_matches(volume.node_terms, node.labels, name="")
 
 
@@ -205,22 +214,22 @@ def _unbound(claims: Sequence[VolumeClaim], node: Node, storage: StorageObjects)
         return
     taken: set[str] = set()
     free = [claim for claim in open_claims if claim.selected_node is None]
-    to_make = list(chosen)
+    to_provision = list(chosen)
     for claim in sorted(free, key=_size):
         volume = _matching(claim, node, storage, taken)
         if volume is None:
-            to_make.append(claim)
+            to_provision.append(claim)
         else:
             taken.add(volume.name)
-    for claim in to_make:
-        why = _cannot_make(claim, node, storage)
-        if why:
-            yield why
+    for claim in to_provision:
+        reason = _provisioning_error(claim, node, storage)
+        if reason:
+            yield reason
             return
 
 
-def _size(each: VolumeClaim) -> int:
-    return each.requested.nano if each.requested is not None else 0
+def _size(claim: VolumeClaim) -> int:
+    return claim.requested.nano if claim.requested is not None else 0
 
 
 def _matching(
@@ -230,31 +239,31 @@ def _matching(
     for volume in storage.volumes.values():
         assert volume.capacity is not None
         reserved = volume.claim
-        is_mine = reserved is not None and (
+        is_prebound = reserved is not None and (
             f"{reserved.namespace}/{reserved.name}" == claim.key and reserved.uid in ("", claim.uid)
         )
         if (
             volume.name in taken
             or volume.class_name != claim.class_name
-            or (reserved is not None and not is_mine)
+            or (reserved is not None and not is_prebound)
             or volume.capacity.nano < _size(claim)
             or (volume.mode or "Filesystem") != (claim.mode or "Filesystem")
         ):
             continue
-        if is_mine:
-            return volume if _reaches(volume, node) else None
+        if is_prebound:
+            return volume if _is_accessible(volume, node) else None
         if (
             volume.phase == "Available"
             and set(claim.access_modes) <= set(volume.access_modes)
             and (claim.selector is None or compile_selector(claim.selector).matches(volume.labels))
-            and _reaches(volume, node)
+            and _is_accessible(volume, node)
             and (best is None or best.capacity is None or volume.capacity.nano < best.capacity.nano)
         ):
             best = volume
     return best
 
 
-def _cannot_make(claim: VolumeClaim, node: Node, storage: StorageObjects) -> str:
+def _provisioning_error(claim: VolumeClaim, node: Node, storage: StorageObjects) -> str:
     storage_class = storage.classes[claim.class_name]
     allowed = not storage_class.topologies or any(
         all(node.labels.get(key) in values for key, values in topology)
@@ -279,9 +288,9 @@ def _cannot_make(claim: VolumeClaim, node: Node, storage: StorageObjects) -> str
 
 def zone(pod: Pod, node: Node, storage: StorageObjects) -> Reasons:
     """Evaluate VolumeZone."""
-    fault = _zone_fault(pod, storage)
-    if fault:
-        return fault
+    reasons = _zone_error(pod, storage)
+    if reasons:
+        return reasons
     labels = [
         item
         for key, is_ephemeral in claim_keys(pod)
@@ -289,10 +298,10 @@ def zone(pod: Pod, node: Node, storage: StorageObjects) -> Reasons:
         for item in storage.volumes[storage.claims[key].volume].labels.items()
         if item[1]
     ]
-    return _zone_of(labels, node)
+    return _zone_conflict(labels, node)
 
 
-def _zone_fault(pod: Pod, storage: StorageObjects) -> Reasons:
+def _zone_error(pod: Pod, storage: StorageObjects) -> Reasons:
     for key, is_ephemeral in claim_keys(pod):
         name = key.split("/")[1]
         if is_ephemeral:
@@ -313,13 +322,13 @@ def _zone_fault(pod: Pod, storage: StorageObjects) -> Reasons:
     return ()
 
 
-def _zone_of(labels: Sequence[tuple[str, str]], node: Node) -> Reasons:
+def _zone_conflict(labels: Sequence[tuple[str, str]], node: Node) -> Reasons:
     beta, general = "failure-domain.beta.kubernetes.io/", "topology.kubernetes.io/"
     if not any(key.startswith((beta, general)) for key in node.labels):
         return ()
     for key, value in labels:
         if key.startswith((beta, general)):
-            here = node.labels.get(key, node.labels.get(key.replace(beta, general)))
-            if here not in value.split("__"):
+            node_value = node.labels.get(key, node.labels.get(key.replace(beta, general)))
+            if node_value not in value.split("__"):
                 return ("node(s) had no available volume zone",)
     return ()

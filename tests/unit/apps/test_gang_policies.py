@@ -25,11 +25,11 @@ def reports(cluster, *, max_size=20):
     }
     for node in cluster.nodes.values():
         node["metadata"]["labels"]["pool"] = "npu"
-    found, clock = decode([InputSource("dump", cluster.dump().encode())]), FixedClock()
+    decoded, clock = decode([InputSource("dump", cluster.dump().encode())]), FixedClock()
     return (
-        run_plan(found, PlanRequest(), clock=clock, rng=FirstRng()),
-        run_why(found, WhyRequest(), clock=clock),
-        run_headroom(found, HeadroomRequest(), clock=clock),
+        run_plan(decoded, PlanRequest(), clock=clock, rng=FirstRng()),
+        run_why(decoded, WhyRequest(), clock=clock),
+        run_headroom(decoded, HeadroomRequest(), clock=clock),
     )
 
 
@@ -64,7 +64,7 @@ def test_all_commands_name_the_unmet_constraint():
 def test_blocks_that_fit_stay_within_super_pods():
     plan, why, headroom = reports(super_pod_job(8, 4))
 
-    in_first = [each.node < "n6" for each in plan.fitting]
+    in_first = [placement.node < "n6" for placement in plan.fitting]
     assert {tuple(in_first[:4]), tuple(in_first[4:])} == {(True,) * 4, (False,) * 4}
     assert (plan.is_satisfied, why.fits, headroom.gangs[0].short_by) == (True, True, 0)
 
@@ -83,7 +83,7 @@ def test_a_gang_gets_a_new_node_instead_of_broken_rings(max_size, nodes):
 
     plan, why, headroom = reports(cluster, max_size=max_size)
 
-    assert [each.node for each in plan.fitting] == nodes
+    assert [placement.node for placement in plan.fitting] == nodes
     assert (plan.is_satisfied, plan.groups[0].size_after) == (bool(nodes), 2 + bool(nodes))
     assert len(plan.gangs[0].pods) == 3
     assert (why.pods[0].gang.running, why.pods[0].gang.short_by) == (2, 1)
@@ -118,5 +118,6 @@ def test_a_policy_that_cannot_be_applied_is_reported():
 
     for report in reports(cluster):
         assert any(
-            "topology of default/j is not evaluated" in each.message for each in report.problems
+            "topology of default/j is not evaluated" in problem.message
+            for problem in report.problems
         )

@@ -46,8 +46,8 @@ def snapshot(objects, key=b"key"):
 def incomplete_pods(objects):
     decoded = decode([InputSource("snapshot", json.dumps(objects).encode())])
     return [
-        any(problem.is_blocking for problem in snapshot_problems(decoded, [each]))
-        for each in decoded.pods
+        any(problem.is_blocking for problem in snapshot_problems(decoded, [decoded_pod]))
+        for decoded_pod in decoded.pods
     ]
 
 
@@ -59,7 +59,7 @@ def test_a_selector_that_reads_spelling_marks_only_its_pods(test):
 def test_a_snapshot_without_losses_has_no_marker():
     objects = claiming_cluster('device.driver == "acme"')
 
-    assert [each["kind"] for each in snapshot(objects)] == [each["kind"] for each in objects]
+    assert [obj["kind"] for obj in snapshot(objects)] == [obj["kind"] for obj in objects]
 
 
 def test_a_field_that_the_allowlist_misses_marks_the_pods_that_depend_on_it(monkeypatch):

@@ -42,7 +42,7 @@ def test_a_duration_is_read_exactly_and_written_canonically(
         ("9999999h", 'time: invalid duration "9999999h"'),
     ],
 )
-def test_what_is_no_duration_is_told_as_go_tells_it(text: str, reason: str) -> None:
+def test_malformed_duration_has_the_same_message_as_in_go(text: str, reason: str) -> None:
     with pytest.raises(MalformedDurationError) as caught:
         parse_duration_ns(text)
 

@@ -11,12 +11,12 @@ from springtide.base.selectors import (
 )
 
 
-def asks(key: str, operator: str, *values: str) -> NodeSelectorRequirement:
+def requirement(key: str, operator: str, *values: str) -> NodeSelectorRequirement:
     return NodeSelectorRequirement(key=key, operator=operator, values=values)
 
 
 def term(*expressions: NodeSelectorRequirement, name_in: tuple[str, ...] = ()) -> NodeSelectorTerm:
-    fields = (asks("metadata.name", "In", *name_in),) if name_in else ()
+    fields = (requirement("metadata.name", "In", *name_in),) if name_in else ()
     return NodeSelectorTerm(expressions=expressions, fields=fields)
 
 
@@ -24,28 +24,34 @@ FOO = {"foo": "bar"}
 GRID = {"GPU": "NVIDIA-GRID-K1"}
 
 MATCHING = {
-    "A5": (FOO, [term(asks("foo", "In", "bar", "value2"))]),
-    "A6": ({"kernel": "0206"}, [term(asks("kernel", "Gt", "0204"))]),
-    "A7": ({"mem": "large"}, [term(asks("mem", "NotIn", "small"), asks("absent", "NotIn", "x"))]),
-    "A8": (GRID, [term(asks("GPU", "Exists"))]),
-    "A13": (GRID, [term(asks("GPU", "Exists"), asks("GPU", "NotIn", "AMD", "INTER"))]),
-    "A15": (FOO, [term(asks("foo", "In", "bar")), term(asks("diffkey", "In", "x"))]),
+    "A5": (FOO, [term(requirement("foo", "In", "bar", "value2"))]),
+    "A6": ({"kernel": "0206"}, [term(requirement("kernel", "Gt", "0204"))]),
+    "A7": (
+        {"mem": "large"},
+        [term(requirement("mem", "NotIn", "small"), requirement("absent", "NotIn", "x"))],
+    ),
+    "A8": (GRID, [term(requirement("GPU", "Exists"))]),
+    "A13": (
+        GRID,
+        [term(requirement("GPU", "Exists"), requirement("GPU", "NotIn", "AMD", "INTER"))],
+    ),
+    "A15": (FOO, [term(requirement("foo", "In", "bar")), term(requirement("diffkey", "In", "x"))]),
     "A19": ({}, [term(name_in=("node1",))]),
-    "A21": (FOO, [term(name_in=("node9",)), term(asks("foo", "In", "bar"))]),
-    "Lt": ({"n": "-4"}, [term(asks("n", "Lt", "0"))]),
-    "DoesNotExist": (FOO, [term(asks("absent", "DoesNotExist"))]),
+    "A21": (FOO, [term(name_in=("node9",)), term(requirement("foo", "In", "bar"))]),
+    "Lt": ({"n": "-4"}, [term(requirement("n", "Lt", "0"))]),
+    "DoesNotExist": (FOO, [term(requirement("absent", "DoesNotExist"))]),
 }
 
-MISSING = {
-    "A9": (FOO, [term(asks("foo", "In", "value1"))]),
+NOT_MATCHING = {
+    "A9": (FOO, [term(requirement("foo", "In", "value1"))]),
     "A10": (FOO, []),
     "A11": (FOO, [term()]),
-    "A14": (GRID, [term(asks("GPU", "Exists"), asks("GPU", "In", "AMD", "INTER"))]),
-    "A18": (FOO, [term(asks("foo", "NotIn", "invalid value: ___@#$%^"))]),
+    "A14": (GRID, [term(requirement("GPU", "Exists"), requirement("GPU", "In", "AMD", "INTER"))]),
+    "A18": (FOO, [term(requirement("foo", "NotIn", "invalid value: ___@#$%^"))]),
     "A20": ({}, [term(name_in=("node2",))]),
-    "A24": ({"rank": "abc"}, [term(asks("rank", "Gt", "3"))]),
+    "A24": ({"rank": "abc"}, [term(requirement("rank", "Gt", "3"))]),
     "two names": ({}, [term(name_in=("node1", "node2"))]),
-    "unknown operator": (FOO, [term(asks("foo", "in", "bar"))]),
+    "unknown operator": (FOO, [term(requirement("foo", "in", "bar"))]),
 }
 
 
@@ -56,42 +62,42 @@ def test_a_node_that_meets_a_term_matches(name: str) -> None:
     assert any_term_matches(terms, labels, name="node1")
 
 
-@pytest.mark.parametrize("name", MISSING)
+@pytest.mark.parametrize("name", NOT_MATCHING)
 def test_a_node_that_meets_no_term_does_not_match(name: str) -> None:
-    labels, terms = MISSING[name]
+    labels, terms = NOT_MATCHING[name]
 
     assert not any_term_matches(terms, labels, name="node1")
 
 
 def test_a_malformed_term_does_not_stop_the_others() -> None:
-    broken = term(asks("foo", "Bogus"))
-    sound = term(asks("foo", "Exists"))
+    broken = term(requirement("foo", "Bogus"))
+    valid = term(requirement("foo", "Exists"))
 
-    assert any_term_matches([broken, sound], FOO, name="node1")
-    assert node_selector_error([broken, sound]) is not None
-    assert node_selector_error([sound]) is None
+    assert any_term_matches([broken, valid], FOO, name="node1")
+    assert node_selector_error([broken, valid]) is not None
+    assert node_selector_error([valid]) is None
 
 
-def test_fields_of_a_node_without_a_name_are_not_looked_at() -> None:
-    asked = term(asks("foo", "Exists"), name_in=("node1",))
+def test_match_fields_are_ignored_for_a_node_without_a_name() -> None:
+    named = term(requirement("foo", "Exists"), name_in=("node1",))
 
-    assert term_matches(asked, FOO, name="")
-    assert not term_matches(asked, FOO, name="node2")
+    assert term_matches(named, FOO, name="")
+    assert not term_matches(named, FOO, name="node2")
 
 
 def test_another_field_than_the_name_is_simply_absent() -> None:
-    excluding = NodeSelectorTerm(fields=(asks("metadata.uid", "NotIn", "node1"),))
-    asking = NodeSelectorTerm(fields=(asks("metadata.uid", "In", "node1"),))
+    excluding = NodeSelectorTerm(fields=(requirement("metadata.uid", "NotIn", "node1"),))
+    including = NodeSelectorTerm(fields=(requirement("metadata.uid", "In", "node1"),))
 
     assert term_matches(excluding, {}, name="node1")
-    assert not term_matches(asking, {}, name="node1")
-    assert node_selector_error([excluding, asking]) is None
+    assert not term_matches(including, {}, name="node1")
+    assert node_selector_error([excluding, including]) is None
 
 
-def test_the_strict_complaint_names_every_fault_with_its_place() -> None:
+def test_strict_validation_lists_every_error_with_its_path() -> None:
     terms = [
-        term(asks("foo", "Exists", "<x>")),
-        NodeSelectorTerm(fields=(asks("metadata.name", "Gt", "1"),)),
+        term(requirement("foo", "Exists", "<x>")),
+        NodeSelectorTerm(fields=(requirement("metadata.name", "Gt", "1"),)),
     ]
 
     assert node_selector_error(terms) == (

@@ -169,15 +169,15 @@ AS_INT64 = {
 
 @pytest.mark.parametrize(("text", "nano"), PARSED_NANO.items())
 def test_a_text_is_read_to_the_last_nano(text: str, nano: int) -> None:
-    found = parse(text)
+    parsed = parse(text)
 
-    assert found.nano == nano
+    assert parsed.nano == nano
 
 
 @pytest.mark.parametrize(
     ("text", "kind"), [(text, kind) for kind, texts in INVALID.items() for text in texts]
 )
-def test_a_malformed_text_is_refused_in_the_words_of_kubernetes(text: str, kind: str) -> None:
+def test_malformed_text_is_rejected_with_the_kubernetes_message(text: str, kind: str) -> None:
     with pytest.raises(MalformedQuantityError) as caught:
         parse(text)
 
@@ -196,7 +196,7 @@ def test_a_malformed_text_is_refused_in_the_words_of_kubernetes(text: str, kind:
         ("1" * (TEXT_LENGTH_MAX + 1), f"it is longer than {TEXT_LENGTH_MAX} characters"),
     ],
 )
-def test_what_no_quantity_can_need_is_refused_with_the_reason(text: str, why: str) -> None:
+def test_extreme_exponents_and_lengths_are_rejected_with_the_reason(text: str, why: str) -> None:
     with pytest.raises(MalformedQuantityError, match=why):
         parse(text)
 
@@ -210,33 +210,33 @@ def test_the_message_about_a_long_text_stays_short() -> None:
 
 @pytest.mark.parametrize("text", [f"{'9' * 1000}e{EXPONENT_MAX}", f"1e-{EXPONENT_MAX}"])
 def test_the_largest_exponents_are_exact_and_printable(text: str) -> None:
-    found = parse(text)
+    parsed = parse(text)
 
-    assert parse(found.canonical()).nano == found.nano
+    assert parse(parsed.canonical()).nano == parsed.nano
 
 
 @pytest.mark.parametrize(("text", "canonical"), CANONICAL.items())
 def test_a_quantity_is_written_in_canonical_form(text: str, canonical: str) -> None:
-    found = parse(text)
+    parsed = parse(text)
 
-    assert found.canonical() == canonical
-    assert str(found) == canonical
+    assert parsed.canonical() == canonical
+    assert str(parsed) == canonical
 
 
-@pytest.mark.parametrize(("text", "answers"), VALUE_AND_MILLI.items())
+@pytest.mark.parametrize(("text", "expected"), VALUE_AND_MILLI.items())
 def test_value_and_milli_round_away_from_zero_and_saturate(
-    text: str, answers: tuple[int, int]
+    text: str, expected: tuple[int, int]
 ) -> None:
-    found = parse(text)
+    parsed = parse(text)
 
-    assert (found.value(), found.milli()) == answers
+    assert (parsed.value(), parsed.milli()) == expected
 
 
 @pytest.mark.parametrize(("text", "integer"), AS_INT64.items())
 def test_the_spelling_decides_whether_there_is_an_integer(text: str, integer: int | None) -> None:
-    found = parse(text)
+    parsed = parse(text)
 
-    assert found.as_int64() == integer
+    assert parsed.as_int64() == integer
 
 
 @pytest.mark.parametrize(
@@ -257,7 +257,7 @@ def test_the_order_is_that_of_the_exact_values(left: str, right: str, order: int
     assert compare(second, first) == -order
 
 
-def test_equality_keeps_different_spellings_apart() -> None:
+def test_equality_distinguishes_spellings() -> None:
     whole, milli = parse("1"), parse("1000m")
 
     assert whole != milli
@@ -316,13 +316,13 @@ def test_a_whole_number_becomes_a_quantity() -> None:
     ],
 )
 def test_json_values_are_read(value: str | float | None, expected: Quantity) -> None:
-    found = from_json(value)
+    parsed = from_json(value)
 
-    assert found == expected
+    assert parsed == expected
 
 
 @pytest.mark.parametrize("value", [True, "", "1K", float("nan"), float("inf"), 1 << 5000])
-def test_json_values_that_are_no_quantity_are_refused(value: str | float) -> None:
+def test_rejects_json_values_that_are_not_quantities(value: str | float) -> None:
     with pytest.raises(MalformedQuantityError):
         from_json(value)
 
@@ -338,12 +338,12 @@ def test_json_values_that_are_no_quantity_are_refused(value: str | float) -> Non
     ],
 )
 def test_raw_json_keeps_the_spelling_of_numbers(text: str, expected: Quantity) -> None:
-    found = from_json_text(text)
+    parsed = from_json_text(text)
 
-    assert found == expected
+    assert parsed == expected
 
 
 @pytest.mark.parametrize("text", ["true", "[1]", "{}", '""', '"', ""])
-def test_raw_json_of_another_kind_is_refused(text: str) -> None:
+def test_rejects_raw_json_of_another_type(text: str) -> None:
     with pytest.raises(MalformedQuantityError):
         from_json_text(text)

@@ -26,28 +26,28 @@ def cases(name: str) -> Iterator[Case]:
 @pytest.mark.parametrize(
     ("name", "replay"), [("selectors", replay_selector), ("tolerations", replay_toleration)]
 )
-def test_we_answer_as_recorded(name: str, replay: Callable[[Case], list[str]]) -> None:
-    found = {case["id"]: differences for case in cases(name) if (differences := replay(case))}
+def test_results_match_the_recording(name: str, replay: Callable[[Case], list[str]]) -> None:
+    mismatches = {case["id"]: differences for case in cases(name) if (differences := replay(case))}
 
-    assert found == {}
+    assert mismatches == {}
 
 
-def test_quantities_differ_from_the_recording_only_where_we_mean_to() -> None:
-    found = {
+def test_quantities_differ_from_the_recording_only_in_listed_cases() -> None:
+    mismatches = {
         case["id"]: differences
         for case in cases("quantities")
         if (differences := replay_quantity(case)) and not is_listed_difference(case)
     }
 
-    assert found == {}
+    assert mismatches == {}
 
 
-def test_the_refusal_of_vast_exponents_is_a_listed_difference() -> None:
-    refused = [
+def test_rejection_of_huge_exponents_is_a_listed_difference() -> None:
+    rejected = [
         case["text"]
         for case in cases("quantities")
         if replay_quantity(case)
         and not replay_quantity(case)[0].startswith(("value", "milli", "sum", "difference"))
     ]
 
-    assert refused == ["1e-2147483649"]
+    assert rejected == ["1e-2147483649"]

@@ -46,12 +46,12 @@ def test_native_and_unknown_names_are_no_scalars(name: str) -> None:
 
 
 @pytest.mark.parametrize("key", ["a", "app", "a.b-c_d", "example.com/role", f"{'y' * 253}/x"])
-def test_a_valid_key_has_no_faults(key: str) -> None:
+def test_valid_key_has_no_errors(key: str) -> None:
     assert label_key_errors(key) == ()
 
 
 @pytest.mark.parametrize(
-    ("key", "openings"),
+    ("key", "prefixes"),
     [
         ("", ["name part must be non-empty", "name part must consist of"]),
         ("example.com/", ["name part must be non-empty", "name part must consist of"]),
@@ -65,19 +65,19 @@ def test_a_valid_key_has_no_faults(key: str) -> None:
         ("\ud800", ["name part must consist of"]),
     ],
 )
-def test_every_fault_of_a_key_is_named(key: str, openings: list[str]) -> None:
-    found = label_key_errors(key)
+def test_every_error_of_a_key_is_reported(key: str, prefixes: list[str]) -> None:
+    errors = label_key_errors(key)
 
-    assert [fault[: len(start)] for fault, start in zip(found, openings, strict=True)] == openings
+    assert [error[: len(start)] for error, start in zip(errors, prefixes, strict=True)] == prefixes
 
 
 @pytest.mark.parametrize("value", ["", "a", "A_b-c.d", "x" * 63])
-def test_a_valid_value_has_no_faults(value: str) -> None:
+def test_valid_value_has_no_errors(value: str) -> None:
     assert label_value_errors(value) == ()
 
 
 @pytest.mark.parametrize(
     ("value", "count"), [("-x", 1), ("a b", 1), ("x" * 64, 1), ("я" * 32, 2), ("x\n", 1)]
 )
-def test_every_fault_of_a_value_is_named(value: str, count: int) -> None:
+def test_every_error_of_a_value_is_reported(value: str, count: int) -> None:
     assert len(label_value_errors(value)) == count

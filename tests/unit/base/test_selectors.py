@@ -89,7 +89,7 @@ def test_a_text_has_a_canonical_form(text: str, canonical: str) -> None:
         ("!app=x", "found '=', expected: ',' or 'end of string'"),
     ],
 )
-def test_a_malformed_text_is_refused_in_the_words_of_kubernetes(text: str, reason: str) -> None:
+def test_malformed_text_is_rejected_with_the_kubernetes_message(text: str, reason: str) -> None:
     with pytest.raises(MalformedSelectorError) as caught:
         parse_selector(text)
 
@@ -146,10 +146,10 @@ def test_numbers_are_64_bit_decimals(text: str, number: int | None) -> None:
     assert parse_int64(text) == number
 
 
-def test_texts_are_quoted_so_that_nothing_hides() -> None:
+def test_go_quote_escapes_invisible_characters() -> None:
     assert go_quote('ключ "\\\n\x00\u200b\U000e0001') == '"ключ \\"\\\\\\n\\x00\\u200b\\U000e0001"'
 
 
-def test_repeated_faults_are_told_once() -> None:
+def test_join_errors_drops_duplicates() -> None:
     assert join_errors(["a", "b", "a"]) == "[a, b]"
     assert join_errors(["a", "a"]) == "a"

@@ -8,7 +8,7 @@ WORDS = ("table", "wide", "json", "maxSize")
 
 
 @pytest.mark.parametrize(
-    ("word", "found"),
+    ("word", "expected"),
     [
         ("tabel", "table"),
         ("JSON", "json"),
@@ -17,8 +17,8 @@ WORDS = ("table", "wide", "json", "maxSize")
         ("x", None),
     ],
 )
-def test_the_nearest_word_is_found_in_any_case(word: str, found: str | None) -> None:
-    assert closest_match(word, WORDS) == found
+def test_the_nearest_word_is_found_in_any_case(word: str, expected: str | None) -> None:
+    assert closest_match(word, WORDS) == expected
 
 
 def test_of_words_that_differ_in_case_only_the_first_counts() -> None:

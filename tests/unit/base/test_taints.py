@@ -47,9 +47,9 @@ VECTORS = {
 def test_the_first_untolerated_taint_is_found(name: str) -> None:
     taints, tolerations, numeric, expected = VECTORS[name]
 
-    found = first_untolerated(taints, tolerations, numeric=bool(numeric))
+    index = first_untolerated(taints, tolerations, numeric=bool(numeric))
 
-    assert found == expected
+    assert index == expected
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ def test_a_number_that_is_not_canonical_tolerates_nothing(value: str) -> None:
     ("operator", "value", "expected"),
     [("Gt", "-1", True), ("Lt", "-1", False), ("Lt", "951", True), ("Gt", "950", False)],
 )
-def test_the_value_of_the_taint_stands_on_the_left(
+def test_taint_value_is_the_left_operand(
     operator: str,
     value: str,
     expected: bool,  # noqa: FBT001 - a column of the table above

@@ -197,7 +197,7 @@ def cli(capsys, tmp_path):
 
 
 def blocking(report):
-    return " ".join(each["message"] for each in report["problems"] if each["isBlocking"])
+    return " ".join(problem["message"] for problem in report["problems"] if problem["isBlocking"])
 
 
 def page(objects):
@@ -537,12 +537,12 @@ def test_status_that_confirms_a_denial_is_quoted_in_a_complete_result(cli, repor
     assert "denied by a webhook" in json.dumps(result.get("apart") or result["pods"])
 
 
-@pytest.mark.parametrize(("pods", "left"), [(3, 0), (5, 2)])
-def test_replicas_of_a_manifest_must_fit_together(cli, pods, left):
+@pytest.mark.parametrize(("pods", "unplaced"), [(3, 0), (5, 2)])
+def test_replicas_of_a_manifest_must_fit_together(cli, pods, unplaced):
     code, report = cli("why", [*CLUSTER, job(pods, 3)])
 
     pending = [name for entry in report["pods"] if not entry["fits"] for name in entry["pods"]]
-    assert (code, len(pending), blocking(report)) == (min(left, 1), left, "")
+    assert (code, len(pending), blocking(report)) == (min(unplaced, 1), unplaced, "")
 
 
 def test_new_pods_that_fit_only_in_some_orders_are_incomplete(cli):
@@ -636,7 +636,7 @@ def test_new_claim_is_checked_against_storage_quotas(cli, hard, is_denied):
 
 
 def test_queue_of_another_namespace_is_not_taken_for_missing_input(cli):
-    queues = [merge(each, {"metadata": {"namespace": "other"}}) for each in kueue_queues(8)]
+    queues = [merge(queue, {"metadata": {"namespace": "other"}}) for queue in kueue_queues(8)]
 
     _, report = cli("why", [*CLUSTER, job(queue="main"), *queues])
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY, hami_node, node_groups, stored
-from tests.support.builders.scale_down import budget, invoke, on_card, report_of, running
+from tests.support.builders.scale_down import budget, invoke, pod_on_card, report_of, running_pod
 
 
 def lightly_used(**group):
@@ -13,13 +13,14 @@ def lightly_used(**group):
     return [
         node_groups(a={"price": 1.5, **group}),
         *(hami_node(name, 1) for name in names),
-        *(on_card(f"web-{name}", name, 8000) for name in names),
+        *(pod_on_card(f"web-{name}", name, 8000) for name in names),
     ]
 
 
 def reasons(objects, *flags):
     return {
-        each["name"]: each["reason"] for each in report_of("consolidate", objects, *flags)["kept"]
+        entry["name"]: entry["reason"]
+        for entry in report_of("consolidate", objects, *flags)["kept"]
     }
 
 
@@ -32,16 +33,16 @@ def test_each_pod_is_shown_with_its_final_destination():
 
 
 def test_free_memory_on_two_cards_does_not_add_up():
-    halves = [on_card(f"db-{card}", "a-2", 16000, card) for card in (0, 1)]
+    halves = [pod_on_card(f"db-{card}", "a-2", 16000, card) for card in (0, 1)]
     nodes = [node_groups(a={}), hami_node("a-1", 2), hami_node("a-2", 2)]
 
-    found = reasons([*nodes, *halves, on_card("web", "a-1", 12000)])
+    by_node = reasons([*nodes, *halves, pod_on_card("web", "a-1", 12000)])
 
-    assert found == {"a-1": "NoPlaceToMovePods", "a-2": "NotUnderutilized"}
+    assert by_node == {"a-1": "NoPlaceToMovePods", "a-2": "NotUnderutilized"}
 
 
 @pytest.mark.parametrize(
-    ("objects", "kept", "reason"),
+    ("objects", "kept_count", "reason"),
     [
         ([*lightly_used(), budget(1)], 2, "NotEnoughPdb"),
         (lightly_used(minSize=2), 2, "NodeGroupMinSizeReached"),
@@ -49,15 +50,15 @@ def test_free_memory_on_two_cards_does_not_add_up():
         ([*lightly_used(), stored("new", {GPU: 1, GPU_MEMORY: 4000})], 2, "NotUnneededOtherReason"),
     ],
 )
-def test_limits_apply_to_all_removals_together(objects, kept, reason):
-    found = reasons(objects)
+def test_limits_apply_to_all_removals_together(objects, kept_count, reason):
+    by_node = reasons(objects)
 
-    assert len(found) == kept
-    assert reason in found.values()
+    assert len(by_node) == kept_count
+    assert reason in by_node.values()
 
 
 def test_the_flags_of_the_autoscaler_apply():
-    objects = [*lightly_used(), running(volumes=[{"name": "cache", "emptyDir": {}}])]
+    objects = [*lightly_used(), running_pod(volumes=[{"name": "cache", "emptyDir": {}}])]
 
     assert reasons(objects)["a-1"] == "LocalStorageRequested"
     assert (
@@ -84,8 +85,11 @@ def test_input_without_pods_names_no_node_to_remove():
 )
 def test_an_anonymised_snapshot_gives_the_same_reasons(key, value):
     media = {"cache": "", "spool": "", "shm": "Memory"}
-    volumes = [{"name": name, "emptyDir": {"medium": each}} for name, each in media.items()]
-    objects = [*lightly_used()[:2], running(volumes=volumes, meta={"annotations": {key: value}})]
+    volumes = [{"name": name, "emptyDir": {"medium": medium}} for name, medium in media.items()]
+    objects = [
+        *lightly_used()[:2],
+        running_pod(volumes=volumes, meta={"annotations": {key: value}}),
+    ]
 
     snapshot = json.loads(invoke("snapshot", objects, "--anonymise").stdout)
 

@@ -13,7 +13,7 @@ from tests.support.builders.gpu_clusters import (
     stored,
 )
 from tests.support.builders.manifests import api_object
-from tests.support.builders.scale_down import budget, invoke, on_card, report_of, running
+from tests.support.builders.scale_down import budget, invoke, pod_on_card, report_of, running_pod
 
 HOST = "kubernetes.io/hostname"
 INSTANCE_TYPE = "node.kubernetes.io/instance-type"
@@ -27,7 +27,7 @@ def gpu_node(name, labels=None):
 
 
 def web(name="web", gpus=1, node="a-1", **fields):
-    return running(name, node, {GPU: gpus}, **fields)
+    return running_pod(name, node, {GPU: gpus}, **fields)
 
 
 def busy(node, gpus=5):
@@ -47,7 +47,7 @@ def two_nodes(*objects, source=None, target=None):
 
 def outcome(objects, *flags, node="a-1"):
     kept = report_of("consolidate", objects, *flags)["kept"]
-    return next((each["reason"] for each in kept if each["name"] == node), REMOVED)
+    return next((entry["reason"] for entry in kept if entry["name"] == node), REMOVED)
 
 
 def names(objects, *flags):
@@ -197,7 +197,7 @@ def test_node_pool_budget_of_zero_keeps_the_node(entry, pods, expected):
 def test_hosts_of_a_tpu_slice_go_together(topology, is_used, count):
     labels = {"cloud.google.com/gke-tpu-topology": topology}
     hosts = [plain_node(name, {"google.com/tpu": 4}, labels) for name in ("a-1", "a-2")]
-    pod = running(node="a-1" if is_used else "b-1", resources={"google.com/tpu": 4 * is_used})
+    pod = running_pod(node="a-1" if is_used else "b-1", resources={"google.com/tpu": 4 * is_used})
 
     assert len(names([node_groups(a={}), *hosts, plain_node("b-1"), pod])[1]) == count
 
@@ -254,17 +254,17 @@ def test_pod_that_states_its_memory_may_move_to_a_smaller_card():
     small = hami_node("a-2", 1)
     annotations = small["metadata"]["annotations"]
     annotations |= {key: value.replace("24576", "16000") for key, value in annotations.items()}
-    whole = on_card("web", "a-1", 24576)
+    whole = pod_on_card("web", "a-1", 24576)
     for amounts in whole["spec"]["containers"][0]["resources"].values():
         amounts.pop(GPU_MEMORY, None)
     nodes = [
         node_groups(a={"minSize": 1}),
         hami_node("a-1", 4),
         small,
-        running("pinned", "a-2", owner=""),
+        running_pod("pinned", "a-2", owner=""),
     ]
 
-    assert outcome([*nodes, on_card("web", "a-1", 8000)]) == REMOVED
+    assert outcome([*nodes, pod_on_card("web", "a-1", 8000)]) == REMOVED
     assert outcome([*nodes, whole]) == "SmallerDevice"
 
 
@@ -325,7 +325,7 @@ def test_scheduler_scores_settle_what_the_bounds_cannot():
     # The small pod prefers the idle CPUs of b-2, which leaves b-1 to the wide one.
     others = [
         gpu_node("b-1"),
-        running("x", "b-1", {GPU: 5, "cpu": 30, "memory": "120Gi"}),
+        running_pod("x", "b-1", {GPU: 5, "cpu": 30, "memory": "120Gi"}),
         gpu_node("b-2"),
         busy("b-2", 7),
     ]

@@ -51,7 +51,7 @@ def cli(capsys, tmp_path):
     def call(command, source, *flags):
         path = CASES / source if isinstance(source, str) else tmp_path / "cluster.yaml"
         if not isinstance(source, str):
-            path.write_text("".join(f"---\n{json.dumps(each)}\n" for each in source))
+            path.write_text("".join(f"---\n{json.dumps(obj)}\n" for obj in source))
         arguments = ["-A", "-f", str(path)] if command == "why" else [str(path)]
         code = run([command, *arguments, *flags, "-o", "json"])
         out, err = capsys.readouterr()
@@ -63,9 +63,9 @@ def cli(capsys, tmp_path):
 
 def added(plan):
     return {
-        each["name"]: count
-        for each in plan["groups"]
-        if (count := each["sizeAfter"] - each["sizeBefore"])
+        group["name"]: count
+        for group in plan["groups"]
+        if (count := group["sizeAfter"] - group["sizeBefore"])
     }
 
 
@@ -74,7 +74,12 @@ def fit_now(plan):
 
 
 def fitting_nodes(why):
-    return {node for each in why["pods"][0]["verdicts"] if each["fits"] for node in each["nodes"]}
+    return {
+        node
+        for verdict in why["pods"][0]["verdicts"]
+        if verdict["fits"]
+        for node in verdict["nodes"]
+    }
 
 
 def replicas(count, resources, **spec):
@@ -82,11 +87,11 @@ def replicas(count, resources, **spec):
 
 
 def ladder(headroom):
-    return {each["device"]: each["more"] for each in headroom["asks"] if each["portion"] == "1"}
+    return {entry["device"]: entry["more"] for entry in headroom["asks"] if entry["portion"] == "1"}
 
 
 @pytest.mark.parametrize(
-    ("case", "fitting", "growth", "headroom"),
+    ("case", "fitting", "scale_up", "headroom"),
     [
         ("plain-gpu-free", 1, {}, 4),
         ("plain-gpu-full", 0, {"gpu": 1}, 0),
@@ -95,10 +100,10 @@ def ladder(headroom):
         ("stock-plugin-time-slicing", 1, {"gpu": 1}, 1),
     ],
 )
-def test_gpus_of_a_stock_plugin_are_extended_resources(cli, case, fitting, growth, headroom):
+def test_gpus_of_a_stock_plugin_are_extended_resources(cli, case, fitting, scale_up, headroom):
     plan, why = cli("plan", case), cli("why", case)
 
-    assert (fit_now(plan), added(plan), plan["problems"]) == (fitting, growth, [])
+    assert (fit_now(plan), added(plan), plan["problems"]) == (fitting, scale_up, [])
     # Stored pods are explained one by one, but the replicas of a manifest must fit together.
     assert why["exit"] == (0 if fitting and case != "plain-gpu-time-sliced" else 1)
     assert fitting or why["pods"][0]["verdicts"][0]["reason"] == f"Insufficient {GPU}"
@@ -269,7 +274,9 @@ def test_each_group_of_a_mixed_cluster_scales_by_its_own_model(cli, pool, nodes,
 def test_why_suggests_fewer_plain_gpus(cli):
     why = cli("why", [plain_node("gpu-1", {GPU: 4}), manifest("p", {GPU: 6})])
 
-    assert [(each["subject"], each["after"]) for each in why["pods"][0]["changes"]] == [(GPU, "4")]
+    assert [(change["subject"], change["after"]) for change in why["pods"][0]["changes"]] == [
+        (GPU, "4")
+    ]
 
 
 def test_headroom_reports_every_kind_of_gpu_separately(cli):
@@ -292,9 +299,9 @@ def test_headroom_reports_every_kind_of_gpu_separately(cli):
     report = cli("headroom", objects)
 
     devices = {
-        each["type"]: (each["devices"], each["unused"], each["memoryUsedMib"])
+        usage["type"]: (usage["devices"], usage["unused"], usage["memoryUsedMib"])
         for pool in report["pools"]
-        for each in pool["devices"]
+        for usage in pool["devices"]
     }
     assert devices == {
         "T4": (4, 3, 15360),
@@ -315,8 +322,8 @@ def test_headroom_reports_every_kind_of_gpu_separately(cli):
         f"{GPU} via DRA": 3,
     }
     assert ladder(cli("headroom", [*objects, HAMI_CONFIG, OPTED_OUT])) == ladder(report)
-    given = cli("headroom", objects, "--ask=gpu=1", "--ask=gpu=1,type=t4", "--ask=mig-1g.10gb=2")
-    assert [each["more"] for each in given["asks"]] == [22, 3, 2]
+    explicit = cli("headroom", objects, "--ask=gpu=1", "--ask=gpu=1,type=t4", "--ask=mig-1g.10gb=2")
+    assert [entry["more"] for entry in explicit["asks"]] == [22, 3, 2]
 
 
 @pytest.mark.parametrize(
@@ -349,18 +356,18 @@ def test_expanders_prefer_cpu_nodes_for_cpu_pods(cli, expander, gpus):
 @pytest.mark.parametrize("seed", range(12))
 def test_commands_agree_with_a_count_of_whole_gpus(cli, seed):
     rng = random.Random(seed)
-    sizes, wanted = [rng.randint(1, 5) for _ in range(4)], rng.randint(1, 5)
+    sizes, requested = [rng.randint(1, 5) for _ in range(4)], rng.randint(1, 5)
     nodes = [plain_node("cpu-1"), hami_node("down-1", 8, is_down=True)]
     for index, size in enumerate(sizes):
         name = f"gpu-{index}"
         nodes.append(hami_node(name, size) if rng.random() < 0.5 else plain_node(name, {GPU: size}))
     rng.shuffle(nodes)
-    objects = [*nodes, *replicas(21, {GPU: wanted})]
+    objects = [*nodes, *replicas(21, {GPU: requested})]
     flags = rng.choice([(), ("--strict-hami",), ("--node-policy", "fragmentation")])
-    expected = sum(size // wanted for size in sizes)
+    expected = sum(size // requested for size in sizes)
 
     assert fit_now(cli("plan", objects, *flags)) == expected
     assert cli("headroom", objects, *flags)["asks"][0]["more"] == expected
     assert fitting_nodes(cli("why", objects, "--all-nodes", *flags)) == {
-        f"gpu-{index}" for index, size in enumerate(sizes) if size >= wanted
+        f"gpu-{index}" for index, size in enumerate(sizes) if size >= requested
     }

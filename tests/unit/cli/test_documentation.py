@@ -20,7 +20,7 @@ def page(name):
 
 
 def fields(command: str) -> list[str]:
-    """Return the names of all fields in the answer of a command."""
+    """Return the names of all fields in a command's report."""
     path = ROOT / "docs" / "schema" / f"{command}.v1alpha1.json"
     parts = json.loads(path.read_text(encoding="utf-8"))["$defs"].values()
     return sorted({name for part in parts for name in part.get("properties", ())})
@@ -40,10 +40,10 @@ def test_every_expander_is_documented(name: str) -> None:
 
 
 @pytest.mark.parametrize(("command", "field"), FIELDS)
-def test_every_field_of_the_answer_is_documented(command: str, field: str) -> None:
+def test_every_report_field_is_documented(command: str, field: str) -> None:
     assert re.search(rf"[`.]{field}`", page("reference/output"))
 
 
-@pytest.mark.parametrize("word", [*ChangeKind, *State])
-def test_every_kind_of_change_and_state_of_a_pod_is_documented(word: str) -> None:
-    assert f"`{word}`" in page("guides/explain-pending-pods") + page("reference/output")
+@pytest.mark.parametrize("name", [*ChangeKind, *State])
+def test_every_kind_of_change_and_state_of_a_pod_is_documented(name: str) -> None:
+    assert f"`{name}`" in page("guides/explain-pending-pods") + page("reference/output")

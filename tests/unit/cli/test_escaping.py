@@ -77,7 +77,7 @@ def test_a_cell_cannot_add_a_row_or_a_colour():
 
 @pytest.mark.parametrize(("output", "load"), [("json", json.loads), ("yaml", yaml.safe_load)])
 def test_escaped_documents_keep_their_values(output, load, capsys):
-    document = {"values": [f"a{each}b" for each in f"{TEXT}\u2028\n\t训"]}
+    document = {"values": [f"a{char}b" for char in f"{TEXT}\u2028\n\t训"]}
 
     Terminal().write(as_documents([document], output))
 

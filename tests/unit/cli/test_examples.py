@@ -13,15 +13,15 @@ EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
 Captured = pytest.CaptureFixture[str]
 
 
-def answer(capsys: Captured, *arguments: str) -> PlanReport:
+def plan_example(capsys: Captured, *arguments: str) -> PlanReport:
     """Runs the plan of an example and returns its report."""
     folder, *options = arguments
     run(["plan", str(EXAMPLES / folder), "-o", "json", *options])
     return msgspec.json.decode(capsys.readouterr().out, type=PlanReport)
 
 
-def growth(report: PlanReport) -> dict[str, tuple[int, int]]:
-    """Returns the groups that grow, with their sizes before and after."""
+def scale_ups(report: PlanReport) -> dict[str, tuple[int, int]]:
+    """Returns the groups that scale up, with their sizes before and after."""
     return {
         group.name: (group.size_before, group.size_after)
         for group in report.groups
@@ -30,7 +30,7 @@ def growth(report: PlanReport) -> dict[str, tuple[int, int]]:
 
 
 def reasons(report: PlanReport, name: str) -> list[str]:
-    """Returns the reasons for which a group refuses pods."""
+    """Returns the reasons for which a group rejects pods."""
     return [
         reason.reason
         for group in report.groups
@@ -39,10 +39,10 @@ def reasons(report: PlanReport, name: str) -> list[str]:
     ]
 
 
-def test_a_pod_that_fits_the_template_makes_the_node_pool_grow(capsys: Captured) -> None:
-    report = answer(capsys, "aks-template/fits")
+def test_pod_that_fits_the_template_scales_up_the_node_pool(capsys: Captured) -> None:
+    report = plan_example(capsys, "aks-template/fits")
 
-    assert growth(report) == {"gpupool": (1, 2)}
+    assert scale_ups(report) == {"gpupool": (1, 2)}
     assert reasons(report, "gpupool") == []
 
 
@@ -50,44 +50,44 @@ def test_a_pod_that_fits_the_template_makes_the_node_pool_grow(capsys: Captured)
     ("case", "reason"),
     [("too-large", "2/2 CardInsufficientMemory"), ("unregistered", "node unregistered")],
 )
-def test_a_template_refuses_in_the_words_of_the_device_scheduler(
+def test_template_rejection_uses_the_device_scheduler_message(
     case: str, reason: str, capsys: Captured
 ) -> None:
-    report = answer(capsys, f"aks-template/{case}")
+    report = plan_example(capsys, f"aks-template/{case}")
 
-    assert growth(report) == {}
+    assert scale_ups(report) == {}
     assert reasons(report, "gpupool") == [reason]
     assert not report.is_satisfied
 
 
 def test_a_resource_of_the_extender_does_not_exclude_the_group(capsys: Captured) -> None:
-    report = answer(capsys, "managed-resource")
+    report = plan_example(capsys, "managed-resource")
 
-    assert growth(report) == {"a10": (1, 2)}
+    assert scale_ups(report) == {"a10": (1, 2)}
     assert report.is_satisfied
 
 
 @pytest.mark.parametrize("expander", ["least-waste", "price", "most-pods", "least-nodes"])
-def test_memory_in_total_does_not_stand_for_memory_on_a_card(
+def test_total_memory_does_not_substitute_for_memory_per_card(
     expander: str, capsys: Captured
 ) -> None:
-    report = answer(capsys, "card-memory", "--expander", expander)
+    report = plan_example(capsys, "card-memory", "--expander", expander)
 
-    assert growth(report) == {"l40s": (1, 2)}
+    assert scale_ups(report) == {"l40s": (1, 2)}
     assert reasons(report, "t4") == ["8/8 CardInsufficientMemory"]
 
 
 def test_a_group_without_nodes_needs_a_profile(capsys: Captured) -> None:
-    report = answer(capsys, "cold-zero")
+    report = plan_example(capsys, "cold-zero")
 
-    assert growth(report) == {"h100": (0, 2)}
+    assert scale_ups(report) == {"h100": (0, 2)}
     assert reasons(report, "l4") == ["node unregistered"]
 
 
 def test_a_warm_group_helps_three_of_four(capsys: Captured) -> None:
-    report = answer(capsys, "warm-group")
+    report = plan_example(capsys, "warm-group")
 
-    assert growth(report) == {"a100-80g": (2, 3)}
+    assert scale_ups(report) == {"a100-80g": (2, 3)}
     assert [item.pods for item in report.stuck] == [("team-b/big-0",)]
     closest = report.stuck[0].closest
     assert closest is not None
@@ -95,8 +95,8 @@ def test_a_warm_group_helps_three_of_four(capsys: Captured) -> None:
 
 
 def test_each_profile_sends_its_pods_to_its_own_group(capsys: Captured) -> None:
-    report = answer(capsys, "scheduler-profiles")
+    report = plan_example(capsys, "scheduler-profiles")
 
-    assert growth(report) == {"general": (1, 2), "batch": (0, 1)}
+    assert scale_ups(report) == {"general": (1, 2), "batch": (0, 1)}
     assert reasons(report, "general") == ["node(s) didn't match scheduler-enforced node affinity"]
     assert report.is_satisfied

@@ -57,7 +57,7 @@ def test_plan_names_unhealthy_devices():
 
 
 def by_node(pod, field):
-    return {node: each[field] for each in pod["verdicts"] for node in each["nodes"]}
+    return {node: verdict[field] for verdict in pod["verdicts"] for node in verdict["nodes"]}
 
 
 def test_why_explains_a_tainted_gpu_node_next_to_a_cpu_node(why):
@@ -87,11 +87,11 @@ def test_why_names_the_node_annotation_and_error_of_a_malformed_registration(why
 
 
 def sizes(report):
-    return {each["name"]: (each["sizeBefore"], each["sizeAfter"]) for each in report["groups"]}
+    return {group["name"]: (group["sizeBefore"], group["sizeAfter"]) for group in report["groups"]}
 
 
 def nodes(report):
-    return sorted(each["node"] for each in report["fitting"])
+    return sorted(entry["node"] for entry in report["fitting"])
 
 
 def test_the_row_of_a_group_names_its_taint(capsys, why):
@@ -148,7 +148,7 @@ def test_a_holder_of_equal_priority_is_named_with_both_remedies(plan, why, edite
 
     assert code == 1
     assert by_node(pod, "sentence")["gpu-1"].endswith("; devices held by ml/llm-5d8f7-a")
-    assert [(each["kind"], each["after"], each["pods"]) for each in pod["changes"]] == [
+    assert [(change["kind"], change["after"], change["pods"]) for change in pod["changes"]] == [
         ("RaiseMaxSize", "2", []),
         ("ReleaseDevices", "", ["ml/llm-5d8f7-a"]),
     ]
@@ -253,12 +253,12 @@ def test_mig_without_geometries_names_the_missing_configuration(plan, why, edite
 
 def test_configured_geometries_apply_to_existing_and_new_nodes(plan, edited):
     case = edited("rollout-holds-the-card", MIG_CARD | {"maxSize: 1": "maxSize: 2"})
-    known = [{"models": ["A10"], "allowedGeometries": [[{"memory": 24576, "count": 1}]]}]
+    geometries = [{"models": ["A10"], "allowedGeometries": [[{"memory": 24576, "count": 1}]]}]
     config = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {"name": "hami-scheduler-device", "namespace": "kube-system"},
-        "data": {"device-config.yaml": json.dumps({"nvidia": {"knownMigGeometries": known}})},
+        "data": {"device-config.yaml": json.dumps({"nvidia": {"knownMigGeometries": geometries}})},
     }
     (case / "config.json").write_text(json.dumps(config))
 

@@ -49,7 +49,7 @@ def test_a_gated_pod_is_not_an_all_clear(tmp_path, capsys):
     assert capsys.readouterr().out.startswith("Incomplete: Pod/default/held: it is not planned")
 
 
-def test_headroom_reports_a_dropped_workload_that_it_was_asked_about(capsys):
+def test_headroom_reports_a_dropped_workload_passed_as_a_manifest(capsys):
     code = run(
         ["headroom", str(CASES / "json-array"), "--manifest", str(CASES / "broken-manifest")]
     )
@@ -64,10 +64,10 @@ def test_an_internal_error_has_its_own_exit_code(traceback, monkeypatch, capsys)
     monkeypatch.setattr(sys, "argv", ["springtide", "demo"])
     monkeypatch.setenv("SPRINGTIDE_TRACEBACK", traceback)
 
-    with pytest.raises(SystemExit) as ended:
+    with pytest.raises(SystemExit) as caught:
         main()
 
     error = capsys.readouterr().err
-    assert ended.value.code == 70
+    assert caught.value.code == 70
     assert "Internal error: ZeroDivisionError" in error
     assert ("Traceback" in error) == bool(traceback)

@@ -33,7 +33,7 @@ FORBIDDEN = 'Error from server (Forbidden): pods is forbidden: User "a" cannot l
 def assert_train_fits(path, capsys):
     assert run(["plan", str(path), "-o", "json"]) == 0
     report = json.loads(capsys.readouterr().out)
-    assert [(each["pod"], each["node"]) for each in report["fitting"]] == [("ml/train", "gpu-1")]
+    assert [(entry["pod"], entry["node"]) for entry in report["fitting"]] == [("ml/train", "gpu-1")]
 
 
 @pytest.fixture
@@ -71,10 +71,10 @@ FORMS = {
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize(("encoding", "newline"), [("utf-8", "\n"), ("utf-16", "\r\n")])
 def test_every_form_gives_the_same_objects(form, encoding, newline):
-    found = decode([InputSource("dump", FORMS[form].replace("\n", newline).encode(encoding))])
+    decoded = decode([InputSource("dump", FORMS[form].replace("\n", newline).encode(encoding))])
 
     expected = decode([InputSource("dump", json.dumps(LIST).encode())])
-    assert (found.nodes, found.pods, found.problems) == (expected.nodes, expected.pods, ())
+    assert (decoded.nodes, decoded.pods, decoded.problems) == (expected.nodes, expected.pods, ())
 
 
 def test_unrelated_files_are_counted(folder, capsys):
@@ -224,7 +224,7 @@ def test_a_trace_with_semicolons_is_replayed(monkeypatch, capsys):
     monkeypatch.chdir(CASES / "trace-semicolons")
 
     assert run(["replay", "--trace", "nodes.csv", "--pods", "pods.csv", "-o", "json"]) == 0
-    assert {each["placed"] for each in json.loads(capsys.readouterr().out)["runs"]} == {1}
+    assert {entry["placed"] for entry in json.loads(capsys.readouterr().out)["runs"]} == {1}
 
 
 DENSE = {

@@ -59,7 +59,7 @@ def test_examples_of_help_name_the_program_itself(capsys: Captured) -> None:
         ("somewhere/springtide/__main__.py", None),
     ],
 )
-def test_the_program_is_called_what_people_type(path: str, name: str | None) -> None:
+def test_program_name_follows_the_executable_path(path: str, name: str | None) -> None:
     assert program_name(path) == name
 
 
@@ -79,7 +79,7 @@ def test_the_program_is_called_what_people_type(path: str, name: str | None) -> 
         (["plan", "--max-resource-total", "pods:-1"], "'pods:-1' is not a valid limit."),
     ],
 )
-def test_a_wrong_word_is_answered_with_the_nearest(
+def test_invalid_argument_is_rejected_with_a_suggestion(
     arguments: list[str], sentence: str, capsys: Captured
 ) -> None:
     code = run(arguments)
@@ -91,7 +91,7 @@ def test_a_wrong_word_is_answered_with_the_nearest(
 
 
 @pytest.mark.parametrize("chain", ["price,price", "random,price"])
-def test_a_chain_that_makes_no_sense_is_refused(chain: str, capsys: Captured) -> None:
+def test_rejects_an_invalid_expander_chain(chain: str, capsys: Captured) -> None:
     code = run(["plan", str(EXAMPLES / "card-memory"), "--expander", chain])
 
     printed = capsys.readouterr()
@@ -111,7 +111,7 @@ def test_a_missing_file_is_named(capsys: Captured) -> None:
     assert printed.out == ""
 
 
-def test_a_wrong_field_is_named_with_its_place(tmp_path: Path, capsys: Captured) -> None:
+def test_unknown_field_error_names_file_and_field(tmp_path: Path, capsys: Captured) -> None:
     groups = tmp_path / "groups.yaml"
     groups.write_text(
         "apiVersion: springtide.io/v1alpha1\n"
@@ -141,7 +141,9 @@ def test_files_are_read_from_arguments_and_options_alike(capsys: Captured) -> No
     assert whole == parts
 
 
-def test_without_node_groups_the_plan_says_only_what_fits(tmp_path: Path, capsys: Captured) -> None:
+def test_without_node_groups_the_plan_reports_only_what_fits(
+    tmp_path: Path, capsys: Captured
+) -> None:
     cluster = (EXAMPLES.parent / "tests/cases/groups-from-labels/cluster.yaml").read_text()
     (tmp_path / "cluster.yaml").write_text(cluster.replace("eks.amazonaws.com/nodegroup", "pool"))
     code = run(["plan", str(tmp_path)])
@@ -152,7 +154,9 @@ def test_without_node_groups_the_plan_says_only_what_fits(tmp_path: Path, capsys
     assert "--groups" in printed.out
 
 
-def test_problems_are_counted_and_told_on_request(tmp_path: Path, capsys: Captured) -> None:
+def test_problems_are_counted_and_listed_with_the_warnings_flag(
+    tmp_path: Path, capsys: Captured
+) -> None:
     nodes = tmp_path / "nodes.json"
     nodes.write_text(
         '{"apiVersion":"v1","kind":"List","items":[{"apiVersion":"v1","kind":"Node",'
@@ -169,7 +173,7 @@ def test_problems_are_counted_and_told_on_request(tmp_path: Path, capsys: Captur
     assert full.err.startswith(f"Warning: {nodes}: Node/gpu-7, ")
 
 
-def test_limits_of_the_whole_cluster_are_kept(capsys: Captured) -> None:
+def test_cluster_wide_limits_are_enforced(capsys: Captured) -> None:
     code = run(["plan", str(EXAMPLES / "cold-zero"), "--max-nodes-total", "2"])
 
     assert code == 1
@@ -191,7 +195,7 @@ def test_limits_of_the_whole_cluster_are_kept(capsys: Captured) -> None:
         ),
     ],
 )
-def test_limits_of_devices_and_other_resources_are_kept(
+def test_device_and_resource_limits_are_enforced(
     limits: list[str], resources: str, capsys: Captured
 ) -> None:
     code = run(["plan", str(EXAMPLES / "cold-zero"), *limits])
@@ -201,13 +205,13 @@ def test_limits_of_devices_and_other_resources_are_kept(
     assert f'exceeded quota: "cluster-wide", resources: {resources}.' in printed
 
 
-def test_a_limit_of_what_nobody_has_is_told(capsys: Captured) -> None:
+def test_reports_a_limit_on_an_unknown_device(capsys: Captured) -> None:
     run(["plan", str(EXAMPLES / "cold-zero"), "--max-devices-total", "NVIDA:8"])
 
     assert "The limit on NVIDA has no effect" in capsys.readouterr().out
 
 
-def test_groups_are_raised_to_their_minimum_if_asked(tmp_path: Path, capsys: Captured) -> None:
+def test_enforce_min_size_raises_groups_to_their_minimum(tmp_path: Path, capsys: Captured) -> None:
     groups = tmp_path / "groups.yaml"
     groups.write_text(
         "apiVersion: springtide.io/v1alpha1\n"
@@ -226,15 +230,15 @@ def test_groups_are_raised_to_their_minimum_if_asked(tmp_path: Path, capsys: Cap
     assert "raised to its minimum size of 2" in raised[1]
 
 
-def test_a_seed_makes_chance_repeatable(capsys: Captured) -> None:
+def test_seed_makes_the_random_expander_repeatable(capsys: Captured) -> None:
     arguments = ["plan", str(EXAMPLES / "warm-group"), "--expander", "random", "-o", "json"]
 
-    answers = []
+    outputs = []
     for _ in range(2):
         run([*arguments, "--seed", "7"])
-        answers.append(capsys.readouterr().out)
+        outputs.append(capsys.readouterr().out)
 
-    assert answers[0] == answers[1]
+    assert outputs[0] == outputs[1]
 
 
 def test_headings_can_be_left_out(capsys: Captured) -> None:
@@ -245,22 +249,22 @@ def test_headings_can_be_left_out(capsys: Captured) -> None:
     assert "NOT CHOSEN" not in printed
 
 
-def test_the_options_offer_what_there_is() -> None:
+def test_options_list_every_expander_and_format() -> None:
     assert set(EXPANDERS) == set(EXPANDER_NAMES)
     assert len(set(FORMATS)) == 5
 
 
-def test_a_resource_that_the_scheduler_configuration_forgets_refuses_the_group(
+def test_resource_missing_from_managed_resources_rejects_the_group(
     tmp_path: Path, capsys: Captured
 ) -> None:
     folder = EXAMPLES / "managed-resource"
-    forgetful = tmp_path / "scheduler.yaml"
-    named = "  - name: nvidia.com/gpucores\n    ignoredByScheduler: true\n"
+    incomplete = tmp_path / "scheduler.yaml"
+    entry = "  - name: nvidia.com/gpucores\n    ignoredByScheduler: true\n"
     configuration = (folder / "scheduler.yaml").read_text()
-    forgetful.write_text(configuration.replace(named, ""))
+    incomplete.write_text(configuration.replace(entry, ""))
 
-    code = run(["plan", str(folder / "cluster.yaml"), str(folder / "groups.yaml"), str(forgetful)])
+    code = run(["plan", str(folder / "cluster.yaml"), str(folder / "groups.yaml"), str(incomplete)])
 
-    assert named in configuration
+    assert entry in configuration
     assert code == 1
     assert "Insufficient nvidia.com/gpucores" in capsys.readouterr().out

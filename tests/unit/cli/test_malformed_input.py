@@ -18,27 +18,27 @@ from tests.support.builders.manifests import (
     api_object,
     arguments,
     claim,
-    claiming,
-    configured,
     groups,
-    near,
     node,
     pod,
+    pod_with_affinity,
+    pod_with_claim_template,
+    pod_with_node_affinity,
     pod_with_volume,
-    required,
-    selecting,
+    scheduler_config,
     spread,
     storage_class,
     volume,
+    with_invalid_selector,
 )
 
 Captured = pytest.CaptureFixture[str]
 
 TERMS = f"spec.affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms[0].matchExpressions[0]"
-NEAR = f"spec.affinity.podAffinity.{REQUIRED}[0]"
+POD_AFFINITY = f"spec.affinity.podAffinity.{REQUIRED}[0]"
 SPREAD = "spec.topologySpreadConstraints[0]"
 POD, CLAIM, VOLUME = "Pod/shop/p", "PersistentVolumeClaim/shop/data", "PersistentVolume/pv"
-LEFT_OUT = "The object is skipped."
+SKIPPED = "The object is skipped."
 INCOMPLETE = re.compile(
     "the input (has volume claims, but )?(has )?no .* object|because objects are missing|"
     "evaluated without its gang"
@@ -46,7 +46,7 @@ INCOMPLETE = re.compile(
 NO_QUANTITY = "is not a quantity; use a value such as 500m or 16Gi"
 
 
-def answered(documents: Sequence[Json], folder: Path, capsys: Captured) -> tuple[int, list[str]]:
+def run_plan(documents: Sequence[Json], folder: Path, capsys: Captured) -> tuple[int, list[str]]:
     """Plan these documents, one per file, and return the exit code and output."""
     for index, document in enumerate(documents):
         (folder / f"{index}.json").write_text(json.dumps(document))
@@ -59,17 +59,17 @@ LATE, OTHER = storage_class(), claim() | {"metadata": {"name": "other", "namespa
 CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
     "requested": (
         [claim(resources={"requests": {"storage": "5Gb"}}), LATE],
-        f'{CLAIM}, spec.resources.requests["storage"]: "5Gb" {NO_QUANTITY}. {LEFT_OUT}',
+        f'{CLAIM}, spec.resources.requests["storage"]: "5Gb" {NO_QUANTITY}. {SKIPPED}',
     ),
     "modes": (
         [claim(accessModes="ReadWriteOnce"), LATE],
-        f"{CLAIM}, spec.accessModes: expected a list, got a string; correct it. {LEFT_OUT}",
+        f"{CLAIM}, spec.accessModes: expected a list, got a string; correct it. {SKIPPED}",
     ),
     "class name": (
         [claim(storageClassName=5), LATE],
         (
             f"{CLAIM}, spec.storageClassName: expected a string, got an integer; put it in "
-            f"quotes. {LEFT_OUT}"
+            f"quotes. {SKIPPED}"
         ),
     ),
     "selector": (
@@ -116,7 +116,7 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
     ),
     "capacity": (
         [volume(capacity={"storage": "ten"})],
-        f'{VOLUME}, spec.capacity["storage"]: "ten" {NO_QUANTITY}. {LEFT_OUT}',
+        f'{VOLUME}, spec.capacity["storage"]: "ten" {NO_QUANTITY}. {SKIPPED}',
     ),
     "reach": (
         [
@@ -142,7 +142,7 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
             api_object("CSIStorageCapacity", "c", version="storage.k8s.io/v1", namespace="shop")
             | {"storageClassName": "fast", "capacity": "much"}
         ],
-        f'CSIStorageCapacity/shop/c, capacity: "much" {NO_QUANTITY}. {LEFT_OUT}',
+        f'CSIStorageCapacity/shop/c, capacity: "much" {NO_QUANTITY}. {SKIPPED}',
     ),
     "where there is room": (
         [
@@ -164,7 +164,7 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
         ],
         (
             "CSINode/n1, spec.drivers[0].allocatable.count: expected an integer, got a "
-            f"string; correct it. {LEFT_OUT}"
+            f"string; correct it. {SKIPPED}"
         ),
     ),
 }
@@ -173,35 +173,35 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
         [pod(nodeSelector={"zone": 5})],
         (
             f'{POD}, spec.nodeSelector["zone"]: expected a string, got an integer; put it in '
-            f"quotes. {LEFT_OUT}"
+            f"quotes. {SKIPPED}"
         ),
     ),
     "node affinity operator": (
-        [required({"key": "zone", "operator": "in", "values": ["a"]})],
+        [pod_with_node_affinity({"key": "zone", "operator": "in", "values": ["a"]})],
         (
             f'{POD}, {TERMS}.operator: Unsupported value: "in": supported values: "In", "NotIn", '
             '"Exists", "DoesNotExist", "Gt", "Lt". It matches no node; correct it.'
         ),
     ),
     "node affinity values": (
-        [required({"key": "zone", "operator": "In"})],
+        [pod_with_node_affinity({"key": "zone", "operator": "In"})],
         (
             f"{POD}, {TERMS}.values: Invalid value: []: for 'in', 'notin' operators, values set "
             "can't be empty. It matches no node; correct it."
         ),
     ),
     "pod affinity operator": (
-        [near({"matchExpressions": [{"key": "app", "operator": "Is"}]})],
+        [pod_with_affinity({"matchExpressions": [{"key": "app", "operator": "Is"}]})],
         (
-            f'{POD}, {NEAR}.labelSelector: "Is" is not a valid label selector operator. The API '
+            f'{POD}, {POD_AFFINITY}.labelSelector: "Is" is not a valid label selector operator. The API '
             "server would reject this; correct it."
         ),
     ),
     "pod affinity key": (
-        [near({}, key="")],
+        [pod_with_affinity({}, key="")],
         (
-            f"{POD}, {NEAR}.topologyKey: must not be empty; specify the node label that defines the topology domains."
-            f" {LEFT_OUT}"
+            f"{POD}, {POD_AFFINITY}.topologyKey: must not be empty; specify the node label that defines the topology domains."
+            f" {SKIPPED}"
         ),
     ),
     "spread selector": (
@@ -213,15 +213,15 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
     ),
     "spread skew": (
         [spread(maxSkew=0)],
-        f"{POD}, {SPREAD}.maxSkew: 0 is not allowed; use a positive integer. {LEFT_OUT}",
+        f"{POD}, {SPREAD}.maxSkew: 0 is not allowed; use a positive integer. {SKIPPED}",
     ),
     "spread domains": (
         [spread(minDomains=0)],
-        f"{POD}, {SPREAD}.minDomains: 0 is not allowed; use a positive integer. {LEFT_OUT}",
+        f"{POD}, {SPREAD}.minDomains: 0 is not allowed; use a positive integer. {SKIPPED}",
     ),
     "spread policy": (
         [spread(nodeTaintsPolicy="Maybe")],
-        f"{POD}, {SPREAD}.nodeTaintsPolicy: 'Maybe' is not allowed; use Honor or Ignore. {LEFT_OUT}",
+        f"{POD}, {SPREAD}.nodeTaintsPolicy: 'Maybe' is not allowed; use Honor or Ignore. {SKIPPED}",
     ),
     "toleration": (
         [pod(tolerations=[{"key": "a", "operator": "Equals"}])],
@@ -244,15 +244,15 @@ SELECTORS: Mapping[str, tuple[Sequence[Json], str]] = {
 QUANTITIES: Mapping[str, tuple[Sequence[Json], str]] = {
     "words": (
         [pod(requests={"cpu": "1 core"})],
-        f'{POD}, spec.containers[0].resources.requests["cpu"]: "1 core" {NO_QUANTITY}. {LEFT_OUT}',
+        f'{POD}, spec.containers[0].resources.requests["cpu"]: "1 core" {NO_QUANTITY}. {SKIPPED}',
     ),
     "empty": (
         [pod(requests={"cpu": ""})],
-        f'{POD}, spec.containers[0].resources.requests["cpu"]: "" {NO_QUANTITY}. {LEFT_OUT}',
+        f'{POD}, spec.containers[0].resources.requests["cpu"]: "" {NO_QUANTITY}. {SKIPPED}',
     ),
     "beyond all bounds": (
         [pod(requests={"cpu": "1e99999"})],
-        f'{POD}, spec.containers[0].resources.requests["cpu"]: "1e99999" {NO_QUANTITY}. {LEFT_OUT}',
+        f'{POD}, spec.containers[0].resources.requests["cpu"]: "1e99999" {NO_QUANTITY}. {SKIPPED}',
     ),
     "below zero": (
         [pod(requests={"cpu": "-1"})],
@@ -265,19 +265,19 @@ QUANTITIES: Mapping[str, tuple[Sequence[Json], str]] = {
         [pod(requests={"cpu": ["1"]})],
         (
             f'{POD}, spec.containers[0].resources.requests["cpu"]: expected a number or a string, '
-            f"got a list; correct it. {LEFT_OUT}"
+            f"got a list; correct it. {SKIPPED}"
         ),
     ),
     "overhead": (
         [pod(overhead={"cpu": "x"})],
-        f'{POD}, spec.overhead["cpu"]: "x" {NO_QUANTITY}. {LEFT_OUT}',
+        f'{POD}, spec.overhead["cpu"]: "x" {NO_QUANTITY}. {SKIPPED}',
     ),
     "node": (
         [node(memory="8GB")],
-        f'Node/n1, status.allocatable["memory"]: "8GB" {NO_QUANTITY}. {LEFT_OUT}',
+        f'Node/n1, status.allocatable["memory"]: "8GB" {NO_QUANTITY}. {SKIPPED}',
     ),
 }
-REFUSES = "kube-scheduler would reject this"
+REJECTS = "kube-scheduler would reject this"
 CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
     "group field": (
         groups(maxsize=4),
@@ -296,20 +296,20 @@ CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
         "groups[0].maxSize: -1 is negative; use 0 or more.",
     ),
     "scheduler field": (
-        configured(profilez=[]),
-        f'profilez: {REFUSES}: strict decoding error: unknown field "profilez"',
+        scheduler_config(profilez=[]),
+        f'profilez: {REJECTS}: strict decoding error: unknown field "profilez"',
     ),
     "scheduler type": (
-        configured(profiles={}),
+        scheduler_config(profiles={}),
         (
-            f"profiles: {REFUSES}: json: cannot unmarshal object into Go struct field "
+            f"profiles: {REJECTS}: json: cannot unmarshal object into Go struct field "
             "KubeSchedulerConfiguration.profiles of type []v1.KubeSchedulerProfile"
         ),
     ),
     "scheduler arguments": (
         arguments("NodeResourcesFit", ignoredResources="x"),
         (
-            f"profiles[0].pluginConfig[0].args.ignoredResources: {REFUSES}: decoding "
+            f"profiles[0].pluginConfig[0].args.ignoredResources: {REJECTS}: decoding "
             ".profiles[0].pluginConfig[0]: decoding args for plugin NodeResourcesFit: json: cannot "
             "unmarshal string into Go struct field NodeResourcesFitArgs.ignoredResources of type "
             "[]string"
@@ -324,12 +324,12 @@ CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
             ],
         ),
         (
-            f"profiles[0].pluginConfig[0].args.defaultConstraints[0].maxSkew: {REFUSES}: Invalid value: "
+            f"profiles[0].pluginConfig[0].args.defaultConstraints[0].maxSkew: {REJECTS}: Invalid value: "
             "0: not in valid range (0, inf)"
         ),
     ),
     "scheduler plugin": (
-        configured(profiles=[{"plugins": {"filter": {"enabled": [{"name": "Nope"}]}}}]),
+        scheduler_config(profiles=[{"plugins": {"filter": {"enabled": [{"name": "Nope"}]}}}]),
         (
             "profiles[0].plugins.filter.enabled[0]: kube-scheduler would fail to start: "
             "initializing profiles: creating profile for scheduler name default-scheduler: "
@@ -337,9 +337,9 @@ CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
         ),
     ),
     "scheduler extender": (
-        configured(extenders=[{"urlPrefix": "x", "managedResources": [{"name": "gpu"}]}]),
+        scheduler_config(extenders=[{"urlPrefix": "x", "managedResources": [{"name": "gpu"}]}]),
         (
-            f"extenders[0].managedResources[0].name: {REFUSES}: Invalid value: "
+            f"extenders[0].managedResources[0].name: {REJECTS}: Invalid value: "
             '"gpu": is an invalid extended resource name'
         ),
     ),
@@ -352,36 +352,42 @@ CONFIGURATIONS: Mapping[str, tuple[Json, str]] = {
 
 DEVICES: Mapping[str, tuple[Sequence[Json], str]] = {
     "template": (
-        [selecting("ResourceClaimTemplate"), claiming()],
+        [with_invalid_selector("ResourceClaimTemplate"), pod_with_claim_template()],
         (
             "ResourceClaimTemplate/shop/gpu, spec.spec.devices.requests[0].exactly.selectors[0].cel."
             "expression: line 1, column 20: "
         ),
     ),
     "alternative": (
-        [selecting("ResourceClaimTemplate", form="firstAvailable"), claiming()],
+        [
+            with_invalid_selector("ResourceClaimTemplate", form="firstAvailable"),
+            pod_with_claim_template(),
+        ],
         (
             "ResourceClaimTemplate/shop/gpu, spec.spec.devices.requests[0].firstAvailable[0].selectors"
             "[0].cel.expression: line 1, column 20: "
         ),
     ),
     "class": (
-        [selecting("DeviceClass"), claiming()],
+        [with_invalid_selector("DeviceClass"), pod_with_claim_template()],
         "DeviceClass/gpu, spec.selectors[0].cel.expression: line 1, column 20: ",
     ),
     "mode": (
-        [selecting("ResourceClaimTemplate", allocationMode="Some"), claiming()],
+        [
+            with_invalid_selector("ResourceClaimTemplate", allocationMode="Some"),
+            pod_with_claim_template(),
+        ],
         (
             "ResourceClaimTemplate/shop/gpu, spec.spec.devices.requests[0].exactly.allocationMode: "
-            f'"Some" is not allowed; use ExactCount or All. {LEFT_OUT}'
+            f'"Some" is not allowed; use ExactCount or All. {SKIPPED}'
         ),
     ),
 }
 
 
 def in_gang(**metadata: object) -> Json:
-    made = pod()
-    return made | {"metadata": {**made["metadata"], **metadata}}
+    manifest = pod()
+    return manifest | {"metadata": {**manifest["metadata"], **metadata}}
 
 
 def pod_group(version: str, spec: Json) -> Json:
@@ -391,11 +397,11 @@ def pod_group(version: str, spec: Json) -> Json:
 GANGS: Mapping[str, tuple[Sequence[Json], str]] = {
     "minimum": (
         [pod_group("scheduling.x-k8s.io/v1alpha1", {"minMember": -1})],
-        (f"PodGroup/shop/train, spec.minMember: must be at least 0, got -1. {LEFT_OUT}"),
+        (f"PodGroup/shop/train, spec.minMember: must be at least 0, got -1. {SKIPPED}"),
     ),
     "policy": (
         [pod_group("scheduling.k8s.io/v1beta1", {"schedulingPolicy": {}})],
-        f"PodGroup/shop/train, spec.schedulingPolicy: set exactly one of basic and gang. {LEFT_OUT}",
+        f"PodGroup/shop/train, spec.schedulingPolicy: set exactly one of basic and gang. {SKIPPED}",
     ),
     "absent": (
         [in_gang(labels={"scheduling.x-k8s.io/pod-group": "train"})],
@@ -416,7 +422,7 @@ GANGS: Mapping[str, tuple[Sequence[Json], str]] = {
 
 
 @pytest.mark.parametrize(
-    ("documents", "said"),
+    ("documents", "expected"),
     [
         pytest.param(*row, id=f"{table}: {name}")
         for table, rows in (
@@ -429,35 +435,35 @@ GANGS: Mapping[str, tuple[Sequence[Json], str]] = {
         for name, row in rows.items()
     ],
 )
-def test_a_broken_object_is_told_with_its_file_and_field(
-    documents: Sequence[Json], said: str, tmp_path: Path, capsys: Captured
+def test_invalid_object_is_reported_with_its_file_and_field(
+    documents: Sequence[Json], expected: str, tmp_path: Path, capsys: Captured
 ) -> None:
-    code, lines = answered([*documents, node() | {"metadata": {"name": "n2"}}], tmp_path, capsys)
+    code, lines = run_plan([*documents, node() | {"metadata": {"name": "n2"}}], tmp_path, capsys)
 
     assert code in {0, 1}
-    (line,) = [each for each in lines if not INCOMPLETE.search(each)]
+    (line,) = [text for text in lines if not INCOMPLETE.search(text)]
     file, _, rest = line.partition(".json: ")
     assert file.startswith(f"Warning: {tmp_path}")
-    assert rest.startswith(said)
+    assert rest.startswith(expected)
 
 
 @pytest.mark.parametrize(
-    ("document", "said"),
+    ("document", "expected"),
     [pytest.param(*row, id=name) for name, row in CONFIGURATIONS.items()],
 )
-def test_a_wrong_configuration_ends_the_plan_at_its_field(
-    document: Json, said: str, tmp_path: Path, capsys: Captured
+def test_invalid_configuration_is_fatal_and_names_its_field(
+    document: Json, expected: str, tmp_path: Path, capsys: Captured
 ) -> None:
-    code, lines = answered([document, node(), pod()], tmp_path, capsys)
+    code, lines = run_plan([document, node(), pod()], tmp_path, capsys)
 
     assert code == 2
-    assert lines == [f"Error: {tmp_path / '0.json'}: {said}"]
+    assert lines == [f"Error: {tmp_path / '0.json'}: {expected}"]
 
 
-def test_what_is_wrong_with_equal_pods_is_told_once(tmp_path: Path, capsys: Captured) -> None:
+def test_problem_shared_by_equal_pods_is_reported_once(tmp_path: Path, capsys: Captured) -> None:
     tolerations = [{"key": "a", "operator": "Equals"}]
 
-    _, lines = answered(
+    _, lines = run_plan(
         [node(), *(pod(name, tolerations=tolerations) for name in "pqr")], tmp_path, capsys
     )
 

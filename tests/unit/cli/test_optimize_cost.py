@@ -6,7 +6,7 @@ from springtide.engine.cost.supply import MissingPriceError
 from tests.support.builders.fleets import InstanceType, Shape, group_documents, pending_pods
 from tests.support.builders.gpu_clusters import GPU, hami_node, manifest, node_groups, stored
 from tests.support.builders.manifests import api_object
-from tests.support.builders.scale_down import budget, invoke, on_card, report_of
+from tests.support.builders.scale_down import budget, invoke, pod_on_card, report_of
 
 OPTIMIZE = ("--optimize=cost", "--optimize-timeout=1m")
 TYPES = (InstanceType("big", 3, 4, 24576), InstanceType("small", 1, 1, 24576, cpu=16))
@@ -64,11 +64,11 @@ def test_daemon_sets_take_their_share_of_each_node():
 
 def test_plain_gpus_are_optimized():
     groups = {
-        each.name: {
-            "price": each.price,
-            "template": {"capacity": {"cpu": "8", "memory": "8Gi", GPU: str(each.cards)}},
+        instance.name: {
+            "price": instance.price,
+            "template": {"capacity": {"cpu": "8", "memory": "8Gi", GPU: str(instance.cards)}},
         }
-        for each in TYPES
+        for instance in TYPES
     }
     pods = [stored(f"job-{index}", {GPU: 1}) for index in range(9)]
 
@@ -87,7 +87,7 @@ def test_only_whole_gangs_get_nodes():
     report = report_of("plan", group_documents(TYPES) + gangs["met"] + gangs["unmet"], *OPTIMIZE)
 
     assert sizes(report) == [1, 1]
-    assert [each["gang"] for each in report["gangs"] if each["isMet"]] == ["default/met"]
+    assert [gang["gang"] for gang in report["gangs"] if gang["isMet"]] == ["default/met"]
 
 
 def test_pods_with_anti_affinity_are_placed_greedily():
@@ -96,11 +96,11 @@ def test_pods_with_anti_affinity_are_placed_greedily():
         "topologyKey": "kubernetes.io/hostname",
     }
     affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
-    apart = pending_pods([Shape(2, 500)], "db", affinity=affinity)
-    for pod in apart:
+    exclusive = pending_pods([Shape(2, 500)], "db", affinity=affinity)
+    for pod in exclusive:
         pod["metadata"]["labels"] = {"app": "db"}
 
-    report = report_of("plan", group_documents(TYPES) + FIVE_CARDS + apart, *OPTIMIZE)
+    report = report_of("plan", group_documents(TYPES) + FIVE_CARDS + exclusive, *OPTIMIZE)
 
     assert sorted(report["optimization"]["greedyPods"]) == ["default/db0-0", "default/db0-1"]
     assert (sizes(report), report["isSatisfied"]) == ([1, 1], True)
@@ -114,7 +114,7 @@ def test_pods_that_need_hints_are_counted():
     assert (report["price"], report["optimization"]["pendingWithoutHints"]) == (5, 2)
 
 
-def test_without_time_the_greedy_plan_stands():
+def test_on_timeout_the_greedy_plan_is_used():
     flags = ("--optimize=cost", "--optimize-timeout=1ns")
 
     report = report_of("plan", group_documents(TYPES) + FIVE_CARDS, *flags)
@@ -145,8 +145,8 @@ def one_full_and_one_sparse_node(**fields):
         *group_documents(TYPES, **fields),
         hami_node("big-1", 4),
         hami_node("big-2", 4),
-        *(on_card(f"db-{card}", "big-1", 20000, card) for card in range(4)),
-        *(on_card(f"web-{card}", "big-2", 8000, card) for card in range(3)),
+        *(pod_on_card(f"db-{card}", "big-1", 20000, card) for card in range(4)),
+        *(pod_on_card(f"web-{card}", "big-2", 8000, card) for card in range(3)),
     ]
 
 
@@ -156,7 +156,7 @@ def test_a_node_is_replaced_by_a_cheaper_one():
     (removed,) = report["removable"]
     assert report["added"] == [{"name": "small-new-1", "group": "small", "price": 1}]
     assert (removed["name"], report["saving"]) == ("big-2", 2)
-    assert [each["node"] for each in removed["moves"]] == ["small-new-1"] * 3
+    assert [move["node"] for move in removed["moves"]] == ["small-new-1"] * 3
 
 
 @pytest.mark.parametrize(

@@ -16,21 +16,21 @@ AMOUNTS = {"cpu": "8", "memory": "64Gi", "pods": "110"}
 
 
 def pod(name: str, *, instances: int, memory_mib: int, **spec: str) -> Json:
-    """Return a pod that wants instances of MIG cards under the topology policy."""
+    """Return a pod that requests instances of MIG cards under the topology policy."""
     limits = {"nvidia.com/gpu": str(instances), "nvidia.com/gpumem": str(memory_mib)}
-    notes = {"nvidia.com/vgpu-mode": "mig", "hami.io/gpu-scheduler-policy": "topology-aware"}
+    annotations = {"nvidia.com/vgpu-mode": "mig", "hami.io/gpu-scheduler-policy": "topology-aware"}
     container = {"name": "main", "resources": {"limits": limits, "requests": limits}}
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": name, "namespace": "team", "annotations": notes},
+        "metadata": {"name": name, "namespace": "team", "annotations": annotations},
         "spec": {"containers": [container], **spec},
     }
 
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> str:
-    """Return the path of a node with two MIG cards, and of pods that want parts and a whole."""
+    """Return the path of a node with two MIG cards, a pod for two slices and one for a card."""
     cards = register.encode([mig_card("GPU-a"), mig_card("GPU-b", index=1)])
     node = {
         "apiVersion": "v1",
@@ -49,19 +49,21 @@ def cluster(tmp_path: Path) -> str:
     ("options", "code", "placed"),
     [([], 1, ["team/a-parts"]), (["--strict-hami"], 0, ["team/a-parts", "team/b-whole"])],
 )
-def test_strictly_the_instances_of_a_pod_gather_on_one_card(
+def test_strict_mode_packs_the_mig_instances_of_a_pod_on_one_card(
     cluster: str, options: list[str], code: int, placed: list[str], capsys: Captured
 ) -> None:
-    ended = run(["plan", cluster, "-o", "json", *options])
+    exit_code = run(["plan", cluster, "-o", "json", *options])
 
-    answer = json.loads(capsys.readouterr().out)
-    assert ended == code
-    assert [each["pod"] for each in answer["fitting"]] == placed
+    report = json.loads(capsys.readouterr().out)
+    assert exit_code == code
+    assert [entry["pod"] for entry in report["fitting"]] == placed
 
 
 @pytest.mark.parametrize("command", [["why", "team/b-whole", "-f"], ["headroom"]])
-def test_other_commands_take_it_too(cluster: str, command: list[str], capsys: Captured) -> None:
-    ended = run([*command, cluster, "--strict-hami"])
+def test_why_and_headroom_accept_the_flag(
+    cluster: str, command: list[str], capsys: Captured
+) -> None:
+    exit_code = run([*command, cluster, "--strict-hami"])
 
-    assert ended in {0, 1}
+    assert exit_code in {0, 1}
     assert capsys.readouterr().err == ""

@@ -1,4 +1,4 @@
-"""A dry run tells the verdicts of admission from failures to get one."""
+"""A dry run distinguishes admission verdicts from failures to get one."""
 
 import asyncio
 import json

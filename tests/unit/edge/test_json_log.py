@@ -10,7 +10,7 @@ from springtide.edge.json_log import JsonLogger, JsonLogHandler, log_exception
 from springtide.edge.machine import MachineWallClock
 
 
-def test_our_exceptions_and_those_of_libraries_have_tracebacks() -> None:
+def test_own_and_library_exceptions_are_logged_with_tracebacks() -> None:
     stream = io.StringIO()
     log = JsonLogger(MachineWallClock(), stream)
     with pytest.raises(ValueError, match="invalid literal") as raised:
@@ -23,6 +23,6 @@ def test_our_exceptions_and_those_of_libraries_have_tracebacks() -> None:
         )
     )
 
-    lines = [json.loads(each) for each in stream.getvalue().splitlines()]
-    assert [each["event"] for each in lines] == ["bug", "library"]
-    assert all('int("many")' in each["traceback"] for each in lines)
+    lines = [json.loads(line) for line in stream.getvalue().splitlines()]
+    assert [line["event"] for line in lines] == ["bug", "library"]
+    assert all('int("many")' in line["traceback"] for line in lines)

@@ -18,7 +18,7 @@ def test_the_clock_never_runs_backwards() -> None:
     assert readings == sorted(readings)
 
 
-def test_time_of_the_processor_passes_with_work_alone() -> None:
+def test_cpu_time_advances_with_work() -> None:
     clock = MachineClock()
     before_s = clock.processor_s()
 
@@ -32,13 +32,15 @@ def test_there_is_a_core_to_run_on() -> None:
 
 
 @pytest.mark.parametrize("seed", [0, 7, -1, 1 << 70])
-def test_the_same_seed_draws_the_same(seed: int) -> None:
-    one, two = SeededRng(seed), SeededRng(seed)
+def test_same_seed_gives_the_same_sequence(seed: int) -> None:
+    first, second = SeededRng(seed), SeededRng(seed)
 
-    assert [one.choice_index(10) for _ in range(50)] == [two.choice_index(10) for _ in range(50)]
+    assert [first.choice_index(10) for _ in range(50)] == [
+        second.choice_index(10) for _ in range(50)
+    ]
 
 
-def test_known_draws_stay_as_they_are() -> None:
+def test_seeded_sequence_is_stable() -> None:
     rng = SeededRng(0)
 
     assert [rng.choice_index(1 << 64) for _ in range(2)] == [
@@ -47,7 +49,7 @@ def test_known_draws_stay_as_they_are() -> None:
     ]
 
 
-def test_every_choice_comes_about_equally_often() -> None:
+def test_choices_are_uniformly_distributed() -> None:
     rng = SeededRng(1)
 
     counts = Counter(rng.choice_index(3) for _ in range(3000))
@@ -56,7 +58,7 @@ def test_every_choice_comes_about_equally_often() -> None:
     assert all(900 < count < 1100 for count in counts.values())
 
 
-def test_a_process_may_have_more_files_open_than_a_shell_gives_it() -> None:
+def test_open_file_limit_is_raised_up_to_the_hard_limit() -> None:
     code = """
 import resource
 from springtide.edge.machine import allow_open_files
@@ -66,8 +68,10 @@ print(allow_open_files(256), allow_open_files(100), allow_open_files(10_000), ha
 print(resource.getrlimit(resource.RLIMIT_NOFILE)[0])
 """
 
-    found = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    process = subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, text=True, check=True
+    )
 
-    raised, kept, most, hard, now = map(int, found.stdout.split())
-    assert (raised, kept) == (256, 256)
-    assert most == hard == now
+    raised, unchanged, capped, hard, current = map(int, process.stdout.split())
+    assert (raised, unchanged) == (256, 256)
+    assert capped == hard == current

@@ -9,21 +9,21 @@ from springtide.edge.peak_memory import peak_mib, reset_peak
 MIB = 1 << 20
 
 
-def test_the_peak_follows_what_is_taken() -> None:
+def test_peak_rises_with_an_allocation() -> None:
     reset_peak()
     before_mib = peak_mib()
 
-    taken = bytearray(64 * MIB)
+    buffer = bytearray(64 * MIB)
 
     assert peak_mib() >= before_mib + 60
-    del taken
+    del buffer
 
 
 @pytest.mark.skipif(not Path("/proc/self/clear_refs").exists(), reason="Only Linux forgets it.")
-def test_a_peak_that_is_over_can_be_forgotten() -> None:
-    taken = bytearray(64 * MIB)
+def test_reset_clears_a_past_peak() -> None:
+    buffer = bytearray(64 * MIB)
     peak = peak_mib()
-    del taken
+    del buffer
 
     reset_peak()
 

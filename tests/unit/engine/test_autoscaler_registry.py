@@ -50,7 +50,7 @@ def test_every_recorded_timeline_is_reproduced():
     cases = [json.loads(line) for line in gzip.decompress(RECORDING.read_bytes()).splitlines()]
 
     assert len(cases) > 300
-    assert {case["id"]: found for case in cases if (found := replay_cluster_state(case))} == {}
+    assert {case["id"]: diff for case in cases if (diff := replay_cluster_state(case))} == {}
 
 
 @pytest.mark.parametrize(
@@ -78,16 +78,16 @@ def test_c1_c2_c11_upcoming_nodes_need_a_request_and_no_backoff(
 
 
 @pytest.mark.parametrize(
-    ("target", "overdue", "requested", "least"), [(10, 2, 3, 5), (20, 4, 5, 11)]
+    ("target", "overdue", "requested", "needed"), [(10, 2, 3, 5), (20, 4, 5, 11)]
 )
-def test_c3_c4_overdue_and_requested_nodes_need_not_be_ready(target, overdue, requested, least):
+def test_c3_c4_overdue_and_requested_nodes_need_not_be_ready(target, overdue, requested, needed):
     registry = ClusterRegistry(RegistryOptions(unready_count_ok=0, unready_pct_max=0))
     update(registry, target, "-" * overdue, -1000)
     registry.register_scale_up("g", requested, 0)
 
-    for ready in (least - 1, least):
+    for ready in (needed - 1, needed):
         update(registry, target, "-" * overdue + "r" * ready)
-        assert registry.is_healthy("g") == (ready == least)
+        assert registry.is_healthy("g") == (ready == needed)
 
 
 def test_c5_c6_an_incorrect_size_keeps_its_time_until_it_changes():
@@ -119,7 +119,7 @@ def test_c8_c10_c15_a_timeout_reverts_the_request_and_a_success_does_not_end_the
     assert registry.backoff("g", 60).failure.message.endswith("after 3m0s")
 
 
-def test_c9_c13_c14_backoff_doubles_up_to_its_maximum_and_is_forgotten():
+def test_c9_c13_c14_backoff_doubles_up_to_its_maximum_and_resets():
     registry = ClusterRegistry(RegistryOptions(backoff_s_initial=60, backoff_s_max=180))
 
     for now_s, duration_s in [(0, 60), (30, 60), (91, 120), (212, 180), (20_000, 60)]:
@@ -142,8 +142,8 @@ def test_r1_r2_r3_a_node_waits_for_each_extended_resource_of_its_template(name):
     template = NodeTemplate(group=GROUP, node=node({name: 1}), source=TemplateSource.INPUT)
 
     missing = [
-        check_devices(node(each), {}, (), template=template, profile=None, families={}).missing
-        for each in ({name: 1}, {name: 0}, {})
+        check_devices(node(amounts), {}, (), template=template, profile=None, families={}).missing
+        for amounts in ({name: 1}, {name: 0}, {})
     ]
 
     assert missing == ["", *[f"{name} is not available"] * 2]

@@ -21,46 +21,44 @@ def snapshot(
     index: int, *, phase: RoundPhase = RoundPhase.MIGRATING, **changes: Member
 ) -> Snapshot:
     """Return what a member knows; changes are of members by name, with `_` for `-`."""
-    members = tuple(changes.get(each.name.replace("-", "_"), each) for each in MEMBERS)
+    members = tuple(changes.get(member.name.replace("-", "_"), member) for member in MEMBERS)
     name = f"rooms-{index - 1}"
     return Snapshot(name=name, index=index, status=STATUS, phase=phase, members=members)
 
 
-def test_until_a_round_starts_the_old_number_owns() -> None:
+def test_old_count_decides_ownership_until_a_round_starts() -> None:
     assert target_count(snapshot(1, phase=RoundPhase.PENDING)) == 5
     assert target_count(snapshot(1)) == 4
     assert target_count(Snapshot(name="rooms-0", members=MEMBERS)) == 4
 
 
-def test_a_room_stays_at_its_owner_and_else_goes_there() -> None:
+def test_room_moves_to_its_owner_unless_already_there() -> None:
     for room in ROOMS:
-        found = owner(room, snapshot(2), is_target=True)
+        destination = owner(room, snapshot(2), is_target=True)
 
         index = owner_of(room, 4)
-        assert found == (None if index == 2 else MEMBERS[index - 1])
+        assert destination == (None if index == 2 else MEMBERS[index - 1])
 
 
-def test_a_room_does_not_go_to_who_is_target_and_not_ready_because_no_record_protects_that_one() -> (
-    None
-):
+def test_room_does_not_move_to_a_target_that_is_not_ready() -> None:
     unready = replace(MEMBERS[2], is_ready=False)
-    theirs = [room for room in ROOMS if owner_of(room, 4) == 3]
+    its_rooms = [room for room in ROOMS if owner_of(room, 4) == 3]
 
-    assert theirs
-    assert not any(owner(room, snapshot(1, rooms_2=unready), is_target=True) for room in theirs)
+    assert its_rooms
+    assert not any(owner(room, snapshot(1, rooms_2=unready), is_target=True) for room in its_rooms)
 
 
-def test_whoever_leaves_gives_rooms_of_an_absent_owner_to_others() -> None:
+def test_leaving_member_moves_rooms_of_a_dead_owner_to_other_members() -> None:
     dead = replace(MEMBERS[2], is_alive=False)
     leaving = snapshot(5, rooms_2=dead)
 
     owners = [owner(room, leaving, is_target=False) for room in ROOMS]
 
-    assert {each.name for each in owners if each} == {"rooms-0", "rooms-1", "rooms-3"}
+    assert {member.name for member in owners if member} == {"rooms-0", "rooms-1", "rooms-3"}
     assert None not in owners
 
 
-def test_where_nobody_else_is_there_a_room_stays() -> None:
+def test_room_stays_when_there_is_no_other_member() -> None:
     alone = replace(snapshot(5), members=(MEMBERS[4],))
 
     assert owner(ROOMS[0], alone, is_target=False) is None

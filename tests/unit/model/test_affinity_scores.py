@@ -10,14 +10,16 @@ from springtide.model.preferences import Preferences, PreferredPods
 from tests.support.builders.records import node
 
 WEB = IncomingPod(namespace="default", labels=(("app", "web"),), namespace_labels=())
-WRONG = label_selector({}, [LabelSelectorRequirement(key="a", operator="Exists", values=("x",))])
+MALFORMED = label_selector(
+    {}, [LabelSelectorRequirement(key="a", operator="Exists", values=("x",))]
+)
 
 
 def term(app: str = "web", key: str = "zone") -> AffinityTerm:
     return AffinityTerm(topology_key=key, selector=label_selector({"app": app}))
 
 
-def leaning(
+def indexed(
     *, near: tuple[PreferredPods, ...] = (), away: tuple[PreferredPods, ...] = (),
     required: tuple[AffinityTerm, ...] = (), namespace: str = "default",
 ) -> IndexedPod:  # fmt: skip
@@ -26,74 +28,74 @@ def leaning(
     return make_indexed_pod(namespace, (), spec, preferences=preferences)
 
 
-def ledger_of(*presences: IndexedPod) -> Ledger:
+def ledger_of(*pods: IndexedPod) -> Ledger:
     ledger = Ledger()
-    for index, each in enumerate(presences):
+    for index, indexed_pod in enumerate(pods):
         ledger.add_node(node(f"node-{index}"))
-        ledger.hold(Holding(uid=f"pod-{index}", row=index, presence=each))
+        ledger.hold(Holding(uid=f"pod-{index}", row=index, indexed_pod=indexed_pod))
     return ledger
 
 
-def answered(ledger: Ledger, newcomer: IncomingPod = WEB) -> dict[str, list[list[int]]]:
-    found = ledger.presences.leanings.answer(newcomer)
-    return {key: lines[:, : ledger.count].tolist() for key, lines in found.items()}
+def weights_of(ledger: Ledger, incoming: IncomingPod = WEB) -> dict[str, list[list[int]]]:
+    weights = ledger.pod_index.affinity_scores.scores(incoming)
+    return {key: matrix[:, : ledger.count].tolist() for key, matrix in weights.items()}
 
 
-def test_an_answer_tells_weights_and_how_many_terms_there_are() -> None:
+def test_result_has_weights_and_term_counts() -> None:
     ledger = ledger_of(
-        leaning(near=(PreferredPods(5, term()), PreferredPods(7, term("other")))),
-        leaning(away=(PreferredPods(3, term()),), required=(term(),)),
-        leaning(near=(PreferredPods(9, term(key="rack")),), namespace="elsewhere"),
+        indexed(near=(PreferredPods(5, term()), PreferredPods(7, term("other")))),
+        indexed(away=(PreferredPods(3, term()),), required=(term(),)),
+        indexed(near=(PreferredPods(9, term(key="rack")),), namespace="elsewhere"),
     )
 
-    assert answered(ledger) == {"zone": [[5, -3, 0], [1, 1, 0], [0, 1, 0]]}
+    assert weights_of(ledger) == {"zone": [[5, -3, 0], [1, 1, 0], [0, 1, 0]]}
 
 
-def test_an_answer_follows_pods_that_come_and_go() -> None:
-    ledger = ledger_of(leaning(near=(PreferredPods(5, term()),)), leaning())
-    answered(ledger)
+def test_result_tracks_added_and_released_pods() -> None:
+    ledger = ledger_of(indexed(near=(PreferredPods(5, term()),)), indexed())
+    weights_of(ledger)
 
-    ledger.hold(Holding(uid="new", row=1, presence=leaning(required=(term(key="rack"),))))
-    with_new = answered(ledger)
+    ledger.hold(Holding(uid="new", row=1, indexed_pod=indexed(required=(term(key="rack"),))))
+    with_new = weights_of(ledger)
     ledger.release("pod-0")
 
     assert with_new == {"zone": [[5, 0], [1, 0], [0, 0]], "rack": [[0, 0], [0, 0], [0, 1]]}
-    assert answered(ledger)["zone"] == [[0, 0], [0, 0], [0, 0]]
+    assert weights_of(ledger)["zone"] == [[0, 0], [0, 0], [0, 0]]
     ledger.check()
 
 
-def test_an_answer_follows_rows_beyond_the_first_ones() -> None:
-    ledger = ledger_of(leaning(near=(PreferredPods(5, term()),)))
-    answered(ledger)
+def test_result_tracks_rows_beyond_the_initial_capacity() -> None:
+    ledger = ledger_of(indexed(near=(PreferredPods(5, term()),)))
+    weights_of(ledger)
 
     for index in range(200):
         ledger.add_node(node(f"late-{index}"))
-    ledger.hold(Holding(uid="late", row=200, presence=leaning(near=(PreferredPods(2, term()),))))
+    ledger.hold(Holding(uid="late", row=200, indexed_pod=indexed(near=(PreferredPods(2, term()),))))
 
-    assert answered(ledger)["zone"][0] == [5, *[0] * 199, 2]
+    assert weights_of(ledger)["zone"][0] == [5, *[0] * 199, 2]
     ledger.check()
 
 
 def test_a_malformed_term_voids_its_own_list_only() -> None:
-    wrong = AffinityTerm(topology_key="zone", selector=WRONG)
+    malformed = AffinityTerm(topology_key="zone", selector=MALFORMED)
     ledger = ledger_of(
-        leaning(
-            near=(PreferredPods(5, term()), PreferredPods(5, wrong)),
+        indexed(
+            near=(PreferredPods(5, term()), PreferredPods(5, malformed)),
             away=(PreferredPods(3, term()),),
-            required=(wrong, term()),
+            required=(malformed, term()),
         )
     )
 
-    assert answered(ledger) == {"zone": [[-3], [1], [0]]}
+    assert weights_of(ledger) == {"zone": [[-3], [1], [0]]}
 
 
-def test_no_more_answers_are_kept_than_allowed() -> None:
-    ledger = ledger_of(leaning(near=(PreferredPods(5, term()),)))
-    leanings = ledger.presences.leanings
-    first = leanings.answer(WEB)
+def test_result_cache_is_bounded() -> None:
+    ledger = ledger_of(indexed(near=(PreferredPods(5, term()),)))
+    scores = ledger.pod_index.affinity_scores
+    first = scores.scores(WEB)
 
     for index in range(INCOMING_PODS_MAX):
-        leanings.answer(IncomingPod(namespace=str(index), labels=(), namespace_labels=()))
+        scores.scores(IncomingPod(namespace=str(index), labels=(), namespace_labels=()))
 
-    assert leanings.answer(WEB) is not first
-    assert answered(ledger) == {"zone": [[5], [1], [0]]}
+    assert scores.scores(WEB) is not first
+    assert weights_of(ledger) == {"zone": [[5], [1], [0]]}

@@ -6,7 +6,7 @@ import pytest
 from springtide.model.changelog import ChangeLog
 
 
-def test_rows_logged_since_a_position_are_each_told_once_in_order() -> None:
+def test_since_returns_each_changed_row_once_in_order() -> None:
     log = ChangeLog()
     log.append(9)
     position = log.position
@@ -17,7 +17,7 @@ def test_rows_logged_since_a_position_are_each_told_once_in_order() -> None:
     assert log.since(position).tolist() == [3, 5]
 
 
-def test_nothing_is_told_to_who_has_read_everything() -> None:
+def test_since_the_current_position_is_empty() -> None:
     log = ChangeLog()
     log.append(1)
 
@@ -46,12 +46,12 @@ def test_many_rows_are_logged_at_once() -> None:
     assert log.since(5001).tolist() == [1]
 
 
-def test_what_is_forgotten_is_not_told_any_more() -> None:
+def test_discarded_changes_cannot_be_read() -> None:
     log = ChangeLog()
     for row in range(3000):
         log.append(row)
 
-    log.forget(2990)
+    log.discard(2990)
     log.append(7)
     log.extend(np.arange(2000, dtype=np.int32))
 

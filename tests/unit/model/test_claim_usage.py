@@ -19,63 +19,65 @@ GIB = 2**30 * NANO
 def test_devices_are_taken_alone_or_shared() -> None:
     usage = ClaimUsage([claim_allocation("x"), share("y", memory="1Gi"), share("y", memory="2Gi")])
 
-    use = usage.of(POOL)
+    use = usage.for_pool(POOL)
 
-    assert use == DevicePoolUsage(taken=frozenset({"x"}), consumed=(("y", (("memory", 3 * GIB),)),))
+    assert use == DevicePoolUsage(
+        exclusive=frozenset({"x"}), consumed=(("y", (("memory", 3 * GIB),)),)
+    )
     assert use.in_use == {"x", "y"}
-    assert use.consumed_of("y") == {"memory": 3 * GIB}
-    assert use.consumed_of("x") == {}
+    assert use.consumed_capacity("y") == {"memory": 3 * GIB}
+    assert use.consumed_capacity("x") == {}
 
 
 def test_a_device_with_admin_access_is_not_taken() -> None:
-    assert ClaimUsage([claim_allocation("x", admin=True)]).of(POOL) is UNUSED
+    assert ClaimUsage([claim_allocation("x", admin=True)]).for_pool(POOL) is UNUSED
 
 
-def test_what_is_taken_back_leaves_nothing() -> None:
+def test_released_allocations_leave_no_usage() -> None:
     usage = ClaimUsage([claim_allocation("x"), share("y", memory="1Gi")])
 
-    usage.take(claim_allocation("x"), sign=-1)
-    usage.take(share("y", memory="1Gi"), sign=-1)
+    usage.add(claim_allocation("x"), sign=-1)
+    usage.add(share("y", memory="1Gi"), sign=-1)
 
-    assert usage.of(POOL) == UNUSED
+    assert usage.for_pool(POOL) == UNUSED
     assert usage.counts() == ClaimUsage().counts()
 
 
 def test_a_claim_that_two_pods_use_takes_its_devices_once() -> None:
-    held = HeldClaims()
+    claims = HeldClaims()
     shared = HeldClaim("default/mine", claim_allocation("x"))
-    held.count(shared)
-    held.count(shared)
+    claims.count(shared)
+    claims.count(shared)
 
-    held.count(shared, sign=-1)
-    between = held.usage.of(POOL)
-    held.count(shared, sign=-1)
+    claims.count(shared, sign=-1)
+    between = claims.usage.for_pool(POOL)
+    claims.count(shared, sign=-1)
 
-    assert between.taken == {"x"}
-    assert held.usage.of(POOL) == UNUSED
-    assert held.given("default/mine") is None
+    assert between.exclusive == {"x"}
+    assert claims.usage.for_pool(POOL) == UNUSED
+    assert claims.allocation("default/mine") is None
 
 
 def test_a_claim_is_found_while_a_pod_uses_it() -> None:
-    held = HeldClaims()
+    claims = HeldClaims()
 
-    held.count(HeldClaim("default/mine", claim_allocation("x")))
-    held.count(HeldClaim("", claim_allocation("y")))
+    claims.count(HeldClaim("default/mine", claim_allocation("x")))
+    claims.count(HeldClaim("", claim_allocation("y")))
 
-    assert held.given("default/mine") == claim_allocation("x")
-    assert held.given("") is None
-    assert held.usage.of(POOL).taken == {"x", "y"}
+    assert claims.allocation("default/mine") == claim_allocation("x")
+    assert claims.allocation("") is None
+    assert claims.usage.for_pool(POOL).exclusive == {"x", "y"}
 
 
-def test_two_accounts_of_a_pool_are_added_up() -> None:
-    one = DevicePoolUsage(taken=frozenset({"x"}), consumed=(("y", (("memory", 1),)),))
-    other = DevicePoolUsage(
-        taken=frozenset({"z"}), consumed=(("w", (("cores", 5),)), ("y", (("memory", 2),)))
+def test_merge_adds_up_two_usages_of_a_pool() -> None:
+    first = DevicePoolUsage(exclusive=frozenset({"x"}), consumed=(("y", (("memory", 1),)),))
+    second = DevicePoolUsage(
+        exclusive=frozenset({"z"}), consumed=(("w", (("cores", 5),)), ("y", (("memory", 2),)))
     )
 
-    assert merge_pool_usage(one, UNUSED) is one
-    assert merge_pool_usage(UNUSED, other) is other
-    assert merge_pool_usage(one, other) == DevicePoolUsage(
-        taken=frozenset({"x", "z"}),
+    assert merge_pool_usage(first, UNUSED) is first
+    assert merge_pool_usage(UNUSED, second) is second
+    assert merge_pool_usage(first, second) == DevicePoolUsage(
+        exclusive=frozenset({"x", "z"}),
         consumed=(("w", (("cores", 5),)), ("y", (("memory", 3),))),
     )

@@ -8,7 +8,7 @@ from springtide.model.device_columns import DeviceColumns
 from tests.support.builders.records import card, cards, mig_card
 
 
-def test_a_value_keeps_the_code_of_its_first_sight() -> None:
+def test_interned_value_keeps_its_first_code() -> None:
     interner = Interner(("a",))
 
     codes = [interner.code(value) for value in ("b", "a", "b", "c")]
@@ -18,10 +18,10 @@ def test_a_value_keeps_the_code_of_its_first_sight() -> None:
     assert len(interner) == 3
 
 
-def test_asking_for_a_value_does_not_give_it_a_code() -> None:
+def test_find_does_not_intern_a_value() -> None:
     interner = Interner[str]()
 
-    assert interner.known("a") is None
+    assert interner.find("a") is None
     assert len(interner) == 0
 
 
@@ -34,15 +34,15 @@ def test_grown_arrays_keep_their_cells_and_never_shrink() -> None:
     assert grow_array(array, 1, axis=1) is array
 
 
-def test_resources_beyond_the_first_eight_get_room() -> None:
+def test_columns_grow_beyond_eight_resources() -> None:
     columns = ResourceColumns(2)
 
     for index in range(20):
         columns.set_row(1, ((f"example.com/r{index}", index),))
 
-    assert columns.known("example.com/r19") == 23
+    assert columns.find("example.com/r19") == 23
     assert columns.allocatable[23, 1] == 19
-    assert columns.known("example.com/unheard-of") is None
+    assert columns.find("example.com/unheard-of") is None
 
 
 def test_a_row_given_to_another_node_forgets_the_former_amounts() -> None:
@@ -85,12 +85,12 @@ def test_new_rows_have_no_inventory() -> None:
     assert columns.inventory.tolist() == [0, -1, -1, -1]
 
 
-def test_a_view_tells_what_is_in_use_of_every_device() -> None:
+def test_view_has_the_usage_of_every_device() -> None:
     columns = DeviceColumns("NVIDIA", 1)
     columns.set_row(0, Inventory("NVIDIA", (card(), mig_card("GPU-1"))))
     low = DeviceShare(position=1, memory_mib=5120, occupied=(MigPlacement(4, 4),))
-    columns.take(0, [DeviceShare(position=0, memory_mib=100, cores=30), low])
-    columns.take(
+    columns.add_usage(0, [DeviceShare(position=0, memory_mib=100, cores=30), low])
+    columns.add_usage(
         0,
         [
             DeviceShare(position=1, is_opaque=True),
@@ -101,7 +101,7 @@ def test_a_view_tells_what_is_in_use_of_every_device() -> None:
     view = columns.view(0)
 
     assert view is not None
-    first, second = view.uses
+    first, second = view.usages
     assert (first.slots, first.memory_mib, first.cores, first.opaque) == (1, 100, 30, 0)
     assert (second.slots, second.memory_mib, second.opaque) == (3, 5120, 1)
     assert second.occupied == (MigPlacement(0, 1), MigPlacement(4, 4))
@@ -111,9 +111,9 @@ def test_a_freed_placement_is_forgotten() -> None:
     columns = DeviceColumns("NVIDIA", 1)
     columns.set_row(0, Inventory("NVIDIA", (mig_card(),)))
     shares = [DeviceShare(position=0, occupied=(MigPlacement(0, 1), MigPlacement(1, 1)))]
-    columns.take(0, shares)
+    columns.add_usage(0, shares)
 
-    columns.take(0, shares, sign=-1)
+    columns.add_usage(0, shares, sign=-1)
 
     assert columns.occupied == {}
     assert not columns.slots_used.any()
@@ -129,7 +129,7 @@ def test_taking_the_same_shares_from_a_view_gives_the_columns_view() -> None:
     )
     before = columns.view(0)
 
-    columns.take(0, shares)
+    columns.add_usage(0, shares)
 
     assert before is not None
     assert columns.view(0) == before.plus(shares)
@@ -144,8 +144,8 @@ def test_the_load_is_the_same_however_shares_were_counted() -> None:
         DeviceShare(position=2, memory_mib=123),
     ]
 
-    columns.take(0, shares)
-    columns.take_all([(1, share) for share in shares])
+    columns.add_usage(0, shares)
+    columns.add_usage_bulk([(1, share) for share in shares])
     columns.copy_row(0, 2)
     columns.copy_row(0, 3)
     columns.set_row(3, None)

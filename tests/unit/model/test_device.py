@@ -7,7 +7,7 @@ from tests.support.builders.records import cards
 
 
 @pytest.mark.parametrize(
-    ("one", "two", "expected"),
+    ("first_span", "second_span", "expected"),
     [
         ((0, 4), (4, 4), False),
         ((0, 4), (3, 1), True),
@@ -16,9 +16,9 @@ from tests.support.builders.records import cards
     ],
 )
 def test_placements_overlap_if_they_share_a_slice(
-    one: tuple[int, int], two: tuple[int, int], *, expected: bool
+    first_span: tuple[int, int], second_span: tuple[int, int], *, expected: bool
 ) -> None:
-    first, second = MigPlacement(*one), MigPlacement(*two)
+    first, second = MigPlacement(*first_span), MigPlacement(*second_span)
 
     assert first.overlaps(second) is expected
     assert second.overlaps(first) is expected
@@ -27,12 +27,12 @@ def test_placements_overlap_if_they_share_a_slice(
 def test_an_empty_view_uses_nothing() -> None:
     view = empty_view(Inventory("NVIDIA", cards(2)))
 
-    assert view.uses == (DeviceUsage(), DeviceUsage())
+    assert view.usages == (DeviceUsage(), DeviceUsage())
 
 
 def test_equal_views_are_equal_keys() -> None:
-    one = empty_view(Inventory("NVIDIA", cards(2)))
-    two = empty_view(Inventory("NVIDIA", cards(2)))
+    first = empty_view(Inventory("NVIDIA", cards(2)))
+    second = empty_view(Inventory("NVIDIA", cards(2)))
     share = (DeviceShare(position=1, memory_mib=5),)
 
-    assert len({one.plus(share), two.plus(share), one}) == 2
+    assert len({first.plus(share), second.plus(share), first}) == 2

@@ -14,7 +14,7 @@ from tests.support.builders.records import cards, mig_card, node
 
 
 def used(ledger: Ledger, name: str, row: int = 0) -> int:
-    index = ledger.resources.known(name)
+    index = ledger.resources.find(name)
     assert index is not None
     return int(ledger.resources.used[index, row])
 
@@ -44,7 +44,7 @@ def test_nodes_that_differ_in_their_hostname_only_share_a_set_of_labels() -> Non
     assert ledger.hostnames == ["a", "b"]
 
 
-def test_sets_of_taints_are_told_apart() -> None:
+def test_different_taint_sets_get_different_codes() -> None:
     ledger = Ledger()
 
     for taints in ([], [Taint(key="gpu")], []):
@@ -74,13 +74,13 @@ def test_rows_and_device_cells_grow_with_the_cluster() -> None:
         ledger.add_node(node(f"node-{index}"), {"NVIDIA": wide})
 
     assert ledger.count == 129
-    assert len(ledger.born) == len(ledger.devices["NVIDIA"].count) == 4 * INITIAL_ROWS
+    assert len(ledger.added_at) == len(ledger.devices["NVIDIA"].count) == 4 * INITIAL_ROWS
     assert ledger.devices["NVIDIA"].width == 8
     assert ledger.devices["NVIDIA"].slots_used.sum() == 1
     ledger.check()
 
 
-def test_what_is_held_is_counted_and_what_is_released_is_free() -> None:
+def test_hold_adds_usage_and_release_frees_it() -> None:
     ledger = Ledger()
     ledger.add_node(node())
     ledger.hold(holding("a", pods=1, cpu=500))
@@ -114,7 +114,7 @@ def test_a_pod_holds_only_once() -> None:
         ledger.hold(holding("a", pods=1))
 
 
-def test_who_holds_nothing_cannot_release() -> None:
+def test_releasing_an_unknown_pod_raises() -> None:
     with pytest.raises(KeyError):
         Ledger().release("a")
 
@@ -137,14 +137,14 @@ def test_placements_and_opaque_shares_are_counted_per_card() -> None:
     ledger = Ledger()
     ledger.add_node(node(), {"NVIDIA": Inventory("NVIDIA", (mig_card(), mig_card("GPU-1")))})
     half = DeviceShare(position=0, memory_mib=20480, occupied=(MigPlacement(4, 4),))
-    hidden = DeviceShare(position=1, slots=0, is_opaque=True)
-    ledger.hold(Holding(uid="a", row=0, shares=(("NVIDIA", (half, hidden)),)))
+    opaque = DeviceShare(position=1, slots=0, is_opaque=True)
+    ledger.hold(Holding(uid="a", row=0, shares=(("NVIDIA", (half, opaque)),)))
 
     view = ledger.view(0, "NVIDIA")
 
     assert view is not None
-    assert [use.occupied for use in view.uses] == [(MigPlacement(4, 4),), ()]
-    assert [use.opaque for use in view.uses] == [0, 1]
+    assert [use.occupied for use in view.usages] == [(MigPlacement(4, 4),), ()]
+    assert [use.opaque for use in view.usages] == [0, 1]
     ledger.check()
     ledger.release("a")
     assert ledger.devices["NVIDIA"].occupied == {}
@@ -180,7 +180,7 @@ def test_every_change_is_logged() -> None:
         assert ledger.changes.since(position).tolist() == [row]
 
 
-def test_the_last_node_is_taken_back_without_a_trace() -> None:
+def test_drop_last_node_leaves_no_trace() -> None:
     ledger = Ledger()
     ledger.add_node(node("a"))
     row = ledger.add_node(node("b"), {"NVIDIA": Inventory("NVIDIA", cards(2))})
@@ -194,7 +194,7 @@ def test_the_last_node_is_taken_back_without_a_trace() -> None:
     ledger.check()
 
 
-def test_taking_a_node_back_leaves_the_name_to_its_earlier_namesake() -> None:
+def test_dropping_a_node_restores_an_earlier_node_of_the_same_name() -> None:
     ledger = Ledger()
     ledger.add_node(node("a"))
     ledger.add_node(node("a"))
@@ -204,7 +204,7 @@ def test_taking_a_node_back_leaves_the_name_to_its_earlier_namesake() -> None:
     assert ledger.rows == {"a": 0}
 
 
-def test_a_row_says_for_each_pod_why_it_is_closed() -> None:
+def test_closed_row_records_a_reason_for_each_pod() -> None:
     ledger = Ledger()
     ledger.add_node(node())
 
@@ -225,7 +225,7 @@ def test_a_row_given_to_another_node_is_open_again() -> None:
     assert ledger.devices["NVIDIA"].closed == {}
 
 
-def test_drifted_columns_are_found() -> None:
+def test_check_detects_drifted_columns() -> None:
     ledger = Ledger()
     ledger.add_node(node(), {"NVIDIA": Inventory("NVIDIA", cards(1))})
     ledger.hold(holding("a", pods=1))
@@ -235,7 +235,7 @@ def test_drifted_columns_are_found() -> None:
         ledger.check()
 
 
-def test_a_resource_released_twice_is_found() -> None:
+def test_check_detects_a_resource_released_twice() -> None:
     ledger = Ledger()
     ledger.add_node(node())
     ledger.resources.used[1, 0] = -1
@@ -244,7 +244,7 @@ def test_a_resource_released_twice_is_found() -> None:
         ledger.check()
 
 
-def test_what_is_overcommitted_is_named() -> None:
+def test_overcommitted_lists_resources_and_devices() -> None:
     ledger = Ledger()
     ledger.add_node(node("a", cpu=1), {"NVIDIA": Inventory("NVIDIA", cards(2))})
     ledger.add_node(node("b", cpu=1))
@@ -257,7 +257,7 @@ def test_what_is_overcommitted_is_named() -> None:
 
 def test_holding_all_at_once_is_holding_one_by_one() -> None:
     port = HostPort(port=80)
-    held = [
+    holdings = [
         Holding(
             uid=f"pod-{n}",
             row=n % 2,
@@ -269,9 +269,9 @@ def test_holding_all_at_once_is_holding_one_by_one() -> None:
     ]
     at_once, one_by_one = two_nodes(), two_nodes()
 
-    at_once.hold_all(held)
-    for each in held:
-        one_by_one.hold(each)
+    at_once.hold_all(holdings)
+    for entry in holdings:
+        one_by_one.hold(entry)
 
     assert content(at_once) == content(one_by_one)
     assert at_once.changes.since(2).tolist() == [0, 1]
@@ -301,21 +301,23 @@ def test_claims_and_disks_are_counted_as_long_as_a_pod_uses_them() -> None:
     ledger.release("one")
 
     assert (ledger.claims, ledger.disks) == ({1: {"default/data": 1}}, {})
-    assert ledger.claimed == {"default/data": 1}
+    assert ledger.claim_users == {"default/data": 1}
     ledger.check()
 
 
-def test_what_containers_leave_out_is_counted_for_many_as_for_one() -> None:
-    held = [Holding(uid=str(index), row=index % 2, unstated=(100, index)) for index in range(4)]
+def test_hold_all_counts_default_requests_like_hold() -> None:
+    holdings = [
+        Holding(uid=str(index), row=index % 2, default_requests=(100, index)) for index in range(4)
+    ]
     at_once, one_by_one = two_nodes(), two_nodes()
 
-    at_once.hold_all(held)
-    for each in held:
-        one_by_one.hold(each)
+    at_once.hold_all(holdings)
+    for entry in holdings:
+        one_by_one.hold(entry)
     at_once.release("3")
     one_by_one.release("3")
 
-    assert at_once.unstated[:, :2].tolist() == [[200, 100], [2, 1]]
+    assert at_once.default_requests[:, :2].tolist() == [[200, 100], [2, 1]]
     assert content(at_once) == content(one_by_one)
     at_once.check()
 
@@ -326,18 +328,18 @@ def test_a_row_becomes_another_node_once_nothing_is_held_on_it() -> None:
     ledger.close(row, "NVIDIA", "b", "unreadable")
     position = ledger.changes.position
 
-    ledger.renew_node(row, node("b", cpu=2), {"NVIDIA": Inventory("NVIDIA", cards(3))})
+    ledger.replace_node(row, node("b", cpu=2), {"NVIDIA": Inventory("NVIDIA", cards(3))})
 
     assert ledger.rows == {"b": row}
     assert ledger.resources.allocatable[1, row] == 2000
     assert ledger.devices["NVIDIA"].count[row] == 3
     assert not ledger.devices["NVIDIA"].closed
-    assert ledger.born[row] == ledger.last_born == position
+    assert ledger.added_at[row] == ledger.last_added_at == position
     assert ledger.changes.since(position).tolist() == [row]
     ledger.check()
 
 
-def test_a_row_on_which_something_is_held_stays_what_it_is() -> None:
+def test_row_with_holdings_cannot_be_vacated_or_replaced() -> None:
     ledger = Ledger()
     row = ledger.add_node(node("a"), {"NVIDIA": Inventory("NVIDIA", cards(1))})
     ledger.hold(Holding(uid="x", row=row, shares=(("NVIDIA", (DeviceShare(position=0),)),)))
@@ -345,7 +347,7 @@ def test_a_row_on_which_something_is_held_stays_what_it_is() -> None:
     with pytest.raises(AssertionError, match="devices are held"):
         ledger.vacate(row)
     with pytest.raises(AssertionError, match="devices are held"):
-        ledger.renew_node(row, node("b"))
+        ledger.replace_node(row, node("b"))
 
 
 def test_a_vacant_row_has_nothing_and_waits_for_the_next_node() -> None:
@@ -354,10 +356,10 @@ def test_a_vacant_row_has_nothing_and_waits_for_the_next_node() -> None:
         ledger.add_node(node(name), {"NVIDIA": Inventory("NVIDIA", cards(1))})
 
     ledger.vacate(0)
-    gone = dict(ledger.rows), set(ledger.vacant), ledger.view(0, "NVIDIA")
-    ledger.renew_node(0, node("c"))
+    vacated = dict(ledger.rows), set(ledger.vacant), ledger.view(0, "NVIDIA")
+    ledger.replace_node(0, node("c"))
 
-    assert gone == ({"b": 1}, {0}, None)
+    assert vacated == ({"b": 1}, {0}, None)
     assert ledger.rows == {"b": 1, "c": 0}
     assert ledger.vacant == set()
     ledger.check()
@@ -370,8 +372,8 @@ def test_a_row_that_was_closed_for_a_pod_is_open_again() -> None:
         ledger.close(row, "NVIDIA", uid, "unreadable")
 
     ledger.reopen(row, "NVIDIA", "x")
-    half = {row: dict(whys) for row, whys in ledger.devices["NVIDIA"].closed.items()}
+    after_first = {row: dict(reasons) for row, reasons in ledger.devices["NVIDIA"].closed.items()}
     ledger.reopen(row, "NVIDIA", "y")
 
-    assert half == {row: {"y": "unreadable"}}
+    assert after_first == {row: {"y": "unreadable"}}
     assert ledger.devices["NVIDIA"].closed == {}

@@ -103,7 +103,7 @@ def test_a_trial_is_reverted_even_if_it_fails(overlay: Overlay) -> None:
     assert overlay.depth == 0
 
 
-def test_undoing_is_logged_like_doing(overlay: Overlay) -> None:
+def test_revert_logs_the_changed_rows(overlay: Overlay) -> None:
     overlay.fork()
     row = overlay.add_node(node("second"))
     overlay.hold(Holding(uid="new", row=row))
@@ -115,7 +115,7 @@ def test_undoing_is_logged_like_doing(overlay: Overlay) -> None:
     assert overlay.ledger.changes.since(position).tolist() == [0, row]
 
 
-def test_an_inner_fork_left_open_in_a_trial_is_a_mistake(overlay: Overlay) -> None:
+def test_inner_fork_left_open_in_a_trial_raises(overlay: Overlay) -> None:
     with pytest.raises(AssertionError, match="left open"), overlay.trial():
         overlay.fork()
 

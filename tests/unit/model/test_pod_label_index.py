@@ -16,18 +16,18 @@ from tests.support.builders.records import anti_affinity_to, node, pod
 APP_A = compile_selector(label_selector({"app": "a"}))
 
 
-def shown(
+def indexed(
     app: str = "a", *, namespace: str = "default", is_terminating: bool = False
 ) -> IndexedPod:
     spec = pod(neighbours=anti_affinity_to("zone", app)).spec
     return make_indexed_pod(namespace, (("app", app),), spec, is_terminating=is_terminating)
 
 
-def ledger_of(*presences: IndexedPod) -> Ledger:
+def ledger_of(*pods: IndexedPod) -> Ledger:
     ledger = Ledger()
-    for index, each in enumerate(presences):
+    for index, indexed_pod in enumerate(pods):
         row = ledger.add_node(node(f"node-{index}"))
-        ledger.hold(Holding(uid=f"pod-{index}", row=row, presence=each))
+        ledger.hold(Holding(uid=f"pod-{index}", row=row, indexed_pod=indexed_pod))
     return ledger
 
 
@@ -36,43 +36,45 @@ def query(selector: Selector = APP_A, *namespaces: str, with_terminating: bool =
     return PodQuery((scope,), with_terminating=with_terminating)
 
 
-def counted(ledger: Ledger, asked: PodQuery) -> list[int]:
-    found: list[int] = ledger.presences.answer(asked)[: ledger.count].tolist()
-    return found
+def counted(ledger: Ledger, pod_query: PodQuery) -> list[int]:
+    counts: list[int] = ledger.pod_index.match_counts(pod_query)[: ledger.count].tolist()
+    return counts
 
 
-def test_an_answer_counts_the_pods_of_each_row() -> None:
-    ledger = ledger_of(shown(), shown("b"), shown(namespace="x"), shown(is_terminating=True))
+def test_query_counts_the_pods_of_each_row() -> None:
+    ledger = ledger_of(
+        indexed(), indexed("b"), indexed(namespace="x"), indexed(is_terminating=True)
+    )
 
     assert counted(ledger, query()) == [1, 0, 1, 1]
     assert counted(ledger, query(EVERYTHING, "x")) == [0, 0, 1, 0]
     assert counted(ledger, query(with_terminating=False)) == [1, 0, 1, 0]
 
 
-def test_the_version_tells_whether_an_answer_has_changed() -> None:
-    ledger = ledger_of(shown())
+def test_version_changes_only_with_cached_counts_or_anti_affinity() -> None:
+    ledger = ledger_of(indexed())
     counted(ledger, query())
-    versions = [ledger.presences.version]
+    versions = [ledger.pod_index.version]
 
-    for uid, each in (
+    for uid, indexed_pod in (
         ("asked about", IndexedPod(namespace="default", labels=(("app", "a"),))),
         ("not asked about", IndexedPod(namespace="default", labels=(("app", "b"),))),
-        ("repelling", shown("b")),
+        ("repelling", indexed("b")),
     ):
-        ledger.hold(Holding(uid=uid, row=0, presence=each))
-        versions.append(ledger.presences.version)
+        ledger.hold(Holding(uid=uid, row=0, indexed_pod=indexed_pod))
+        versions.append(ledger.pod_index.version)
 
-    first, asked, other, repelling = versions
-    assert first != asked
-    assert asked == other
-    assert other != repelling
+    initial, after_match, after_mismatch, after_anti_affinity = versions
+    assert initial != after_match
+    assert after_match == after_mismatch
+    assert after_mismatch != after_anti_affinity
 
 
-def test_an_answer_follows_pods_that_come_and_go() -> None:
-    ledger = ledger_of(shown(), shown("b"))
+def test_counts_track_added_and_released_pods() -> None:
+    ledger = ledger_of(indexed(), indexed("b"))
     counted(ledger, query())
 
-    ledger.hold(Holding(uid="new", row=1, presence=shown()))
+    ledger.hold(Holding(uid="new", row=1, indexed_pod=indexed()))
     with_new = counted(ledger, query())
     ledger.release("pod-0")
 
@@ -81,61 +83,61 @@ def test_an_answer_follows_pods_that_come_and_go() -> None:
     ledger.check()
 
 
-def test_an_answer_follows_rows_beyond_the_first_ones() -> None:
-    ledger = ledger_of(shown())
+def test_counts_track_rows_beyond_the_initial_capacity() -> None:
+    ledger = ledger_of(indexed())
     counted(ledger, query())
 
     for index in range(200):
         ledger.add_node(node(f"late-{index}"))
-    ledger.hold(Holding(uid="late", row=200, presence=shown()))
+    ledger.hold(Holding(uid="late", row=200, indexed_pod=indexed()))
 
     assert sum(counted(ledger, query())) == 2
     ledger.check()
 
 
-def test_answers_that_were_forgotten_for_others_are_worked_out_again() -> None:
-    ledger = ledger_of(shown(), shown("b"))
+def test_evicted_queries_are_recomputed() -> None:
+    ledger = ledger_of(indexed(), indexed("b"))
     counted(ledger, query())
     for index in range(QUERIES_MAX):
         counted(ledger, query(EVERYTHING, f"team-{index}"))
 
-    ledger.hold(Holding(uid="new", row=1, presence=shown()))
+    ledger.hold(Holding(uid="new", row=1, indexed_pod=indexed()))
 
     assert counted(ledger, query()) == [1, 1]
     assert counted(ledger, query(EVERYTHING, "team-0")) == [0, 0]
     ledger.check()
 
 
-def test_holdings_taken_all_at_once_are_seen_too() -> None:
-    ledger = ledger_of(shown("b"))
+def test_hold_all_updates_the_index() -> None:
+    ledger = ledger_of(indexed("b"))
 
-    ledger.hold_all([Holding(uid=str(index), row=0, presence=shown()) for index in range(3)])
+    ledger.hold_all([Holding(uid=str(index), row=0, indexed_pod=indexed()) for index in range(3)])
 
     assert counted(ledger, query()) == [3]
     ledger.check()
 
 
-def test_repulsions_are_known_as_long_as_a_pod_has_them() -> None:
-    ledger = ledger_of(shown(), shown())
-    (code,) = ledger.presences.repelling
+def test_anti_affinity_terms_are_tracked_while_a_pod_has_them() -> None:
+    ledger = ledger_of(indexed(), indexed())
+    (code,) = ledger.pod_index.anti_affinity_counts
 
     ledger.release("pod-0")
-    left = dict(ledger.presences.repelling[code])
+    remaining = dict(ledger.pod_index.anti_affinity_counts[code])
     ledger.release("pod-1")
 
-    assert left == {1: 1}
-    assert ledger.presences.repelling == {}
+    assert remaining == {1: 1}
+    assert ledger.pod_index.anti_affinity_counts == {}
 
 
-def test_a_term_without_namespaces_is_about_the_pods_own() -> None:
-    (repulsion,) = shown(namespace="x").repulsions
+def test_term_without_namespaces_matches_the_namespace_of_its_pod() -> None:
+    (term,) = indexed(namespace="x").anti_affinity
 
-    assert repulsion.concerns("x", {"app": "a"}, {})
-    assert not repulsion.concerns("default", {"app": "a"}, {})
-    assert not repulsion.concerns("x", {"app": "b"}, {})
+    assert term.matches("x", {"app": "a"}, {})
+    assert not term.matches("default", {"app": "a"}, {})
+    assert not term.matches("x", {"app": "b"}, {})
 
 
-def test_only_labels_that_are_read_are_shown() -> None:
+def test_only_labels_that_are_read_are_indexed() -> None:
     labelled = pod(labels={"z": "1", "app": "a"})
 
     assert select_labels(labelled, None) == (("app", "a"), ("z", "1"))

@@ -9,66 +9,70 @@ from tests.support.builders.records import node
 LIMITS = {"a": {"memory": 10, "cores": 5}}
 
 
-def ledger() -> Ledger:
-    made = Ledger()
-    made.quotas = QuotaTracker(LIMITS)
-    made.add_node(node("n"))
-    return made
+def new_ledger() -> Ledger:
+    ledger = Ledger()
+    ledger.quotas = QuotaTracker(LIMITS)
+    ledger.add_node(node("n"))
+    return ledger
 
 
 def holding(uid: str, *charges: tuple[str, int]) -> Holding:
     return Holding(uid=uid, row=0, namespace="a", charges=charges)
 
 
-def test_what_is_left_follows_what_is_held() -> None:
-    made = ledger()
+def test_remaining_quota_tracks_holdings() -> None:
+    ledger = new_ledger()
 
-    made.hold(holding("one", ("memory", 4), ("cores", 6)))
-    made.hold_all([holding("two", ("memory", 1))])
-    both = made.quotas.left("a")
-    made.release("one")
+    ledger.hold(holding("one", ("memory", 4), ("cores", 6)))
+    ledger.hold_all([holding("two", ("memory", 1))])
+    both = ledger.quotas.remaining("a")
+    ledger.release("one")
 
     assert both == {"memory": 5, "cores": -1}
-    assert made.quotas.left("a") == {"memory": 9, "cores": 5}
-    made.check()
+    assert ledger.quotas.remaining("a") == {"memory": 9, "cores": 5}
+    ledger.check()
 
 
-def test_a_namespace_without_limits_has_nothing_left_and_nothing_to_keep_to() -> None:
+def test_namespace_without_quota_has_no_limits_or_usage() -> None:
     quotas = QuotaTracker(LIMITS)
 
-    assert (dict(quotas.limited("b")), quotas.left("b"), quotas.used("b", "memory")) == ({}, {}, 0)
+    assert (dict(quotas.limits_of("b")), quotas.remaining("b"), quotas.used("b", "memory")) == (
+        {},
+        {},
+        0,
+    )
 
 
 def test_pods_on_unknown_nodes_count_and_are_never_released() -> None:
-    made = ledger()
-    made.quotas.stand("a", (("memory", 3),))
+    ledger = new_ledger()
+    ledger.quotas.add_on_unknown_node("a", (("memory", 3),))
 
-    made.hold(holding("one", ("memory", 2)))
-    made.release("one")
+    ledger.hold(holding("one", ("memory", 2)))
+    ledger.release("one")
 
-    assert made.quotas.counts() == {"a": {"memory": 3}}
-    made.check()
+    assert ledger.quotas.counts() == {"a": {"memory": 3}}
+    ledger.check()
 
 
-def test_a_use_that_has_drifted_is_found() -> None:
-    made = ledger()
-    made.hold(holding("one", ("memory", 2)))
+def test_check_detects_drifted_usage() -> None:
+    ledger = new_ledger()
+    ledger.hold(holding("one", ("memory", 2)))
 
-    made.quotas.count("a", (("memory", 1),))
+    ledger.quotas.count("a", (("memory", 1),))
 
     with pytest.raises(AssertionError, match="quota usage has drifted"):
-        made.check()
+        ledger.check()
 
 
-def test_what_a_pod_held_on_an_unknown_node_is_taken_off_once() -> None:
+def test_usage_on_an_unknown_node_is_removed_only_once() -> None:
     quotas = QuotaTracker(LIMITS)
     for _ in range(2):
-        quotas.stand("a", (("memory", 4),))
+        quotas.add_on_unknown_node("a", (("memory", 4),))
 
-    quotas.unstand("a", (("memory", 4),))
+    quotas.remove_on_unknown_node("a", (("memory", 4),))
 
-    assert quotas.counts() == quotas.unheld().counts() == {"a": {"memory": 4}}
-    quotas.unstand("a", (("memory", 4),))
+    assert quotas.counts() == quotas.copy_without_holdings().counts() == {"a": {"memory": 4}}
+    quotas.remove_on_unknown_node("a", (("memory", 4),))
     assert quotas.counts() == {}
     with pytest.raises(AssertionError, match="never added"):
-        quotas.unstand("a", (("memory", 4),))
+        quotas.remove_on_unknown_node("a", (("memory", 4),))

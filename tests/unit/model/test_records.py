@@ -29,7 +29,7 @@ def test_a_daemon_is_owned_by_a_daemon_set_or_marked_as_one() -> None:
     assert not pod().is_daemon
 
 
-def test_a_mirror_pod_says_so() -> None:
+def test_mirror_pod_is_recognized_by_its_annotation() -> None:
     assert pod(annotations={"kubernetes.io/config.mirror": "abc"}).is_mirror
     assert not pod().is_mirror
 
@@ -50,32 +50,32 @@ def test_keys_are_namespace_and_name() -> None:
         ({"Ready": "Unknown"}, False),
     ],
 )
-def test_a_node_is_ready_unless_its_kubelet_says_otherwise(
+def test_node_is_ready_unless_its_ready_condition_is_false_or_unknown(
     conditions: dict[str, str], *, expected: bool
 ) -> None:
     assert Node(name="n", conditions=conditions).is_ready is expected
 
 
 def test_amounts_are_in_the_schedulers_units() -> None:
-    given = resources({"cpu": "1500m", "memory": "1Gi", "example.com/x": "2"})
+    quantities = resources({"cpu": "1500m", "memory": "1Gi", "example.com/x": "2"})
 
-    assert amounts(given) == {"cpu": 1500, "memory": 1 << 30, "example.com/x": 2}
+    assert amounts(quantities) == {"cpu": 1500, "memory": 1 << 30, "example.com/x": 2}
 
 
 def test_a_quantity_is_found_as_it_was_written() -> None:
-    given = resources({"cpu": "1.5"})
+    quantities = resources({"cpu": "1.5"})
 
-    assert lookup(given, "cpu") == quantity.parse("1.5")
-    assert lookup(given, "memory") is None
-
-
-def test_a_refusal_reads_as_a_status_message() -> None:
-    refusal = Rejection(rule="NodeResourcesFit", reasons=("Insufficient cpu", "Too many pods"))
-
-    assert refusal.text == "Insufficient cpu, Too many pods"
+    assert lookup(quantities, "cpu") == quantity.parse("1.5")
+    assert lookup(quantities, "memory") is None
 
 
-def test_a_problem_is_one_line_with_its_place() -> None:
+def test_rejection_text_joins_its_reasons() -> None:
+    rejection = Rejection(rule="NodeResourcesFit", reasons=("Insufficient cpu", "Too many pods"))
+
+    assert rejection.text == "Insufficient cpu, Too many pods"
+
+
+def test_problem_text_is_one_line_with_its_location() -> None:
     whole = InputProblem(source="a.yaml", object="Node n", message="it is left out.")
     part = InputProblem(source="a.yaml", object="Node n", field="spec", message="it is wrong.")
 
@@ -86,12 +86,12 @@ def test_a_problem_is_one_line_with_its_place() -> None:
 def test_profiles_describe_the_nodes_that_their_selector_matches() -> None:
     small, large = profile("small", cards(1)), profile("large", cards(2))
 
-    found = matching_profiles([small, large], {"kind": "large"})
+    matches = matching_profiles([small, large], {"kind": "large"})
 
-    assert found == (large,)
+    assert matches == (large,)
 
 
-def test_profiles_oppose_each_other_if_they_promise_other_devices() -> None:
+def test_profiles_conflict_if_their_devices_differ() -> None:
     first, same, other = profile("a", cards(1)), profile("b", cards(1)), profile("c", cards(2))
 
     assert conflicting_profiles([]) == ()

@@ -23,11 +23,17 @@ from springtide.policies.expanders import (
     build_expanders,
     compute_waste,
 )
-from tests.support.builders.expander_options import CARD_MIB, kept, option, priced, prices
+from tests.support.builders.expander_options import (
+    CARD_MIB,
+    best_groups,
+    option,
+    price_expander,
+    priced_option,
+)
 from tests.support.builders.records import node, pod, replicas
 
 
-class Drawn:
+class FixedRng:
     """An RNG that always picks the same index."""
 
     def __init__(self, index: int) -> None:
@@ -41,103 +47,111 @@ class Drawn:
 
 
 POD = replicas(1, pod(cpu="500m", memory="1000Mi"))
-BALANCED = option("balanced", pods=POD, of=node(cpu=16, memory="16Gi"))
-HIGH_MEMORY = option("highmem", pods=POD, of=node(cpu=16, memory="32Gi"))
+BALANCED = option("balanced", pods=POD, template_node=node(cpu=16, memory="16Gi"))
+HIGH_MEMORY = option("highmem", pods=POD, template_node=node(cpu=16, memory="32Gi"))
 
 
-def test_equal_waste_is_kept_twice() -> None:
-    twin = option("twin", pods=POD, of=node(cpu=16, memory="16Gi"))
+def test_options_with_equal_waste_are_both_kept() -> None:
+    twin = option("twin", pods=POD, template_node=node(cpu=16, memory="16Gi"))
 
-    assert kept(LeastWasteExpander(), [BALANCED, HIGH_MEMORY, twin]) == ["balanced", "twin"]
+    assert best_groups(LeastWasteExpander(), [BALANCED, HIGH_MEMORY, twin]) == ["balanced", "twin"]
 
 
 def test_waste_is_the_unused_part_of_each_resource() -> None:
-    found = compute_waste(
-        option("g", nodes=2, pods=replicas(2, pod(cpu=4, memory="16Gi")), of=node(cpu=8))
+    waste = compute_waste(
+        option("g", nodes=2, pods=replicas(2, pod(cpu=4, memory="16Gi")), template_node=node(cpu=8))
     )
 
-    assert (found.cpu, found.memory, found.total) == (0.5, 0.75, 1.25)
-    assert found.text == "50% of cpu and 75% of memory stay free"
+    assert (waste.cpu, waste.memory, waste.total) == (0.5, 0.75, 1.25)
+    assert waste.text == "50% of cpu and 75% of memory stay free"
 
 
 def test_unused_devices_are_waste() -> None:
-    found = compute_waste(option("g", pods=POD, card_count=2, card_memory_used=CARD_MIB))
+    waste = compute_waste(option("g", pods=POD, card_count=2, card_memory_used=CARD_MIB))
 
-    assert (found.device_memory, found.device_cores) == (0.5, 1.0)
-    assert found.text.startswith("50% of device memory, 100% of device cores, ")
+    assert (waste.device_memory, waste.device_cores) == (0.5, 1.0)
+    assert waste.text.startswith("50% of device memory, 100% of device cores, ")
 
 
 def test_a_group_without_devices_beats_one_whose_devices_stay_idle() -> None:
     idle = option("gpu", pods=POD, card_count=1)
 
-    assert kept(LeastWasteExpander(), [idle, option("cpu", pods=POD)]) == ["cpu"]
+    assert best_groups(LeastWasteExpander(), [idle, option("cpu", pods=POD)]) == ["cpu"]
 
 
 @pytest.mark.parametrize("price", [None, 0.0])
 def test_groups_without_a_price_are_no_options(price: float | None) -> None:
     options = [option("ng1", pods=POD, price=price), option("ng2", pods=POD, price=price)]
 
-    judgements = prices(preferred=2).judge(options)
+    verdicts = price_expander(preferred=2).evaluate(options)
 
-    assert [each.is_kept for each in judgements] == [False, False]
-    assert judgements[0].why == "the group has no price"
+    assert [verdict.is_kept for verdict in verdicts] == [False, False]
+    assert verdicts[0].reason == "the group has no price"
 
 
 def test_a_group_with_devices_is_taken_only_if_there_is_no_other() -> None:
     gpu = option("gpu", pods=POD, price=1.0, card_count=1)
 
-    assert kept(prices(preferred=8), [gpu, option("cpu", pods=POD, price=100.0)]) == ["cpu"]
-    assert kept(prices(preferred=8), [gpu]) == ["gpu"]
+    assert best_groups(
+        price_expander(preferred=8), [gpu, option("cpu", pods=POD, price=100.0)]
+    ) == ["cpu"]
+    assert best_groups(price_expander(preferred=8), [gpu]) == ["gpu"]
 
 
 @pytest.mark.parametrize(
     ("size", "expected"),
     [(2, 1000), (3, 2000), (20, 4000), (60, 8000), (200, 16000), (201, 32000)],
 )
-def test_the_sensible_size_of_a_node_grows_with_the_cluster(size: int, expected: int) -> None:
-    assert PriceModel(cluster_size=size).preferred == expected
+def test_preferred_node_size_grows_with_the_cluster(size: int, expected: int) -> None:
+    assert PriceModel(cluster_size=size).preferred_node_cpu_milli == expected
 
 
 def test_a_priority_below_minus_one_never_wins() -> None:
     options = [option("a", priority=-2), option("b", priority=-1)]
 
-    assert kept(PriorityExpander(), options) == ["b"]
+    assert best_groups(PriorityExpander(), options) == ["b"]
 
 
-def test_least_nodes_keeps_none_if_nobody_adds_a_node() -> None:
-    assert kept(LeastNodesExpander(), [option("none", nodes=0)]) == []
+def test_least_nodes_keeps_none_if_no_option_adds_a_node() -> None:
+    assert best_groups(LeastNodesExpander(), [option("none", nodes=0)]) == []
 
 
-def test_chance_keeps_the_option_it_draws() -> None:
-    chance = Drawn(1)
+def test_random_expander_keeps_the_option_it_draws() -> None:
+    rng = FixedRng(1)
 
-    assert kept(RandomExpander(chance), [option("a"), option("b"), option("c")]) == ["b"]
-    assert chance.counts == [3]
+    assert best_groups(RandomExpander(rng), [option("a"), option("b"), option("c")]) == ["b"]
+    assert rng.counts == [3]
 
 
 @pytest.mark.parametrize(
-    ("judgement", "why"),
+    ("verdict", "reason"),
     [
-        (MostPodsExpander().judge([option("a", pods=POD)])[0], "schedules 1 pod"),
-        (LeastNodesExpander().judge([option("a", nodes=2)])[0], "adds 2 nodes"),
-        (PriorityExpander().judge([option("a", priority=3)])[0], "priority 3"),
-        (PriorityExpander().judge([option("a", priority=-2)])[0], "priority -2, which never wins"),
+        (MostPodsExpander().evaluate([option("a", pods=POD)])[0], "schedules 1 pod"),
+        (LeastNodesExpander().evaluate([option("a", nodes=2)])[0], "adds 2 nodes"),
+        (PriorityExpander().evaluate([option("a", priority=3)])[0], "priority 3"),
         (
-            PriorityExpander().judge([option("a", priority=UNRANKED)])[0],
+            PriorityExpander().evaluate([option("a", priority=-2)])[0],
+            "priority -2, which never wins",
+        ),
+        (
+            PriorityExpander().evaluate([option("a", priority=UNRANKED)])[0],
             "no priority pattern matches the group",
         ),
-        (prices(preferred=2).judge([priced("a", 1.5, nodes=2)])[0], "3.00 per hour for 1 pods"),
+        (
+            price_expander(preferred=2).evaluate([priced_option("a", 1.5, nodes=2)])[0],
+            "3.00 per hour for 1 pods",
+        ),
     ],
 )
-def test_every_judgement_says_what_was_looked_at(judgement: OptionVerdict, why: str) -> None:
-    assert judgement.why == why
+def test_every_verdict_has_a_reason(verdict: OptionVerdict, reason: str) -> None:
+    assert verdict.reason == reason
 
 
 # Chains
 
 
-def chosen(options: Sequence[ExpansionOption], *names: str) -> ExpanderChoice:
-    return choose_option(options, build_expanders(names, prices=PriceModel(), rng=Drawn(0)))
+def choose(options: Sequence[ExpansionOption], *names: str) -> ExpanderChoice:
+    return choose_option(options, build_expanders(names, prices=PriceModel(), rng=FixedRng(0)))
 
 
 def test_a_chain_narrows_until_one_is_left() -> None:
@@ -147,57 +161,57 @@ def test_a_chain_narrows_until_one_is_left() -> None:
         option("c", nodes=1, pods=replicas(2, pod())),
     ]
 
-    choice = chosen(options, "most-pods", "least-nodes")
+    choice = choose(options, "most-pods", "least-nodes")
 
     assert choice.option is options[1]
-    assert choice.why == "least-nodes: adds 1 node"
-    assert [(each.group.name, why) for each, why in choice.rejected] == [
+    assert choice.reason == "least-nodes: adds 1 node"
+    assert [(loser.group.name, reason) for loser, reason in choice.rejected] == [
         ("c", "most-pods: schedules 2 pods"),
         ("a", "least-nodes: adds 2 nodes"),
     ]
 
 
-def test_what_is_still_equal_is_decided_by_the_order_of_the_groups() -> None:
+def test_remaining_tie_is_broken_by_group_order() -> None:
     options = [option("b"), option("a")]
 
-    choice = chosen(options, "least-nodes")
+    choice = choose(options, "least-nodes")
 
     assert choice.option is options[0]
-    assert [(each.group.name, why) for each, why in choice.rejected] == [
+    assert [(loser.group.name, reason) for loser, reason in choice.rejected] == [
         ("a", "tied with b, which is listed first")
     ]
 
 
-def test_an_only_option_is_taken_unseen() -> None:
-    choice = chosen([option("a", pods=POD)], "price")
+def test_single_option_is_chosen_without_running_expanders() -> None:
+    choice = choose([option("a", pods=POD)], "price")
 
     assert choice.option is not None
-    assert choice.why == "the only group that helps"
+    assert choice.reason == "the only group that helps"
 
 
 def test_nothing_is_chosen_if_an_expander_keeps_none() -> None:
-    choice = chosen([option("a", pods=POD), option("b", pods=POD)], "price")
+    choice = choose([option("a", pods=POD), option("b", pods=POD)], "price")
 
     assert choice.option is None
-    assert [why for _, why in choice.rejected] == ["price: the group has no price"] * 2
+    assert [reason for _, reason in choice.rejected] == ["price: the group has no price"] * 2
 
 
 @pytest.mark.parametrize(
-    ("names", "complaint"),
+    ("names", "message"),
     [
         (("cheapest",), f"expander 'cheapest' does not exist: use {', '.join(EXPANDER_NAMES)}"),
         (("price", "price"), "expander 'price' is listed twice: remove the duplicate"),
         (("random", "price"), "expander 'random' leaves one option: put it last"),
     ],
 )
-def test_a_chain_that_makes_no_sense_is_refused(names: tuple[str, ...], complaint: str) -> None:
+def test_invalid_expander_chain_is_rejected(names: tuple[str, ...], message: str) -> None:
     with pytest.raises(InvalidExpanderError) as caught:
-        build_expanders(names, prices=PriceModel(), rng=Drawn(0))
+        build_expanders(names, prices=PriceModel(), rng=FixedRng(0))
 
-    assert str(caught.value) == complaint
+    assert str(caught.value) == message
 
 
 def test_every_name_makes_the_expander_of_that_name() -> None:
-    made = build_expanders(EXPANDER_NAMES, prices=PriceModel(), rng=Drawn(0))
+    expanders = build_expanders(EXPANDER_NAMES, prices=PriceModel(), rng=FixedRng(0))
 
-    assert tuple(each.name for each in made) == EXPANDER_NAMES
+    assert tuple(expander.name for expander in expanders) == EXPANDER_NAMES

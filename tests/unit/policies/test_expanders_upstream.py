@@ -19,13 +19,18 @@ from springtide.policies.expanders import (
     PriorityExpander,
 )
 from springtide.wire.priorities import read
-from tests.support.builders.expander_options import kept, option, priced, prices
+from tests.support.builders.expander_options import (
+    best_groups,
+    option,
+    price_expander,
+    priced_option,
+)
 from tests.support.builders.records import node, pod, replicas
 
 POD = replicas(1, pod(cpu="500m", memory="1000Mi"))
-BALANCED = option("balanced", pods=POD, of=node(cpu=16, memory="16Gi"))
-HIGH_MEMORY = option("highmem", pods=POD, of=node(cpu=16, memory="32Gi"))
-LOW_CPU = option("lowcpu", pods=POD, of=node(cpu=8, memory="16Gi"))
+BALANCED = option("balanced", pods=POD, template_node=node(cpu=16, memory="16Gi"))
+HIGH_MEMORY = option("highmem", pods=POD, template_node=node(cpu=16, memory="32Gi"))
+LOW_CPU = option("lowcpu", pods=POD, template_node=node(cpu=8, memory="16Gi"))
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -33,21 +38,23 @@ class Row(msgspec.Struct, frozen=True):
 
     expander: Expander
     options: Sequence[ExpansionOption]
-    kept: Sequence[str]
+    expected: Sequence[str]
 
 
 def ranked(text: str, *names: str) -> list[ExpansionOption]:
     """Return options of groups that have their priorities from a text."""
     rules = read(text)
-    found = [option(name) for name in names]
-    return [replace(each, group=_ranked(each, rules.of(each.group.name))) for each in found]
+    options = [option(name) for name in names]
+    return [
+        replace(item, group=_ranked(item, rules.priority_of(item.group.name))) for item in options
+    ]
 
 
-def _ranked(given: ExpansionOption, priority: int) -> NodeGroup:
-    return replace(given.group, priority=priority)
+def _ranked(expansion: ExpansionOption, priority: int) -> NodeGroup:
+    return replace(expansion.group, priority=priority)
 
 
-MANY = "10:\n- .*t2\\.large.*\n50:\n- .*m4\\.4xlarge.*\n- .*c5.*\n"
+PRIORITIES = "10:\n- .*t2\\.large.*\n50:\n- .*m4\\.4xlarge.*\n- .*c5.*\n"
 
 ROWS = {
     "X1 the smaller memory wastes less": Row(
@@ -57,35 +64,39 @@ ROWS = {
         LeastWasteExpander(), [BALANCED, HIGH_MEMORY, LOW_CPU], ["lowcpu"]
     ),
     "X3 the cheaper nodes": Row(
-        prices(preferred=2), [priced("ng1", 20, nodes=2), priced("ng2", 200, nodes=1)], ["ng1"]
+        price_expander(preferred=2),
+        [priced_option("ng1", 20, nodes=2), priced_option("ng2", 200, nodes=1)],
+        ["ng1"],
     ),
     "X4 a node of sensible size may cost more": Row(
-        prices(preferred=4),
-        [priced("ng1", 50, nodes=2, cores=1), priced("ng2", 200, nodes=1, cores=4)],
+        price_expander(preferred=4),
+        [priced_option("ng1", 50, nodes=2, cores=1), priced_option("ng2", 200, nodes=1, cores=4)],
         ["ng2"],
     ),
     "X5 size matters less for many nodes": Row(
-        prices(preferred=4),
+        price_expander(preferred=4),
         [
-            priced("ng1", 20, nodes=80, pods=80, cores=1),
-            priced("ng2", 200, nodes=40, pods=80, cores=4),
+            priced_option("ng1", 20, nodes=80, pods=80, cores=1),
+            priced_option("ng2", 200, nodes=40, pods=80, cores=4),
         ],
         ["ng1"],
     ),
     "X6 the cheaper of two equal ones": Row(
-        prices(preferred=2), [priced("ng1", 200, nodes=1), priced("ng2", 100, nodes=1)], ["ng2"]
+        price_expander(preferred=2),
+        [priced_option("ng1", 200, nodes=1), priced_option("ng2", 100, nodes=1)],
+        ["ng2"],
     ),
     "X7 more pods on fewer nodes": Row(
-        prices(preferred=2),
-        [priced("ng1", 200, nodes=2, pods=1), priced("ng2", 200, nodes=1, pods=2)],
+        price_expander(preferred=2),
+        [priced_option("ng1", 200, nodes=2, pods=1), priced_option("ng2", 200, nodes=1, pods=2)],
         ["ng2"],
     ),
     "X8 no prices": Row(
-        prices(preferred=2), [option("ng1", pods=POD), option("ng2", pods=POD)], []
+        price_expander(preferred=2), [option("ng1", pods=POD), option("ng2", pods=POD)], []
     ),
     "X10 two at the highest level": Row(
         PriorityExpander(),
-        ranked(MANY, "my-asg.t2.large", "my-asg.m4.4xlarge", "my-asg.c5", "my-asg.p3"),
+        ranked(PRIORITIES, "my-asg.t2.large", "my-asg.m4.4xlarge", "my-asg.c5", "my-asg.p3"),
         ["my-asg.m4.4xlarge", "my-asg.c5"],
     ),
     "X10 nothing matches": Row(
@@ -108,5 +119,5 @@ ROWS = {
 
 
 @pytest.mark.parametrize("row", ROWS.values(), ids=ROWS.keys())
-def test_expanders_keep_what_is_published(row: Row) -> None:
-    assert kept(row.expander, row.options) == row.kept
+def test_expanders_match_upstream_cases(row: Row) -> None:
+    assert best_groups(row.expander, row.options) == row.expected

@@ -14,7 +14,7 @@ from springtide.model.pod import Pod
 from springtide.policies.fragmentation import NAME, FragmentationPolicy
 from springtide.policies.fragmentation.shapes import (
     FIRST_PODS,
-    SEEN_MAX,
+    POD_COUNT_MAX,
     SHAPES_MAX,
     ShapeHistogram,
 )
@@ -36,7 +36,7 @@ class Cluster:
             inventory = Inventory("NVIDIA", cards(2, memory=10_000))
             self.ledger.add_node(node(f"n{number}", cpu=cpu), {"NVIDIA": inventory})
         self.policy = FragmentationPolicy(FAMILIES)
-        table = PolicyTable({NAME: self.policy}, by_default=NAME)
+        table = PolicyTable({NAME: self.policy}, default=NAME)
         self.tables = ClassTables(self.ledger, Framework(MANAGED), FAMILIES, policies=table)
 
     def add(self, model, count=1, memory=10_000):
@@ -44,27 +44,27 @@ class Cluster:
             inventory = Inventory("NVIDIA", (card("a", memory=memory, model=f"NVIDIA-{model}"),))
             self.ledger.add_node(node(f"n{self.ledger.count}", cpu=8), {"NVIDIA": inventory})
 
-    def expects(self, *pods: Pod) -> None:
+    def expect(self, *pods: Pod) -> None:
         """Observe these pods until they form the expected workload."""
-        for each in pods * FIRST_PODS:
-            self.policy.see(CLASSIFY(each))
+        for sample in pods * FIRST_PODS:
+            self.policy.see(CLASSIFY(sample))
 
-    def place(self, wanted: Pod, *, row: int | None = None) -> tuple[int, list[int]]:
+    def place(self, pending: Pod, *, row: int | None = None) -> tuple[int, list[int]]:
         """Place a pod, on the best row or on this one, and return its row and cards."""
-        pod_class = CLASSIFY(wanted)
+        pod_class = CLASSIFY(pending)
         if row is None:
-            found = best_fit(pod_class, self.tables)
+            placement = best_fit(pod_class, self.tables)
         else:
-            answer = self.tables.place(pod_class, row)
-            found = answer if isinstance(answer, Placement) else None
-        assert found is not None
-        self.ledger.hold(holding_of(f"{len(self.ledger.holdings)}", pod_class, found))
-        return found.row, [share.position for _, shares in found.shares for share in shares]
+            result = self.tables.place(pod_class, row)
+            placement = result if isinstance(result, Placement) else None
+        assert placement is not None
+        self.ledger.hold(holding_of(f"{len(self.ledger.holdings)}", pod_class, placement))
+        return placement.row, [share.position for _, shares in placement.shares for share in shares]
 
 
 def test_a_small_pod_goes_where_a_large_one_does_not_fit_anyway() -> None:
     cluster = Cluster(8, 8)
-    cluster.expects(pod(gpu=1, gpumem=10_000), pod(gpu=1, gpumem=4000))
+    cluster.expect(pod(gpu=1, gpumem=10_000), pod(gpu=1, gpumem=4000))
     cluster.place(pod(gpu=1, gpumem=4000), row=1)
 
     row, _ = cluster.place(pod(gpu=1, gpumem=4000))
@@ -72,9 +72,9 @@ def test_a_small_pod_goes_where_a_large_one_does_not_fit_anyway() -> None:
     assert row == 1
 
 
-def test_of_the_cards_of_a_node_the_one_that_is_spoilt_already_is_taken() -> None:
+def test_already_fragmented_card_of_a_node_is_chosen() -> None:
     cluster = Cluster(8)
-    cluster.expects(pod(gpu=1, gpumem=10_000), pod(gpu=1, gpumem=4000))
+    cluster.expect(pod(gpu=1, gpumem=10_000), pod(gpu=1, gpumem=4000))
     _, first = cluster.place(pod(gpu=1, gpumem=4000))
 
     _, second = cluster.place(pod(gpu=1, gpumem=4000))
@@ -82,27 +82,27 @@ def test_of_the_cards_of_a_node_the_one_that_is_spoilt_already_is_taken() -> Non
     assert second == first
 
 
-def test_pods_that_want_much_cpu_keep_off_nodes_whose_cards_need_it() -> None:
+def test_cpu_heavy_pods_avoid_nodes_whose_cards_need_the_cpu() -> None:
     cluster = Cluster(8, 64)
-    cluster.expects(pod(cpu=3, gpu=1, gpumem=10_000))
+    cluster.expect(pod(cpu=3, gpu=1, gpumem=10_000))
 
     row, _ = cluster.place(pod(cpu=6))
 
     assert row == 1
 
 
-def test_pods_keep_off_nodes_whose_cpu_would_end_before_their_cards() -> None:
+def test_pods_avoid_nodes_whose_cpu_would_run_out_before_their_cards() -> None:
     cluster = Cluster(12, 64)
-    cluster.expects(pod(cpu=3, gpu=1, gpumem=10_000))
+    cluster.expect(pod(cpu=3, gpu=1, gpumem=10_000))
 
     row, _ = cluster.place(pod(cpu=9))
 
     assert row == 1
 
 
-def test_what_cpu_may_not_last_for_counts_less_than_a_card_that_is_spoilt() -> None:
+def test_possible_cpu_shortage_costs_less_than_a_fragmented_card() -> None:
     cluster = Cluster(12, 64)
-    cluster.expects(pod(cpu=3, gpu=1, gpumem=5000))
+    cluster.expect(pod(cpu=3, gpu=1, gpumem=5000))
     cluster.place(pod(cpu=1, gpu=1, gpumem=3000), row=0)
     cluster.place(pod(cpu=1, gpu=2, gpumem=5000), row=1)
 
@@ -111,7 +111,7 @@ def test_what_cpu_may_not_last_for_counts_less_than_a_card_that_is_spoilt() -> N
     assert row == 0
 
 
-def test_a_cluster_that_has_seen_nobody_is_filled_from_the_first_node_on() -> None:
+def test_cluster_without_observed_pods_is_filled_in_node_order() -> None:
     cluster = Cluster(8, 8, 8)
 
     rows = [cluster.place(pod(cpu=1, gpu=1, gpumem=9_000))[0] for _ in range(6)]
@@ -121,7 +121,7 @@ def test_a_cluster_that_has_seen_nobody_is_filled_from_the_first_node_on() -> No
 
 def test_pods_that_name_another_policy_are_placed_by_their_family() -> None:
     cluster = Cluster(8, 8)
-    cluster.expects(pod(gpu=1, gpumem=10_000), pod(gpu=1, gpumem=4000))
+    cluster.expect(pod(gpu=1, gpumem=10_000), pod(gpu=1, gpumem=4000))
     cluster.place(pod(gpu=1, gpumem=4000), row=1)
     spread = {"hami.io/node-scheduler-policy": "spread", "hami.io/gpu-scheduler-policy": "spread"}
 
@@ -140,7 +140,7 @@ def test_a_flexible_pod_avoids_the_model_with_the_most_demand_per_card():
     cluster = Cluster()
     cluster.add("T4")
     cluster.add("V100", 7)
-    cluster.expects(needs("T4"), needs("V100"), needs("V100"))
+    cluster.expect(needs("T4"), needs("V100"), needs("V100"))
 
     assert cluster.place(pod(gpu=1))[0] == 1
 
@@ -149,7 +149,7 @@ def test_a_flexible_pod_avoids_the_few_cards_that_fit_large_requests():
     cluster = Cluster()
     cluster.add("H100", memory=80_000)
     cluster.add("V100", 7)
-    cluster.expects(pod(gpu=1, gpumem=80_000), needs("V100"), needs("V100"))
+    cluster.expect(pod(gpu=1, gpumem=80_000), needs("V100"), needs("V100"))
 
     assert cluster.place(pod(gpu=1))[0] == 1
 
@@ -158,7 +158,7 @@ def test_cached_scores_follow_scarcity_as_nodes_come_and_go():
     cluster = Cluster()
     cluster.add("T4")
     cluster.add("V100")
-    cluster.expects(needs("T4"), needs("V100"), needs("V100"))
+    cluster.expect(needs("T4"), needs("V100"), needs("V100"))
     flexible = CLASSIFY(pod(gpu=1))
 
     before = best_fit(flexible, cluster.tables).row
@@ -172,16 +172,16 @@ def test_cached_scores_follow_scarcity_as_nodes_come_and_go():
 
 def test_the_policy_can_start_after_the_change_log_was_truncated():
     cluster = Cluster(8, 64)
-    cluster.expects(pod(cpu=3, gpu=1, gpumem=10_000))
-    cluster.ledger.changes.forget(cluster.ledger.changes.position)
+    cluster.expect(pod(cpu=3, gpu=1, gpumem=10_000))
+    cluster.ledger.changes.discard(cluster.ledger.changes.position)
 
     assert cluster.place(pod(cpu=6))[0] == 1
 
 
-def seen(shapes: ShapeHistogram, wanted: Pod, count: int) -> PodClass:
-    pod_class = CLASSIFY(wanted)
+def observe(shapes: ShapeHistogram, pending: Pod, count: int) -> PodClass:
+    pod_class = CLASSIFY(pending)
     for _ in range(count):
-        shapes.see(pod_class)
+        shapes.observe(pod_class)
     return pod_class
 
 
@@ -190,55 +190,57 @@ def test_shapes_are_recomputed_whenever_the_pod_count_doubles() -> None:
 
     versions = []
     for _ in range(4 * FIRST_PODS):
-        seen(shapes, pod(gpu=1), 1)
+        observe(shapes, pod(gpu=1), 1)
         versions.append(shapes.version)
 
-    picked = [versions.index(version) + 1 for version in (1, 2, 3)]
-    assert picked == [FIRST_PODS, 2 * FIRST_PODS, 4 * FIRST_PODS]
+    pod_counts = [versions.index(version) + 1 for version in (1, 2, 3)]
+    assert pod_counts == [FIRST_PODS, 2 * FIRST_PODS, 4 * FIRST_PODS]
 
 
 def test_rare_shapes_count_and_host_memory_does_not_split_shapes() -> None:
     shapes = ShapeHistogram()
 
-    seen(shapes, pod(gpu=1, gpumem=1), 2)
-    seen(shapes, pod(cpu=1, memory="1Gi", gpu=1), 30)
-    seen(shapes, pod(cpu=1, memory="3Gi", gpu=1), 32)
+    observe(shapes, pod(gpu=1, gpumem=1), 2)
+    observe(shapes, pod(cpu=1, memory="1Gi", gpu=1), 30)
+    observe(shapes, pod(cpu=1, memory="3Gi", gpu=1), 32)
 
-    assert [(each.cpu_milli, each.weight) for each in shapes.picked] == [(1000, 62), (1, 2)]
+    assert [(shape.cpu_milli, shape.weight) for shape in shapes.common] == [(1000, 62), (1, 2)]
 
 
 def test_pods_without_devices_count_for_nothing() -> None:
     shapes = ShapeHistogram()
 
-    seen(shapes, pod(cpu=1), 100)
+    observe(shapes, pod(cpu=1), 100)
 
-    assert (shapes.version, shapes.picked) == (0, ())
+    assert (shapes.version, shapes.common) == (0, ())
 
 
-def test_a_cluster_forgets_what_has_not_come_for_long() -> None:
+def test_shapes_not_observed_for_long_are_dropped() -> None:
     shapes = ShapeHistogram()
-    shapes.see(CLASSIFY(pod(gpu=1, gpumem=1000)), SEEN_MAX // 2)
-    shapes.see(CLASSIFY(pod(gpu=1, gpumem=2000)), 6 * SEEN_MAX)
+    shapes.observe(CLASSIFY(pod(gpu=1, gpumem=1000)), POD_COUNT_MAX // 2)
+    shapes.observe(CLASSIFY(pod(gpu=1, gpumem=2000)), 6 * POD_COUNT_MAX)
 
     for _ in range(40):
-        shapes.see(CLASSIFY(pod(gpu=1, gpumem=2000)), SEEN_MAX // 4)
+        shapes.observe(CLASSIFY(pod(gpu=1, gpumem=2000)), POD_COUNT_MAX // 4)
 
-    assert len(shapes.picked) == 1
-    assert shapes.weight <= SEEN_MAX
+    assert len(shapes.common) == 1
+    assert shapes.weight <= POD_COUNT_MAX
 
 
 def test_there_is_a_bound_to_the_number_of_shapes() -> None:
     shapes = ShapeHistogram()
 
     for memory_mib in range(1, 4 * SHAPES_MAX + 1):
-        seen(shapes, pod(gpu=1, gpumem=memory_mib), 1)
+        observe(shapes, pod(gpu=1, gpumem=memory_mib), 1)
 
-    assert len(shapes.picked) == SHAPES_MAX
+    assert len(shapes.common) == SHAPES_MAX
 
 
 @pytest.mark.parametrize("policy", ["fragmentation", "mutex, fragmentation"])
-def test_an_annotation_asks_for_the_policy_of_devices(policy: str) -> None:
+def test_annotation_selects_the_device_policy(policy: str) -> None:
     table = PolicyTable({NAME: FragmentationPolicy(FAMILIES)})
-    ask = CLASSIFY(pod(gpu=1, annotations={"hami.io/gpu-scheduler-policy": policy})).asks[0]
+    request = CLASSIFY(
+        pod(gpu=1, annotations={"hami.io/gpu-scheduler-policy": policy})
+    ).device_requests[0]
 
-    assert table.for_devices(ask) is not None
+    assert table.for_devices(request) is not None

@@ -23,12 +23,12 @@ from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
 from springtide.replicas.model.policy import MetricPolicy, PolicyFallback
 from springtide.replicas.model.query_result import QueryResult, QuerySucceeded
 from springtide.replicas.model.status import ScalingStatus
-from tests.support.builders.replica_manifests import CHOSEN, settings
+from tests.support.builders.replica_manifests import DEFAULT_OPTIONS, settings
 from tests.support.fakes.kubernetes.hpa import Autoscaler, reconcile
 from tests.support.fakes.kubernetes.hpa_behavior import Behavior, Bounds, HpaHistory, Rules
 from tests.support.fakes.kubernetes.hpa_behavior import Policy as Rule
 from tests.support.fakes.kubernetes.hpa_calculator import EXACT, Metric, Scale
-from tests.support.fakes.kubernetes.hpa_cases import one
+from tests.support.fakes.kubernetes.hpa_cases import items_of
 from tests.support.fakes.kubernetes.hpa_manifest import autoscaler_of
 from tests.support.fakes.virtual_time import run
 from tests.support.harness.members import (
@@ -45,22 +45,24 @@ from tests.support.harness.members import (
 
 ROOT: Final = Path(__file__).resolve().parents[3]
 QUICK: Final = RoundSchedule(start_delay_ms=2_000, period_ms=2_000, scaling_delay_ms=2_000)
-NONE: Final = PolicyFallback()
-AWAY: Final = UnknownValue(UnknownReason.TRANSPORT, "The Prometheus request failed: refused.")
+NO_FALLBACK: Final = PolicyFallback()
+UNAVAILABLE: Final = UnknownValue(
+    UnknownReason.TRANSPORT, "The Prometheus request failed: refused."
+)
 
 
-def policy(name: str, fallback: PolicyFallback = NONE) -> MetricPolicy:
+def policy(name: str, fallback: PolicyFallback = NO_FALLBACK) -> MetricPolicy:
     """Return a metric of which one replica carries 1."""
     return MetricPolicy(name=name, up_per_replica=1, down_per_replica=1, fallback=fallback)
 
 
-def judged(wish: int | None) -> PolicyValues:
-    """Return metric values that recommend `wish` replicas, or unknown ones for None."""
-    verdict = AWAY if wish is None else Decimal(wish)
+def values_for(replicas: int | None) -> PolicyValues:
+    """Return metric values that recommend this many replicas, or unknown ones for None."""
+    verdict = UNAVAILABLE if replicas is None else Decimal(replicas)
     return PolicyValues(up=verdict, down=verdict)
 
 
-class OneAway(FakeLoad):
+class OneMetricMissing(FakeLoad):
     """A Prometheus that has one metric and not the other one."""
 
     async def answer(self, text: str) -> QueryResult:
@@ -68,21 +70,21 @@ class OneAway(FakeLoad):
         return QuerySucceeded(series=()) if "external" in text else await super().answer(text)
 
 
-def loops(
+def evaluations(
     policies: tuple[MetricPolicy, ...],
     current: int,
-    wishes: dict[str, int | None],
+    recommended: dict[str, int | None],
     *,
     bounds: tuple[int, int] = (1, 20),
     count: int = 1,
 ) -> list[Evaluated]:
     """Return successive evaluations, each starting from the previous count."""
     limits = ReplicaLimits(replicas_min=bounds[0], replicas_max=bounds[1])
-    book, state = (
-        DecisionConfig(policies=policies, course=RoundConfig(limits=limits)),
+    config, state = (
+        DecisionConfig(policies=policies, rounds=RoundConfig(limits=limits)),
         DecisionState(),
     )
-    found: list[Evaluated] = []
+    results: list[Evaluated] = []
     for index in range(count):
         at_ms = index * 20_000
         status = ScalingStatus(
@@ -93,112 +95,114 @@ def loops(
             scaling_ms=0,
             generation=index + 1,
         )
-        seen = StatusSeen(status=status, revision=index + 1, now_ms=at_ms, cause="watch")
-        state, _ = step(book, state, seen)
+        status_seen = StatusSeen(status=status, revision=index + 1, now_ms=at_ms, cause="watch")
+        state, _ = step(config, state, status_seen)
         due = EvaluationDue(
-            judged={name: judged(wish) for name, wish in wishes.items()},
+            values={name: values_for(replicas) for name, replicas in recommended.items()},
             observed=current,
             now_ms=at_ms,
-            steady_ms=at_ms,
+            monotonic_ms=at_ms,
             cause="interval",
         )
-        state, commands = step(book, state, due)
-        found += [each for each in commands if isinstance(each, Evaluated)]
-        current = found[-1].replicas
-    return found
+        state, commands = step(config, state, due)
+        results += [command for command in commands if isinstance(command, Evaluated)]
+        current = results[-1].replicas
+    return results
 
 
-def shipped(*, most: int = 50, **spec: Any) -> dict[str, Any]:
-    """Return what the generated autoscaler is to do once it may shrink, with these parts changed."""
-    known = settings(replicas={"min": 1, "max": most})
-    choices = replace(CHOSEN, scale_down=ScaleDownBehavior(is_allowed=True))
-    (found,) = [
-        each
-        for each in compose(known, resolve_options(choices, known, None))
-        if each["kind"] == "HorizontalPodAutoscaler"
+def generated_hpa(*, replicas_max: int = 50, **spec: Any) -> dict[str, Any]:
+    """Return the generated HPA's spec, with scale-down allowed and these fields replaced."""
+    config = settings(replicas={"min": 1, "max": replicas_max})
+    options = replace(DEFAULT_OPTIONS, scale_down=ScaleDownBehavior(is_allowed=True))
+    (hpa,) = [
+        manifest
+        for manifest in compose(config, resolve_options(options, config, None))
+        if manifest["kind"] == "HorizontalPodAutoscaler"
     ]
-    return {**found["spec"], **spec}
+    return {**hpa["spec"], **spec}
 
 
-def follow(autoscaler: Autoscaler, current: int, expected: int, *, seconds: int = 600) -> list[int]:
-    """Return the numbers that a workload goes through that follows at once."""
-    memory, numbers = HpaHistory(), [current]
-    answers = [one(expected)] * len(autoscaler.metrics)
+def simulate(
+    autoscaler: Autoscaler, current: int, expected: int, *, seconds: int = 600
+) -> list[int]:
+    """Return the replica counts of a workload that applies each HPA decision at once."""
+    history, counts = HpaHistory(), [current]
+    readings = [items_of(expected)] * len(autoscaler.metrics)
     for now_s in range(0, seconds, 15):
-        scale = Scale(wanted=numbers[-1], there=numbers[-1], ready=numbers[-1])
-        memory, outcome = reconcile(
-            autoscaler, memory, scale=scale, answers=answers, now_s=float(now_s)
+        scale = Scale(desired=counts[-1], current=counts[-1], ready=counts[-1])
+        history, outcome = reconcile(
+            autoscaler, history, scale=scale, metric_values=readings, now_s=float(now_s)
         )
-        if outcome.replicas != numbers[-1]:
-            numbers.append(outcome.replicas)
-    return numbers
+        if outcome.replicas != counts[-1]:
+            counts.append(outcome.replicas)
+    return counts
 
 
 @pytest.mark.parametrize(("cpu", "replicas"), [(1, 3), (5, 5)])
-def test_fc_067_what_is_decided_without_a_metric_says_which_one_is_missing(
-    cpu: int, replicas: int
-) -> None:
+def test_fc_067_decision_without_a_metric_names_the_missing_one(cpu: int, replicas: int) -> None:
     """Covers R-12 in part."""
-    (found,) = loops((policy("cpu"), policy("external")), 3, {"cpu": cpu, "external": None})
+    (result,) = evaluations((policy("cpu"), policy("external")), 3, {"cpu": cpu, "external": None})
 
-    assert found.replicas == replicas
-    assert "external is unknown (transport): The Prometheus request failed" in found.why
+    assert result.replicas == replicas
+    assert "external is unknown (transport): The Prometheus request failed" in result.why
 
 
-def test_fc_068_an_empty_answer_changes_nothing_until_samples_are_back() -> None:
+def test_fc_068_empty_query_result_changes_nothing_until_samples_return() -> None:
     """Covers R-12 in part."""
 
     async def work() -> None:
-        async with fleet(6, replace(SETTINGS, schedule=QUICK), load=580) as found:
-            await seconds_until(lambda: status_of(found) is not None)
-            found.load.answer_with, found.load.total = QuerySucceeded(series=()), 100
+        async with fleet(6, replace(SETTINGS, schedule=QUICK), load=580) as group:
+            await seconds_until(lambda: status_of(group) is not None)
+            group.load.result_override, group.load.total = QuerySucceeded(series=()), 100
             await asyncio.sleep(600)
-            held = {each.controller.snapshot().expected for each in found.members.values()}
-            (shown,) = found.members["chat-0"].controller.snapshot().policies
-            found.load.answer_with = None
-            await until(found, 2)
+            expected = {member.controller.snapshot().expected for member in group.members.values()}
+            (policy_status,) = group.members["chat-0"].controller.snapshot().policies
+            group.load.result_override = None
+            await until(group, 2)
 
-            assert held == {6}
-            assert (shown.up_unknown, shown.down_unknown) == ("no_data", "no_data")
+            assert expected == {6}
+            assert (policy_status.up_unknown, policy_status.down_unknown) == ("no_data", "no_data")
 
     run(work())
 
 
-def test_fc_069_an_absolute_number_is_not_multiplied_by_what_is_there() -> None:
+def test_fc_069_absolute_count_is_not_multiplied_by_current_replicas() -> None:
     """Covers R-40 in part."""
-    spec = shipped()
-    targets = [each["external"]["target"] for each in spec["metrics"]]
+    spec = generated_hpa()
+    targets = [metric["external"]["target"] for metric in spec["metrics"]]
     multiplied = [
         {"external": {"metric": {"name": "E"}, "target": {"type": "Value", "value": "1"}}}
     ]
 
     assert targets == [{"type": "AverageValue", "averageValue": "1"}] * 2
-    assert follow(autoscaler_of(spec), 3, 6, seconds=15) == [3, 6]
-    assert follow(autoscaler_of(shipped(metrics=multiplied)), 3, 6, seconds=15) == [3, 18]
+    assert simulate(autoscaler_of(spec), 3, 6, seconds=15) == [3, 6]
+    assert simulate(autoscaler_of(generated_hpa(metrics=multiplied)), 3, 6, seconds=15) == [3, 18]
 
 
-def test_fc_069_nothing_that_is_shipped_has_the_form_that_multiplies() -> None:
-    pages = [
+def test_fc_069_no_shipped_file_uses_a_value_target() -> None:
+    files = [
         path
-        for folder in ("deploy", "docs", "examples")
-        for path in (ROOT / folder).rglob("*")
+        for directory in ("deploy", "docs", "examples")
+        for path in (ROOT / directory).rglob("*")
         if path.suffix in {".md", ".yaml"}
     ]
 
-    assert len(pages) > 20
-    assert not [path for path in pages if "type: Value" in path.read_text(encoding="utf-8")]
+    assert len(files) > 20
+    assert not [path for path in files if "type: Value" in path.read_text(encoding="utf-8")]
 
 
 @pytest.mark.parametrize(("current", "expected"), [(22, 24), (24, 22), (88, 90)])
-def test_fc_070_the_last_tenth_is_reached_exactly(current: int, expected: int) -> None:
-    exact = autoscaler_of(shipped(most=100))
-    loose = autoscaler_of(shipped(most=100, behavior={}))
+def test_fc_070_changes_within_the_default_tolerance_are_applied(
+    current: int, expected: int
+) -> None:
+    exact = autoscaler_of(generated_hpa(replicas_max=100))
+    loose = autoscaler_of(generated_hpa(replicas_max=100, behavior={}))
 
-    assert follow(exact, current, expected)[-1] == expected
-    assert follow(loose, current, expected) == [current]
+    assert simulate(exact, current, expected)[-1] == expected
+    assert simulate(loose, current, expected) == [current]
 
 
-def test_fc_070_how_numbers_are_made_exact_is_documented() -> None:
+def test_fc_070_zero_tolerance_is_documented() -> None:
     manifest = (ROOT / "docs/reference/replicas-manifest.md").read_text(encoding="utf-8")
 
     assert '`tolerance: "0"` is set in both directions.' in manifest
@@ -207,23 +211,25 @@ def test_fc_070_how_numbers_are_made_exact_is_documented() -> None:
 
 
 @pytest.mark.parametrize(("age_s", "replicas"), [(500, 17), (610, 16)])
-def test_fc_071_the_autoscaler_does_not_grow_by_old_demand_either(
-    age_s: int, replicas: int
-) -> None:
-    anything = (Rule(kind="Pods", value=50),)
+def test_fc_071_hpa_does_not_scale_up_on_old_recommendations(age_s: int, replicas: int) -> None:
+    rules = (Rule(kind="Pods", value=50),)
     autoscaler = Autoscaler(
         metrics=(Metric(name="E"),),
-        bounds=Bounds(least=1, most=50),
+        bounds=Bounds(minimum=1, maximum=50),
         behavior=Behavior(
-            up=Rules(window_s=300.0, policies=anything),
-            down=Rules(window_s=600.0, policies=anything),
+            up=Rules(window_s=300.0, policies=rules),
+            down=Rules(window_s=600.0, policies=rules),
         ),
         tolerance=EXACT,
     )
-    memory = HpaHistory(proposed=((1000.0 - age_s, 21), (800.0, 16)))
+    history = HpaHistory(recommendations=((1000.0 - age_s, 21), (800.0, 16)))
 
     _, outcome = reconcile(
-        autoscaler, memory, scale=Scale(wanted=17, there=17), answers=(one(14),), now_s=1000.0
+        autoscaler,
+        history,
+        scale=Scale(desired=17, current=17),
+        metric_values=(items_of(14),),
+        now_s=1000.0,
     )
 
     assert outcome.replicas == replicas
@@ -235,27 +241,27 @@ def test_fc_075_a_fallback_is_a_floor_that_starts_after_repeated_failure(
 ) -> None:
     policies = (policy("cpu"), policy("external", PolicyFallback(replicas=5, failures=3)))
 
-    *_, found = loops(policies, 8, {"cpu": cpu, "external": None}, count=failures)
+    *_, result = evaluations(policies, 8, {"cpu": cpu, "external": None}, count=failures)
 
-    assert found.replicas == replicas
-    assert ("using its fallback of 5 replicas" in found.why) == (failures == 3)
+    assert result.replicas == replicas
+    assert ("using its fallback of 5 replicas" in result.why) == (failures == 3)
 
 
-def test_fc_075_members_shrink_to_the_fallback_while_one_metric_stays_away() -> None:
+def test_fc_075_members_scale_down_to_the_fallback_while_one_metric_is_missing() -> None:
     async def work() -> None:
         external = replace(ROOMS, name="external", fallback=PolicyFallback(replicas=5, failures=3))
-        found = MemberFleet(
+        group = MemberFleet(
             with_policies(ROOMS, external, settings=replace(SETTINGS, schedule=QUICK))
         )
-        found.load = OneAway(780)
+        group.load = OneMetricMissing(780)
         for index in range(1, 9):
-            await found.add(index)
-        await seconds_until(lambda: status_of(found) is not None)
-        found.load.total = 240
-        await until(found, 5)
+            await group.add(index)
+        await seconds_until(lambda: status_of(group) is not None)
+        group.load.total = 240
+        await until(group, 5)
         await asyncio.sleep(10 * 20)
-        status = status_of(found)
-        await found.close()
+        status = status_of(group)
+        await group.close()
 
         assert status is not None
         assert status.expect == 5
@@ -269,6 +275,6 @@ def test_fc_077_two_failed_sources_give_the_fallback_once(t2: int | None, curren
     twelve = PolicyFallback(replicas=12, failures=1)
     policies = (policy("t1", twelve), policy("t2", twelve))
 
-    found = loops(policies, current, {"t1": None, "t2": t2}, bounds=(3, 30), count=10)
+    results = evaluations(policies, current, {"t1": None, "t2": t2}, bounds=(3, 30), count=10)
 
-    assert [each.replicas for each in found] == [12] * 10
+    assert [result.replicas for result in results] == [12] * 10

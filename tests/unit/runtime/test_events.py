@@ -11,49 +11,53 @@ EVENT = RecordEvent(
 NOW_S = 1_767_225_600.0
 
 
-def test_the_first_one_is_created() -> None:
-    say = EventAggregator("hami-scheduler").note(replace(EVENT, is_warning=True), now_s=NOW_S)
+def test_first_occurrence_creates_an_event() -> None:
+    write = EventAggregator("hami-scheduler").observe(replace(EVENT, is_warning=True), now_s=NOW_S)
 
-    assert say is not None
-    assert say.is_new
-    assert say.occurrence.name.startswith("train.")
-    assert say.occurrence.first == say.occurrence.last == "2026-01-01T00:00:00Z"
-    assert (say.occurrence.count, say.occurrence.is_warning) == (1, True)
-    assert say.occurrence.component == "hami-scheduler"
+    assert write is not None
+    assert write.is_new
+    assert write.kube_event.name.startswith("train.")
+    assert (
+        write.kube_event.first_timestamp
+        == write.kube_event.last_timestamp
+        == "2026-01-01T00:00:00Z"
+    )
+    assert (write.kube_event.count, write.kube_event.is_warning) == (1, True)
+    assert write.kube_event.component == "hami-scheduler"
 
 
-def test_what_happens_again_within_a_minute_is_counted_and_told_later() -> None:
-    occurrences = EventAggregator("x")
-    first = occurrences.note(EVENT, now_s=NOW_S)
-    soon = [occurrences.note(EVENT, now_s=NOW_S + each) for each in (1, 30, 59)]
+def test_repeats_within_a_minute_are_counted_and_sent_later() -> None:
+    aggregator = EventAggregator("x")
+    first = aggregator.observe(EVENT, now_s=NOW_S)
+    repeats = [aggregator.observe(EVENT, now_s=NOW_S + delay_s) for delay_s in (1, 30, 59)]
 
-    later = occurrences.note(EVENT, now_s=NOW_S + 60)
+    later = aggregator.observe(EVENT, now_s=NOW_S + 60)
 
     assert first is not None
-    assert soon == [None, None, None]
+    assert repeats == [None, None, None]
     assert later is not None
     assert not later.is_new
-    assert later.occurrence.name == first.occurrence.name
-    assert (later.occurrence.count, later.occurrence.last) == (5, "2026-01-01T00:01:00Z")
+    assert later.kube_event.name == first.kube_event.name
+    assert (later.kube_event.count, later.kube_event.last_timestamp) == (5, "2026-01-01T00:01:00Z")
 
 
 def test_another_pod_reason_or_message_is_another_event() -> None:
-    occurrences = EventAggregator("x")
+    aggregator = EventAggregator("x")
     others = [replace(EVENT, uid="v"), replace(EVENT, reason="r"), replace(EVENT, message="m")]
 
-    said = [occurrences.note(each, now_s=NOW_S) for each in (EVENT, *others)]
+    writes = [aggregator.observe(event, now_s=NOW_S) for event in (EVENT, *others)]
 
-    assert all(each is not None and each.is_new for each in said)
-    assert len({each.occurrence.name for each in said if each is not None}) == 4
+    assert all(write is not None and write.is_new for write in writes)
+    assert len({write.kube_event.name for write in writes if write is not None}) == 4
 
 
-def test_what_is_remembered_is_bounded() -> None:
-    occurrences = EventAggregator("x")
-    occurrences.note(EVENT, now_s=NOW_S)
-    for each in range(CACHE_SIZE):
-        occurrences.note(replace(EVENT, uid=str(each)), now_s=NOW_S)
+def test_event_cache_is_bounded() -> None:
+    aggregator = EventAggregator("x")
+    aggregator.observe(EVENT, now_s=NOW_S)
+    for index in range(CACHE_SIZE):
+        aggregator.observe(replace(EVENT, uid=str(index)), now_s=NOW_S)
 
-    again = occurrences.note(EVENT, now_s=NOW_S)
+    again = aggregator.observe(EVENT, now_s=NOW_S)
 
     assert again is not None
     assert again.is_new

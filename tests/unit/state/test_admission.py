@@ -55,7 +55,7 @@ def read(*files):
 
 
 def denial(decoded):
-    return "".join(reason for _, reason in build_cluster_state(decoded).picture.denied)
+    return "".join(reason for _, reason in build_cluster_state(decoded).snapshot.denied)
 
 
 def blocking(decoded):
@@ -116,7 +116,7 @@ def test_value_of_the_wrong_type_denies_the_pod(fields):
 
 
 @pytest.mark.parametrize(
-    ("other", "manifest"),
+    ("existing", "manifest"),
     [
         (CLASSES[0], pod(spec(priorityClassName="x"))),
         (CLASSES[1], pod(spec(runtimeClassName="x"))),
@@ -124,32 +124,32 @@ def test_value_of_the_wrong_type_denies_the_pod(fields):
         (api_object("v1", "Namespace", "a"), with_metadata(pod(spec()), namespace="x")),
     ],
 )
-def test_object_is_missing_only_if_the_input_shows_the_clusters_objects(other, manifest):
-    applied = with_metadata(other, name="x")
+def test_object_is_missing_only_if_the_input_shows_the_clusters_objects(existing, manifest):
+    applied = with_metadata(existing, name="x")
 
-    assert "x does not exist" in denial(read([stored(other)], [manifest]))
-    assert "x does not exist" in denial(read([node(), other], [manifest]))
-    assert denial(read([node()], [other, manifest])) == ""
-    assert denial(read([stored(other)], [applied, manifest])) == ""
+    assert "x does not exist" in denial(read([stored(existing)], [manifest]))
+    assert "x does not exist" in denial(read([node(), existing], [manifest]))
+    assert denial(read([node()], [existing, manifest])) == ""
+    assert denial(read([stored(existing)], [applied, manifest])) == ""
 
 
 def test_empty_typed_list_proves_that_a_class_is_missing():
-    listed = {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClassList", "items": []}
+    empty_list = {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClassList", "items": []}
 
-    assert "does not exist" in denial(read([listed], [pod(spec(runtimeClassName="x"))]))
+    assert "does not exist" in denial(read([empty_list], [pod(spec(runtimeClassName="x"))]))
 
 
 def test_unknown_runtime_class_is_incomplete_unless_a_stored_pod_shows_it():
     manifest = pod(spec(runtimeClassName="x"))
     user = spec(runtimeClassName="x", overhead={"cpu": "1"}, nodeName="n")
     selecting = stored(pod(user | {"nodeSelector": {"a": "b"}}, "old"))
-    shown = read([node(), stored(pod(user, "old"))], [manifest])
+    with_stored_pod = read([node(), stored(pod(user, "old"))], [manifest])
 
     assert "kubectl get runtimeclasses" in blocking(read([node()], [manifest]))
     assert "kubectl get runtimeclasses" in blocking(read([node(), selecting], [manifest]))
     assert blocking(read([node(), selecting], [pod(selecting["spec"] | {"nodeName": ""})])) == ""
-    assert blocking(shown) == ""
-    assert shown.manifests[0].spec.overhead == shown.pods[0].spec.overhead
+    assert blocking(with_stored_pod) == ""
+    assert with_stored_pod.manifests[0].spec.overhead == with_stored_pod.pods[0].spec.overhead
 
 
 def test_assumptions_are_noted_only_for_manifests():
@@ -193,19 +193,19 @@ def test_resource_taint_is_tolerated_where_the_cluster_shows_it(
     code, plan = report("plan", cluster, [pod(sized(None, {GPU: 1}))])
 
     assert (code, len(plan["fitting"])) == ((0, 1) if outcome == "fits" else (1, 0))
-    assert any(each["isBlocking"] for each in plan["problems"]) == (outcome == "unknown")
+    assert any(problem["isBlocking"] for problem in plan["problems"]) == (outcome == "unknown")
 
 
 def test_headroom_admits_its_manifest_to_the_cluster(report):
     cluster = [node(), limit_range(max={"cpu": 2})]
 
-    def given(pod_spec):
+    def manifest_headroom(pod_spec):
         _, headroom = report("headroom", cluster, [workload("Deployment", pod_spec, replicas=3)])
-        (query,) = (each for each in headroom["asks"] if each["source"] == "Given")
+        (query,) = (entry for entry in headroom["asks"] if entry["source"] == "Given")
         return query
 
-    assert given(spec())["more"] == 4
-    assert "maximum of 2 cpu" in str(given(sized(None, {"cpu": 3})))
+    assert manifest_headroom(spec())["more"] == 4
+    assert "maximum of 2 cpu" in str(manifest_headroom(sized(None, {"cpu": 3})))
 
 
 def storage_class(mode="WaitForFirstConsumer", zone="b", provisioner="csi.example.org"):
@@ -218,9 +218,9 @@ def storage_class(mode="WaitForFirstConsumer", zone="b", provisioner="csi.exampl
 
 def volume(name, zone, **fields):
     term = {"matchExpressions": [{"key": ZONE, "operator": "In", "values": [zone]}]}
-    own = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], **fields}
-    own["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
-    return api_object("v1", "PersistentVolume", name, spec=own)
+    volume_spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], **fields}
+    volume_spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
+    return api_object("v1", "PersistentVolume", name, spec=volume_spec)
 
 
 def claim(name, **fields):
@@ -248,7 +248,7 @@ NEW_CLAIMS = [[stateful_set()], [EPHEMERAL], [CLAIMING, claim("c")]]
 
 def nodes_of(result):
     code, plan = result
-    return code, {each["pod"].removeprefix("default/"): each["node"] for each in plan["fitting"]}
+    return code, {entry["pod"].removeprefix("default/"): entry["node"] for entry in plan["fitting"]}
 
 
 @pytest.mark.parametrize("mode", ["WaitForFirstConsumer", "Immediate"])
@@ -262,9 +262,9 @@ def test_new_claim_is_provisioned_where_the_default_class_allows(report, manifes
 
 @pytest.mark.parametrize("manifests", NEW_CLAIMS)
 def test_new_claim_is_not_evaluated_without_storage_classes(manifests):
-    (waiting,) = build_cluster_state(read(ZONES, manifests)).picture.waiting
+    (pending,) = build_cluster_state(read(ZONES, manifests)).snapshot.pending
 
-    assert (waiting.spec.fields, waiting.spec.volumes) == ((CLAIM_VOLUMES,), ())
+    assert (pending.spec.fields, pending.spec.volumes) == ((CLAIM_VOLUMES,), ())
 
 
 @pytest.mark.parametrize(("start", "expected"), [(0, ["b", "a"]), (1, ["a", "b"])])
@@ -293,7 +293,7 @@ def test_new_claims_do_not_make_the_claims_of_stored_pods_missing():
 
     state = build_cluster_state(read([*ZONES, storage_class(), old], [stateful_set()]))
 
-    fields = {pod.name: pod.spec.fields for pod in state.picture.waiting}
+    fields = {pod.name: pod.spec.fields for pod in state.snapshot.pending}
     assert fields == {"old": (CLAIM_VOLUMES,), "w-0": ()}
 
 
@@ -302,7 +302,7 @@ def test_claim_manifest_does_not_make_the_claims_of_stored_pods_missing():
 
     state = build_cluster_state(read([*ZONES, old], [claim("other"), pod(spec())]))
 
-    assert [pod.spec.fields for pod in state.picture.waiting] == [(CLAIM_VOLUMES,), ()]
+    assert [pod.spec.fields for pod in state.snapshot.pending] == [(CLAIM_VOLUMES,), ()]
 
 
 def test_replicas_that_compete_for_static_volumes_are_incomplete():

@@ -22,12 +22,12 @@ Json = dict[str, Any]
 
 
 def node(name: str, registration: object = None) -> Json:
-    notes = {} if registration is None else {REGISTRATION: json.dumps(registration)}
+    annotations = {} if registration is None else {REGISTRATION: json.dumps(registration)}
     amounts = {"cpu": "8", "memory": "64Gi", "pods": "110"}
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": name, "annotations": notes},
+        "metadata": {"name": name, "annotations": annotations},
         "status": {"allocatable": amounts, "capacity": amounts},
     }
 
@@ -44,17 +44,17 @@ def pod(name: str, *, uid: str = "", memory: str = "1000", **spec: object) -> Js
     }
 
 
-def held(name: str, on: str, allocation: str, **metadata: object) -> Json:
-    made = pod(name, nodeName=on)
-    made["metadata"] |= {
+def running_pod(name: str, node_name: str, allocation: str, **metadata: object) -> Json:
+    obj = pod(name, nodeName=node_name)
+    obj["metadata"] |= {
         "annotations": {
-            "hami.io/vgpu-node": on,
+            "hami.io/vgpu-node": node_name,
             "hami.io/vgpu-devices-allocated": allocation,
         },
         **metadata,
     }
-    made["status"]["phase"] = "Running"
-    return made
+    obj["status"]["phase"] = "Running"
+    return obj
 
 
 def sources(*objects: Json) -> list[InputSource]:
@@ -62,103 +62,107 @@ def sources(*objects: Json) -> list[InputSource]:
     return [InputSource("cluster.json", json.dumps(items).encode())]
 
 
-def picture(*objects: Json) -> ClusterSnapshot:
+def snapshot_of(*objects: Json) -> ClusterSnapshot:
     return assemble(decode(sources(*objects)), build_families(None, PlacementPolicies()))
 
 
-def plan(*given: InputSource) -> PlanReport:
-    return run(decode(list(given)), PlanRequest(), clock=FixedClock(), rng=FirstRng())
+def plan(*inputs: InputSource) -> PlanReport:
+    return run(decode(list(inputs)), PlanRequest(), clock=FixedClock(), rng=FirstRng())
 
 
 def test_a_malformed_registration_closes_its_node_and_no_other() -> None:
     broken = node("broken", [{**HEALTHY, "count": "ten"}])
 
-    found = picture(broken, node("sound", [HEALTHY]), pod("p"))
+    snapshot = snapshot_of(broken, node("sound", [HEALTHY]), pod("p"))
 
-    (problem,) = found.problems
+    (problem,) = snapshot.problems
     assert (problem.source, problem.object) == ("cluster.json", "Node/broken")
     assert '[0].count is the string "ten"' in problem.message
     report = plan(*sources(broken, node("sound", [HEALTHY]), pod("p")))
-    assert [(each.pod, each.node) for each in report.fitting] == [("team/p", "sound")]
+    assert [(fit.pod, fit.node) for fit in report.fitting] == [("team/p", "sound")]
 
 
 def test_fc_036_an_unreadable_allocation_closes_its_node_until_the_pod_ends() -> None:
-    odd = held("odd", "n1", "GPU-a,NVIDIA,abc,0:;")
+    malformed = running_pod("odd", "n1", "GPU-a,NVIDIA,abc,0:;")
     nodes = (node("n1", [HEALTHY]), node("n2", [{**HEALTHY, "id": "GPU-b"}]))
 
-    report = plan(*sources(*nodes, odd, pod("p")))
+    report = plan(*sources(*nodes, malformed, pod("p")))
 
-    assert [(each.pod, each.node) for each in report.fitting] == [("team/p", "n2")]
-    alone = plan(*sources(nodes[0], odd, pod("p")))
+    assert [(fit.pod, fit.node) for fit in report.fitting] == [("team/p", "n2")]
+    alone = plan(*sources(nodes[0], malformed, pod("p")))
     assert "device allocation of pod team/odd unreadable" in alone.stuck[0].message
-    ended = {**odd, "status": {"phase": "Succeeded"}}
-    assert [each.node for each in plan(*sources(nodes[0], ended, pod("p"))).fitting] == ["n1"]
+    ended = {**malformed, "status": {"phase": "Succeeded"}}
+    assert [fit.node for fit in plan(*sources(nodes[0], ended, pod("p"))).fitting] == ["n1"]
 
 
 def test_fc_035_a_pod_that_runs_elsewhere_is_not_charged_to_its_annotated_node() -> None:
-    stray = held("stray", "n1", "GPU-a,NVIDIA,24000,0:;")
+    stray = running_pod("stray", "n1", "GPU-a,NVIDIA,24000,0:;")
     stray["spec"]["nodeName"] = "n2"
 
-    found = picture(node("n1", [HEALTHY]), node("n2", [{**HEALTHY, "id": "GPU-b"}]), stray)
+    snapshot = snapshot_of(node("n1", [HEALTHY]), node("n2", [{**HEALTHY, "id": "GPU-b"}]), stray)
 
-    assert not found.ledger.devices["NVIDIA"].memory_used.any()
-    assert found.ledger.holdings["uid-stray"].row == found.ledger.rows["n2"]
+    assert not snapshot.ledger.devices["NVIDIA"].memory_used.any()
+    assert snapshot.ledger.holdings["uid-stray"].row == snapshot.ledger.rows["n2"]
 
 
 def test_t73_a_pod_that_is_being_deleted_holds_its_cards_until_it_has_ended() -> None:
-    going = held("going", "n1", "GPU-a,NVIDIA,24000,0:;", deletionTimestamp="2026-01-01T00:00:00Z")
-    ended = {**going, "status": {"phase": "Succeeded"}}
+    terminating = running_pod(
+        "going", "n1", "GPU-a,NVIDIA,24000,0:;", deletionTimestamp="2026-01-01T00:00:00Z"
+    )
+    ended = {**terminating, "status": {"phase": "Succeeded"}}
 
-    while_going, after = (picture(node("n1", [HEALTHY]), each) for each in (going, ended))
+    while_terminating, after = (
+        snapshot_of(node("n1", [HEALTHY]), obj) for obj in (terminating, ended)
+    )
 
-    assert while_going.ledger.devices["NVIDIA"].memory_used[0].tolist() == [24000]
+    assert while_terminating.ledger.devices["NVIDIA"].memory_used[0].tolist() == [24000]
     assert not after.ledger.devices["NVIDIA"].memory_used.any()
 
 
 def test_fc_020_a_pod_being_bound_holds_its_cards_and_one_that_fell_back_does_not() -> None:
-    stale = held("stale", "n1", "GPU-a,NVIDIA,24000,0:;")
-    inflight = held("inflight", "n1", "GPU-b,NVIDIA,24000,0:;")
-    for each, phase in ((stale, "failed"), (inflight, "allocating")):
-        del each["spec"]["nodeName"]
-        each["status"]["phase"] = "Pending"
-        each["metadata"]["annotations"]["hami.io/bind-phase"] = phase
+    stale = running_pod("stale", "n1", "GPU-a,NVIDIA,24000,0:;")
+    inflight = running_pod("inflight", "n1", "GPU-b,NVIDIA,24000,0:;")
+    for obj, phase in ((stale, "failed"), (inflight, "allocating")):
+        del obj["spec"]["nodeName"]
+        obj["status"]["phase"] = "Pending"
+        obj["metadata"]["annotations"]["hami.io/bind-phase"] = phase
 
-    found = picture(node("n1", [HEALTHY, {**HEALTHY, "id": "GPU-b"}]), stale, inflight)
+    snapshot = snapshot_of(node("n1", [HEALTHY, {**HEALTHY, "id": "GPU-b"}]), stale, inflight)
 
-    assert found.ledger.devices["NVIDIA"].memory_used[0].tolist() == [0, 24000]
-    assert [each.name for each in found.waiting] == ["stale"]
-    two = (node("n1", [HEALTHY, {**HEALTHY, "id": "GPU-b"}]), inflight)
-    report = plan(*sources(*two, pod("p1", memory="20000"), pod("p2", memory="20000")))
-    assert [each.pod for each in report.fitting] == ["team/p1"]
+    assert snapshot.ledger.devices["NVIDIA"].memory_used[0].tolist() == [0, 24000]
+    assert [pending.name for pending in snapshot.pending] == ["stale"]
+    objects = (node("n1", [HEALTHY, {**HEALTHY, "id": "GPU-b"}]), inflight)
+    report = plan(*sources(*objects, pod("p1", memory="20000"), pod("p2", memory="20000")))
+    assert [fit.pod for fit in report.fitting] == ["team/p1"]
     assert [stuck.pods for stuck in report.stuck] == [("team/p2",)]
 
 
 def test_two_pods_with_one_uid_are_both_planned_for() -> None:
-    found = picture(node("n1", [HEALTHY]), pod("a", uid="same"), pod("b", uid="same"))
+    snapshot = snapshot_of(node("n1", [HEALTHY]), pod("a", uid="same"), pod("b", uid="same"))
 
-    assert [each.name for each in found.waiting] == ["a", "b"]
-    assert len({each.uid for each in found.waiting}) == 2
-    assert [problem.field for problem in found.problems] == ["metadata.uid"]
+    assert [pending.name for pending in snapshot.pending] == ["a", "b"]
+    assert len({pending.uid for pending in snapshot.pending}) == 2
+    assert [problem.field for problem in snapshot.problems] == ["metadata.uid"]
 
 
-def nominated(name: str, to: str) -> Json:
-    made = pod(name)
-    made["status"] |= {
-        "nominatedNodeName": to,
+def nominated(name: str, node_name: str) -> Json:
+    obj = pod(name)
+    obj["status"] |= {
+        "nominatedNodeName": node_name,
         "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}],
     }
-    made["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "6"}}
-    return made
+    obj["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "6"}}
+    return obj
 
 
-def test_a_node_is_kept_for_the_pod_that_is_nominated_to_it() -> None:
+def test_node_is_reserved_for_its_nominated_pod() -> None:
     other = pod("other")
     other["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "4"}}
 
     report = plan(*sources(node("n1"), nominated("first", "n1"), other))
 
     assert report.pending == 1
-    assert [(each.pod, each.reason) for each in report.apart] == [
+    assert [(blocked.pod, blocked.reason) for blocked in report.apart] == [
         ("team/first", "is nominated to node n1")
     ]
     (stuck,) = report.stuck
@@ -166,22 +170,22 @@ def test_a_node_is_kept_for_the_pod_that_is_nominated_to_it() -> None:
     assert stuck.message.startswith("0/1 nodes are available: 1 Insufficient cpu. ")
 
 
-def test_a_pod_that_is_nominated_to_a_node_that_is_gone_is_planned_for() -> None:
+def test_pod_nominated_to_a_deleted_node_is_planned() -> None:
     report = plan(*sources(node("n1"), nominated("first", "gone")))
 
-    assert [(each.pod, each.node) for each in report.fitting] == [("team/first", "n1")]
+    assert [(fit.pod, fit.node) for fit in report.fitting] == [("team/first", "n1")]
     assert report.apart == ()
 
 
-def test_pods_that_could_go_are_talked_about_and_not_counted_on() -> None:
+def test_possible_preemption_is_reported_but_not_planned() -> None:
     low = pod("low", nodeName="n1", priority=1)
     low["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "6"}}
-    kept = nominated("kept", "n1")
-    kept["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "1"}}
+    nominee = nominated("kept", "n1")
+    nominee["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "1"}}
     high = pod("high", priority=5)
     high["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "5"}}
 
-    report = plan(*sources(node("n1"), low, kept, high))
+    report = plan(*sources(node("n1"), low, nominee, high))
 
     (stuck,) = report.stuck
     assert stuck.pods == ("team/high",)
@@ -191,13 +195,13 @@ def test_pods_that_could_go_are_talked_about_and_not_counted_on() -> None:
     )
 
 
-def test_a_budget_in_the_input_protects_pods_in_what_is_said() -> None:
+def test_disruption_budget_changes_the_reported_preemption_node() -> None:
     running = []
-    for name, priority, place in (("a", 1, "n1"), ("b", 2, "n2")):
-        made = pod(name, nodeName=place, priority=priority)
-        made["metadata"]["labels"] = {"app": name}
-        made["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "8"}}
-        running.append(made)
+    for name, priority, node_name in (("a", 1, "n1"), ("b", 2, "n2")):
+        obj = pod(name, nodeName=node_name, priority=priority)
+        obj["metadata"]["labels"] = {"app": name}
+        obj["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "8"}}
+        running.append(obj)
     high = pod("high", priority=5)
     high["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "5"}}
     budget = {
@@ -208,27 +212,27 @@ def test_a_budget_in_the_input_protects_pods_in_what_is_said() -> None:
     }
     nodes = (node("n1"), node("n2"))
 
-    places = [
+    preempted_nodes = [
         plan(*sources(*nodes, *running, high, *budgets)).stuck[0].message.split()[-4]
         for budgets in ((), (budget,))
     ]
 
-    assert places == ["n1,", "n2,"]
+    assert preempted_nodes == ["n1,", "n2,"]
 
 
-def test_what_waits_for_something_else_is_told_apart() -> None:
+def test_gated_terminating_and_daemon_set_pods_are_blocked() -> None:
     gated = pod("gated", schedulingGates=[{"name": "later"}])
-    leaving = pod("leaving")
-    leaving["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+    terminating = pod("leaving")
+    terminating["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     daemon = pod("daemon")
     daemon["metadata"]["ownerReferences"] = [
         {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "d", "controller": True}
     ]
 
-    found = picture(gated, leaving, daemon)
+    snapshot = snapshot_of(gated, terminating, daemon)
 
-    assert found.waiting == ()
-    assert {each.name: reason for each, reason in found.apart} == {
+    assert snapshot.pending == ()
+    assert {blocked.name: reason for blocked, reason in snapshot.blocked} == {
         "gated": "is blocked by scheduling gates: later",
         "leaving": "is being deleted",
         "daemon": "is a DaemonSet pod, which new nodes do not help",
@@ -271,7 +275,7 @@ def test_a_profile_of_an_unknown_vendor_is_left_out() -> None:
 
 
 @pytest.mark.parametrize(
-    ("section", "complaint"),
+    ("section", "message"),
     [
         ("nvidia: {memoryFactor: two}", "nvidia.memoryFactor: expected `int`, got `str`"),
         (
@@ -280,13 +284,13 @@ def test_a_profile_of_an_unknown_vendor_is_left_out() -> None:
         ),
     ],
 )
-def test_a_device_configuration_of_the_wrong_type_is_refused_with_its_field(
-    section: str, complaint: str
+def test_mistyped_device_configuration_is_rejected_with_its_field(
+    section: str, message: str
 ) -> None:
     with pytest.raises(InvalidInputError, match=r"device-config\.yaml") as raised:
         plan(InputSource("device-config.yaml", section.encode()))
 
-    assert complaint in str(raised.value)
+    assert message in str(raised.value)
 
 
 def test_a_node_that_two_groups_claim_is_counted_once() -> None:
@@ -309,10 +313,12 @@ def test_a_node_that_two_groups_claim_is_counted_once() -> None:
     assert "already belongs to first" in problem.message
 
 
-def test_priorities_of_a_config_map_take_the_place_of_those_of_groups() -> None:
+def test_config_map_priorities_override_group_priorities() -> None:
     template = {"capacity": {"cpu": "4"}}
-    named = [{"name": name, "maxSize": 1, "priority": 3, "template": template} for name in "ab"]
-    groups = {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": named}
+    group_specs = [
+        {"name": name, "maxSize": 1, "priority": 3, "template": template} for name in "ab"
+    ]
+    groups = {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": group_specs}
     metadata = {"name": "cluster-autoscaler-priority-expander", "namespace": "kube-system"}
     rules = {
         "apiVersion": "v1",
@@ -321,6 +327,6 @@ def test_priorities_of_a_config_map_take_the_place_of_those_of_groups() -> None:
         "data": {"priorities": "10:\n- a\n"},
     }
 
-    found = picture(groups, rules)
+    snapshot = snapshot_of(groups, rules)
 
-    assert [item.group.priority for item in found.groups] == [10, UNRANKED]
+    assert [item.group.priority for item in snapshot.groups] == [10, UNRANKED]

@@ -23,7 +23,7 @@ from springtide.state.registry import PlacementPolicies
 from tests.support.builders import profiles
 from tests.support.builders.gpu_clusters import hami_node, stored
 from tests.support.builders.manifests import REQUIRED
-from tests.support.builders.scale_down import decoded, running
+from tests.support.builders.scale_down import decoded, running_pod
 from tests.support.fakes import virtual_time
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
@@ -61,16 +61,19 @@ def random_pod(rng, name):
 
 
 def summary(state):
-    ledger, residents = state.picture.ledger, state.picture.evictable.residents
+    ledger, residents = state.snapshot.ledger, state.snapshot.evictable.residents
     ledger.check()
     return (
-        {uid: (ledger.names[each.row], each.shares) for uid, each in ledger.holdings.items()},
+        {
+            uid: (ledger.names[holding.row], holding.shares)
+            for uid, holding in ledger.holdings.items()
+        },
         {name: {pod.key for pod in residents.on(row)} for name, row in ledger.rows.items()},
         {
             pod.key: {
                 ledger.names[row] for row in state.tables.candidates(state.classifier.classify(pod))
             }
-            for pod in state.picture.waiting
+            for pod in state.snapshot.pending
         },
     )
 
@@ -82,14 +85,14 @@ def test_any_sequence_of_changes_gives_the_state_of_a_full_build(seed):
     def change():
         if rng.random() < 0.3:
             name = f"n-{rng.randrange(4)}"
-            kind, namespace, made = NODE_KIND, "", hami_node(name, rng.choice([1, 2]))
+            kind, namespace, obj = NODE_KIND, "", hami_node(name, rng.choice([1, 2]))
         else:
             name = f"p{rng.randrange(12)}"
-            kind, namespace, made = POD_KIND, "default", random_pod(rng, name)
+            kind, namespace, obj = POD_KIND, "default", random_pod(rng, name)
         if (namespace, name) in store.objects[kind]:
             store.delete(kind, namespace, name, {})
         if rng.random() < 0.7:
-            store.create(kind, namespace, made)
+            store.create(kind, namespace, obj)
 
     async def scenario(informers):
         for _ in range(30):
@@ -103,19 +106,19 @@ def test_any_sequence_of_changes_gives_the_state_of_a_full_build(seed):
     watch(MemoryCluster(store), scenario)
 
 
-def test_the_ledger_is_rebuilt_after_many_pods_have_come_and_gone():
-    found = decoded([hami_node("a-1", 1), running("job"), running("web")])
-    cache, (job, web) = ClusterCache(decoded([]), PlacementPolicies()), found.pods
-    cache.set_node("a-1", found.nodes[0])
+def test_ledger_is_rebuilt_after_heavy_pod_churn():
+    objects = decoded([hami_node("a-1", 1), running_pod("job"), running_pod("web")])
+    cache, (job, web) = ClusterCache(decoded([]), PlacementPolicies()), objects.pods
+    cache.set_node("a-1", objects.nodes[0])
     cache.set_pod(web.key, web)
     with cache.open(clock=MachineClock()) as state:
-        old, before = state.picture.ledger, summary(state)
+        old, before = state.snapshot.ledger, summary(state)
 
     for pod in (job, None) * (REBUILD_AFTER_PODS + 1):
         cache.set_pod(job.key, pod)
 
     with cache.open(clock=MachineClock()) as state:
-        assert state.picture.ledger is not old
+        assert state.snapshot.ledger is not old
         assert summary(state) == before
 
 
@@ -125,7 +128,7 @@ def test_unreadable_objects_are_reported_until_they_are_deleted():
     store.create(POD_KIND, "default", stored("bad", {"cpu": "much"}))
 
     async def scenario(informers):
-        assert [each.name for each in informers.flush().objects.profiles] == ["a10"]
+        assert [profile.name for profile in informers.flush().objects.profiles] == ["a10"]
         assert list(informers.unreadable) == ["Pod/default/bad"]
 
         store.delete(POD_KIND, "default", "bad", {})
@@ -177,7 +180,7 @@ def test_mindcluster_reports_are_applied_one_by_one():
         store.delete(kind, "kube-system", first.name, {})
         await asyncio.sleep(1)
 
-        (left,) = informers.flush().objects.config_maps
-        assert left is second
+        (remaining,) = informers.flush().objects.config_maps
+        assert remaining is second
 
     watch(MemoryCluster(store), scenario)

@@ -64,8 +64,8 @@ def test_a_device_report_is_required_if_any_node_has_one():
 def test_copied_pods_with_one_uid_keep_their_chips():
     cluster = GangCluster("a")
     for chip in range(2):
-        held = {ASCEND_910: f"Ascend910-{chip}"}
-        cluster.add_pod(f"p{chip}", 1, spec={"nodeName": "a"}, annotations=held, uid="same")
+        allocation = {ASCEND_910: f"Ascend910-{chip}"}
+        cluster.add_pod(f"p{chip}", 1, spec={"nodeName": "a"}, annotations=allocation, uid="same")
     cluster.add_job("j", chips=2)
 
     assert cluster.cycle().assignments[0].grant.chips == (2, 3)
@@ -88,7 +88,7 @@ def test_chips_do_not_count_as_healthy_when_the_only_report_is_malformed():
     assert "no device report" in cluster.cycle().waiting["default/job"].message
 
 
-def test_the_chips_of_a_copied_pod_are_not_given_twice():
+def test_chips_of_a_copied_pod_are_not_allocated_twice():
     cluster = GangCluster("a")
     cluster.add_pod("copy", 1, annotations={"huawei.com/AscendReal": "Ascend910-7"})
     cluster.cycle()
@@ -97,8 +97,8 @@ def test_the_chips_of_a_copied_pod_are_not_given_twice():
     cluster.cycle()
 
     assert list(cluster.chip_users().values()) == [1] * 8
-    written = cluster.pods["copy"]["metadata"]["annotations"]
-    assert written["huawei.com/AscendReal"] == written["huawei.com/Ascend910"]
+    annotations = cluster.pods["copy"]["metadata"]["annotations"]
+    assert annotations["huawei.com/AscendReal"] == annotations["huawei.com/Ascend910"]
 
 
 def test_a_malformed_aggregate_falls_back_to_the_per_node_reports():
@@ -109,7 +109,7 @@ def test_a_malformed_aggregate_falls_back_to_the_per_node_reports():
     gang_input = cluster.snapshot()[0]
 
     assert gang_input.npu_nodes["a"].super_pod == 3
-    assert [each.object for each in gang_input.problems] == [f"ConfigMap/mindx-dl/{name}"]
+    assert [problem.object for problem in gang_input.problems] == [f"ConfigMap/mindx-dl/{name}"]
 
 
 @pytest.mark.parametrize(
@@ -198,7 +198,10 @@ def test_a_volcano_job_without_pods_has_its_policy_and_queue():
     }
 
     assert cluster.snapshot()[0].jobs[0].queue == "training"
-    assert [each.grant.chips for each in cluster.decide().assignments] == [(0, 1, 2), (3, 4, 5)]
+    assert [assignment.grant.chips for assignment in cluster.decide().assignments] == [
+        (0, 1, 2),
+        (3, 4, 5),
+    ]
 
 
 def test_snapshots_keep_health_reports():
@@ -231,11 +234,11 @@ def test_anonymised_jobs_keep_their_queues_and_policies():
 
     data = run([InputSource("dump", cluster.dump().encode())], SnapshotOptions(key=b"k" * 32)).data
 
-    found = decode([InputSource("x", data)])
-    (queue,) = found.queues
+    decoded = decode([InputSource("x", data)])
+    (queue,) = decoded.queues
     assert b"secret" not in data
-    assert found.pod_groups[0].annotations[POLICY] == "chip8-node8"
-    assert {each.queue for each in found.pod_groups} == {queue.name, "default"}
+    assert decoded.pod_groups[0].annotations[POLICY] == "chip8-node8"
+    assert {group.queue for group in decoded.pod_groups} == {queue.name, "default"}
     assert queue.capability == queue.deserved == queue.guarantee == {"nvidia.com/gpu": 4}
     assert (queue.parent, queue.is_open) == ("root", True)
 
@@ -254,10 +257,10 @@ def test_the_builder_follows_changes_and_reuses_the_rest():
         lambda: cluster.delete_pods("j"),
     ):
         change()
-        found = decode([InputSource("dump", cluster.dump().encode())])
-        state = build_cluster_state(found)
-        inputs.append(builder.build(found, state))
+        decoded = decode([InputSource("dump", cluster.dump().encode())])
+        state = build_cluster_state(decoded)
+        inputs.append(builder.build(decoded, state))
 
-        assert inputs[-1] == build_gang_input(found, state)
+        assert inputs[-1] == build_gang_input(decoded, state)
     assert inputs[0].jobs[0] is inputs[-1].jobs[0]
     assert inputs[0].npu_nodes["z"] is inputs[-1].npu_nodes["z"]

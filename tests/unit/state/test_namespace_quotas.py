@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from springtide.apps.headroom import HeadroomRequest as RoomRequest
-from springtide.apps.headroom import run as room_of
+from springtide.apps.headroom import HeadroomRequest
+from springtide.apps.headroom import run as run_headroom
 from springtide.apps.plan import PlanReport, PlanRequest, run
 from springtide.apps.plan.report import QuotaReport
 from springtide.apps.why import WhyRequest
@@ -38,13 +38,13 @@ GROUP: Json = {
 }
 
 
-def node(name: str = "n1", **more: str) -> Json:
-    amounts = {"cpu": "8", "memory": "64Gi", "pods": "110", **more}
-    notes = {"hami.io/node-nvidia-register": json.dumps(CARDS)}
+def node(name: str = "n1", **extra: str) -> Json:
+    amounts = {"cpu": "8", "memory": "64Gi", "pods": "110", **extra}
+    annotations = {"hami.io/node-nvidia-register": json.dumps(CARDS)}
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": name, "annotations": notes, "labels": {"pool": "a"}},
+        "metadata": {"name": name, "annotations": annotations, "labels": {"pool": "a"}},
         "status": {"allocatable": amounts, "capacity": amounts},
     }
 
@@ -62,8 +62,13 @@ def quota(name: str = "gpus", namespace: str = "team", **limits: object) -> Json
 
 
 def pod(name: str, *, namespace: str = "team", cpu: int = 0, **limits: int) -> Json:
-    named = {f"nvidia.com/{key.replace('_', '-')}": str(value) for key, value in limits.items()}
-    resources = {"limits": named, "requests": {**named, **({"cpu": str(cpu)} if cpu else {})}}
+    device_limits = {
+        f"nvidia.com/{key.replace('_', '-')}": str(value) for key, value in limits.items()
+    }
+    resources = {
+        "limits": device_limits,
+        "requests": {**device_limits, **({"cpu": str(cpu)} if cpu else {})},
+    }
     return {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -74,33 +79,33 @@ def pod(name: str, *, namespace: str = "team", cpu: int = 0, **limits: int) -> J
 
 
 def manifest(name: str, *, gpumem: int = 0) -> Json:
-    made = pod(name, gpu=1, gpumem=gpumem) if gpumem else pod(name, gpu=1)
-    del made["metadata"]["uid"], made["status"]
-    return made
+    obj = pod(name, gpu=1, gpumem=gpumem) if gpumem else pod(name, gpu=1)
+    del obj["metadata"]["uid"], obj["status"]
+    return obj
 
 
-def running(name: str, on: str, allocation: str) -> Json:
-    made = pod(name, gpu=1)
-    notes = {"hami.io/vgpu-node": on, "hami.io/vgpu-devices-allocated": allocation}
-    made["metadata"]["annotations"] = notes
-    made["spec"]["nodeName"] = on
-    made["status"]["phase"] = "Running"
-    return made
+def running(name: str, node_name: str, allocation: str) -> Json:
+    obj = pod(name, gpu=1)
+    annotations = {"hami.io/vgpu-node": node_name, "hami.io/vgpu-devices-allocated": allocation}
+    obj["metadata"]["annotations"] = annotations
+    obj["spec"]["nodeName"] = node_name
+    obj["status"]["phase"] = "Running"
+    return obj
 
 
 def read(*objects: Json) -> DecodedInput:
-    own = [each for each in objects if each["kind"] == "NodeGroups"]
-    others = [each for each in objects if each["kind"] != "NodeGroups"]
-    listed = {"apiVersion": "v1", "kind": "List", "items": others}
-    groups = [InputSource("groups.json", json.dumps(each).encode()) for each in own]
-    return decode([InputSource("in.json", json.dumps(listed).encode()), *groups])
+    group_documents = [obj for obj in objects if obj["kind"] == "NodeGroups"]
+    others = [obj for obj in objects if obj["kind"] != "NodeGroups"]
+    object_list = {"apiVersion": "v1", "kind": "List", "items": others}
+    groups = [InputSource("groups.json", json.dumps(obj).encode()) for obj in group_documents]
+    return decode([InputSource("in.json", json.dumps(object_list).encode()), *groups])
 
 
 def planned(*objects: Json) -> PlanReport:
     return run(read(*objects), PlanRequest(), clock=FixedClock(), rng=FirstRng())
 
 
-def test_no_node_is_added_for_a_pod_that_only_a_quota_keeps_away() -> None:
+def test_no_scale_up_for_a_pod_blocked_only_by_quota() -> None:
     report = planned(node(), GROUP, quota(mem=10000), pod("p", gpu=1, gpumem=12000))
 
     (group,), (stuck,) = report.groups, report.stuck
@@ -114,7 +119,7 @@ def test_no_node_is_added_for_a_pod_that_only_a_quota_keeps_away() -> None:
     assert "2/2 ResourceQuotaNotFit" in stuck.message
 
 
-def test_pods_count_as_they_are_placed_on_old_nodes_and_on_new_ones() -> None:
+def test_placements_on_existing_and_new_nodes_count_against_the_quota() -> None:
     pods = [pod(f"p{index}", cpu=6, gpu=1, gpumem=4000) for index in range(5)]
 
     report = planned(node(), GROUP, quota(mem=13000), *pods)
@@ -129,23 +134,23 @@ def test_pods_count_as_they_are_placed_on_old_nodes_and_on_new_ones() -> None:
     )
 
 
-def test_a_cluster_without_nodes_keeps_to_quotas_too() -> None:
-    described = {
+def test_quota_applies_when_scaling_from_zero() -> None:
+    template = {
         "capacity": {"cpu": "8", "memory": "64Gi", "pods": "110"},
         "annotations": node()["metadata"]["annotations"],
     }
-    made = {"name": "g", "maxSize": 9, "template": described}
-    empty = {**GROUP, "groups": [made]}
+    group = {"name": "g", "maxSize": 9, "template": template}
+    empty = {**GROUP, "groups": [group]}
     pods = [pod(f"p{index}", cpu=6, gpu=1) for index in range(4)]
 
     report = planned(empty, quota(mem=50000), *pods)
 
     assert report.groups[0].size_after == 2
-    assert [each.pods for each in report.stuck] == [("team/p2", "team/p3")]
-    assert [each.enough for each in report.stuck[0].quota] == [3 * 24576]
+    assert [stuck.pods for stuck in report.stuck] == [("team/p2", "team/p3")]
+    assert [usage.enough for usage in report.stuck[0].quota] == [3 * 24576]
 
 
-def test_namespaces_count_for_themselves() -> None:
+def test_quota_applies_only_to_its_namespace() -> None:
     pods = [
         pod(name, namespace=namespace, gpu=1, gpumem=4000)
         for namespace in ("team", "other")
@@ -154,11 +159,11 @@ def test_namespaces_count_for_themselves() -> None:
 
     report = planned(node(), GROUP, quota(mem=4000), *pods)
 
-    assert {each.pod for each in report.fitting} == {"team/a", "other/a", "other/b"}
-    assert [each.pods for each in report.stuck] == [("team/b",)]
+    assert {fit.pod for fit in report.fitting} == {"team/a", "other/a", "other/b"}
+    assert [stuck.pods for stuck in report.stuck] == [("team/b",)]
 
 
-def test_what_lacks_more_than_a_quota_is_told_as_ever() -> None:
+def test_pod_that_also_lacks_capacity_gets_no_quota_remedy() -> None:
     report = planned(node(), GROUP, quota(mem=10000), pod("p", gpu=1, gpumem=30000))
 
     (stuck,) = report.stuck
@@ -168,20 +173,20 @@ def test_what_lacks_more_than_a_quota_is_told_as_ever() -> None:
     assert stuck.closest.detail.endswith("namespace team has 10000 of 10000 nvidia.com/gpumem left")
 
 
-def test_running_pods_count_wherever_they_are() -> None:
-    there = running("r1", "n1", "GPU-0,NVIDIA,3000,10:;")
-    gone = running("r2", "gone", "GPU-9,NVIDIA,2000,10:;")
+def test_running_pods_count_even_on_unknown_nodes() -> None:
+    existing = running("r1", "n1", "GPU-0,NVIDIA,3000,10:;")
+    orphan = running("r2", "gone", "GPU-9,NVIDIA,2000,10:;")
 
-    report = planned(node(), quota(mem=6000), there, gone, pod("p", gpu=1, gpumem=2000))
+    report = planned(node(), quota(mem=6000), existing, orphan, pod("p", gpu=1, gpumem=2000))
 
     (stuck,) = report.stuck
-    assert [each.used for each in stuck.quota] == [5000]
+    assert [usage.used for usage in stuck.quota] == [5000]
 
 
 def test_a_quota_that_is_overdrawn_is_noted() -> None:
-    there = running("r1", "n1", "GPU-0,NVIDIA,3000,10:;")
+    existing = running("r1", "n1", "GPU-0,NVIDIA,3000,10:;")
 
-    report = planned(node(), quota(mem=2000, cores=10), there)
+    report = planned(node(), quota(mem=2000, cores=10), existing)
 
     (note,) = report.input.notes
     assert note == (
@@ -191,9 +196,11 @@ def test_a_quota_that_is_overdrawn_is_noted() -> None:
 
 
 def test_manifests_beyond_a_quota_would_be_denied() -> None:
-    there = running("r1", "n1", "GPU-0,NVIDIA,3000,10:;")
+    existing = running("r1", "n1", "GPU-0,NVIDIA,3000,10:;")
 
-    report = planned(node(), quota(mem=6000), there, manifest("big", gpumem=4000), manifest("part"))
+    report = planned(
+        node(), quota(mem=6000), existing, manifest("big", gpumem=4000), manifest("part")
+    )
 
     (denied,) = report.apart
     assert denied.pod == "team/big"
@@ -201,23 +208,23 @@ def test_manifests_beyond_a_quota_would_be_denied() -> None:
         "would be denied at admission: exceeding resource quota: nvidia.com/gpumem of namespace "
         "team: 4000 requested, 3000 of 6000 used"
     )
-    assert [each.pods for each in report.stuck] == [("team/part",)]
+    assert [stuck.pods for stuck in report.stuck] == [("team/part",)]
 
 
 @pytest.mark.parametrize(
-    ("limits", "said"),
+    ("limits", "message"),
     [
         ({"mem": "1.5"}, "1500m is not an integer, so the limit has no effect."),
         ({"mem": "16Gi"}, "16Gi is too large to have any effect."),
     ],
 )
-def test_a_limit_that_makes_no_sense_is_named(limits: Json, said: str) -> None:
+def test_ineffective_limit_is_reported(limits: Json, message: str) -> None:
     report = planned(node(), quota(**limits), pod("p", gpu=1, gpumem=2000))
 
     (problem,) = report.problems
     assert (problem.source, problem.object) == ("in.json", "ResourceQuota/team/gpus")
     assert problem.field == 'spec.hard["limits.nvidia.com/gpumem"]'
-    assert problem.message.startswith(said)
+    assert problem.message.startswith(message)
     assert report.is_satisfied
 
 
@@ -235,19 +242,22 @@ def test_the_last_of_several_quotas_counts_and_is_named() -> None:
     assert problem.message.startswith("quota first in this namespace sets a different limit")
 
 
-def test_other_limits_are_nobodys_here() -> None:
+def test_unrelated_limits_are_ignored() -> None:
     other = quota()
-    other["spec"]["hard"] = {f"limits.{each}": 0 for each in ("nvidia.com/gpu", "x.com/y", "cpu")}
+    other["spec"]["hard"] = {f"limits.{name}": 0 for name in ("nvidia.com/gpu", "x.com/y", "cpu")}
 
     report = planned(node(), other, pod("p", gpu=1, gpumem=2000))
 
     assert (report.is_satisfied, report.problems) == (True, ())
 
 
-def test_a_gang_that_only_a_quota_keeps_short_says_so() -> None:
+def test_gang_blocked_only_by_quota_gets_a_quota_remedy() -> None:
     pods = [pod(f"p{index}", gpu=1, gpumem=4000) for index in range(3)]
-    for each in pods:
-        each["metadata"]["annotations"] = {"springtide.io/gang": "g", "springtide.io/gang-min": "3"}
+    for member in pods:
+        member["metadata"]["annotations"] = {
+            "springtide.io/gang": "g",
+            "springtide.io/gang-min": "3",
+        }
 
     report = planned(node(), GROUP, quota(mem=10000), *pods)
 
@@ -256,24 +266,27 @@ def test_a_gang_that_only_a_quota_keeps_short_says_so() -> None:
     assert "8000 of 10000 are used" in gang.remedy
 
 
-def test_why_names_the_smallest_quota_and_the_most_that_may_be_asked() -> None:
-    there = running("r1", "n1", "GPU-0,NVIDIA,3000,10:;")
-    found = read(node(), quota(mem=6000), there, pod("p", gpu=2, gpumem=2000))
+def test_why_suggests_the_smallest_quota_and_the_largest_request() -> None:
+    existing = running("r1", "n1", "GPU-0,NVIDIA,3000,10:;")
+    decoded = read(node(), quota(mem=6000), existing, pod("p", gpu=2, gpumem=2000))
 
-    (answer,) = why(found, WhyRequest(), clock=FixedClock()).pods
+    (explanation,) = why(decoded, WhyRequest(), clock=FixedClock()).pods
 
-    changes = {(each.kind, each.subject): (each.before, each.after) for each in answer.changes}
+    changes = {
+        (change.kind, change.subject): (change.before, change.after)
+        for change in explanation.changes
+    }
     assert changes[ChangeKind.RAISE_QUOTA, f"limits.{MEM}"] == ("6000", "7000")
     assert changes[ChangeKind.ASK_LESS, MEM] == ("2000", "1500")
     assert changes[ChangeKind.ASK_LESS, "nvidia.com/gpu"] == ("2", "1")
-    assert answer.verdicts[0].sentence == (
+    assert explanation.verdicts[0].sentence == (
         "1 of 2 devices would fit, 2 requested; 1 of 2 devices would exceed the quota; namespace "
         "team has 3000 of 6000 nvidia.com/gpumem left; devices held by team/r1"
     )
 
 
-def test_why_looks_for_a_quota_on_new_nodes_too() -> None:
-    found = read(
+def test_why_suggests_a_quota_for_new_nodes_too() -> None:
+    decoded = read(
         node(),
         GROUP,
         quota(mem=6000, cores=10),
@@ -281,42 +294,42 @@ def test_why_looks_for_a_quota_on_new_nodes_too() -> None:
         running_cpu(),
     )
 
-    (answer,) = why(found, WhyRequest(), clock=FixedClock()).pods
+    (explanation,) = why(decoded, WhyRequest(), clock=FixedClock()).pods
 
-    (raised,) = [each for each in answer.changes if each.kind == ChangeKind.RAISE_QUOTA]
+    (raised,) = [change for change in explanation.changes if change.kind == ChangeKind.RAISE_QUOTA]
     assert (raised.before, raised.after) == ("6000 and 10", "8000 and 20")
     assert raised.node == "a new node of g"
 
 
 def running_cpu() -> Json:
-    made = pod("busy", cpu=4)
-    made["spec"]["nodeName"] = "n1"
-    made["status"]["phase"] = "Running"
-    return made
+    obj = pod("busy", cpu=4)
+    obj["spec"]["nodeName"] = "n1"
+    obj["status"]["phase"] = "Running"
+    return obj
 
 
-def test_room_ends_where_the_quota_does() -> None:
-    found = read(
+def test_headroom_is_limited_by_the_quota() -> None:
+    decoded = read(
         node(), quota(mem=6000), quota("d", "default", mem=0), pod("p", gpu=1, gpumem=2000)
     )
 
-    report = room_of(found, RoomRequest(), clock=FixedClock())
+    report = run_headroom(decoded, HeadroomRequest(), clock=FixedClock())
 
-    of_pods = next(each for each in report.asks if each.source == "Pods")
-    ladder = [each.more for each in report.asks if each.source == "Ladder"]
-    assert of_pods.more == 3
-    assert [limit.reason for limit in of_pods.limits] == ["ResourceQuotaNotFit"]
+    from_pods = next(entry for entry in report.asks if entry.source == "Pods")
+    ladder = [entry.more for entry in report.asks if entry.source == "Ladder"]
+    assert from_pods.more == 3
+    assert [limit.reason for limit in from_pods.limits] == ["ResourceQuotaNotFit"]
     assert ladder[0] == 16
 
 
-def test_room_is_counted_at_once_where_the_quota_is_ample() -> None:
-    free, ample = (
-        room_of(
+def test_ample_quota_does_not_change_headroom() -> None:
+    unlimited, ample = (
+        run_headroom(
             read(node(), quota(mem=mib), pod("p", gpu=1, gpumem=2000)),
-            RoomRequest(),
+            HeadroomRequest(),
             clock=FixedClock(),
         )
         for mib in (2**31 - 1, 50000)
     )
 
-    assert [each.more for each in free.asks] == [each.more for each in ample.asks]
+    assert [entry.more for entry in unlimited.asks] == [entry.more for entry in ample.asks]

@@ -221,7 +221,7 @@ def accepted(subject=""):
         ),
     ],
 )
-def test_dry_run_counts_only_if_the_real_pod_would_fare_alike(
+def test_dry_run_is_conclusive_only_if_it_represents_the_real_pod(
     cluster, manifests, response, expected
 ):
     deployment = workload("Deployment", spec(securityContext={"runAsUser": 5}))
@@ -246,6 +246,6 @@ def test_snapshot_keeps_only_the_identity_of_a_service_account(key):
 
     data = snapshot.run(sources(cluster, []), snapshot.SnapshotOptions(key=key)).data
 
-    (kept,) = json.loads(data)["items"]
-    assert kept.keys() == {"apiVersion", "kind", "metadata"}
-    assert kept["metadata"].keys() == {"name", "uid"}
+    (item,) = json.loads(data)["items"]
+    assert item.keys() == {"apiVersion", "kind", "metadata"}
+    assert item["metadata"].keys() == {"name", "uid"}

@@ -14,39 +14,43 @@ from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 
 PODS = 64
-NAMED = {"hami.io/gpu-scheduler-policy": f"mutex,{NAME}"}
+POLICY_ANNOTATION = {"hami.io/gpu-scheduler-policy": f"mutex,{NAME}"}
 
 
-def waiting(number: int, notes: dict[str, str]) -> dict[str, Any]:
+def pending_pod(number: int, annotations: dict[str, str]) -> dict[str, Any]:
     limits = {"nvidia.com/gpu": "1", "nvidia.com/gpumem": "1000"}
     container = {"name": "main", "resources": {"limits": limits, "requests": limits}}
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": f"p{number}", "uid": f"{number}", "annotations": notes},
+        "metadata": {"name": f"p{number}", "uid": f"{number}", "annotations": annotations},
         "spec": {"containers": [container]},
         "status": {"phase": "Pending"},
     }
 
 
 @pytest.mark.parametrize(
-    ("policies", "notes", "versions"),
+    ("policies", "annotations", "versions"),
     [
         (PlacementPolicies(), {}, 0),
         (PlacementPolicies(node=NAME), {}, 1),
         (PlacementPolicies(device=NAME), {}, 1),
-        (PlacementPolicies(), NAMED, 1),
+        (PlacementPolicies(), POLICY_ANNOTATION, 1),
     ],
 )
-def test_pods_are_counted_if_anybody_asks_for_a_policy_that_counts(
-    policies: PlacementPolicies, notes: dict[str, str], versions: int
+def test_policy_is_seeded_only_if_a_default_or_a_pod_selects_it(
+    policies: PlacementPolicies, annotations: dict[str, str], versions: int
 ) -> None:
-    kinds = build_families(None, policies)
-    pods = {"apiVersion": "v1", "kind": "List", "items": [waiting(n, notes) for n in range(PODS)]}
-    picture = assemble(decode([InputSource("pods.json", json.dumps(pods).encode())]), kinds)
-    policy = FragmentationPolicy(kinds)
+    families = build_families(None, policies)
+    pods = {
+        "apiVersion": "v1",
+        "kind": "List",
+        "items": [pending_pod(n, annotations) for n in range(PODS)],
+    }
+    snapshot = assemble(decode([InputSource("pods.json", json.dumps(pods).encode())]), families)
+    policy = FragmentationPolicy(families)
 
-    seed_policies(PolicyTable({NAME: policy}), picture, kinds, policies)
+    seed_policies(PolicyTable({NAME: policy}), snapshot, families, policies)
 
     assert policy.version == versions
     assert NAME in POLICIES

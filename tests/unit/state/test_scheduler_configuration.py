@@ -40,19 +40,19 @@ DEFAULT_FILTERS = (
 
 
 def read(**fields: Any) -> SchedulerConfiguration:
-    found = decode(
+    scheduler = decode(
         [InputSource("scheduler.yaml", json.dumps({**SCHEDULER_HEADER, **fields}).encode())]
     ).scheduler
-    assert found is not None
-    return found.configuration
+    assert scheduler is not None
+    return scheduler.configuration
 
 
-def started(**fields: Any) -> ConfiguredScheduler:
+def configured(**fields: Any) -> ConfiguredScheduler:
     return build_scheduler(read(**fields), CONSTRUCTION_VALIDATORS)
 
 
 def profile(**fields: Any) -> EffectiveProfile:
-    (only,) = started(profiles=[{"schedulerName": "a", **fields}]).profiles
+    (only,) = configured(profiles=[{"schedulerName": "a", **fields}]).profiles
     return only
 
 
@@ -62,13 +62,13 @@ def fit(**args: Any) -> dict[str, Any]:
 
 def fit_of(**args: Any) -> NodeResourcesFitArgs:
     (only,) = read(profiles=[{"schedulerName": "a", **fit(**args)}]).profiles
-    found = only.arguments("NodeResourcesFit")
-    assert isinstance(found, NodeResourcesFitArgs)
-    return found
+    fit_args = only.arguments("NodeResourcesFit")
+    assert isinstance(fit_args, NodeResourcesFitArgs)
+    return fit_args
 
 
 def test_k1_an_empty_configuration_is_the_default_scheduler() -> None:
-    (only,) = started().profiles
+    (only,) = configured().profiles
 
     assert only.name == "default-scheduler"
     assert only.plugins.points["filter"] == DEFAULT_FILTERS
@@ -76,7 +76,7 @@ def test_k1_an_empty_configuration_is_the_default_scheduler() -> None:
 
 
 @pytest.mark.parametrize(
-    ("fields", "complaint"),
+    ("fields", "message"),
     [
         pytest.param(
             {"foo": 1},
@@ -102,11 +102,13 @@ def test_k1_an_empty_configuration_is_the_default_scheduler() -> None:
         ),
     ],
 )
-def test_what_cannot_be_is_refused_at_its_field(fields: dict[str, Any], complaint: str) -> None:
+def test_invalid_configuration_is_rejected_with_its_field(
+    fields: dict[str, Any], message: str
+) -> None:
     with pytest.raises(InvalidDocumentError) as caught:
         read(**fields)
 
-    assert f"{caught.value.field}: {caught.value.reason}".startswith(complaint)
+    assert f"{caught.value.field}: {caught.value.reason}".startswith(message)
     assert str(caught.value).startswith("scheduler.yaml")
 
 
@@ -114,33 +116,33 @@ def test_k4_a_scored_resource_without_a_weight_weighs_one() -> None:
     strategy = fit_of(scoringStrategy={"resources": [{"name": "cpu"}]}).scoring_strategy
 
     assert strategy is not None
-    assert [(each.name, each.weight) for each in strategy.resources] == [("cpu", 1)]
+    assert [(resource.name, resource.weight) for resource in strategy.resources] == [("cpu", 1)]
 
 
 def test_k5_a_group_of_resources_cannot_contain_a_slash() -> None:
     args = fit_of(ignoredResourceGroups=["a/b"])
 
-    fault = CONSTRUCTION_VALIDATORS["NodeResourcesFit"](args)
+    error = CONSTRUCTION_VALIDATORS["NodeResourcesFit"](args)
 
-    assert fault is not None
-    assert fault.endswith("resource group name can't contain '/'")
+    assert error is not None
+    assert error.endswith("resource group name can't contain '/'")
 
 
 def test_k8_one_score_plugin_may_replace_all_others() -> None:
     enabled = [{"name": "NodeResourcesFit", "weight": 5}]
     score = {"disabled": [{"name": "*"}], "enabled": enabled}
 
-    found = profile(plugins={"score": score})
+    effective = profile(plugins={"score": score})
 
-    assert found.plugins.weights == (("NodeResourcesFit", 5),)
+    assert effective.plugins.weights == (("NodeResourcesFit", 5),)
 
 
 def test_k9_a_filter_may_be_left_out() -> None:
-    found = profile(plugins={"filter": {"disabled": [{"name": "NodePorts"}]}})
+    effective = profile(plugins={"filter": {"disabled": [{"name": "NodePorts"}]}})
 
     by_default = profile().plugins.points["filter"]
-    left = [name for name in by_default if name != "NodePorts"]
-    assert list(found.plugins.points["filter"]) == left
+    remaining = [name for name in by_default if name != "NodePorts"]
+    assert list(effective.plugins.points["filter"]) == remaining
 
 
 @pytest.mark.parametrize(
@@ -151,18 +153,16 @@ def test_k9_a_filter_may_be_left_out() -> None:
         pytest.param({"httpTimeout": "1m30s"}, "1m30s", id="given"),
     ],
 )
-def test_an_extender_has_five_seconds_unless_it_is_told_otherwise(
-    fields: dict[str, Any], timeout: str
-) -> None:
-    (extender,) = started(extenders=[{"urlPrefix": "x", **fields}]).extenders
+def test_extender_timeout_defaults_to_five_seconds(fields: dict[str, Any], timeout: str) -> None:
+    (extender,) = configured(extenders=[{"urlPrefix": "x", **fields}]).extenders
 
     assert str(extender.call_timeout) == timeout
 
 
-def test_k11_what_extenders_manage_is_ignored_in_every_profile_in_place_of_its_own() -> None:
-    own = {"schedulerName": "a", **fit(ignoredResources=["a.b/c"])}
+def test_k11_extender_resources_replace_the_ignored_resources_of_every_profile() -> None:
+    ignoring = {"schedulerName": "a", **fit(ignoredResources=["a.b/c"])}
 
-    found = started(profiles=[own, {"schedulerName": "b"}], extenders=[MANAGED]).profiles
+    profiles = configured(profiles=[ignoring, {"schedulerName": "b"}], extenders=[MANAGED]).profiles
 
-    assert [each.framework.ignored_resources for each in found] == [{GPU}, {GPU}]
-    assert [each.replaced for each in found] == [("a.b/c",), ()]
+    assert [effective.framework.ignored_resources for effective in profiles] == [{GPU}, {GPU}]
+    assert [effective.replaced for effective in profiles] == [("a.b/c",), ()]

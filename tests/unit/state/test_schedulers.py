@@ -39,27 +39,25 @@ def pod(name: str, scheduler: str, requests: dict[str, str], *, port: int = 0) -
 
 def planned(*pods: dict[str, Any], **configuration: Any) -> PlanReport:
     documents = [GROUPS, *pods, {**SCHEDULER_HEADER, **configuration}]
-    sources = [
-        InputSource(f"in-{n}", json.dumps(each).encode()) for n, each in enumerate(documents)
-    ]
+    sources = [InputSource(f"in-{n}", json.dumps(doc).encode()) for n, doc in enumerate(documents)]
     return run(decode(sources), PlanRequest(), clock=FixedClock(), rng=FirstRng())
 
 
 def stuck(report: PlanReport) -> dict[str, str]:
-    return {name: each.groups[0].reason for each in report.stuck for name in each.pods}
+    return {name: entry.groups[0].reason for entry in report.stuck for name in entry.pods}
 
 
 def fit(**args: Any) -> list[dict[str, Any]]:
     return [{"name": "NodeResourcesFit", "args": args}]
 
 
-def test_equal_pods_of_two_profiles_are_judged_each_by_its_own() -> None:
-    wants = {"example.com/a": "1"}
+def test_identical_pods_are_evaluated_with_their_own_profiles() -> None:
+    requests = {"example.com/a": "1"}
     ignoring = {"schedulerName": "free", "pluginConfig": fit(ignoredResources=["example.com/a"])}
 
     report = planned(
-        pod("p", "free", wants),
-        pod("q", "strict", wants),
+        pod("p", "free", requests),
+        pod("q", "strict", requests),
         profiles=[ignoring, {"schedulerName": "strict"}],
     )
 
@@ -90,9 +88,9 @@ def test_affinity_that_a_profile_adds_is_required_of_its_pods_alone() -> None:
     assert stuck(report) == {"n/p": "node(s) didn't match scheduler-enforced node affinity"}
 
 
-@pytest.mark.parametrize(("rule", "nodes"), [("NodePorts", 1), ("NodeName", 3)])
-def test_a_disabled_rule_does_not_part_pods(rule: str, nodes: int) -> None:
-    point = {"disabled": [{"name": rule}]}
+@pytest.mark.parametrize(("plugin", "nodes"), [("NodePorts", 1), ("NodeName", 3)])
+def test_disabled_plugin_does_not_keep_pods_on_separate_nodes(plugin: str, nodes: int) -> None:
+    point = {"disabled": [{"name": plugin}]}
     profile = {"schedulerName": "a", "plugins": {"multiPoint": point}}
 
     report = planned(
@@ -102,7 +100,7 @@ def test_a_disabled_rule_does_not_part_pods(rule: str, nodes: int) -> None:
     assert report.groups[0].size_after == nodes
 
 
-def test_without_the_resource_rule_one_node_takes_everything() -> None:
+def test_all_pods_fit_one_node_without_node_resources_fit() -> None:
     point = {"disabled": [{"name": "NodeResourcesFit"}]}
     profile = {"schedulerName": "a", "plugins": {"multiPoint": point}}
 
@@ -123,9 +121,9 @@ def spreading(*, hard: bool = True) -> list[dict[str, Any]]:
 
 
 def selected(name: str, scheduler: str) -> dict[str, Any]:
-    made = pod(name, scheduler, {"cpu": "2"})
-    metadata = {**made["metadata"], "labels": {"app": "web"}}
-    return {**made, "metadata": metadata}
+    obj = pod(name, scheduler, {"cpu": "2"})
+    metadata = {**obj["metadata"], "labels": {"app": "web"}}
+    return {**obj, "metadata": metadata}
 
 
 SERVICE = {
@@ -156,7 +154,7 @@ NODE = {
     ],
     ids=["spread", "only preferred", "selected by nothing", "another profile"],
 )
-def test_pods_without_constraints_are_spread_as_their_profile_says(
+def test_pods_without_constraints_use_the_profile_default_spread(
     scheduler: str,
     hard: bool,  # noqa: FBT001 - a case
     others: list[dict[str, Any]],
@@ -165,23 +163,23 @@ def test_pods_without_constraints_are_spread_as_their_profile_says(
     # A node that takes none of the pods: no other one may have more than one.
     full = {**NODE, "metadata": {"name": "full", "labels": {"kubernetes.io/hostname": "full"}}}
     pods = [selected(f"p{n}", scheduler) for n in range(6)]
-    held = pod("held", "b", {"cpu": "64"})
-    held["spec"]["nodeName"] = "full"
+    filler = pod("held", "b", {"cpu": "64"})
+    filler["spec"]["nodeName"] = "full"
 
-    report = planned(*pods, held, NODE, full, *others, profiles=spreading(hard=hard))
+    report = planned(*pods, filler, NODE, full, *others, profiles=spreading(hard=hard))
 
     assert len(report.fitting) == fitting
     assert report.is_satisfied
 
 
-def test_default_constraints_without_services_and_controllers_are_told() -> None:
+def test_default_constraints_without_services_or_controllers_are_noted() -> None:
     report = planned(selected("p", "a"), profiles=spreading())
 
     (note,) = report.input.notes
     assert note.startswith("The scheduler has default topology spread constraints, but")
 
 
-def test_pods_of_a_scheduler_without_a_profile_are_told() -> None:
+def test_pods_of_a_scheduler_without_a_profile_are_reported() -> None:
     report = planned(
         pod("p", "a", {"cpu": "1"}),
         pod("q", "b", {"cpu": "1"}),
@@ -200,7 +198,7 @@ def test_pods_of_a_scheduler_without_a_profile_are_told() -> None:
     )
 
 
-def test_ignored_resources_that_extenders_replace_are_told() -> None:
+def test_ignored_resources_replaced_by_extenders_are_reported() -> None:
     managed = [{"name": "example.com/b", "ignoredByScheduler": True}]
     profile = {"schedulerName": "a", "pluginConfig": fit(ignoredResources=["example.com/a"])}
 
@@ -219,7 +217,7 @@ def test_ignored_resources_that_extenders_replace_are_told() -> None:
     assert "example.com/a" in problem.message
 
 
-def test_a_configuration_with_which_no_scheduler_starts_is_a_fault_of_the_input() -> None:
+def test_configuration_that_fails_scheduler_startup_is_invalid_input() -> None:
     enabled = {"filter": {"enabled": [{"name": "NodePort"}]}}
 
     with pytest.raises(InvalidDocumentError) as caught:
@@ -232,7 +230,7 @@ def test_a_configuration_with_which_no_scheduler_starts_is_a_fault_of_the_input(
     )
 
 
-# What keeps devices' resources from their extender
+# Configurations that keep device resources from reaching their extender
 
 
 DEVICES = "nvidia.com/gpucores"
@@ -244,9 +242,9 @@ def managing(*names: str, ignored: bool = True) -> list[dict[str, Any]]:
 
 
 def remedies(*documents: dict[str, Any], extenders: list[dict[str, Any]]) -> list[str]:
-    wants = {"cpu": "1", DEVICES: "30", "nvidia.com/gpumem-percentage": "10"}
+    requests = {"cpu": "1", DEVICES: "30", "nvidia.com/gpumem-percentage": "10"}
     report = planned(
-        pod("p", "a", wants),
+        pod("p", "a", requests),
         *documents,
         profiles=[{"schedulerName": "a"}],
         extenders=extenders,
@@ -257,7 +255,7 @@ def remedies(*documents: dict[str, Any], extenders: list[dict[str, Any]]) -> lis
     return [item.remedy for item in report.stuck]
 
 
-def test_all_names_that_no_extender_manages_are_told_together() -> None:
+def test_unmanaged_resources_are_reported_in_one_remedy() -> None:
     (remedy,) = remedies(extenders=managing("nvidia.com/gpu"))
 
     assert remedy == (
@@ -267,7 +265,7 @@ def test_all_names_that_no_extender_manages_are_told_together() -> None:
     )
 
 
-def test_a_name_that_the_scheduler_looks_for_all_the_same_is_told() -> None:
+def test_managed_resource_not_ignored_by_the_scheduler_is_reported() -> None:
     both = [*managing(DEVICES, ignored=False), *managing("nvidia.com/gpumem-percentage")]
 
     (remedy,) = remedies(extenders=both)
@@ -278,7 +276,7 @@ def test_a_name_that_the_scheduler_looks_for_all_the_same_is_told() -> None:
     )
 
 
-def test_a_name_that_nodes_have_is_no_fault_of_the_configuration() -> None:
+def test_resource_that_nodes_advertise_gets_no_configuration_remedy() -> None:
     amounts = {"cpu": "0", "pods": "9", DEVICES: "100", "nvidia.com/gpumem-percentage": "100"}
     node = {
         "apiVersion": "v1",
@@ -290,7 +288,7 @@ def test_a_name_that_nodes_have_is_no_fault_of_the_configuration() -> None:
     assert remedies(node, extenders=managing("nvidia.com/gpu")) == [""]
 
 
-def test_a_gang_is_told_what_to_change_as_well() -> None:
+def test_gang_gets_the_configuration_remedy_too() -> None:
     member = pod("p", "a", {"cpu": "1", DEVICES: "30"})
     member["metadata"]["annotations"] = {"springtide.io/gang": "train"}
 

@@ -26,20 +26,20 @@ def read(*documents: Json) -> DecodedInput:
 
 
 def fields(*documents: Json) -> list[tuple[str, str, str]]:
-    found = validate_input(read(*documents))
-    return [(problem.source, problem.object, problem.field) for problem in found]
+    problems = validate_input(read(*documents))
+    return [(problem.source, problem.object, problem.field) for problem in problems]
 
 
-def running(name: str, on: str, phase: str = "Running") -> Json:
-    return pod(name, nodeName=on) | {"status": {"phase": phase}}
+def running(name: str, node_name: str, phase: str = "Running") -> Json:
+    return pod(name, nodeName=node_name) | {"status": {"phase": phase}}
 
 
-def test_input_that_is_in_order_has_nothing_odd() -> None:
+def test_valid_input_has_no_problems() -> None:
     assert fields(node(), pod_with_volume(), claim(), storage_class(), volume()) == []
 
 
 @pytest.mark.parametrize(
-    ("pods", "told"),
+    ("pods", "notes"),
     [
         ([], ()),
         ([running("a", "n1"), running("b", "gone", "Succeeded")], ()),
@@ -53,48 +53,48 @@ def test_input_that_is_in_order_has_nothing_odd() -> None:
         ),
     ],
 )
-def test_pods_whose_nodes_are_missing_are_counted(pods: list[Json], told: tuple[str, ...]) -> None:
-    assert missing_node_notes(read(node(), *pods)) == told
+def test_pods_whose_nodes_are_missing_are_counted(pods: list[Json], notes: tuple[str, ...]) -> None:
+    assert missing_node_notes(read(node(), *pods)) == notes
 
 
-def test_a_claim_that_several_pods_use_is_told_of_once() -> None:
+def test_claim_shared_by_several_pods_is_reported_once() -> None:
     second = pod_with_volume() | {"metadata": {"name": "q", "namespace": "shop", "uid": "q"}}
 
-    found = fields(claim(storageClassName="slow"), storage_class(), pod_with_volume(), second)
+    problems = fields(claim(storageClassName="slow"), storage_class(), pod_with_volume(), second)
 
-    assert found == [("0.json", "PersistentVolumeClaim/shop/data", "spec.storageClassName")]
-
-
-def test_claims_of_pods_that_run_are_taken_as_they_are() -> None:
-    uses = pod_with_volume()
-    uses["spec"]["nodeName"] = "n1"
-
-    assert fields(claim(storageClassName="slow"), storage_class(), uses) == []
+    assert problems == [("0.json", "PersistentVolumeClaim/shop/data", "spec.storageClassName")]
 
 
-def test_preferred_terms_and_init_containers_are_looked_at_too() -> None:
+def test_claims_of_bound_pods_are_not_validated() -> None:
+    bound_pod = pod_with_volume()
+    bound_pod["spec"]["nodeName"] = "n1"
+
+    assert fields(claim(storageClassName="slow"), storage_class(), bound_pod) == []
+
+
+def test_preferred_terms_and_init_containers_are_validated() -> None:
     selector = {"matchExpressions": [{"key": "a", "operator": "Is"}]}
     term = {"topologyKey": "zone", "labelSelector": {}, "namespaceSelector": selector}
     preferred = "preferredDuringSchedulingIgnoredDuringExecution"
     affinity = {"podAntiAffinity": {preferred: [{"weight": 1, "podAffinityTerm": term}]}}
-    starting = [{"name": "i", "resources": {"requests": {"memory": "-1Gi"}}}]
+    init_containers = [{"name": "i", "resources": {"requests": {"memory": "-1Gi"}}}]
 
-    found = fields(pod(affinity=affinity, initContainers=starting))
+    problems = fields(pod(affinity=affinity, initContainers=init_containers))
 
-    assert [field for _, _, field in found] == [
+    assert [field for _, _, field in problems] == [
         'spec.initContainers[0].resources.requests["memory"]',
         f"spec.affinity.podAntiAffinity.{preferred}[0].podAffinityTerm.namespaceSelector",
     ]
 
 
-def test_a_term_with_two_faults_is_told_of_twice() -> None:
+def test_each_invalid_selector_term_is_reported() -> None:
     bad = {"key": "zone", "operator": "In"}
     terms = {"nodeSelectorTerms": [{"matchExpressions": [bad]}, {"matchFields": [bad]}]}
 
-    found = fields(pod(affinity={"nodeAffinity": {REQUIRED: terms}}))
+    problems = fields(pod(affinity={"nodeAffinity": {REQUIRED: terms}}))
 
     path = f"spec.affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms"
-    assert [field for _, _, field in found] == [
+    assert [field for _, _, field in problems] == [
         f"{path}[0].matchExpressions[0].values",
         f"{path}[1].matchFields[0].values",
     ]

@@ -28,7 +28,7 @@ from tests.support.fakes.kubernetes.device_plugin import LOCK, NVIDIA, Devices, 
 from tests.support.fakes.kubernetes.fleet import NodeFleet
 from tests.support.fakes.kubernetes.heartbeat import NAMESPACE
 from tests.support.fakes.kubernetes.node_worker import NodeTiming
-from tests.support.fakes.memory_cluster import LEASE_PLACE, MemoryCluster
+from tests.support.fakes.memory_cluster import LEASE_RESOURCE, MemoryCluster
 from tests.support.fakes.object_store import ApiStatusError, Object, ObjectStore
 from tests.support.fakes.virtual_time import LoopClock, run
 
@@ -38,13 +38,13 @@ PHASE = "hami.io/bind-phase"
 ASCEND = Family(
     resource="huawei.com/Ascend910B",
     register="hami.io/node-register-Ascend910B",
-    work="hami.io/Ascend910B-devices-to-allocate",
+    to_allocate="hami.io/Ascend910B-devices-to-allocate",
     handshake="hami.io/node-handshake-Ascend910B",
 )
 CARDS = (Device(id="GPU-a", slots=10, memory_mib=1000, cores=100, is_healthy=True),)
 
 
-class MemoryHands:
+class MemoryKubeletClient:
     """A kubelet client on an object store; the first `failures` writes fail."""
 
     def __init__(self, store: ObjectStore) -> None:
@@ -60,14 +60,14 @@ class MemoryHands:
         if self.failures:
             self.failures -= 1
             raise ClusterUnreachableError("no answer")
-        place = ("", target.resource.plural)
+        kind = ("", target.resource.plural)
         metadata = {"uid": target.uid} if target.uid else {}
         patch = {"metadata": metadata, "status": status}
         try:
-            self.store.merge(place, target.namespace, target.name, patch)
-        except ApiStatusError as refused:
-            fault = NotFoundError if refused.code == 404 else ConflictError
-            raise fault(refused.message) from refused
+            self.store.merge(kind, target.namespace, target.name, patch)
+        except ApiStatusError as error:
+            error_type = NotFoundError if error.code == 404 else ConflictError
+            raise error_type(error.message) from error
 
 
 class World:
@@ -75,9 +75,9 @@ class World:
 
     def __init__(self, *nodes: FakeNode) -> None:
         self.store = ObjectStore()
-        self.hands = MemoryHands(self.store)
-        pace = NodeTiming(clock=LoopClock(), now=self.now, beat_s=10, report_s=30)
-        self.fleet = NodeFleet(MemoryCluster(self.store), self.hands, nodes, pace=pace)
+        self.client = MemoryKubeletClient(self.store)
+        timing = NodeTiming(clock=LoopClock(), now=self.now, beat_s=10, report_s=30)
+        self.fleet = NodeFleet(MemoryCluster(self.store), self.client, nodes, timing=timing)
 
     def now(self) -> datetime:
         return BEGIN + timedelta(seconds=asyncio.get_running_loop().time())
@@ -91,19 +91,19 @@ class World:
     def node(self, name: str) -> Object:
         return self.store.read(NODES, "", name)
 
-    def told(self, name: str) -> dict[str, str]:
-        found = self.node(name)["metadata"].get("annotations", {})
-        assert isinstance(found, dict)
-        return found
+    def node_annotations(self, name: str) -> dict[str, str]:
+        annotations = self.node(name)["metadata"].get("annotations", {})
+        assert isinstance(annotations, dict)
+        return annotations
 
-    def annotate(self, name: str, **written: str | None) -> None:
-        self.store.merge(NODES, "", name, {"metadata": {"annotations": written}})
+    def annotate(self, name: str, **annotations: str | None) -> None:
+        self.store.merge(NODES, "", name, {"metadata": {"annotations": annotations}})
 
     def create(self, name: str, *counts: int, node: str = "n", **annotations: str) -> None:
         """Create a pod that is bound, with a container for each count of cards."""
         containers = [
-            {"name": f"c{at}", "resources": {"limits": {NVIDIA.resource: str(count)}}}
-            for at, count in enumerate(counts or (0,))
+            {"name": f"c{index}", "resources": {"limits": {NVIDIA.resource: str(count)}}}
+            for index, count in enumerate(counts or (0,))
         ]
         metadata = {"name": name, "namespace": "t", "annotations": annotations}
         spec = {"nodeName": node, "containers": containers}
@@ -112,138 +112,140 @@ class World:
         self.store.create(PODS, "t", {**body, "status": status})
 
 
-def played(play: Callable[[World], Awaitable[None]], *nodes: FakeNode) -> None:
+def run_scenario(scenario: Callable[[World], Awaitable[None]], *nodes: FakeNode) -> None:
     """Run a scenario against a fleet."""
 
-    async def whole() -> None:
+    async def main() -> None:
         world = World(*nodes)
         fleet = asyncio.create_task(world.fleet.run())
         await asyncio.sleep(1)
-        await play(world)
+        await scenario(world)
         assert not fleet.done(), fleet.exception()
         fleet.cancel()
         await asyncio.gather(fleet, return_exceptions=True)
 
-    run(whole())
+    run(main())
 
 
 def gpu_node(*families: Family) -> FakeNode:
-    devices = tuple(Devices(family=each, devices=CARDS) for each in families or (NVIDIA,))
+    devices = tuple(Devices(family=family, devices=CARDS) for family in families or (NVIDIA,))
     return FakeNode(name="n", devices=devices)
 
 
 def test_nodes_keep_their_leases() -> None:
-    async def play(world: World) -> None:
-        first = world.store.read(LEASE_PLACE, NAMESPACE, "n")["spec"]["renewTime"]
+    async def scenario(world: World) -> None:
+        first = world.store.read(LEASE_RESOURCE, NAMESPACE, "n")["spec"]["renewTime"]
         await asyncio.sleep(25)
-        later = world.store.read(LEASE_PLACE, NAMESPACE, "n")["spec"]["renewTime"]
+        later = world.store.read(LEASE_RESOURCE, NAMESPACE, "n")["spec"]["renewTime"]
 
         assert first == "2026-11-30T20:00:00.000000Z"
         assert later == "2026-11-30T20:00:20.000000Z"
 
-    played(play, FakeNode(name="n"))
+    run_scenario(scenario, FakeNode(name="n"))
 
 
 def test_a_silent_node_renews_nothing_and_reports_ready_afterwards() -> None:
-    async def play(world: World) -> None:
-        await world.fleet.order("n", NodeBehavior(is_silent=True))
+    async def scenario(world: World) -> None:
+        await world.fleet.set_behavior("n", NodeBehavior(is_silent=True))
         await asyncio.sleep(60)
-        silent = world.store.read(LEASE_PLACE, NAMESPACE, "n")["spec"]["renewTime"]
+        silent = world.store.read(LEASE_RESOURCE, NAMESPACE, "n")["spec"]["renewTime"]
         unknown = {"conditions": [{"type": "Ready", "status": "Unknown"}]}
         world.store.merge(NODES, "", "n", {"status": unknown})
-        await world.fleet.order("n", HEALTHY)
+        await world.fleet.set_behavior("n", HEALTHY)
         await asyncio.sleep(1)
 
         assert silent == "2026-11-30T20:00:00.000000Z"
         assert world.node("n")["status"]["conditions"][0]["status"] == "True"
 
-    played(play, FakeNode(name="n"))
+    run_scenario(scenario, FakeNode(name="n"))
 
 
 def test_a_deleted_node_comes_back_when_it_joins() -> None:
-    async def play(world: World) -> None:
+    async def scenario(world: World) -> None:
         world.store.delete(NODES, "", "n", {})
         await asyncio.sleep(60)
-        gone = world.store.listed(NODES)
+        after_delete = world.store.list_objects(NODES)
         await world.fleet.join("n")
 
-        assert gone == []
+        assert after_delete == []
         assert world.node("n")["status"]["conditions"][0]["status"] == "True"
 
-    played(play, FakeNode(name="n"))
+    run_scenario(scenario, FakeNode(name="n"))
 
 
 def test_pods_start_run_and_end() -> None:
-    async def play(world: World) -> None:
+    async def scenario(world: World) -> None:
         world.create("p", **{START_S: "5", RUN_S: "10"})
-        seen = []
+        phases = []
         for _ in range(4):
             await asyncio.sleep(4)
-            seen.append(world.phase("p"))
+            phases.append(world.phase("p"))
 
-        assert seen == ["Pending", "Running", "Running", "Succeeded"]
+        assert phases == ["Pending", "Running", "Running", "Succeeded"]
 
-    played(play, FakeNode(name="n"))
+    run_scenario(scenario, FakeNode(name="n"))
 
 
-def test_pods_of_other_nodes_are_let_alone() -> None:
-    async def play(world: World) -> None:
+def test_pods_of_other_nodes_are_ignored() -> None:
+    async def scenario(world: World) -> None:
         world.create("p", node="elsewhere")
         await asyncio.sleep(10)
 
         assert world.phase("p") == "Pending"
 
-    played(play, FakeNode(name="n"))
+    run_scenario(scenario, FakeNode(name="n"))
 
 
-def test_a_status_is_written_again_until_the_server_takes_it() -> None:
-    async def play(world: World) -> None:
-        world.hands.failures = 5
+def test_status_write_is_retried_until_it_succeeds() -> None:
+    async def scenario(world: World) -> None:
+        world.client.failures = 5
         world.create("p")
         await asyncio.sleep(10)
 
         assert world.phase("p") == "Running"
 
-    played(play, FakeNode(name="n"))
+    run_scenario(scenario, FakeNode(name="n"))
 
 
 def test_devices_are_registered_and_a_handshake_is_answered() -> None:
-    async def play(world: World) -> None:
-        register = world.told("n")[ASCEND.register]
+    async def scenario(world: World) -> None:
+        register = world.node_annotations("n")[ASCEND.register]
         world.annotate("n", **{ASCEND.handshake: "Requesting_2026-11-30 20:00:02"})
         await asyncio.sleep(31)
 
         assert "GPU-a" in register
-        assert world.told("n")[ASCEND.handshake].startswith("Reported_2026-11-30T20:00:3")
+        assert world.node_annotations("n")[ASCEND.handshake].startswith(
+            "Reported_2026-11-30T20:00:3"
+        )
 
-    played(play, gpu_node(ASCEND))
+    run_scenario(scenario, gpu_node(ASCEND))
 
 
 def test_the_plugin_of_nvidia_answers_no_handshake() -> None:
-    async def play(world: World) -> None:
+    async def scenario(world: World) -> None:
         world.annotate("n", **{"hami.io/node-handshake": "Requesting_2026-11-30 20:00:02"})
         await asyncio.sleep(100)
 
-        assert world.told("n")["hami.io/node-handshake"].startswith("Requesting")
+        assert world.node_annotations("n")["hami.io/node-handshake"].startswith("Requesting")
 
-    played(play, gpu_node())
+    run_scenario(scenario, gpu_node())
 
 
 def test_a_plugin_that_reports_nothing_leaves_the_handshake_open() -> None:
-    async def play(world: World) -> None:
-        await world.fleet.order("n", NodeBehavior(is_reporting=False))
+    async def scenario(world: World) -> None:
+        await world.fleet.set_behavior("n", NodeBehavior(is_reporting=False))
         world.annotate("n", **{ASCEND.handshake: "Requesting_2026-11-30 20:00:02"})
         await asyncio.sleep(100)
 
-        assert world.told("n")[ASCEND.handshake].startswith("Requesting")
+        assert world.node_annotations("n")[ASCEND.handshake].startswith("Requesting")
 
-    played(play, gpu_node(ASCEND))
+    run_scenario(scenario, gpu_node(ASCEND))
 
 
-def bound(work: str) -> dict[str, str]:
-    """What a scheduler has written before it binds."""
+def bind_annotations(to_allocate: str) -> dict[str, str]:
+    """Return the annotations that a scheduler writes before it binds."""
     return {
-        NVIDIA.work: work,
+        NVIDIA.to_allocate: to_allocate,
         PHASE: "allocating",
         "hami.io/bind-time": "1",
         "hami.io/vgpu-node": "n",
@@ -251,129 +253,131 @@ def bound(work: str) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("is_locked", [True, False])
-def test_devices_are_given_with_the_lock_and_without(*, is_locked: bool) -> None:
-    async def play(world: World) -> None:
+def test_devices_are_allocated_with_or_without_the_node_lock(*, is_locked: bool) -> None:
+    async def scenario(world: World) -> None:
         if is_locked:
             world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, 0, 1, **bound("GPU-a,NVIDIA,10,1:;;GPU-b,NVIDIA,10,1:;"))
+        world.create("p", 1, 0, 1, **bind_annotations("GPU-a,NVIDIA,10,1:;;GPU-b,NVIDIA,10,1:;"))
         await asyncio.sleep(1)
 
-        told = world.pod("p")["metadata"]["annotations"]
+        annotations = world.pod("p")["metadata"]["annotations"]
         assert world.phase("p") == "Running"
-        assert (told[PHASE], told[NVIDIA.work]) == ("success", ";;;")
-        assert LOCK not in world.told("n")
+        assert (annotations[PHASE], annotations[NVIDIA.to_allocate]) == ("success", ";;;")
+        assert LOCK not in world.node_annotations("n")
 
-    played(play, gpu_node())
+    run_scenario(scenario, gpu_node())
 
 
-def test_the_owner_of_the_lock_gets_the_devices_whoever_is_admitted() -> None:
-    async def play(world: World) -> None:
-        world.create("owner", 1, node="", **bound("GPU-b,NVIDIA,10,1:;"))
+def test_lock_owner_gets_the_devices_whichever_pod_is_admitted() -> None:
+    async def scenario(world: World) -> None:
+        world.create("owner", 1, node="", **bind_annotations("GPU-b,NVIDIA,10,1:;"))
         world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,owner"})
-        world.create("p", 1, **bound("GPU-a,NVIDIA,10,1:;"))
+        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
         await asyncio.sleep(1)
 
         assert world.pod("owner")["metadata"]["annotations"][PHASE] == "success"
         assert world.pod("p")["metadata"]["annotations"][PHASE] == "allocating"
 
-    played(play, gpu_node())
+    run_scenario(scenario, gpu_node())
 
 
 def test_a_lock_that_has_changed_meanwhile_is_looked_up_again() -> None:
-    async def play(world: World) -> None:
+    async def scenario(world: World) -> None:
         world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, **bound("GPU-a,NVIDIA,10,1:;"))
+        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
         await asyncio.sleep(0)
         world.annotate("n", other="told")
         await asyncio.sleep(1)
 
-        assert LOCK not in world.told("n")
+        assert LOCK not in world.node_annotations("n")
 
-    played(play, gpu_node())
+    run_scenario(scenario, gpu_node())
 
 
 @pytest.mark.parametrize(
-    ("work", "why"),
+    ("to_allocate", "message"),
     [
         (";", "device request not found"),
         ("GPU-a,NVIDIA,10,1:GPU-b,NVIDIA,10,1:;", "device number not matched"),
         ("GPU-a,NVIDIA,10:;", "missing fields"),
     ],
 )
-def test_what_cannot_be_given_fails_the_pod_and_frees_the_lock(work: str, why: str) -> None:
-    async def play(world: World) -> None:
+def test_invalid_allocation_fails_the_pod_and_releases_the_lock(
+    to_allocate: str, message: str
+) -> None:
+    async def scenario(world: World) -> None:
         world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, **bound(work))
+        world.create("p", 1, **bind_annotations(to_allocate))
         await asyncio.sleep(1)
 
-        assert why in world.pod("p")["status"]["message"]
+        assert message in world.pod("p")["status"]["message"]
         assert world.phase("p") == "Failed"
         assert world.pod("p")["metadata"]["annotations"][PHASE] == "failed"
-        assert LOCK not in world.told("n")
+        assert LOCK not in world.node_annotations("n")
 
-    played(play, gpu_node())
+    run_scenario(scenario, gpu_node())
 
 
-def test_a_pod_that_nobody_announced_fails() -> None:
-    async def play(world: World) -> None:
+def test_pod_without_bind_annotations_fails() -> None:
+    async def scenario(world: World) -> None:
         world.create("p", 1)
         await asyncio.sleep(1)
 
         assert world.pod("p")["status"]["message"] == "no binding pod found on node n"
 
-    played(play, gpu_node())
+    run_scenario(scenario, gpu_node())
 
 
-def test_a_silent_plugin_keeps_the_lock_until_it_is_told_to_speak() -> None:
-    async def play(world: World) -> None:
-        await world.fleet.order("n", NodeBehavior(allocates=PluginBehavior.SILENT))
+def test_silent_plugin_holds_the_lock_until_it_recovers() -> None:
+    async def scenario(world: World) -> None:
+        await world.fleet.set_behavior("n", NodeBehavior(allocates=PluginBehavior.SILENT))
         world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, **bound("GPU-a,NVIDIA,10,1:;"))
+        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
         await asyncio.sleep(500)
-        waiting = (world.phase("p"), LOCK in world.told("n"))
-        await world.fleet.order("n", HEALTHY)
+        while_silent = (world.phase("p"), LOCK in world.node_annotations("n"))
+        await world.fleet.set_behavior("n", HEALTHY)
         await asyncio.sleep(1)
 
-        assert waiting == ("Pending", True)
-        assert (world.phase("p"), LOCK in world.told("n")) == ("Running", False)
+        assert while_silent == ("Pending", True)
+        assert (world.phase("p"), LOCK in world.node_annotations("n")) == ("Running", False)
 
-    played(play, gpu_node())
+    run_scenario(scenario, gpu_node())
 
 
 def test_a_slow_plugin_answers_late() -> None:
-    async def play(world: World) -> None:
-        await world.fleet.order("n", NodeBehavior(allocate_s=20))
-        world.create("p", 1, **bound("GPU-a,NVIDIA,10,1:;"))
+    async def scenario(world: World) -> None:
+        await world.fleet.set_behavior("n", NodeBehavior(allocate_s=20))
+        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
         await asyncio.sleep(19)
         early = world.phase("p")
         await asyncio.sleep(2)
 
         assert (early, world.phase("p")) == ("Pending", "Running")
 
-    played(play, gpu_node())
+    run_scenario(scenario, gpu_node())
 
 
 def test_a_failing_plugin_marks_the_pod_and_frees_the_lock() -> None:
-    async def play(world: World) -> None:
+    async def scenario(world: World) -> None:
         world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, **bound("GPU-a,NVIDIA,10,1:;"), **{ALLOCATES: "fails"})
+        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"), **{ALLOCATES: "fails"})
         await asyncio.sleep(1)
 
         assert world.phase("p") == "Failed"
         assert world.pod("p")["metadata"]["annotations"][PHASE] == "failed"
-        assert LOCK not in world.told("n")
+        assert LOCK not in world.node_annotations("n")
 
-    played(play, gpu_node())
+    run_scenario(scenario, gpu_node())
 
 
-def test_a_pod_that_is_deleted_is_let_go() -> None:
-    async def play(world: World) -> None:
+def test_terminating_pod_is_removed() -> None:
+    async def scenario(world: World) -> None:
         world.create("p")
         await asyncio.sleep(1)
-        going = {"metadata": {"deletionTimestamp": "2026-11-30T20:00:02Z"}}
-        world.store.merge(PODS, "t", "p", going)
+        deletion = {"metadata": {"deletionTimestamp": "2026-11-30T20:00:02Z"}}
+        world.store.merge(PODS, "t", "p", deletion)
         await asyncio.sleep(1)
 
-        assert world.store.listed(PODS) == []
+        assert world.store.list_objects(PODS) == []
 
-    played(play, FakeNode(name="n"))
+    run_scenario(scenario, FakeNode(name="n"))

@@ -60,41 +60,41 @@ def root(tmp_path: Path) -> Path:
 
 
 def test_tests_claim_requirements_whole_or_in_part(root: Path) -> None:
-    found = claims(root)
+    claimed = claims(root)
 
-    assert found == {
+    assert claimed == {
         55: {"test_w_8_somebody_loses": False, "test_another": False},
         7: {"test_w_8_somebody_loses": True},
     }
-    assert format_tests(found, 7) == "`test_w_8_somebody_loses`"
-    assert format_tests(found, 55) == "in part: `test_another`, `test_w_8_somebody_loses`"
-    assert format_tests(found, 1) == NOT_YET
+    assert format_tests(claimed, 7) == "`test_w_8_somebody_loses`"
+    assert format_tests(claimed, 55) == "in part: `test_another`, `test_w_8_somebody_loses`"
+    assert format_tests(claimed, 1) == NOT_YET
 
 
-def test_rows_are_keys_of_tables_and_beginnings_of_names(root: Path) -> None:
+def test_case_ids_come_from_table_keys_and_test_name_prefixes(root: Path) -> None:
     assert rows(root) == {"P-3": False, "A-6": False, "W-8": False}
 
 
-def test_any_folder_counts_and_real_processes_are_told_apart(root: Path) -> None:
+def test_all_folders_are_scanned_and_e2e_cases_are_marked(root: Path) -> None:
     (root / "tests/e2e").mkdir()
     (root / "tests/e2e/test_b.py").write_text(REAL, "utf-8")
 
-    found = rows(root)
+    cases = rows(root)
 
-    assert {row for row, is_real in found.items() if is_real} == {"K-1", "F-1", "F-2", "F-3", "W-8"}
-    assert found["P-3"] is False
+    assert {row for row, is_real in cases.items() if is_real} == {"K-1", "F-1", "F-2", "F-3", "W-8"}
+    assert cases["P-3"] is False
     assert claims(root)[36] == {"test_k_1_nobody_goes": True}
     assert "| W | rounds | 8 | 8 | 1–7, 9–13 |" in page(root)
 
 
-def test_examples_of_the_tools_are_no_claims(root: Path) -> None:
+def test_examples_in_tool_tests_are_not_claims(root: Path) -> None:
     (root / "tests/unit/tools").mkdir()
     (root / "tests/unit/tools/test_c.py").write_text(WRONG, "utf-8")
 
     assert 99 not in claims(root)
 
 
-def test_a_page_that_is_made_is_not_stale(root: Path) -> None:
+def test_freshly_generated_page_is_not_stale(root: Path) -> None:
     before = list(find_problems(root))
     (root / "docs/development/replicas-requirements.md").write_text(page(root), "utf-8")
 
@@ -102,7 +102,7 @@ def test_a_page_that_is_made_is_not_stale(root: Path) -> None:
     assert list(find_problems(root)) == []
 
 
-def test_what_nobody_asks_for_is_found(root: Path) -> None:
+def test_unknown_requirement_and_case_ids_are_reported(root: Path) -> None:
     (root / "tests/unit/engine/replicas/test_b.py").write_text(WRONG, "utf-8")
 
     assert list(find_problems(root))[:2] == [
@@ -111,6 +111,6 @@ def test_what_nobody_asks_for_is_found(root: Path) -> None:
     ]
 
 
-def test_numbers_that_follow_each_other_are_a_run() -> None:
+def test_consecutive_numbers_are_formatted_as_ranges() -> None:
     assert format_ranges([1, 2, 3, 5, 7, 8]) == "1–3, 5, 7–8"
     assert format_ranges([]) == ""

@@ -33,8 +33,8 @@ def test_a_reason_without_documentation_is_found_at_its_line(tmp_path: Path) -> 
 
     findings = tidy(tmp_path)
 
-    assert places(findings) == [("src/springtide/refusal.py", 5)]
-    assert "CardInsufficientMemory is not in docs/reference/reasons.md" in findings[0].sentence
+    assert locations(findings) == [("src/springtide/refusal.py", 5)]
+    assert "CardInsufficientMemory is not in docs/reference/reasons.md" in findings[0].message
 
 
 def test_a_documented_reason_is_tidy(tmp_path: Path) -> None:
@@ -67,15 +67,15 @@ def test_a_string_enum_of_another_name_needs_no_documentation(tmp_path: Path) ->
     assert findings == []
 
 
-def test_an_address_in_a_lock_is_found(tmp_path: Path) -> None:
+def test_url_in_a_lock_file_is_found(tmp_path: Path) -> None:
     write(tmp_path, "requirements/run.txt", "a==1\n--index-url https://packages.example\n")
 
     findings = tidy(tmp_path)
 
-    assert places(findings) == [("requirements/run.txt", 2)]
+    assert locations(findings) == [("requirements/run.txt", 2)]
 
 
-def test_a_dependency_that_no_lock_holds_is_found_in_each_lock(tmp_path: Path) -> None:
+def test_unlocked_dependency_is_reported_for_each_lock_file(tmp_path: Path) -> None:
     write(tmp_path, "pyproject.toml", PROJECT)
     write(tmp_path, "docs/development/dependencies.md", "msgspec and pytest\n")
     write(tmp_path, "requirements/run.txt", "")
@@ -97,21 +97,21 @@ def test_a_dependency_without_a_reason_is_found(tmp_path: Path) -> None:
 
     findings = tidy(tmp_path)
 
-    assert places(findings) == [("pyproject.toml", 1)]
-    assert findings[0].sentence.startswith("pytest is not in docs/development/dependencies.md")
+    assert locations(findings) == [("pyproject.toml", 1)]
+    assert findings[0].message.startswith("pytest is not in docs/development/dependencies.md")
 
 
 @pytest.mark.parametrize("name", ["src/a.py", "docs/a.md", "Makefile", ".ci/run"])
-def test_a_folder_of_one_machine_is_found(tmp_path: Path, name: str) -> None:
+def test_machine_specific_path_is_found(tmp_path: Path, name: str) -> None:
     write(tmp_path, name, f"# first line\n# see {FOLDER}notes\n")
 
     findings = tidy(tmp_path)
 
-    assert places(findings) == [(name, 2)]
+    assert locations(findings) == [(name, 2)]
 
 
 @pytest.mark.parametrize("text", [f"a{FOLDER}b", f"./x{FOLDER}b", f"{{root}}{FOLDER}b"])
-def test_a_folder_below_another_one_is_no_folder_of_the_machine(tmp_path: Path, text: str) -> None:
+def test_nested_tmp_folder_is_not_machine_specific(tmp_path: Path, text: str) -> None:
     write(tmp_path, "docs/a.md", text)
 
     findings = tidy(tmp_path)
@@ -127,15 +127,15 @@ def test_recorded_data_may_name_any_folder(tmp_path: Path) -> None:
     assert findings == []
 
 
-def test_a_note_of_work_to_come_needs_an_issue_number(tmp_path: Path) -> None:
+def test_todo_comment_needs_an_issue_number(tmp_path: Path) -> None:
     write(tmp_path, "src/a.py", f"# {NOTE}(#12): known\n# {NOTE}: unknown\n")
 
     findings = tidy(tmp_path)
 
-    assert places(findings) == [("src/a.py", 2)]
+    assert locations(findings) == [("src/a.py", 2)]
 
 
-def test_documents_may_speak_about_such_notes(tmp_path: Path) -> None:
+def test_documents_may_mention_todo_comments(tmp_path: Path) -> None:
     write(tmp_path, "CONTRIBUTING.md", f"No {NOTE} without an issue number.\n")
 
     findings = tidy(tmp_path)
@@ -149,7 +149,7 @@ def test_a_schema_that_differs_from_the_tool_is_found(tmp_path: Path) -> None:
 
     findings = tidy(tmp_path)
 
-    assert places(findings) == [("docs/schema/plan.v1alpha1.json", 1)]
+    assert locations(findings) == [("docs/schema/plan.v1alpha1.json", 1)]
 
 
 def test_a_schema_as_the_tool_prints_it_is_tidy(tmp_path: Path) -> None:
@@ -161,7 +161,7 @@ def test_a_schema_as_the_tool_prints_it_is_tidy(tmp_path: Path) -> None:
     assert findings == []
 
 
-def test_a_schema_tool_that_fails_is_found_with_its_last_words(tmp_path: Path) -> None:
+def test_schema_tool_failure_is_reported_with_its_message(tmp_path: Path) -> None:
     write(tmp_path, "tools/schema.py", "raise SystemExit('no such record')\n")
 
     findings = tidy(tmp_path)
@@ -172,8 +172,8 @@ def test_a_schema_tool_that_fails_is_found_with_its_last_words(tmp_path: Path) -
 
 
 def test_pages_that_their_tool_finds_stale_are_found(tmp_path: Path) -> None:
-    complaint = "docs/plan.md\\tThe section for plan options is out of date."
-    write(tmp_path, "tools/pages/__main__.py", f"print('{complaint}')\nraise SystemExit(1)\n")
+    output = "docs/plan.md\\tThe section for plan options is out of date."
+    write(tmp_path, "tools/pages/__main__.py", f"print('{output}')\nraise SystemExit(1)\n")
 
     findings = tidy(tmp_path)
 
@@ -182,7 +182,7 @@ def test_pages_that_their_tool_finds_stale_are_found(tmp_path: Path) -> None:
     ]
 
 
-def test_a_tool_of_pages_that_fails_is_found_with_its_last_words(tmp_path: Path) -> None:
+def test_pages_tool_failure_is_reported_with_its_message(tmp_path: Path) -> None:
     write(tmp_path, "tools/pages/__main__.py", "raise SystemExit('no such command')\n")
 
     findings = tidy(tmp_path)
@@ -198,5 +198,5 @@ def write(root: Path, name: str, text: str) -> None:
     path.write_text(text, encoding="utf-8")
 
 
-def places(findings: list[Finding]) -> list[tuple[str, int]]:
+def locations(findings: list[Finding]) -> list[tuple[str, int]]:
     return [(finding.path, finding.line) for finding in findings]

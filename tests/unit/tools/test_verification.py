@@ -54,6 +54,6 @@ def test_goal_is_missed_by_one_case_too_many(verdict, allowed):
     assert missed.startswith(f"{verdict}: {allowed + 1} of 200")
 
 
-def test_goal_is_missed_when_every_answer_is_no():
+def test_goal_is_missed_when_every_result_is_no():
     (missed,) = missed_goals([("why", Result(Verdict.AGREE, is_yes=False))] * 10)
     assert missed.startswith("yes: 0 of 10")

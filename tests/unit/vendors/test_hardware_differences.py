@@ -27,8 +27,8 @@ def test_the_rules_skip_a_fixed_number_of_steps():
 @pytest.mark.parametrize(("name", "suffix"), [("awsneuron", "runs-012"), ("kunlun", "wide-008")])
 def test_wrong_usage_is_reported_on_affected_hardware(replay, name, suffix):
     path = RECORDED / f"{name}.jsonl.gz"
-    scenario = next(each for each in load(path) if each["id"].endswith(suffix))
+    scenario = next(recorded for recorded in load(path) if recorded["id"].endswith(suffix))
     outcome = {"result": "ok", "usage": {"ghost": {}}, "quota": {}}
     scenario["steps"] = [{"do": "delete", "pod": "default/none", "outcome": outcome}]
 
-    assert any("usage" in each for each in replay(scenario, path).differences)
+    assert any("usage" in difference for difference in replay(scenario, path).differences)

@@ -18,7 +18,7 @@ def cluster_with(lock, *, gpu=0):
         DeviceSchedulerSettings(single_wait_s=0), {"NVIDIA": Nvidia(), "DCU": family}
     )
     registration = "a,4,1000,100,DCU,0,true:b,4,1000,100,DCU,0,true:"
-    cluster.add(gpu_node("n1", card(), notes={"hami.io/node-dcu-register": registration}))
+    cluster.add(gpu_node("n1", card(), annotations={"hami.io/node-dcu-register": registration}))
     for name in "pq":
         assert cluster.filter(pod(name, gpu=gpu, gpumem=1, others={"hygon.com/dcunum": 1})).node
     return cluster
@@ -29,17 +29,17 @@ def locks(cluster):
 
 
 @pytest.mark.parametrize(
-    ("lock", "gpu", "taken"),
+    ("lock", "gpu", "expected"),
     [(None, 0, set()), (TIMED, 0, {TIMED.key}), (TIMED, 1, {TIMED.key, MUTEX_LOCK.key})],
 )
-def test_a_bind_takes_its_locks_and_a_failed_one_releases_them(lock, gpu, taken):
+def test_a_bind_takes_its_locks_and_a_failed_one_releases_them(lock, gpu, expected):
     cluster = cluster_with(lock, gpu=gpu)
-    cluster.faults[CreateBinding] = [server_error()]
+    cluster.failures[CreateBinding] = [server_error()]
 
     assert cluster.bind("default/p", "n1")
     assert locks(cluster) == set()
     assert cluster.bind("default/q", "n1") == ""
-    assert locks(cluster) == taken
+    assert locks(cluster) == expected
 
 
 @pytest.mark.parametrize("waited_s", [0, 119, 121])

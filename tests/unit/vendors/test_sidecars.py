@@ -33,20 +33,22 @@ def test_a_pod_needs_and_is_charged_its_peak(vendor, init, peak, running):
     def node(mib):
         return empty_view(Inventory(family.name, (card(memory_mib=mib, model=model),)))
 
-    wanted = pod(requesting("app", 2000), init=[requesting(*each) for each in init])
-    request = family.ask(wanted)
+    device_pod = pod(requesting("app", 2000), init=[requesting(*spec) for spec in init])
+    request = family.parse_pod_request(device_pod)
 
     placed = family.place(request, node(peak))
 
     assert family.place(request, node(peak - 1)).text == "1/1 CardInsufficientMemory"
     assert family.shares(placed, node(peak).inventory)[0].memory_mib == peak
-    assert dict(family.stated(wanted))[memory] == peak
+    assert dict(family.declared_charges(device_pod))[memory] == peak
     for phase, mib in (("Pending", peak), ("Running", running)):
-        held = family.decode(replace(wanted, annotations=family.encode(placed), phase=phase))
-        assert dict(family.charges(held))[memory] == mib
+        allocation = family.decode(
+            replace(device_pod, annotations=family.encode(placed), phase=phase)
+        )
+        assert dict(family.charges(allocation))[memory] == mib
     if vendor is NVIDIA:
         assert isinstance(
-            family.place(family.within(request, {memory: peak}), node(peak)), Allocation
+            family.place(family.with_quota(request, {memory: peak}), node(peak)), Allocation
         )
-        short = family.place(family.within(request, {memory: peak - 1}), node(peak))
-        assert short.text == "1/1 ResourceQuotaNotFit"
+        over_quota = family.place(family.with_quota(request, {memory: peak - 1}), node(peak))
+        assert over_quota.text == "1/1 ResourceQuotaNotFit"

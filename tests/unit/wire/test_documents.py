@@ -29,11 +29,11 @@ def read(*texts: str | bytes, name: str = "in") -> DecodedInput:
     return decode([InputSource(name, t if isinstance(t, bytes) else t.encode()) for t in texts])
 
 
-def listed(*items: dict[str, Any], kind: str = "List", **fields: Any) -> str:
+def list_json(*items: dict[str, Any], kind: str = "List", **fields: Any) -> str:
     return json.dumps({"apiVersion": "v1", "items": list(items), "kind": kind, **fields})
 
 
-def fault(text: str | bytes, name: str = "in") -> DocumentError:
+def error_of(text: str | bytes, name: str = "in") -> DocumentError:
     with pytest.raises(DocumentError) as caught:
         read(text, name=name)
     return caught.value
@@ -46,18 +46,18 @@ def config_map(**data: str) -> str:
 
 
 def test_a_list_of_nodes_and_pods_is_read() -> None:
-    found = read(listed(NODE, POD))
+    decoded = read(list_json(NODE, POD))
 
-    assert [node.name for node in found.nodes] == ["n1"]
-    assert [pod.key for pod in found.pods] == ["default/p"]
-    assert found.counts == {"Node": 1, "Pod": 1}
-    assert found.problems == ()
+    assert [node.name for node in decoded.nodes] == ["n1"]
+    assert [pod.key for pod in decoded.pods] == ["default/p"]
+    assert decoded.counts == {"Node": 1, "Pod": 1}
+    assert decoded.problems == ()
 
 
 def test_the_items_of_a_typed_list_carry_no_kind() -> None:
     items = [{"metadata": {"name": "a"}}, {"metadata": {"name": "b"}}]
 
-    assert [node.name for node in read(listed(*items, kind="NodeList")).nodes] == ["a", "b"]
+    assert [node.name for node in read(list_json(*items, kind="NodeList")).nodes] == ["a", "b"]
 
 
 def test_a_single_object_is_read() -> None:
@@ -70,10 +70,12 @@ def test_a_list_may_be_empty(items: str) -> None:
 
 
 def test_other_kinds_are_counted_and_ignored() -> None:
-    found = read(listed(NODE, {"kind": "Endpoints", "apiVersion": "v1", "spec": {"ports": []}}))
+    decoded = read(
+        list_json(NODE, {"kind": "Endpoints", "apiVersion": "v1", "spec": {"ports": []}})
+    )
 
-    assert found.counts == {"Endpoints": 1, "Node": 1}
-    assert found.ignored == {"Endpoints": 1}
+    assert decoded.counts == {"Endpoints": 1, "Node": 1}
+    assert decoded.ignored == {"Endpoints": 1}
 
 
 def test_several_json_texts_may_follow_each_other() -> None:
@@ -103,50 +105,50 @@ def test_a_yaml_file_may_start_like_json() -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-16", "utf-8-sig"])
-def test_marks_and_encodings_of_other_shells_do_not_hurt(encoding: str) -> None:
+def test_utf16_and_byte_order_marks_are_accepted(encoding: str) -> None:
     assert [node.name for node in read(json.dumps(NODE).encode(encoding)).nodes] == ["n1"]
 
 
-def test_a_broken_object_does_not_take_the_others_down() -> None:
+def test_malformed_object_is_skipped_and_the_rest_are_decoded() -> None:
     broken = {**POD, "metadata": {"name": "q", "uid": "v"}, "spec": {"containers": [5]}}
 
-    found = read(listed(NODE, broken, POD))
+    decoded = read(list_json(NODE, broken, POD))
 
-    assert [pod.name for pod in found.pods] == ["p"]
-    (problem,) = found.problems
+    assert [pod.name for pod in decoded.pods] == ["p"]
+    (problem,) = decoded.problems
     assert problem.text == (
         "in: Pod/default/q, spec.containers[0]: expected a map, got an integer; "
         "correct it. The object is skipped."
     )
 
 
-def test_a_broken_object_without_a_name_is_named_by_its_place() -> None:
-    found = read(listed(NODE, {"kind": "Pod", "apiVersion": "v1", "metadata": {}}))
+def test_malformed_object_without_a_name_is_reported_by_index() -> None:
+    decoded = read(list_json(NODE, {"kind": "Pod", "apiVersion": "v1", "metadata": {}}))
 
-    assert found.problems[0].object == "Pod at items[1]"
-    assert found.problems[0].field == "metadata.name"
+    assert decoded.problems[0].object == "Pod at items[1]"
+    assert decoded.problems[0].field == "metadata.name"
 
 
-def test_an_object_of_the_wrong_shape_is_named_by_its_place() -> None:
-    found = read(listed(NODE, {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": {}}}))
+def test_object_of_the_wrong_shape_is_reported_by_index() -> None:
+    decoded = read(list_json(NODE, {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": {}}}))
 
-    assert found.problems[0].object == "Pod at items[1]"
-    assert found.problems[0].field == "metadata.name"
+    assert decoded.problems[0].object == "Pod at items[1]"
+    assert decoded.problems[0].field == "metadata.name"
 
 
 def test_an_item_without_a_kind_is_a_problem() -> None:
-    found = read(listed(NODE, {"metadata": {"name": "x"}}))
+    decoded = read(list_json(NODE, {"metadata": {"name": "x"}}))
 
-    assert found.problems[0].object == "items[1]"
-    assert found.problems[0].field == "kind"
+    assert decoded.problems[0].object == "items[1]"
+    assert decoded.problems[0].field == "kind"
 
 
 def test_of_two_objects_with_one_name_the_first_counts() -> None:
-    found = read(listed({**POD, "spec": {"nodeName": "a"}}), listed({**POD, "spec": {}}))
+    decoded = read(list_json({**POD, "spec": {"nodeName": "a"}}), list_json({**POD, "spec": {}}))
 
-    assert [pod.node_name for pod in found.pods] == ["a"]
-    assert found.problems[0].object == "Pod/default/p"
-    assert "duplicate object" in found.problems[0].message
+    assert [pod.node_name for pod in decoded.pods] == ["a"]
+    assert decoded.problems[0].object == "Pod/default/p"
+    assert "duplicate object" in decoded.problems[0].message
 
 
 @pytest.mark.parametrize(
@@ -160,49 +162,49 @@ def test_of_two_objects_with_one_name_the_first_counts() -> None:
         ('{"kind"', 7, "a colon"),
     ],
 )
-def test_json_that_breaks_off_says_where_and_what_was_expected(
+def test_truncated_json_error_has_the_offset_and_the_expected_token(
     text: str, offset: int, expected: str
 ) -> None:
-    found = fault(text)
+    error = error_of(text)
 
-    assert isinstance(found, MalformedDocumentError)
-    assert f"the JSON is truncated at byte {offset}, where {expected} was expected." in str(found)
-
-
-def test_malformed_json_says_where() -> None:
-    found = fault('{"kind": "List",\n "items": [}')
-
-    assert str(found).startswith("in, line 2: invalid JSON at byte 28: ")
+    assert isinstance(error, MalformedDocumentError)
+    assert f"the JSON is truncated at byte {offset}, where {expected} was expected." in str(error)
 
 
-def test_text_that_is_not_utf8_says_where() -> None:
-    found = fault(b'{"kind": "Node", "metadata": {"name": "\xff"}}')
+def test_malformed_json_error_has_the_position() -> None:
+    error = error_of('{"kind": "List",\n "items": [}')
 
-    assert "invalid JSON at byte 39: Invalid UTF-8 encoded string." in str(found)
+    assert str(error).startswith("in, line 2: invalid JSON at byte 28: ")
+
+
+def test_invalid_utf8_error_has_the_position() -> None:
+    error = error_of(b'{"kind": "Node", "metadata": {"name": "\xff"}}')
+
+    assert "invalid JSON at byte 39: Invalid UTF-8 encoded string." in str(error)
 
 
 def test_what_follows_a_complete_json_text_must_be_a_document() -> None:
-    assert "invalid JSON at byte 16: trailing characters." in str(fault('{"kind": "List"}}'))
+    assert "invalid JSON at byte 16: trailing characters." in str(error_of('{"kind": "List"}}'))
 
 
-def test_json_that_is_nested_without_end_is_malformed() -> None:
-    found = fault('{"items":' + "[" * 2_000_000)
+def test_too_deeply_nested_json_is_malformed() -> None:
+    error = error_of('{"items":' + "[" * 2_000_000)
 
-    assert isinstance(found, MalformedDocumentError)
-    assert "nested too deeply" in str(found)
+    assert isinstance(error, MalformedDocumentError)
+    assert "nested too deeply" in str(error)
 
 
 @pytest.mark.parametrize("text", ["a: 1\n", '{"a": 1}'])
-def test_a_document_without_a_kind_is_refused(text: str) -> None:
-    found = fault(text)
+def test_document_without_a_kind_is_rejected(text: str) -> None:
+    error = error_of(text)
 
-    assert isinstance(found, InvalidDocumentError)
-    assert found.reason == "kind is missing; add apiVersion and kind."
+    assert isinstance(error, InvalidDocumentError)
+    assert error.reason == "kind is missing; add apiVersion and kind."
 
 
 @pytest.mark.parametrize("text", ["hello", "- a\n", "[1]", "kind: 5\n"])
-def test_a_document_that_is_no_object_is_refused(text: str) -> None:
-    assert isinstance(fault(text), InvalidDocumentError)
+def test_document_that_is_not_an_object_is_rejected(text: str) -> None:
+    assert isinstance(error_of(text), InvalidDocumentError)
 
 
 def test_a_problem_in_a_yaml_stream_names_the_line_of_its_document() -> None:
@@ -211,25 +213,25 @@ def test_a_problem_in_a_yaml_stream_names_the_line_of_its_document() -> None:
     assert read(text, name="nodes.yaml").problems[0].source == "nodes.yaml:5"
 
 
-def ignored(found: DecodedInput) -> tuple[str, ...]:
-    assert found.scheduler is not None
-    return found.scheduler.configuration.ignored_by_scheduler
+def ignored(decoded: DecodedInput) -> tuple[str, ...]:
+    assert decoded.scheduler is not None
+    return decoded.scheduler.configuration.ignored_by_scheduler
 
 
 def test_the_scheduler_configuration_gives_the_managed_resources() -> None:
     assert ignored(read(SCHEDULER)) == ("nvidia.com/gpu",)
-    assert read(listed(NODE)).scheduler is None
+    assert read(list_json(NODE)).scheduler is None
 
 
 def test_configurations_are_found_in_config_maps() -> None:
-    found = read(
+    decoded = read(
         config_map(**{"config.yaml": SCHEDULER}),
         config_map(**{"device-config.yaml": DEVICE_CONFIG}),
     )
 
-    assert ignored(found) == ("nvidia.com/gpu",)
-    assert found.device_config == {"nvidia": {"resourceCountName": "nvidia.com/gpu"}, "hygon": {}}
-    assert found.ignored == {}
+    assert ignored(decoded) == ("nvidia.com/gpu",)
+    assert decoded.device_config == {"nvidia": {"resourceCountName": "nvidia.com/gpu"}, "hygon": {}}
+    assert decoded.ignored == {}
 
 
 def test_other_config_maps_are_ignored() -> None:
@@ -237,11 +239,11 @@ def test_other_config_maps_are_ignored() -> None:
 
 
 def test_a_config_map_whose_entry_is_no_yaml_is_a_problem() -> None:
-    found = read(config_map(**{"device-config.yaml": "a: [1"}))
+    decoded = read(config_map(**{"device-config.yaml": "a: [1"}))
 
-    assert found.device_config is None
-    assert found.problems[0].object == "ConfigMap/default/c"
-    assert found.problems[0].field == 'data["device-config.yaml"]'
+    assert decoded.device_config is None
+    assert decoded.problems[0].object == "ConfigMap/default/c"
+    assert decoded.problems[0].field == 'data["device-config.yaml"]'
 
 
 def test_config_map_entries_that_are_something_else_are_ignored() -> None:
@@ -250,10 +252,10 @@ def test_config_map_entries_that_are_something_else_are_ignored() -> None:
     assert read(config_map(**entries)).ignored == {"ConfigMap": 1}
 
 
-def test_a_group_with_a_list_of_items_that_is_no_list_is_ignored() -> None:
-    found = read('{"kind": "Foo", "apiVersion": "x/v1", "items": []}')
+def test_unknown_kind_with_items_is_not_treated_as_a_list() -> None:
+    decoded = read('{"kind": "Foo", "apiVersion": "x/v1", "items": []}')
 
-    assert found.ignored == {"Foo": 1}
+    assert decoded.ignored == {"Foo": 1}
 
 
 def test_the_bare_device_configuration_is_recognised() -> None:
@@ -266,20 +268,20 @@ def test_the_bare_device_configuration_is_recognised() -> None:
 def test_of_two_scheduler_configurations_the_first_counts() -> None:
     other = SCHEDULER.replace("nvidia.com/gpu,", "example.com/a,")
 
-    found = read(SCHEDULER, SCHEDULER, other)
+    decoded = read(SCHEDULER, SCHEDULER, other)
 
-    assert ignored(found) == ("nvidia.com/gpu",)
-    assert [(each.object, each.source) for each in found.problems] == [
+    assert ignored(decoded) == ("nvidia.com/gpu",)
+    assert [(problem.object, problem.source) for problem in decoded.problems] == [
         ("KubeSchedulerConfiguration", "in:2")
     ]
-    assert "the first one is used" in found.problems[0].message
+    assert "the first one is used" in decoded.problems[0].message
 
 
-def test_a_fault_of_the_scheduler_configuration_is_told_in_its_words_at_its_line() -> None:
+def test_scheduler_configuration_error_has_the_upstream_message_and_its_line() -> None:
     text = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n"
 
-    unknown = fault(text + "profiles:\n- schedulerName: a\n  plugin: {}\n")
-    wrong = fault(text + "parallelism: 0\npercentageOfNodesToScore: 101\n")
+    unknown = error_of(text + "profiles:\n- schedulerName: a\n  plugin: {}\n")
+    wrong = error_of(text + "parallelism: 0\npercentageOfNodesToScore: 101\n")
 
     assert str(unknown) == (
         "in, line 5: profiles[0].plugin: kube-scheduler would reject this: "
@@ -297,11 +299,11 @@ def test_a_device_configuration_without_nvidia_is_recognised() -> None:
 
 
 def test_of_two_device_configurations_the_first_counts() -> None:
-    found = read(DEVICE_CONFIG, DEVICE_CONFIG, "nvidia: {}\n")
+    decoded = read(DEVICE_CONFIG, DEVICE_CONFIG, "nvidia: {}\n")
 
-    assert found.device_config is not None
-    assert "hygon" in found.device_config
-    assert len(found.problems) == 1
+    assert decoded.device_config is not None
+    assert "hygon" in decoded.device_config
+    assert len(decoded.problems) == 1
 
 
 def test_the_same_input_in_yaml_and_json_is_equal() -> None:
@@ -311,7 +313,7 @@ def test_the_same_input_in_yaml_and_json_is_equal() -> None:
     assert read(text).nodes == read(json.dumps(same)).nodes
 
 
-def test_keeping_objects_as_they_were_written_changes_nothing_else() -> None:
+def test_keeping_raw_objects_changes_nothing_else() -> None:
     node = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": "n"}, "other": [1]}
     unbound = {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "p", "uid": "u"}}
     bound = {**unbound, "metadata": {"name": "q"}, "spec": {"nodeName": "n"}}
@@ -326,12 +328,12 @@ def test_keeping_objects_as_they_were_written_changes_nothing_else() -> None:
         "spec": {"parallelism": 2, "template": template},
     }
     broken = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": 1}}
-    text = listed(node, unbound, bound, job, broken, {"kind": "Secret", "apiVersion": "v1"})
+    text = list_json(node, unbound, bound, job, broken, {"kind": "Secret", "apiVersion": "v1"})
 
-    kept = decode([InputSource("in", text.encode())], keeps_raws=True)
+    with_raws = decode([InputSource("in", text.encode())], keeps_raws=True)
 
-    assert replace(kept, raws={}) == read(text)
-    assert {name: json.loads(bytes(raw)) for name, raw in kept.raws.items()} == {
+    assert replace(with_raws, raws={}) == read(text)
+    assert {name: json.loads(bytes(raw)) for name, raw in with_raws.raws.items()} == {
         "Node/n": node,
         "Pod/default/p": unbound,
         "Job/default/j": job,
@@ -342,6 +344,6 @@ def test_keeping_objects_as_they_were_written_changes_nothing_else() -> None:
 
 @pytest.mark.parametrize("keeps_raws", [False, True])
 def test_typed_list_marks_its_kind_as_listed_even_if_empty(*, keeps_raws: bool) -> None:
-    texts = (listed(kind="RuntimeClassList"), listed(NODE), listed(POD, kind="PodList"))
+    texts = (list_json(kind="RuntimeClassList"), list_json(NODE), list_json(POD, kind="PodList"))
     decoded = decode([InputSource("in", text.encode()) for text in texts], keeps_raws=keeps_raws)
     assert decoded.listed_kinds == {"RuntimeClass", "Pod"}

@@ -21,9 +21,9 @@ def config_map(text: str, *, name: str = CONFIG_MAP) -> dict[str, Any]:
     }
 
 
-def found(*objects: dict[str, Any]) -> DecodedInput:
-    listed = {"apiVersion": "v1", "kind": "List", "items": objects}
-    return decode([InputSource("in.json", json.dumps(listed).encode())])
+def decode_objects(*objects: dict[str, Any]) -> DecodedInput:
+    object_list = {"apiVersion": "v1", "kind": "List", "items": objects}
+    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def found(*objects: dict[str, Any]) -> DecodedInput:
 def test_the_highest_priority_with_a_pattern_counts(text: str, priorities: dict[str, int]) -> None:
     rules = read(text)
 
-    assert {name: rules.of(name) for name in priorities} == priorities
+    assert {name: rules.priority_of(name) for name in priorities} == priorities
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def test_the_highest_priority_with_a_pattern_counts(text: str, priorities: dict[
         ("1: ['[']", "'[' is not a regular expression"),
     ],
 )
-def test_a_text_that_makes_no_sense_is_refused(text: str, reason: str) -> None:
+def test_malformed_priorities_are_rejected(text: str, reason: str) -> None:
     with pytest.raises(MalformedObjectError) as caught:
         read(text)
 
@@ -64,12 +64,12 @@ def test_a_text_that_makes_no_sense_is_refused(text: str, reason: str) -> None:
 def test_the_config_map_is_found_by_its_name() -> None:
     text = "10:\n- a\n"
 
-    assert found(config_map(text)).priorities == PriorityRules(((10, ("a",)),))
-    assert found(config_map(text, name="another")).priorities is None
+    assert decode_objects(config_map(text)).priorities == PriorityRules(((10, ("a",)),))
+    assert decode_objects(config_map(text, name="another")).priorities is None
 
 
 def test_a_broken_or_second_text_is_a_problem() -> None:
-    read_twice = found(config_map("1: [a]"), config_map("2: [a]"), config_map("no map"))
+    decoded = decode_objects(config_map("1: [a]"), config_map("2: [a]"), config_map("no map"))
 
-    assert read_twice.priorities == PriorityRules(((1, ("a",)),))
-    assert [each.field for each in read_twice.problems] == ['data["priorities"]'] * 2
+    assert decoded.priorities == PriorityRules(((1, ("a",)),))
+    assert [problem.field for problem in decoded.problems] == ['data["priorities"]'] * 2

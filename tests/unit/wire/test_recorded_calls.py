@@ -18,7 +18,7 @@ def body(name: str) -> bytes:
 
 
 @pytest.mark.parametrize("form", ["names", "nodes"])
-def test_a_filter_call_is_understood(form: str) -> None:
+def test_recorded_filter_call_is_decoded(form: str) -> None:
     candidates = read_filter_arguments(body(f"{form}-filter"), DecodeCache())
 
     assert candidates.pod.key == f"default/{form}"
@@ -26,7 +26,7 @@ def test_a_filter_call_is_understood(form: str) -> None:
     assert (candidates.objects is None) == (form == "names")
 
 
-def test_a_bind_call_is_understood() -> None:
+def test_recorded_bind_call_is_decoded() -> None:
     arguments = read_binding(body("bind"))
 
     assert (arguments.namespace, arguments.name) == ("default", "names")
@@ -35,7 +35,7 @@ def test_a_bind_call_is_understood() -> None:
 
 
 @pytest.mark.parametrize("version", ["v1", "v1beta1"])
-def test_a_review_is_understood(version: str) -> None:
+def test_recorded_review_is_decoded(version: str) -> None:
     review = read_review(body(f"review-{version}"))
 
     assert review.version == f"admission.k8s.io/{version}"

@@ -13,24 +13,24 @@ def value(text: str) -> Plain:
     return root["x"]
 
 
-def fault(text: str) -> str:
+def error_of(text: str) -> str:
     with pytest.raises(MalformedDocumentError) as caught:
         load_documents(text.encode(), "a.yaml")
     return str(caught.value)
 
 
 @pytest.mark.parametrize("text", ["yes", "on", "y", "Y", "True", "TRUE", "Yes", "ON"])
-def test_the_words_for_true_are_those_of_yaml_1_1(text: str) -> None:
+def test_yaml_1_1_true_literals_are_true(text: str) -> None:
     assert value(text) is True
 
 
 @pytest.mark.parametrize("text", ["no", "off", "n", "N", "False", "FALSE", "No", "OFF"])
-def test_the_words_for_false_are_those_of_yaml_1_1(text: str) -> None:
+def test_yaml_1_1_false_literals_are_false(text: str) -> None:
     assert value(text) is False
 
 
 @pytest.mark.parametrize("text", ["~", "null", "Null", "NULL", ""])
-def test_the_words_for_nothing_are_null(text: str) -> None:
+def test_null_literals_are_none(text: str) -> None:
     assert value(text) is None
 
 
@@ -42,7 +42,7 @@ def test_the_words_for_nothing_are_null(text: str) -> None:
         "++1", "0x1p3", ".infx", "0xFFFFFFFFFFFFFFFFF",
     ],
 )  # fmt: skip
-def test_what_only_looks_like_a_number_or_a_date_is_text(text: str) -> None:
+def test_dates_and_near_numbers_stay_strings(text: str) -> None:
     assert value(text) == text
 
 
@@ -56,10 +56,10 @@ def test_what_only_looks_like_a_number_or_a_date_is_text(text: str) -> None:
     ],
 )  # fmt: skip
 def test_a_whole_number_is_an_integer_however_it_is_written(text: str, number: int) -> None:
-    found = value(text)
+    result = value(text)
 
-    assert found == number
-    assert type(found) is int
+    assert result == number
+    assert type(result) is int
 
 
 @pytest.mark.parametrize(
@@ -68,10 +68,10 @@ def test_a_whole_number_is_an_integer_however_it_is_written(text: str, number: i
      ("1e21", 1e21), ("0.1e-9", 1e-10)],
 )  # fmt: skip
 def test_other_numbers_are_floats(text: str, number: float) -> None:
-    found = value(text)
+    result = value(text)
 
-    assert found == number
-    assert type(found) is float
+    assert result == number
+    assert type(result) is float
 
 
 @pytest.mark.parametrize(
@@ -83,18 +83,20 @@ def test_other_numbers_are_floats(text: str, number: float) -> None:
         ("!foo {a: 1}", {"a": 1}), ("!!set {a, b}", {"a": None, "b": None}),
     ],
 )  # fmt: skip
-def test_quotes_and_tags_decide_before_the_look_of_a_scalar(text: str, expected: Plain) -> None:
+def test_quotes_and_tags_override_implicit_typing(text: str, expected: Plain) -> None:
     assert value(text) == expected
 
 
 def test_scalar_keys_become_the_names_that_json_has() -> None:
-    found = value("{yes: 1, 5: x, 1.5: y, 1:30: z, 2001-01-01: d, 0o10: o, 1e3: f, 1e20: g, no: n}")
+    result = value(
+        "{yes: 1, 5: x, 1.5: y, 1:30: z, 2001-01-01: d, 0o10: o, 1e3: f, 1e20: g, no: n}"
+    )
 
-    assert isinstance(found, dict)
-    assert list(found) == ["true", "5", "1.5", "1:30", "2001-01-01", "8", "1000", "1e+20", "false"]
+    assert isinstance(result, dict)
+    assert list(result) == ["true", "5", "1.5", "1:30", "2001-01-01", "8", "1000", "1e+20", "false"]
 
 
-def test_a_merge_key_applies_where_it_stands() -> None:
+def test_merge_key_applies_in_document_order() -> None:
     base = "base: &b {a: 1, b: 2}\n"
     after, before = "after: {<<: *b, a: own}\n", "before: {a: own, <<: *b}\n"
 
@@ -119,10 +121,10 @@ def test_a_quoted_merge_key_is_a_plain_key() -> None:
 
 
 def test_a_stream_has_many_documents_and_empty_ones_do_not_count() -> None:
-    found = load_documents(b"---\n# nothing\n---\na: 1\n---\n---\nb: 2\n...\n", "a.yaml")
+    documents = load_documents(b"---\n# nothing\n---\na: 1\n---\n---\nb: 2\n...\n", "a.yaml")
 
-    assert [each.value for each in found] == [{"a": 1}, {"b": 2}]
-    assert [each.line for each in found] == [4, 7]
+    assert [document.value for document in documents] == [{"a": 1}, {"b": 2}]
+    assert [document.line for document in documents] == [4, 7]
 
 
 def test_a_field_knows_its_line() -> None:
@@ -132,7 +134,7 @@ def test_a_field_knows_its_line() -> None:
     assert document.line_of(("b", "c", 0)) == 4
 
 
-def test_a_field_that_is_not_there_has_the_line_of_what_is_around_it() -> None:
+def test_missing_field_has_the_line_of_its_parent() -> None:
     document = load_documents(b"a: 1\nb:\n  c: 1\n", "a.yaml")[0]
 
     assert document.line_of(("b", "missing", 5)) == 2
@@ -140,17 +142,17 @@ def test_a_field_that_is_not_there_has_the_line_of_what_is_around_it() -> None:
 
 
 def test_a_key_given_twice_is_an_error_with_both_lines() -> None:
-    text = fault("a: 1\nb: 2\na: 3\n")
+    text = error_of("a: 1\nb: 2\na: 3\n")
 
     assert text == 'a.yaml, line 3: duplicate key "a", first defined on line 1. Remove one of them.'
 
 
 def test_two_spellings_of_one_key_are_that_key_twice() -> None:
-    assert 'duplicate key "true"' in fault("yes: 1\ntrue: 2\n")
+    assert 'duplicate key "true"' in error_of("yes: 1\ntrue: 2\n")
 
 
 @pytest.mark.parametrize(
-    ("text", "what"),
+    ("text", "message"),
     [
         ("x: .inf", '".inf" is not a finite number'),
         ("x: .nan", "not a finite number"),
@@ -164,28 +166,28 @@ def test_two_spellings_of_one_key_are_that_key_twice() -> None:
         ("x: {<<: [5]}", "takes a map or a list of maps"),
     ],
 )
-def test_what_kubectl_refuses_is_refused(text: str, what: str) -> None:
-    assert what in fault(text)
+def test_rejects_what_kubectl_rejects(text: str, message: str) -> None:
+    assert message in error_of(text)
 
 
 def test_a_tab_gets_its_own_remedy() -> None:
-    assert fault("a:\n\tb: 1\n").endswith("Indent with spaces instead of tabs.")
+    assert error_of("a:\n\tb: 1\n").endswith("Indent with spaces instead of tabs.")
 
 
 def test_a_broken_structure_names_its_line() -> None:
-    assert fault("a: 1\nb: [1, 2\nc: 3\n").startswith("a.yaml, line 3: invalid YAML: ")
+    assert error_of("a: 1\nb: [1, 2\nc: 3\n").startswith("a.yaml, line 3: invalid YAML: ")
 
 
 def test_a_control_character_names_its_line() -> None:
-    assert fault("a: 1\nb: \x01\n").startswith("a.yaml, line 2: invalid YAML: ")
+    assert error_of("a: 1\nb: \x01\n").startswith("a.yaml, line 2: invalid YAML: ")
 
 
 def test_nesting_has_a_bound() -> None:
-    assert "nested more than" in fault("[" * (DEPTH_MAX + 1))
+    assert "nested more than" in error_of("[" * (DEPTH_MAX + 1))
 
 
-def test_aliases_cannot_stand_for_an_endless_document() -> None:
+def test_alias_expansion_is_bounded() -> None:
     lines = ["l0: &l0 [x, x, x, x, x, x, x, x, x, x]"]
     lines += [f"l{i}: &l{i} [{', '.join([f'*l{i - 1}'] * 10)}]" for i in range(1, 12)]
 
-    assert "aliases expand the input" in fault("\n".join(lines))
+    assert "aliases expand the input" in error_of("\n".join(lines))

@@ -30,7 +30,7 @@ class AutoscalerContext(msgspec.Struct, frozen=True, kw_only=True):
     informers: ClusterInformers
     settings: AutoscalerSettings
     clock: Clock
-    calendar: WallClock
+    wall_clock: WallClock
     rng: Rng
     log: Log
     metrics: AutoscalerMetrics = msgspec.field(default_factory=AutoscalerMetrics)
@@ -92,9 +92,11 @@ class AutoscalerEvents:
 
     async def run(self) -> Never:
         """Write the queued events until cancelled."""
-        recorder = EventRecorder(self._context.cluster, self._context.calendar, component=COMPONENT)
+        recorder = EventRecorder(
+            self._context.cluster, self._context.wall_clock, component=COMPONENT
+        )
         while True:
-            await recorder.announce(await self._queue.get(), self._write)
+            await recorder.record(await self._queue.get(), self._write)
 
     async def _write(self, request: Coroutine[object, object, None]) -> None:
         try:

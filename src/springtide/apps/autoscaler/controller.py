@@ -130,18 +130,18 @@ class AutoscalerController:
         await self._observe()
         if not context.may_remove:
             self._actuator.abort(self._actuator.drains, "the cluster state is incomplete")
-        elif any([await self._shrink(each) for each in self._registry.groups.values()]):
+        elif any([await self._lower_target(state) for state in self._registry.groups.values()]):
             await self._observe()
-        given = self._simulation_input()
+        inputs = self._simulation_input()
         manages_taints = context.may_write and self._companion is None
-        if manages_taints and await self._actuator.release_nodes(given.group_of):
+        if manages_taints and await self._actuator.release_nodes(inputs.group_of):
             # Planning now would add nodes for pods that fit once the cache has caught up.
             return ""
         if not self._registry.is_cluster_healthy:
             message = "Cluster is unhealthy: too many nodes are unready."
             self._events.record("ClusterUnhealthy", message, is_warning=True)
             return message
-        await self._simulate(given)
+        await self._simulate(inputs)
         await write_hints(context, self._simulation.hints)
         await self._scale_up(self._simulation.increases)
         planner = self._simulator.scale_down
@@ -150,7 +150,7 @@ class AutoscalerController:
         elif self._settings.is_dry_run or not self._simulation.increases:
             self._actuator.start(planner, self._now_s())
         if manages_taints:
-            await self._actuator.mark_candidates(given.group_of, planner.unneeded)
+            await self._actuator.mark_candidates(inputs.group_of, planner.unneeded)
         self._active_s = self._now_s()
         context.metrics.last_activity.labels("autoscaling").set(self._active_s)
         return ""
@@ -175,24 +175,24 @@ class AutoscalerController:
             self._events.record(failed.reason, failed.message, is_warning=True)
             metrics.failed_scale_ups.labels(failed.code).inc()
         registry.adopt_scale_ups(now_s)
-        lost = [
+        departed = [
             name
             for name, drain in self._actuator.drains.items()
             if name not in statuses
             or statuses[name].group != drain.removal.group
             or self._cache.nodes[name].uid != drain.node.uid
         ]
-        self._actuator.abort(lost, "it has left its group")
+        self._actuator.abort(departed, "it has left its group")
 
-    async def _shrink(self, state: GroupState) -> bool:
+    async def _lower_target(self, state: GroupState) -> bool:
         """Make at most one call that lowers a group's target, and return whether there was one."""
-        group, name = state.provided, state.provided.name
+        group, name = state.provider_group, state.provider_group.name
         spare = max(0, group.target - group.group.min_size)
         nodes = self._cache.nodes.values() if state.failed else ()
         failed = sorted(state.failed.keys() - {node.provider_id for node in nodes})
         broken = [*failed, *self._without_nodes(state)][:spare]
         drained = self._actuator.drained(self._nodes.groups[name].group, spare - len(broken))
-        ids = [*broken, *(each.node.provider_id for each in drained)]
+        ids = [*broken, *(drain.node.provider_id for drain in drained)]
         unfulfilled = self._registry.unfulfilled(name)
         if not (ids or unfulfilled) or not self._context.may_remove:
             return False
@@ -203,7 +203,7 @@ class AutoscalerController:
                 else self._provider.decrease_target(group, unfulfilled)
             )
         except ProviderError as error:
-            self._actuator.abort([each.node.name for each in drained], self._report(error))
+            self._actuator.abort([drain.node.name for drain in drained], self._report(error))
             if not drained:
                 reason = "DeleteUnregisteredFailed" if ids else "FailedToRevertScaleUp"
                 self._events.record(reason, f"Group {name}: {error}", is_warning=True)
@@ -212,8 +212,8 @@ class AutoscalerController:
         self._writes.record_decrease(group, ids, self._now_s())
         self._actuator.finish(drained)
         if broken and not self._registry.backoff(name, self._now_s()):
-            late = ScaleUpFailure(code=TIMEOUT, message=f"{broken[0]} did not register in time")
-            self._registry.back_off(name, state.failed.get(broken[0], late), self._now_s())
+            timeout = ScaleUpFailure(code=TIMEOUT, message=f"{broken[0]} did not register in time")
+            self._registry.back_off(name, state.failed.get(broken[0], timeout), self._now_s())
         for key in broken:
             self._events.record("DeleteUnregistered", f"Removed unregistered node {key}")
         self._context.metrics.unregistered_removed.inc(len(broken))
@@ -222,7 +222,7 @@ class AutoscalerController:
     def _without_nodes(self, state: GroupState) -> Iterator[str]:
         """Yield the overdue instances that can be deleted without a drain."""
         for key in state.overdue:
-            node = self._nodes.possible_node(state.provided.name, key)
+            node = self._nodes.possible_node(state.provider_group.name, key)
             if node is None:
                 yield key
                 continue
@@ -237,9 +237,9 @@ class AutoscalerController:
         return SimulationInput(
             cache_version=self._cache.version,
             groups=tuple(map(self._sized_group, groups)),
-            provided={name: each.provided for name, each in groups.items()},
+            provided={name: state.provider_group for name, state in groups.items()},
             group_of={node.name: node.group for node in nodes if node.group},
-            starting=frozenset(node.name for each in groups.values() for node in each.starting),
+            starting=frozenset(node.name for state in groups.values() for node in state.starting),
             deleted=frozenset(node.name for node in nodes if node.is_deleted),
             draining=frozenset(self._actuator.drains),
         )
@@ -253,35 +253,38 @@ class AutoscalerController:
             size=state.target,
             absent=max(0, state.target - state.provisioned),
             upcoming=registry.arriving(name, now_s),
-            closed=_BACKOFF if registry.backoff(name, now_s) else closed,
+            blocked_by=_BACKOFF if registry.backoff(name, now_s) else closed,
         )
 
-    async def _simulate(self, given: SimulationInput) -> None:
+    async def _simulate(self, inputs: SimulationInput) -> None:
         now_s = self._now_s()
-        if given != self._input or now_s >= self._simulation.expires_s:
+        if inputs != self._input or now_s >= self._simulation.expires_s:
             self._simulation = await self._context.offload(
-                partial(self._simulator.run, given, now_s)
+                partial(self._simulator.run, inputs, now_s)
             )
-            self._input = given
+            self._input = inputs
             for pods, message in self._simulation.unhelped:
                 self._events.record_pods(NOT_TRIGGERED, message, pods)
 
     async def _scale_up(self, increases: Sequence[GroupIncrease]) -> None:
-        for each in increases:
-            if self._settings.is_dry_run and self._would_add.get(each.group) != each.count:
+        for increase in increases:
+            if self._settings.is_dry_run and self._would_add.get(increase.group) != increase.count:
                 self._context.log(
-                    "would_scale_up", group=each.group, count=each.count, pods=len(each.pods)
+                    "would_scale_up",
+                    group=increase.group,
+                    count=increase.count,
+                    pods=len(increase.pods),
                 )
             if self._context.may_write:
                 self._wake.set()
                 # After a failure, the rest of the plan may serve only a part of a gang.
-                if not await self._increase(each):
+                if not await self._increase(increase):
                     break
-        self._would_add = {each.group: each.count for each in increases}
+        self._would_add = {increase.group: increase.count for increase in increases}
 
     async def _increase(self, increase: GroupIncrease) -> bool:
         name, metrics = increase.group, self._context.metrics
-        group = self._registry.groups[name].provided
+        group = self._registry.groups[name].provider_group
         size, size_max = group.target + increase.count, group.group.max_size
         try:
             await _call(self._provider.increase_size(group, increase.count))
@@ -308,8 +311,8 @@ class AutoscalerController:
 
     def _on_pod(self, pod: Pod) -> None:
         if not pod.node_name and needs_node(pod, self._settings):
-            known = self._cache.unbound.get(pod.key)
-            if known is None or not needs_node(known, self._settings):
+            cached = self._cache.unbound.get(pod.key)
+            if cached is None or not needs_node(cached, self._settings):
                 self._wake.set()
 
     def _report(self, error: Exception) -> str:
@@ -325,7 +328,7 @@ class AutoscalerController:
         return str(error)
 
     def _now_s(self) -> float:
-        return self._context.calendar.unix_s()
+        return self._context.wall_clock.unix_s()
 
 
 async def _call(request: Awaitable[T]) -> T:

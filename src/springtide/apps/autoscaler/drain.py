@@ -57,23 +57,27 @@ class NodeDrain:
         self._context = context
         self._options = context.settings.drain
         self._events = events
-        self._known: Sequence[Pod] = ()
+        self._initial_pods: Sequence[Pod] = ()
 
     async def run(self) -> None:
         """Return when the instance may be deleted. Raises `DrainError` or `ClusterError`."""
         await self._taint()
         await asyncio.sleep(self._options.after_taint_s)
         context, objects = self._context, self._context.informers.cache.objects
-        present = self._known = await self._list_pods()
+        pods = self._initial_pods = await self._list_pods()
         check = check_drain(
-            present,
+            pods,
             objects.budgets,
             objects.pod_groups,
             context.settings.scale_down,
-            context.calendar.unix_s(),
+            context.wall_clock.unix_s(),
         )
-        if why := self._protection() or check.blocker or _newcomer(check.pods, self.removal.pods):
-            raise DrainError(why)
+        if (
+            reason := self._protection_reason()
+            or check.blocker
+            or _new_pod_reason(check.pods, self.removal.pods)
+        ):
+            raise DrainError(reason)
         self._events.record_pods("ScaleDown", "deleting pod for node scale down", check.pods)
         deadline_s = context.clock.monotonic_s() + self._options.eviction_s
         for pod in check.pods:
@@ -87,20 +91,20 @@ class NodeDrain:
                     await self._evict(pod, 0.0)
         await self._wait_for_annotations()
 
-    def late_obstacle(self) -> str:
+    def late_blocker(self) -> str:
         """Return why a drained node has to stay after all, or an empty string."""
         cache, name = self._context.informers.cache, self.node.name
-        if why := self._protection():
-            return why
+        if reason := self._protection_reason():
+            return reason
         # Pods may tolerate the taint, and a StatefulSet recreates a pod only once it is gone.
-        return _newcomer(cache.pods_on(name), (*self._known, *self.removal.pods))
+        return _new_pod_reason(cache.pods_on(name), (*self._initial_pods, *self.removal.pods))
 
-    def _protection(self) -> str:
+    def _protection_reason(self) -> str:
         node = self._context.informers.cache.nodes.get(self.node.name, self.node)
         return "scale-down was disabled for it" if annotated_reason(node) else ""
 
     async def _taint(self) -> None:
-        since = str(int(self._context.calendar.unix_s()))
+        since = str(int(self._context.wall_clock.unix_s()))
         write = partial(
             self._context.cluster.taint,
             node_ref(self.node.name, uid=self.node.uid),
@@ -134,10 +138,10 @@ class NodeDrain:
         # Without a kubelet, evicted pods remain until their node is deleted.
         while uids and self.node.is_ready:
             await asyncio.sleep(_POLL_S)
-            present = await self._list_pods()
-            if why := _newcomer(present, self._known):
-                raise DrainError(why)
-            uids &= {pod.uid for pod in present}
+            pods = await self._list_pods()
+            if reason := _new_pod_reason(pods, self._initial_pods):
+                raise DrainError(reason)
+            uids &= {pod.uid for pod in pods}
             if uids and clock.monotonic_s() >= deadline_s:
                 raise DrainError(
                     f"{len(uids)} pods have not terminated; see --max-graceful-termination-sec"
@@ -174,9 +178,9 @@ class NodeDrain:
         return pods
 
 
-def _newcomer(present: Iterable[Pod], known: Iterable[Pod]) -> str:
-    uids = {pod.uid for pod in known}
-    for pod in present:
+def _new_pod_reason(pods: Iterable[Pod], expected: Iterable[Pod]) -> str:
+    uids = {pod.uid for pod in expected}
+    for pod in pods:
         if pod.uid not in uids and not pod.is_daemon and not pod.is_mirror:
             return f"pod {pod.key} was scheduled to it in the meantime"
     return ""

@@ -105,22 +105,22 @@ class NodeTracker:
         for name, node in self._cache.nodes.items():
             if self.statuses[name].group:
                 continue
-            is_alike = not node.provider_id and all(
+            matches_template = not node.provider_id and all(
                 node.labels.get(key, value) == value or key == HOSTNAME_LABEL
                 for key, value in (template.labels.items() if template else ())
             )
-            if (is_alike or tail in {name, _last_segment(node.provider_id)}) and self._is_used(
-                name
-            ):
+            if (
+                matches_template or tail in {name, _last_segment(node.provider_id)}
+            ) and self._is_used(name):
                 return node
         return None
 
     def _classify(self, groups: Sequence[ProviderGroup]) -> dict[str, list[Node]]:
         """Fill `statuses`, and return the initialized nodes of each group."""
         owners = {
-            instance.id: "" if instance.state is InstanceState.DELETING else each.group.name
-            for each in groups
-            for instance in each.instances
+            instance.id: "" if instance.state is InstanceState.DELETING else provided.group.name
+            for provided in groups
+            for instance in provided.instances
         }
         ready = defaultdict(list)
         self.statuses = {}
@@ -144,36 +144,40 @@ class NodeTracker:
     ) -> None:
         """Prefer verified nodes, then the last such template, the description, and any node."""
         objects = self._cache.objects
-        configured = {each.name: each for each in objects.groups}
+        configured = {entry.name: entry for entry in objects.groups}
         described, samples, origins = [], [], {}
-        for each in groups:
-            group = self._configure(each.group, configured.get(each.name))
+        for provided in groups:
+            group = self._configure(provided.group, configured.get(provided.name))
             origin = group.template, group.profile, objects.profiles
-            if each.name in self._learned and self._learned[each.name][0] != origin:
-                del self._learned[each.name]
+            if provided.name in self._learned and self._learned[provided.name][0] != origin:
+                del self._learned[provided.name]
             usable = (
                 node
-                for node in ready[each.name]
+                for node in ready[provided.name]
                 if node.uid in self._verified
                 and not node.is_unschedulable
                 and not _is_leaving(node)
                 and not has_lost_devices(node, self._cache.families)
             )
-            if own := list(islice(usable, SAMPLES_MAX)):
-                origins[each.name] = origin
+            if group_samples := list(islice(usable, SAMPLES_MAX)):
+                origins[provided.name] = origin
             elif group.template is None:
-                own = sorted(ready[each.name], key=lambda node: node.created)[:SAMPLES_MAX]
+                group_samples = sorted(ready[provided.name], key=lambda node: node.created)[
+                    :SAMPLES_MAX
+                ]
             else:
                 # A description may lack the HAMi devices that an impaired node still shows.
-                own = [
+                group_samples = [
                     node
-                    for node in ready[each.name]
+                    for node in ready[provided.name]
                     if node.uid in self._verified
                     and self._cache.registered[node.name]
                     and _has_accelerators(node)
                 ][:SAMPLES_MAX]
-            samples += own
-            described.append(replace(group, node_names=frozenset(node.name for node in own)))
+            samples += group_samples
+            described.append(
+                replace(group, node_names=frozenset(node.name for node in group_samples))
+            )
         self.groups = {}
         for sized in self._cache.sized_groups(described, samples):
             name, template = sized.group.name, sized.template
@@ -207,8 +211,8 @@ class NodeTracker:
         )
         check, profile = DeviceCheck(), None
         if not is_accepted and isinstance(sized.template, NodeTemplate):
-            found = profile_of(node, cache.objects.profiles, named=sized.group.profile)
-            profile = found if isinstance(found, DeviceProfile) else None
+            resolved = profile_of(node, cache.objects.profiles, group_profile=sized.group.profile)
+            profile = resolved if isinstance(resolved, DeviceProfile) else None
             check = check_devices(
                 node,
                 registered,
@@ -220,9 +224,11 @@ class NodeTracker:
         if profile is not None and (ready_s := unix_s(node.ready_since)):
             deadline_s = min(deadline_s, ready_s + profile.registration_timeout_s)
         taint = self._taint_problem(node, sized) if is_new else ""
-        awaits = check.missing or (taint if now_s < status.created_s + UNEXPECTED_TAINT_S else "")
-        if awaits and is_new and now_s < deadline_s:
-            self.statuses[node.name] = replace(status, is_ready=False, awaits=awaits)
+        waiting_for = check.missing or (
+            taint if now_s < status.created_s + UNEXPECTED_TAINT_S else ""
+        )
+        if waiting_for and is_new and now_s < deadline_s:
+            self.statuses[node.name] = replace(status, is_ready=False, waiting_for=waiting_for)
             return None
         self._new.discard(node.uid)
         quarantines = profile is not None and profile.on_mismatch is OnMismatch.QUARANTINE
@@ -257,7 +263,7 @@ def _has_accelerators(node: Node) -> bool:
 
 
 def _is_leaving(node: Node) -> bool:
-    return bool(node.taints) and any(each.key == DELETION_TAINT for each in node.taints)
+    return bool(node.taints) and any(taint.key == DELETION_TAINT for taint in node.taints)
 
 
 def _last_segment(provider_id: str) -> str:

@@ -113,12 +113,12 @@ def _configure(settings: ProviderSettings, files: DecodedInput) -> _Open:
             "For other clouds, use placeholder next to their own autoscaler."
         )
     configure, supported = _PROVIDERS[settings.name]
-    given = {
+    flags = {
         "--cloud-config": settings.cloud_config,
         "--nodes": settings.nodes,
         "--node-group-auto-discovery": settings.auto_discovery,
     }
-    for flag, value in given.items():
+    for flag, value in flags.items():
         if value and flag not in supported:
             raise InvalidInputError(f"The {settings.name} provider does not use {flag}. Remove it.")
     return configure(settings, files)
@@ -133,7 +133,7 @@ def _configure_aws(settings: ProviderSettings, _files: DecodedInput) -> _Open:
                 f"--nodes {text}: use MIN:MAX:NAME once per group, with MIN at most MAX."
             )
         sizes[parts[3]] = int(parts[1]), int(parts[2])
-    tags = [_discovery_pairs(each, "asg:tag=") for each in settings.auto_discovery]
+    tags = [_discovery_pairs(text, "asg:tag=") for text in settings.auto_discovery]
     if not (sizes or tags):
         raise InvalidInputError(
             "Select Auto Scaling groups with --nodes=MIN:MAX:NAME or --node-group-auto-discovery=asg:tag=KEY."
@@ -182,13 +182,13 @@ def _configure_cluster_api(settings: ProviderSettings, _files: DecodedInput) -> 
 def _configure_grpc(settings: ProviderSettings, _files: DecodedInput) -> _Open:
     config, origin = _read_config(settings, GrpcConfig)
     if not re.fullmatch(r"(\[[^]\s]+\]|[\w.-]+):[0-9]{1,5}", config.address):
-        raise origin.fault(("address",), f'"{config.address}" is invalid; use HOST:PORT.')
+        raise origin.error(("address",), f'"{config.address}" is invalid; use HOST:PORT.')
     paths = {"cert": config.cert, "key": config.key, "cacert": config.cacert}
     for field, path in paths.items():
         if not path and any(paths.values()):
-            raise origin.fault((field,), "is missing; mTLS needs cert, key and cacert.")
+            raise origin.error((field,), "is missing; mTLS needs cert, key and cacert.")
     if not (timeout_s := _seconds(config.grpc_timeout, origin, "grpc_timeout")):
-        raise origin.fault(("grpc_timeout",), "must be positive, such as 5s.")
+        raise origin.error(("grpc_timeout",), "must be positive, such as 5s.")
     _require_extra("grpc", "grpc", "google", "google.protobuf")
     from springtide.edge.providers import externalgrpc  # noqa: PLC0415 - optional dependency
 
@@ -207,9 +207,9 @@ def _configure_grpc(settings: ProviderSettings, _files: DecodedInput) -> _Open:
 def _configure_kwok(settings: ProviderSettings, files: DecodedInput) -> _Open:
     config, origin = _read_config(settings, KwokConfig)
     groups, families = _file_groups(settings, files), families_of(files, PlacementPolicies())
-    names = [each.name for each in groups]
+    names = [group.name for group in groups]
     for name in config.groups.keys() - names:
-        raise origin.fault(("groups", name), f"no such group; {strict.suggest_name(name, names)}")
+        raise origin.error(("groups", name), f"no such group; {strict.suggest_name(name, names)}")
     _seconds(config.registration_delay, origin, "registrationDelay")
     devices = {}
     for group in groups:
@@ -220,7 +220,9 @@ def _configure_kwok(settings: ProviderSettings, files: DecodedInput) -> _Open:
         faults = config.groups.get(group.name, KwokFaults())
         delay = faults.registration_delay or config.registration_delay
         delay_s = _seconds(delay, origin, "groups", group.name, "registrationDelay")
-        profile = profile_of(group.template, files.profiles, named=faults.profile or group.profile)
+        profile = profile_of(
+            group.template, files.profiles, group_profile=faults.profile or group.profile
+        )
         if isinstance(profile, Rejection):
             raise _group_error(group, f"{profile.text}. Pass its DeviceProfile with --filename.")
         if profile is not None:
@@ -234,7 +236,7 @@ def _configure_kwok(settings: ProviderSettings, files: DecodedInput) -> _Open:
             )
             tasks = await session.stack.enter_async_context(asyncio.TaskGroup())
             session.stack.callback(tasks.create_task(plugins.run()).cancel)
-        sold_out = {name for name, each in config.groups.items() if each.out_of_stock}
+        sold_out = {name for name, faults in config.groups.items() if faults.out_of_stock}
         return KwokProvider(session.cluster, groups, sold_out)
 
     return start
@@ -242,13 +244,13 @@ def _configure_kwok(settings: ProviderSettings, files: DecodedInput) -> _Open:
 
 def _configure_karpenter(settings: ProviderSettings, files: DecodedInput) -> _Open:
     groups = _companion_groups(settings, files)
-    for name, each in groups.items():
-        described = each.group.template.labels if each.group.template else {}
-        labels = dict(each.labels)
+    for name, companion in groups.items():
+        template_labels = companion.group.template.labels if companion.group.template else {}
+        labels = dict(companion.labels)
         for key in (KARPENTER_POOL, INSTANCE_TYPE):
-            if not labels.setdefault(key, described.get(key, "")):
-                raise _group_error(each.group, f"add {key} to nodeSelector.matchLabels.")
-        groups[name] = replace(each, labels=labels)
+            if not labels.setdefault(key, template_labels.get(key, "")):
+                raise _group_error(companion.group, f"add {key} to nodeSelector.matchLabels.")
+        groups[name] = replace(companion, labels=labels)
 
     async def start(session: _Session) -> NodeGroupProvider:
         return KarpenterProvider(session.cluster, groups, session.warn)
@@ -259,9 +261,9 @@ def _configure_karpenter(settings: ProviderSettings, files: DecodedInput) -> _Op
 def _configure_placeholder(settings: ProviderSettings, files: DecodedInput) -> _Open:
     config, origin = _read_config(settings, PlaceholderConfig)
     if not config.image:
-        raise origin.fault(("image",), "is empty; name a pause image or remove the field.")
+        raise origin.error(("image",), "is empty; name a pause image or remove the field.")
     if config.priority_class_name and not is_subdomain(config.priority_class_name):
-        raise origin.fault(("priorityClassName",), "is invalid; use the name of a PriorityClass.")
+        raise origin.error(("priorityClassName",), "is invalid; use the name of a PriorityClass.")
     groups = _companion_groups(settings, files)
 
     async def start(session: _Session) -> NodeGroupProvider:
@@ -295,9 +297,9 @@ def _companion_groups(settings: ProviderSettings, files: DecodedInput) -> dict[s
     groups = {}
     for group in _file_groups(settings, files):
         requirements = group.selector.requirements if group.selector else ()
-        if {each.operator for each in requirements} != {Operator.EQUALS}:
+        if {term.operator for term in requirements} != {Operator.EQUALS}:
             raise _group_error(group, "select its nodes with nodeSelector.matchLabels only.")
-        labels = {each.key: each.values[0] for each in requirements}
+        labels = {term.key: term.values[0] for term in requirements}
         # The other autoscaler maintains the minimum size.
         groups[group.name] = CompanionGroup(replace(group, min_size=0), labels)
     return groups
@@ -308,7 +310,7 @@ def _group_error(group: NodeGroup, remedy: str) -> InvalidInputError:
 
 
 def _discovery_pairs(text: str, prefix: str) -> dict[str, str]:
-    parts = (each.partition("=") for each in text.removeprefix(prefix).split(","))
+    parts = (pair.partition("=") for pair in text.removeprefix(prefix).split(","))
     pairs = {key: value for key, _, value in parts}
     if not text.startswith(prefix) or "" in pairs:
         raise InvalidInputError(f"--node-group-auto-discovery {text}: use {prefix}KEY=VALUE,...")
@@ -325,7 +327,7 @@ def _read_config(settings: ProviderSettings, schema: type[T]) -> tuple[T, Origin
         for document in yaml.load_documents(to_utf8(source.data), source.name)
     ]
     if len(documents) != 1:
-        raise origin.fault((), f"--cloud-config needs one YAML document; found {len(documents)}.")
+        raise origin.error((), f"--cloud-config needs one YAML document; found {len(documents)}.")
     origin = replace(origin, document=documents[0])
     return strict.read(documents[0].value, schema, origin=origin), origin
 
@@ -334,7 +336,7 @@ def _seconds(text: str, origin: Origin, *path: str) -> float:
     try:
         return parse_seconds(text)
     except ValueError as error:
-        raise origin.fault(path, f'"{text}" is invalid; use a duration such as 5s.') from error
+        raise origin.error(path, f'"{text}" is invalid; use a duration such as 5s.') from error
 
 
 def _require_extra(extra: str, *modules: str) -> None:

@@ -37,7 +37,7 @@ class ScaleDownActuator:
 
     def delay(self, seconds: float) -> None:
         """Start no drain for this long."""
-        until_s = self._context.calendar.unix_s() + seconds
+        until_s = self._context.wall_clock.unix_s() + seconds
         self._cooldown_until_s = max(self._cooldown_until_s, until_s)
 
     def start(self, planner: ScaleDownPlanner, now_s: float) -> None:
@@ -46,30 +46,32 @@ class ScaleDownActuator:
         context.metrics.cooldown.set(now_s < self._cooldown_until_s)
         if now_s < self._cooldown_until_s:
             return
-        removals = planner.deletable(now_s, [each.removal for each in self.drains.values()])
-        for each in removals:
+        removals = planner.deletable(now_s, [drain.removal for drain in self.drains.values()])
+        for removal in removals:
             if context.may_remove:
-                self._start(each)
-            elif context.settings.is_dry_run and each.node not in self._logged:
-                context.log("would_remove", node=each.node, group=each.group, pods=len(each.pods))
-        self._logged = {each.node for each in removals}
+                self._start(removal)
+            elif context.settings.is_dry_run and removal.node not in self._logged:
+                context.log(
+                    "would_remove", node=removal.node, group=removal.group, pods=len(removal.pods)
+                )
+        self._logged = {removal.node for removal in removals}
 
     def drained(self, group: NodeGroup, spare: int) -> list[NodeDrain]:
         """Return at most `spare` finished drains of a group, and give up those that have failed."""
-        own = [name for name, each in self.drains.items() if each.removal.group == group.name]
+        names = [name for name, drain in self.drains.items() if drain.removal.group == group.name]
         done: list[NodeDrain] = []
-        for name in (name for name in own if self._tasks[name].done()):
-            error = self._tasks[name].result() or self.drains[name].late_obstacle()
+        for name in (name for name in names if self._tasks[name].done()):
+            error = self._tasks[name].result() or self.drains[name].late_blocker()
             if len(done) >= spare:
                 error = error or "its group has reached the minimum size"
             if error and group.is_zero_or_max:
-                self.abort(own, f"{name}: {error}")
+                self.abort(names, f"{name}: {error}")
                 return []
             if error:
                 self.abort([name], error)
             else:
                 done.append(self.drains[name])
-        return [] if group.is_zero_or_max and len(done) < len(own) else done
+        return [] if group.is_zero_or_max and len(done) < len(names) else done
 
     def finish(self, drains: Iterable[NodeDrain]) -> None:
         """Record that the instances of these nodes have been deleted."""
@@ -84,10 +86,10 @@ class ScaleDownActuator:
             )
             self.delay(self._context.settings.delay_after_delete_s)
 
-    def abort(self, names: Iterable[str], why: str) -> None:
+    def abort(self, names: Iterable[str], reason: str) -> None:
         """Stop to drain these nodes."""
         for name in list(names):
-            message = f"Scale-down: failed to remove node {name}: {why}"
+            message = f"Scale-down: failed to remove node {name}: {reason}"
             self._events.record("ScaleDownFailed", message, self.drains[name].node, is_warning=True)
             self._forget(name)
             self.delay(self._context.settings.delay_after_failure_s)
@@ -117,8 +119,8 @@ class ScaleDownActuator:
             for taint in nodes[name].taints
             if taint.key == CANDIDATE_TAINT
         }
-        wrong = sorted((marked.keys() ^ unneeded.keys()) - self.drains.keys())
-        for name in wrong[: self._context.settings.soft_taints_max]:
+        mismatched = sorted((marked.keys() ^ unneeded.keys()) - self.drains.keys())
+        for name in mismatched[: self._context.settings.soft_taints_max]:
             target = node_ref(name, uid=nodes[name].uid)
             with self._best_effort():
                 if name in marked:

@@ -31,7 +31,7 @@ class AutoscalerServer:
             election,
             on_change=self._set_leading,
             clock=context.clock,
-            calendar=context.calendar,
+            wall_clock=context.wall_clock,
             log=context.log,
         )
         self._context = replace(context, is_leader=self._is_leader)

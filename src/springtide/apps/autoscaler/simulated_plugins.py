@@ -70,16 +70,20 @@ def encode_registration(
     capacity = {}
     for name, _ in profile.devices:
         family, inventory = families[name], profile_inventory(name, profile)
-        promised = inventory.devices if isinstance(inventory, Inventory) else ()
-        devices = [replace(each, id=f"{node}-{each.id}") for each in promised]
-        annotated = [each for each in family.registrations() if not each.capacity]
+        expected = inventory.devices if isinstance(inventory, Inventory) else ()
+        devices = [replace(device, id=f"{node}-{device.id}") for device in expected]
+        annotated = [kind for kind in family.registrations() if not kind.capacity]
         for kind, encode in product(annotated, (register.encode, colon.encode)):
-            written = {kind.annotations[0]: encode(devices)}
-            read = family.inventory(Node(name=node, annotations=written))
-            ids = {each.id for each in read.devices} if isinstance(read, Inventory) else set()
-            if all(each.id in ids and kind.word in each.type for each in devices):
-                annotations |= written
-                capacity[kind.count] = str(sum(each.slots for each in devices))
+            encoded = {kind.annotations[0]: encode(devices)}
+            decoded = family.inventory(Node(name=node, annotations=encoded))
+            ids = (
+                {device.id for device in decoded.devices}
+                if isinstance(decoded, Inventory)
+                else set()
+            )
+            if all(device.id in ids and kind.common_word in device.type for device in devices):
+                annotations |= encoded
+                capacity[kind.count] = str(sum(device.slots for device in devices))
                 break
         else:
             raise InvalidInputError(
@@ -87,9 +91,9 @@ def encode_registration(
                 "Put a real node's annotations and capacity in the group's template instead."
             )
         if scores := [
-            {"uuid": each.id, "score": {f"{node}-{peer}": score for peer, score in each.links}}
-            for each in devices
-            if each.links
+            {"uuid": device.id, "score": {f"{node}-{peer}": score for peer, score in device.links}}
+            for device in devices
+            if device.links
         ]:
             annotations[PAIR_SCORES] = msgspec.json.encode(scores).decode()
     return annotations, capacity

@@ -46,7 +46,9 @@ DELAY_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
 REUSE_S_MAX: Final = 60.0
 """A result is reused for at most this long while its input does not change."""
 
-_NO_PLAN: Final = ScaleUpPlan(fitting=(), steps=(), stuck=(), objections=(), sizes=())
+_NO_PLAN: Final = ScaleUpPlan(
+    on_existing=(), steps=(), unschedulable=(), group_rejections=(), sizes=()
+)
 
 
 class SimulationInput(msgspec.Struct, frozen=True, kw_only=True):
@@ -101,38 +103,38 @@ class Simulator:
         self._hints = HintTracker()
         self._warnings: set[str] = set()
 
-    def run(self, given: SimulationInput, now_s: float) -> Simulation:
+    def run(self, inputs: SimulationInput, now_s: float) -> Simulation:
         """Plan on the cache, which must not change meanwhile."""
         context = self._context
         calls = context.settings.extender_calls if context.informers.keeps_raws else None
-        with self._cache.open(clock=context.clock, groups=given.groups, calls=calls) as state:
+        with self._cache.open(clock=context.clock, groups=inputs.groups, calls=calls) as state:
             pending, due_s = self._pending(state, now_s)
             context.metrics.pending.labels("unschedulable").set(len(pending))
-            overlay = Overlay(state.picture.ledger)
+            overlay = Overlay(state.snapshot.ledger)
             with overlay.trial():
-                given = self._reserve_hinted(state, given, overlay, now_s)
-                pending += self._displace(given.draining, overlay)
+                inputs = self._reserve_hinted(state, inputs, overlay, now_s)
+                pending += self._displace(inputs.draining, overlay)
                 with context.metrics.duration.labels("scaleUp").time():
-                    result = self._plan(state, given, pending, overlay)
+                    result = self._plan(state, inputs, pending, overlay)
                 self._hints.adopt(result, now_s, context.settings.registry.provision_s)
                 simulation = Simulation(
-                    hints=self._hints.patches(state.picture.waiting),
+                    hints=self._hints.patches(state.snapshot.pending),
                     increases=_increases(result),
                     unhelped=_unhelped(result),
                     # An extender may change its mind although no object changes.
                     expires_s=now_s if calls else min(due_s, now_s + REUSE_S_MAX),
                 )
                 with context.metrics.duration.labels("findUnneeded").time():
-                    inputs = self._reserve(state, given, result, overlay)
-                    simulation = self._find_unneeded(inputs, simulation, now_s)
+                    scale_down_input = self._reserve(state, inputs, result, overlay)
+                    simulation = self._find_unneeded(scale_down_input, simulation, now_s)
             self._report(state)
         return simulation
 
     def _pending(self, state: ClusterState, now_s: float) -> tuple[list[Pod], float]:
         """Return the pods to plan for, and when the next delayed pod is due."""
-        settings, waiting = self._context.settings, state.picture.waiting
+        settings, all_pending = self._context.settings, state.snapshot.pending
         chosen, next_s = [], inf
-        for pod in waiting:
+        for pod in all_pending:
             if not needs_node(pod, settings):
                 continue
             # The other autoscaler serves all other pods, including our placeholders.
@@ -142,35 +144,35 @@ class Simulator:
                 next_s = min(next_s, due_s)
             else:
                 chosen.append(pod)
-        if not state.picture.gangs:
+        if not state.snapshot.gangs:
             return chosen, next_s
         uids = {pod.uid for pod in chosen}
-        for gang in state.picture.gangs:
+        for gang in state.snapshot.gangs:
             # A gang scheduler may mark only the first member that does not fit.
             if not uids.isdisjoint(members := [pod.uid for pod in gang.pods]):
                 uids.update(members)
-        return [pod for pod in waiting if pod.uid in uids], next_s
+        return [pod for pod in all_pending if pod.uid in uids], next_s
 
     def _reserve_hinted(
-        self, state: ClusterState, given: SimulationInput, overlay: Overlay, now_s: float
+        self, state: ClusterState, inputs: SimulationInput, overlay: Overlay, now_s: float
     ) -> SimulationInput:
         """Hold the capacity that earlier optimized plans gave to pods, and return what is left."""
         if self._context.settings.optimize_s is None:
-            return given
-        unusable = given.starting | given.deleted | given.draining
-        ready = {name: group for name, group in given.group_of.items() if name not in unusable}
+            return inputs
+        unusable = inputs.starting | inputs.deleted | inputs.draining
+        ready = {name: group for name, group in inputs.group_of.items() if name not in unusable}
         templates = [
-            each.template for each in given.groups if isinstance(each.template, NodeTemplate)
+            sized.template for sized in inputs.groups if isinstance(sized.template, NodeTemplate)
         ]
         starts = prepare_estimates(templates, state.tables, overlay, ())
         context = ApplyContext(
             tables=state.tables,
             overlay=overlay,
             classifier=state.classifier,
-            starts={each.template.group.name: each for each in starts},
+            estimation_contexts={start.template.group.name: start for start in starts},
         )
-        groups = self._hints.reserve(state.picture.waiting, given.groups, ready, context, now_s)
-        return replace(given, groups=groups)
+        groups = self._hints.reserve(state.snapshot.pending, inputs.groups, ready, context, now_s)
+        return replace(inputs, groups=groups)
 
     def _displace(self, draining: Collection[str], overlay: Overlay) -> list[Pod]:
         """Return the pods that will be recreated after their eviction, released from their nodes."""
@@ -186,33 +188,33 @@ class Simulator:
         return list(map(as_pending, pods))
 
     def _plan(
-        self, state: ClusterState, given: SimulationInput, pending: Sequence[Pod], overlay: Overlay
+        self, state: ClusterState, inputs: SimulationInput, pending: Sequence[Pod], overlay: Overlay
     ) -> ScaleUpPlan:
         settings, ledger = self._context.settings, overlay.ledger
         if not pending and not settings.scale_up.raises_to_minimum:
             return _NO_PLAN
-        uids = {pod.uid for pod in pending} if state.picture.gangs else set()
-        inputs = PlanInput(
+        uids = {pod.uid for pod in pending} if state.snapshot.gangs else set()
+        plan_input = PlanInput(
             tables=state.tables,
             classifier=state.classifier,
             pending=pending,
-            gangs=[each for each in state.picture.gangs if each.waiting[0].pod.uid in uids],
-            groups=given.groups,
+            gangs=[gang for gang in state.snapshot.gangs if gang.pending[0].pod.uid in uids],
+            groups=inputs.groups,
             clock=self._context.clock,
             bounds=settings.limits,
-            manner=settings.scale_up,
-            settled=frozenset(self._hints.hints),
+            options=settings.scale_up,
+            reserved_uids=frozenset(self._hints.hints),
         )
         prices = PriceModel(cluster_size=ledger.count)
         with overlay.trial():
             # Upcoming copies of the template stand in for the nodes that are still starting.
-            for name in given.starting | given.deleted:
+            for name in inputs.starting | inputs.deleted:
                 overlay.release_all([pod.uid for pod in self._cache.pods_on(name)])
                 overlay.vacate(ledger.rows[name])
             chain = build_expanders(settings.expanders, prices=prices, rng=self._context.rng)
             if settings.optimize_s is None:
-                return plan(inputs, chain)
-            return self._plan_cheapest(inputs, chain, settings.optimize_s)
+                return plan(plan_input, chain)
+            return self._plan_cheapest(plan_input, chain, settings.optimize_s)
 
     def _plan_cheapest(
         self, inputs: PlanInput, chain: Sequence[Expander], timeout_s: float
@@ -221,79 +223,85 @@ class Simulator:
 
         context = self._context
         try:
-            found = planner.plan_cheapest(inputs, chain, timeout_s, in_any_order=True)
+            result = planner.plan_cheapest(inputs, chain, timeout_s, in_any_order=True)
         except supply.MissingPriceError as error:
             # A newly discovered group must not leave pods pending.
             context.metrics.errors.labels("configurationError").inc()
             context.log("configuration", is_fault=True, message=f"{error} Planning greedily.")
             return plan(inputs, chain)
-        if found.plan.price:
+        if result.plan.price:
             context.log(
                 "plan_optimized",
-                price=found.plan.price,
-                greedy_price=found.greedy.price,
-                lower_bound=round(found.bound, 6),
+                price=result.plan.price,
+                greedy_price=result.greedy.price,
+                lower_bound=round(result.bound, 6),
             )
-        return found.plan
+        return result.plan
 
     def _reserve(
-        self, state: ClusterState, given: SimulationInput, result: ScaleUpPlan, overlay: Overlay
+        self, state: ClusterState, inputs: SimulationInput, result: ScaleUpPlan, overlay: Overlay
     ) -> ScaleDownInput:
         """Hold the capacity that pods are about to take, so that scale-down does not count on it."""
-        arriving = {pod.uid: pod for pod, _ in result.fitting}
-        arriving |= {pod.uid: pod for pod in state.picture.waiting if not pod.scheduled_reason}
+        arriving = {pod.uid: pod for pod, _ in result.on_existing}
+        arriving |= {pod.uid: pod for pod in state.snapshot.pending if not pod.scheduled_reason}
         unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
         filled = fill_nodes(unhinted, state.tables, overlay, state.classifier)
-        nominated = (pod.nominated_node for pod, _ in state.picture.apart if pod.nominated_node)
+        nominated = (pod.nominated_node for pod, _ in state.snapshot.blocked if pod.nominated_node)
         return ScaleDownInput(
             tables=state.tables,
             classifier=state.classifier,
-            evictable=state.picture.evictable,
+            evictable=state.snapshot.evictable,
             pod_groups=self._cache.objects.pod_groups,
             devices=self._cache.objects.device_objects,
             groups={
-                each.group.name: replace(given.provided[each.group.name], group=each.group)
-                for each in given.groups
+                sized.group.name: replace(inputs.provided[sized.group.name], group=sized.group)
+                for sized in inputs.groups
             },
-            group_of=given.group_of,
-            deleting=given.draining | given.deleted,
-            excluded=given.starting.union(self._hints.stand_ins),
-            kept=frozenset(name for _, name in (*result.fitting, *filled.placed)).union(nominated),
+            group_of=inputs.group_of,
+            deleting=inputs.draining | inputs.deleted,
+            excluded=inputs.starting.union(self._hints.placeholders),
+            kept=frozenset(name for _, name in (*result.on_existing, *filled.placed)).union(
+                nominated
+            ),
             scoring=scoring_input(self._cache.objects, state),
             catalog_gpu=catalog_gpu,
         )
 
-    def _find_unneeded(self, inputs: ScaleDownInput, found: Simulation, now_s: float) -> Simulation:
+    def _find_unneeded(
+        self, inputs: ScaleDownInput, simulation: Simulation, now_s: float
+    ) -> Simulation:
         settings, planner = self._context.settings, self.scale_down
         if self._is_companion:
             needed = {*immovable_nodes(inputs, settings.scale_down, now_s), *inputs.kept}
-            return replace(found, protected=needed.union(inputs.excluded) & inputs.group_of.keys())
+            return replace(
+                simulation, protected=needed.union(inputs.excluded) & inputs.group_of.keys()
+            )
         if not settings.scales_down:
-            return found
-        known = len(planner.unneeded)
+            return simulation
+        previous_count = len(planner.unneeded)
         planner.update(inputs, now_s)
         return replace(
-            found,
+            simulation,
             unneeded={name: inputs.group_of[name] for name in planner.unneeded},
-            unremovable=Counter(str(each.reason) for each in planner.unremovable.values()),
+            unremovable=Counter(str(blocked.reason) for blocked in planner.unremovable.values()),
             # One update finds a limited number of new candidates.
-            expires_s=now_s if len(planner.unneeded) > known else found.expires_s,
+            expires_s=now_s if len(planner.unneeded) > previous_count else simulation.expires_s,
         )
 
     def _report(self, state: ClusterState) -> None:
         """Count extender calls, and log each problem once while it lasts."""
         metrics = self._context.metrics
-        warnings = {f"{each.object}: {each.message}" for each in state.problems}
-        warnings.update(_group_warnings(state.picture.groups, self._cache.objects.groups))
-        for each in state.heard.account().reports if self._cache.objects.scheduler else ():
-            if each.treatment == "Called":
-                metrics.extender_calls.labels(each.extender).inc(each.calls)
-                metrics.extender_failures.labels(each.extender).inc(each.failures)
-            if each.error:
-                warnings.add(f"The extender {each.extender} failed: {each.error}")
-            if each.treatment == "Assumed":
+        warnings = {f"{problem.object}: {problem.message}" for problem in state.problems}
+        warnings.update(_group_warnings(state.snapshot.groups, self._cache.objects.groups))
+        for report in state.extenders.summarize().reports if self._cache.objects.scheduler else ():
+            if report.treatment == "Called":
+                metrics.extender_calls.labels(report.extender).inc(report.calls)
+                metrics.extender_failures.labels(report.extender).inc(report.failures)
+            if report.error:
+                warnings.add(f"The extender {report.extender} failed: {report.error}")
+            if report.treatment == "Assumed":
                 warnings.add(
-                    f"The extender {each.extender} is assumed to accept every node. "
+                    f"The extender {report.extender} is assumed to accept every node. "
                     "To have it called, pass --scheduler-config-file."
                 )
         for message in sorted(warnings - self._warnings):
@@ -302,7 +310,7 @@ class Simulator:
 
 
 def _group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) -> Iterator[str]:
-    provided = {each.group.name: each.group for each in groups}
+    provided = {sized.group.name: sized.group for sized in groups}
     if not provided:
         yield "The provider has no node groups. Check --nodes and the discovery flag."
     for entry in entries:
@@ -335,16 +343,20 @@ def _increases(result: ScaleUpPlan) -> list[GroupIncrease]:
 
 
 def _unhelped(result: ScaleUpPlan) -> list[tuple[Sequence[Pod], str]]:
-    found: list[tuple[Sequence[Pod], str]] = [
-        (each.pods, not_triggered_message(why for _, why in each.on_groups))
-        for each in result.stuck
+    unhelped: list[tuple[Sequence[Pod], str]] = [
+        (stuck.pods, not_triggered_message(rejection for _, rejection in stuck.on_groups))
+        for stuck in result.unschedulable
     ]
-    for each in result.gangs:
-        if each.is_met:
+    for outcome in result.gangs:
+        if outcome.is_met:
             continue
         message = "pod didn't trigger scale-up: too few pods exist"
-        if each.obstacle is not None:
-            message = not_triggered_message(why for _, why in each.obstacle.on_groups)
-        gang = each.gang
-        found.append((gang.pods, f"{message} (gang {gang.key} needs {gang.minimum} pods at once)"))
-    return found
+        if outcome.obstacle is not None:
+            message = not_triggered_message(
+                rejection for _, rejection in outcome.obstacle.on_groups
+            )
+        gang = outcome.gang
+        unhelped.append(
+            (gang.pods, f"{message} (gang {gang.key} needs {gang.minimum} pods at once)")
+        )
+    return unhelped

@@ -52,11 +52,13 @@ class StatusPublisher:
         namespace = self._context.settings.namespace
         try:
             stored = await self._context.cluster.read(CONFIG_MAP, self._name, namespace=namespace)
-            for name, each in decode_status(stored.data.get(KEY, ""), self._name).backoffs.items():
+            for name, backoff in decode_status(
+                stored.data.get(KEY, ""), self._name
+            ).backoffs.items():
                 self._registry.backoffs[name] = GroupBackoff(
-                    failure=ScaleUpFailure(code=each.error_code, message=each.error_message),
-                    duration_s=each.seconds,
-                    until_s=each.until,
+                    failure=ScaleUpFailure(code=backoff.error_code, message=backoff.error_message),
+                    duration_s=backoff.seconds,
+                    until_s=backoff.until,
                 )
         except NotFoundError:
             pass
@@ -99,12 +101,12 @@ class StatusPublisher:
             node_groups=tuple(self._group(name, unneeded[name], now_s) for name in registry.groups),
             backoffs={
                 name: StoredBackoff(
-                    until=each.until_s,
-                    seconds=each.duration_s,
-                    error_code=each.failure.code,
-                    error_message=_truncate(each.failure.message),
+                    until=backoff.until_s,
+                    seconds=backoff.duration_s,
+                    error_code=backoff.failure.code,
+                    error_message=_truncate(backoff.failure.message),
                 )
-                for name, each in registry.backoffs.items()
+                for name, backoff in registry.backoffs.items()
             },
             pending_pods=tuple(
                 PendingPods(count=len(pods), example=pods[0].key, message=_truncate(message))
@@ -123,7 +125,9 @@ class StatusPublisher:
             activity = "InProgress"
         elif not is_healthy:
             activity = "Unhealthy"
-        waiting = [f"{node.name}: {node.awaits}" for node in group.starting if node.awaits]
+        waiting = [
+            f"{node.name}: {node.waiting_for}" for node in group.starting if node.waiting_for
+        ]
         if size := group.incorrect_size:
             waiting.append(f"{size.current} of {size.expected} nodes are registered")
         return ScopeStatus(
@@ -131,8 +135,8 @@ class StatusPublisher:
             health=replace(
                 _health(group.counts, is_healthy=is_healthy),
                 cloud_provider_target=group.target,
-                min_size=group.provided.group.min_size,
-                max_size=group.provided.group.max_size,
+                min_size=group.provider_group.group.min_size,
+                max_size=group.provider_group.group.max_size,
             ),
             scale_up=StatusCondition(
                 status=activity,
@@ -146,13 +150,13 @@ class StatusPublisher:
     def _with_times(self, status: AutoscalerStatus, now_s: float) -> AutoscalerStatus:
         now = datetime.fromtimestamp(now_s, UTC)
         stamp = format_timestamp(now_s)
-        known, self._transitions = self._transitions, {}
+        previous, self._transitions = self._transitions, {}
         scopes = []
         for scope in (status.cluster_wide, *status.node_groups):
             conditions = {}
             for field in ("health", "scale_up", "scale_down"):
                 condition = getattr(scope, field)
-                last, since = known.get((scope.name, field), ("", ""))
+                last, since = previous.get((scope.name, field), ("", ""))
                 since = since if last == condition.status else stamp
                 self._transitions[scope.name, field] = condition.status, since
                 conditions[field] = replace(
@@ -170,13 +174,20 @@ class StatusPublisher:
         set_all(metrics.unremovable, status.cluster_wide.scale_down.unremovable)
         set_all(metrics.nodes, {state: registry.counts[state] for state in NodeState})
         set_all(metrics.groups, {"autoscaled": len(groups)})
-        set_all(metrics.target, {name: each.target for name, each in groups})
-        set_all(metrics.min_size, {name: each.provided.group.min_size for name, each in groups})
-        set_all(metrics.max_size, {name: each.provided.group.max_size for name, each in groups})
+        set_all(metrics.target, {name: state.target for name, state in groups})
+        set_all(
+            metrics.min_size, {name: state.provider_group.group.min_size for name, state in groups}
+        )
+        set_all(
+            metrics.max_size, {name: state.provider_group.group.max_size for name, state in groups}
+        )
         set_all(metrics.healthy, {name: registry.is_healthy(name) for name, _ in groups})
         set_all(
             metrics.awaiting_devices,
-            {name: sum(bool(node.awaits) for node in each.starting) for name, each in groups},
+            {
+                name: sum(bool(node.waiting_for) for node in state.starting)
+                for name, state in groups
+            },
         )
         metrics.backoff.clear()
         for group in status.node_groups:

@@ -25,19 +25,19 @@ class PolicyBands(msgspec.Struct, frozen=True, kw_only=True):
     frag_pct: Band
 
 
-def bands(answers: Sequence[BenchJobResult]) -> tuple[PolicyBands, ...]:
+def bands(results: Sequence[BenchJobResult]) -> tuple[PolicyBands, ...]:
     """Return the bands of every trace and policy, in the order of the runs."""
-    together: dict[tuple[str, str], list[BenchJobResult]] = {}
-    for each in answers:
-        together.setdefault((each.report.trace, each.report.policy), []).append(each)
+    grouped: dict[tuple[str, str], list[BenchJobResult]] = {}
+    for result in results:
+        grouped.setdefault((result.report.trace, result.report.policy), []).append(result)
     return tuple(
         PolicyBands(
             trace=trace,
             policy=policy,
-            alloc_pct=band([each.curve.alloc_pct for each in done]),
-            frag_pct=band([each.curve.frag_pct for each in done]),
+            alloc_pct=band([result.curve.alloc_pct for result in runs]),
+            frag_pct=band([result.curve.frag_pct for result in runs]),
         )
-        for (trace, policy), done in together.items()
+        for (trace, policy), runs in grouped.items()
     )
 
 
@@ -53,6 +53,6 @@ def band(curves: Sequence[Float64]) -> Band:
 
 
 def _divide(sums: Float64, counts: Int64, *, otherwise: float = np.nan) -> Float64:
-    found = np.full(len(sums), otherwise)
-    np.divide(sums, counts, out=found, where=counts > 0)
-    return found
+    quotients = np.full(len(sums), otherwise)
+    np.divide(sums, counts, out=quotients, where=counts > 0)
+    return quotients

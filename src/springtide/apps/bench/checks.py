@@ -27,7 +27,7 @@ class RunConditions(msgspec.Struct, frozen=True, kw_only=True):
     gpus: int
 
     @property
-    def obstacle(self) -> str | None:
+    def skip_reason(self) -> str | None:
         """Return why the published means do not apply, or None if they do."""
         if self.gpus != GPUS:
             return f"the published results use {GPUS:,} GPUs, but these nodes have {self.gpus:,}"
@@ -38,85 +38,91 @@ class RunConditions(msgspec.Struct, frozen=True, kw_only=True):
         return None
 
 
-def check_result(name: str, text: str, *, holds: bool) -> CheckReport:
-    state: State = "passed" if holds else "failed"
+def check_result(name: str, text: str, *, passed: bool) -> CheckReport:
+    state: State = "passed" if passed else "failed"
     return CheckReport(name=name, state=state, text=text)
 
 
-def skipped_check(name: str, why: str) -> CheckReport:
-    return CheckReport(name=name, state="skipped", text=why)
+def skipped_check(name: str, reason: str) -> CheckReport:
+    return CheckReport(name=name, state="skipped", text=reason)
 
 
-def check_invariants(answers: Iterable[BenchJobResult]) -> Iterator[CheckReport]:
+def check_invariants(results: Iterable[BenchJobResult]) -> Iterator[CheckReport]:
     """Check per trace that the invariants held at every step."""
     by_trace: dict[str, list[BenchJobResult]] = {}
-    for each in answers:
-        by_trace.setdefault(each.report.trace, []).append(each)
-    for trace, done in by_trace.items():
+    for result in results:
+        by_trace.setdefault(result.report.trace, []).append(result)
+    for trace, trace_results in by_trace.items():
         name = f"invariants on {trace}"
-        broken = [
-            f"{each.report.policy}: {each.violation}" for each in done if each.violation is not None
+        violations = [
+            f"{result.report.policy}: {result.violation}"
+            for result in trace_results
+            if result.violation is not None
         ]
-        arrivals = sum(each.report.pods for each in done)
-        runs = "1 run" if len(done) == 1 else f"{len(done):,} runs"
-        fine = f"{runs}, {arrivals:,} arrivals: no overcommit, all totals match"
+        arrivals = sum(result.report.pods for result in trace_results)
+        runs = "1 run" if len(trace_results) == 1 else f"{len(trace_results):,} runs"
+        success_text = f"{runs}, {arrivals:,} arrivals: no overcommit, all totals match"
         text = (
-            f"{len(broken):,} of {runs} violate an invariant; first {broken[0]}" if broken else fine
+            f"{len(violations):,} of {runs} violate an invariant; first {violations[0]}"
+            if violations
+            else success_text
         )
-        yield check_result(name, text, holds=not broken)
+        yield check_result(name, text, passed=not violations)
 
 
-def check_means(spreads: Iterable[SpreadReport], *, terms: RunConditions) -> Iterator[CheckReport]:
+def check_means(
+    spreads: Iterable[SpreadReport], *, conditions: RunConditions
+) -> Iterator[CheckReport]:
     """Compare the means across seeds with the published ones, where they exist."""
-    for each in spreads:
-        name = f"mean allocation of {each.policy} on {each.trace}"
-        known = {at: published_mean(each.trace, each.policy, at) for at in MEANS}
-        if None in known.values():
+    for spread in spreads:
+        name = f"mean allocation of {spread.policy} on {spread.trace}"
+        published = {level: published_mean(spread.trace, spread.policy, level) for level in MEANS}
+        if None in published.values():
             continue
-        if terms.obstacle is not None:
-            yield skipped_check(name, terms.obstacle)
+        if conditions.skip_reason is not None:
+            yield skipped_check(name, conditions.skip_reason)
             continue
         parts = [
-            _compare_mean(each.alloc_pct[str(at)], at, bound)
-            for at, bound in known.items()
+            _compare_mean(spread.alloc_pct[str(level)], level, bound)
+            for level, bound in published.items()
             if bound
         ]
         yield check_result(
-            name, "; ".join(text for text, _ in parts), holds=all(ok for _, ok in parts)
+            name, "; ".join(text for text, _ in parts), passed=all(ok for _, ok in parts)
         )
 
 
-def _compare_mean(found: Spread | None, at: int, bound: PublishedMean) -> tuple[str, bool]:
+def _compare_mean(spread: Spread | None, level: int, bound: PublishedMean) -> tuple[str, bool]:
     published = f"published {bound.mean_pct:.2f} ± {bound.tolerance_pct:.2f}"
-    if found is None:
-        return f"no value at {at}% of arrivals, {published}", False
-    holds = abs(found.mean - bound.mean_pct) <= bound.tolerance_pct
-    return f"{found.mean:.2f} at {at}% of arrivals, {published}", holds
+    if spread is None:
+        return f"no value at {level}% of arrivals, {published}", False
+    passed = abs(spread.mean - bound.mean_pct) <= bound.tolerance_pct
+    return f"{spread.mean:.2f} at {level}% of arrivals, {published}", passed
 
 
 def check_baseline(spreads: Iterable[SpreadReport]) -> Iterator[CheckReport]:
     """Check per trace that the production policy packs at least as well as the baseline."""
     by_trace: dict[str, dict[str, SpreadReport]] = {}
-    for each in spreads:
-        by_trace.setdefault(each.trace, {})[each.policy] = each
-    for trace, found in by_trace.items():
+    for spread in spreads:
+        by_trace.setdefault(spread.trace, {})[spread.policy] = spread
+    for trace, by_policy in by_trace.items():
         name = f"{PRODUCTION_POLICY} against {BASELINE_POLICY} on {trace}"
-        if PRODUCTION_POLICY not in found or BASELINE_POLICY not in found:
+        if PRODUCTION_POLICY not in by_policy or BASELINE_POLICY not in by_policy:
             yield skipped_check(
                 name, f"requires both policies: --policy {PRODUCTION_POLICY},{BASELINE_POLICY}"
             )
             continue
-        (actual, at), (bar, _) = (
-            _final_allocation(found[PRODUCTION_POLICY]),
-            _final_allocation(found[BASELINE_POLICY]),
+        (actual, when), (baseline, _) = (
+            _final_allocation(by_policy[PRODUCTION_POLICY]),
+            _final_allocation(by_policy[BASELINE_POLICY]),
         )
-        text = f"{actual:.2f} {at}, {BASELINE_POLICY} {bar:.2f}"
-        yield check_result(name, text, holds=actual >= bar)
+        text = f"{actual:.2f} {when}, {BASELINE_POLICY} {baseline:.2f}"
+        yield check_result(name, text, passed=actual >= baseline)
 
 
-def _final_allocation(each: SpreadReport) -> tuple[float, str]:
+def _final_allocation(spread: SpreadReport) -> tuple[float, str]:
     """Return the allocation at the last published arrival level, or else at the end."""
-    last = each.alloc_pct[str(LAST_PCT)]
+    last = spread.alloc_pct[str(LAST_PCT)]
     if last is None:
-        return each.gpu_pct.mean, "at the end"
+        return spread.gpu_pct.mean, "at the end"
     return last.mean, f"at {LAST_PCT}% of arrivals"

@@ -13,19 +13,19 @@ from springtide.base.escaping import escape_csv_row
 STEPS = ("trace", "policy", "order", "seq", "arrived_milli", "used_milli", "frag_milli")
 
 
-def step_lines(answers: Iterable[BenchJobResult]) -> Iterator[str]:
+def step_lines(results: Iterable[BenchJobResult]) -> Iterator[str]:
     """Yield a header and one line per arrival of each run."""
     yield _line(STEPS)
-    for each in answers:
-        if each.steps is None:
+    for result in results:
+        if result.steps is None:
             continue
-        report, steps = each.report, each.steps
+        report, steps = result.report, result.steps
         order = str(report.seed) if report.replay is None else report.replay
-        before = _line([report.trace, report.policy, order]).rstrip("\n")
+        prefix = _line([report.trace, report.policy, order]).rstrip("\n")
         columns = (steps.arrived_milli, steps.used_milli, steps.frag_milli)
         rows = zip(*(column.tolist() for column in columns), strict=True)
         for number, (arrived, used, frag) in enumerate(rows):
-            yield f"{before},{number},{arrived},{used},{frag:.3f}\n"
+            yield f"{prefix},{number},{arrived},{used},{frag:.3f}\n"
 
 
 def placement_lines(placements: Mapping[str, Iterable[str]]) -> Iterator[str]:

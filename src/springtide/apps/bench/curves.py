@@ -23,8 +23,8 @@ class ArrivalCurve(msgspec.Struct, frozen=True, kw_only=True):
         """Return the allocation at an arrival level, or None without a sample."""
         if arrival_pct >= len(self.alloc_pct):
             return None
-        found = float(self.alloc_pct[arrival_pct])
-        return None if np.isnan(found) else found
+        value = float(self.alloc_pct[arrival_pct])
+        return None if np.isnan(value) else value
 
 
 def arrival_curve(run: TraceRun) -> ArrivalCurve:

@@ -19,28 +19,28 @@ ROUNDING = 1e-6
 
 
 def first_violation(
-    workload: TraceWorkload, run: TraceRun, *, pods_a_gpu: int = UNLIMITED
+    workload: TraceWorkload, run: TraceRun, *, pods_per_gpu: int = UNLIMITED
 ) -> str | None:
-    """Return the first violated invariant, or None. `pods_a_gpu` limits pods per GPU."""
-    return next(_violations(workload, run, pods_a_gpu), None)
+    """Return the first violated invariant, or None."""
+    return next(_violations(workload, run, pods_per_gpu), None)
 
 
-def _violations(workload: TraceWorkload, run: TraceRun, pods_a_gpu: int) -> Iterator[str]:
+def _violations(workload: TraceWorkload, run: TraceRun, pods_per_gpu: int) -> Iterator[str]:
     pods = [workload.pods[index] for index in workload.arrivals.tolist()]
     if len(pods) != run.arrived:
         yield f"{len(pods):,} pods arrived, but {run.arrived:,} were placed or failed"
         return
-    free = _FreeCapacity(workload, pods_a_gpu)
+    free = _FreeCapacity(workload, pods_per_gpu)
     arrived_milli = used_milli = 0
     for number, (pod, row) in enumerate(zip(pods, run.nodes.tolist(), strict=True)):
         arrived_milli += pod.gpus * pod.gpu_milli
         if row >= 0:
             used_milli += pod.gpus * pod.gpu_milli
-            text = free.taken(pod, row, run.devices[number])
+            violation = free.place(pod, row, run.devices[number])
         else:
-            text = free.refused(pod)
-        if text:
-            yield f"arrival {number:,}, pod {pod.name}: {text}"
+            violation = free.check_rejection(pod)
+        if violation:
+            yield f"arrival {number:,}, pod {pod.name}: {violation}"
         if (run.arrived_milli[number], run.used_milli[number]) != (arrived_milli, used_milli):
             yield f"arrival {number:,}: the requested or used milli-GPUs are miscounted"
     yield from _check_fragmentation(run)
@@ -68,14 +68,14 @@ def _check_totals(run: TraceRun, free: "_FreeCapacity", used_milli: int) -> Iter
         yield f"{run.failed:,} pods failed, but the per-class counts differ"
     if (run.cpu_used_milli, run.memory_used_mib) != free.used():
         yield "the CPU or memory in use is miscounted"
-    if run.gpus_touched != free.touched():
-        yield f"{free.touched():,} GPUs are in use, but {run.gpus_touched:,} are reported"
+    if run.gpus_touched != free.gpus_in_use():
+        yield f"{free.gpus_in_use():,} GPUs are in use, but {run.gpus_touched:,} are reported"
 
 
 class _FreeCapacity:
     """Free resources per node, as arrays."""
 
-    def __init__(self, workload: TraceWorkload, pods_a_gpu: int) -> None:
+    def __init__(self, workload: TraceWorkload, pods_per_gpu: int) -> None:
         nodes = workload.nodes
         width = max((node.gpus for node in nodes), default=0)
         self.models = np.array([node.model for node in nodes])
@@ -83,16 +83,16 @@ class _FreeCapacity:
         self.memory_mib = np.array([node.memory_mib for node in nodes], np.int64)
         self.slots = np.full(len(nodes), SLOTS, np.int64)
         gpus = np.array([node.gpus for node in nodes], np.int64)
-        self.has = np.arange(width) < gpus[:, None]
-        self.gpu_milli: Int64 = np.where(self.has, GPU_MILLI, 0)
-        self.gpu_slots: Int64 = np.where(self.has, pods_a_gpu, 0)
-        self._whole = (int(self.cpu_milli.sum()), int(self.memory_mib.sum()))
+        self.has_gpu = np.arange(width) < gpus[:, None]
+        self.gpu_milli: Int64 = np.where(self.has_gpu, GPU_MILLI, 0)
+        self.gpu_slots: Int64 = np.where(self.has_gpu, pods_per_gpu, 0)
+        self._totals = (int(self.cpu_milli.sum()), int(self.memory_mib.sum()))
 
-    def taken(self, pod: TracePod, row: int, devices: tuple[int, ...]) -> str:
+    def place(self, pod: TracePod, row: int, devices: tuple[int, ...]) -> str:
         """Apply a placement; return the violation, or an empty string."""
         if len(set(devices)) != pod.gpus:
             return f"it requests {pod.gpus} GPUs but has {list(devices)}"
-        if any(not self.has[row, device] for device in devices):
+        if any(not self.has_gpu[row, device] for device in devices):
             return f"it has GPUs {list(devices)}, some of which the node lacks"
         if pod.gpus and pod.models and self.models[row] not in pod.models:
             return f"it does not accept model {self.models[row]}"
@@ -103,10 +103,10 @@ class _FreeCapacity:
         self.gpu_slots[row, list(devices)] -= 1
         if min(self.cpu_milli[row], self.memory_mib[row], self.slots[row]) < 0:
             return "its node is overcommitted on CPU, memory or pods"
-        least = min(self.gpu_milli[row].min(initial=0), self.gpu_slots[row].min(initial=0))
-        return "" if least >= 0 else "its GPU is overcommitted or has too many pods"
+        lowest = min(self.gpu_milli[row].min(initial=0), self.gpu_slots[row].min(initial=0))
+        return "" if lowest >= 0 else "its GPU is overcommitted or has too many pods"
 
-    def refused(self, pod: TracePod) -> str:
+    def check_rejection(self, pod: TracePod) -> str:
         """Return a violation if the rejected pod fits a node, or an empty string."""
         fits = (self.cpu_milli >= pod.cpu_milli) & (self.memory_mib >= pod.memory_mib)
         fits &= self.slots > 0
@@ -120,9 +120,8 @@ class _FreeCapacity:
 
     def used(self) -> tuple[int, int]:
         """Return how much CPU and memory is in use."""
-        cpu_milli, memory_mib = self._whole
+        cpu_milli, memory_mib = self._totals
         return cpu_milli - int(self.cpu_milli.sum()), memory_mib - int(self.memory_mib.sum())
 
-    def touched(self) -> int:
-        """Return the number of GPUs in use."""
-        return int((self.has & (self.gpu_milli < GPU_MILLI)).sum())
+    def gpus_in_use(self) -> int:
+        return int((self.has_gpu & (self.gpu_milli < GPU_MILLI)).sum())

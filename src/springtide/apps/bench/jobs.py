@@ -48,7 +48,7 @@ class BenchJob(msgspec.Struct, frozen=True, kw_only=True):
     nodes: InputSource
     pods: InputSource
     repeat: int = 1
-    wanted: JobOutputs = JobOutputs()
+    outputs: JobOutputs = JobOutputs()
 
     @property
     def name(self) -> str:

@@ -25,16 +25,16 @@ class LivePath:
             DecodedInput(nodes=tuple(map(node_of, workload.nodes))),
             policies=replace(policies, device_model="hami"),
         )
-        self.ledger = state.picture.ledger
+        self.ledger = state.snapshot.ledger
         self._classifier = state.classifier
         self._policies = state.policies
         self._tables = state.tables
-        self._kinds = [pod_template(pod) for pod in workload.pods]
+        self._templates = [pod_template(pod) for pod in workload.pods]
 
     def schedule(self, pod: Pod) -> Placement | None:
         """Place a pod and record it in the ledger."""
         pod_class = self._classifier.classify(pod)
-        self._policies.see(pod_class)
+        self._policies.record_demand(pod_class)
         placement = best_fit(pod_class, self._tables)
         if placement is not None:
             self.ledger.hold(holding_of(pod.uid, pod_class, placement))
@@ -42,9 +42,9 @@ class LivePath:
 
     def place(self, pod: int, uid: int) -> bool:
         """Place the workload's pod at index `pod` under this UID."""
-        return self.schedule(numbered_pod(self._kinds[pod], uid)) is not None
+        return self.schedule(numbered_pod(self._templates[pod], uid)) is not None
 
-    def leave(self, uid: int) -> None:
+    def release(self, uid: int) -> None:
         """Release the pod's resources."""
         self.ledger.release(f"{uid}")
 
@@ -55,19 +55,19 @@ class LiveReplay:
     def __init__(self, workload: TraceWorkload, policies: PlacementPolicies) -> None:
         self._workload = workload
         self.path = LivePath(workload, policies)
-        self._waiting = iter(pods_of(workload.pods, workload.arrivals.tolist()))
+        self._pending = iter(pods_of(workload.pods, workload.arrivals.tolist()))
         self.placed: list[TraceAssignment] = []
 
     def place(self) -> TraceAssignment:
         """Place the next arrival."""
-        placement = self.path.schedule(next(self._waiting))
-        found = (
+        placement = self.path.schedule(next(self._pending))
+        assignment = (
             TraceAssignment(NOWHERE, ())
             if placement is None
             else TraceAssignment(placement.row, _positions(placement))
         )
-        self.placed.append(found)
-        return found
+        self.placed.append(assignment)
+        return assignment
 
     def run(self) -> TraceRun:
         """Return the result so far."""

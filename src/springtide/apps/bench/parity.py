@@ -16,21 +16,21 @@ from springtide.wire.trace import TracePlacement
 
 RecordedPlacements = Mapping[str, Sequence[TracePlacement | None]]
 """The placement of every arrival, by column name."""
-HALF_A_DIGIT = 0.005
+HALF_LAST_DIGIT = 0.005
 ROUNDING = 1e-9
 
 
 def check_placements(
-    answers: Iterable[BenchJobResult], recorded: Mapping[str, RecordedPlacements]
+    results: Iterable[BenchJobResult], recorded: Mapping[str, RecordedPlacements]
 ) -> Iterator[CheckReport]:
     """Compare each replay with the recorded placements of its trace."""
-    for each in answers:
-        policy, trace = each.report.policy, each.report.trace
-        there = recorded.get(trace, {}).get(column(policy))
+    for result in results:
+        policy, trace = result.report.policy, result.report.trace
+        placements = recorded.get(trace, {}).get(column(policy))
         name = f"placements of {policy} on {trace}"
-        if there is None or each.cells is None:
+        if placements is None or result.cells is None:
             continue
-        yield _compare_placements(name, each.cells, there)
+        yield _compare_placements(name, result.cells, placements)
 
 
 def _compare_placements(
@@ -38,20 +38,18 @@ def _compare_placements(
 ) -> CheckReport:
     if len(cells) != len(recorded):
         text = f"{len(cells):,} pods arrived, but {len(recorded):,} placements are recorded"
-        return check_result(name, text, holds=False)
-    expected = [
-        FAILED if each is None else format_placement(each.node, each.gpus) for each in recorded
-    ]
-    unequal = [number for number, cell in enumerate(cells) if cell != expected[number]]
-    if not unequal:
+        return check_result(name, text, passed=False)
+    expected = [FAILED if pod is None else format_placement(pod.node, pod.gpus) for pod in recorded]
+    mismatches = [number for number, cell in enumerate(cells) if cell != expected[number]]
+    if not mismatches:
         text = f"{len(cells):,} of {len(cells):,} nodes and GPU indices are equal"
-        return check_result(name, text, holds=True)
-    first = unequal[0]
+        return check_result(name, text, passed=True)
+    first = mismatches[0]
     text = (
-        f"{len(unequal):,} of {len(cells):,} differ, first arrival {first:,}: {cells[first]}, "
+        f"{len(mismatches):,} of {len(cells):,} differ, first arrival {first:,}: {cells[first]}, "
         f"expected {expected[first]}"
     )
-    return check_result(name, text, holds=False)
+    return check_result(name, text, passed=False)
 
 
 def check_numbers(runs: Iterable[RunReport]) -> Iterator[CheckReport]:
@@ -59,23 +57,23 @@ def check_numbers(runs: Iterable[RunReport]) -> Iterator[CheckReport]:
     for run in runs:
         printed = PRINTED.get((run.trace, run.policy))
         if printed is not None:
-            unequal = list(_mismatches(run, printed))
-            right = (
-                f"allocation at {_listed(PRINTED_AT)}%, fragmentation and failed pods match the "
+            mismatches = list(_mismatches(run, printed))
+            success_text = (
+                f"allocation at {_join(PRINTED_AT)}%, fragmentation and failed pods match the "
                 "published figures"
             )
             yield check_result(
                 f"numbers of {run.policy} on {run.trace}",
-                "; ".join(unequal) or right,
-                holds=not unequal,
+                "; ".join(mismatches) or success_text,
+                passed=not mismatches,
             )
 
 
 def _mismatches(run: RunReport, printed: PublishedReplay) -> Iterator[str]:
-    for at, expected in zip(PRINTED_AT, printed.alloc_pct, strict=True):
-        found = run.alloc_pct[str(at)]
-        if found is None or not _is_as_printed(found, expected):
-            yield f"{found} at {at}%, expected {expected:.2f}"
+    for level, expected in zip(PRINTED_AT, printed.alloc_pct, strict=True):
+        actual = run.alloc_pct[str(level)]
+        if actual is None or not _is_as_printed(actual, expected):
+            yield f"{actual} at {level}%, expected {expected:.2f}"
     if not _is_as_printed(run.frag_pct_of_capacity, printed.frag_pct_of_capacity):
         yield (
             f"fragmentation {run.frag_pct_of_capacity:.4f}%, expected "
@@ -85,9 +83,9 @@ def _mismatches(run: RunReport, printed: PublishedReplay) -> Iterator[str]:
         yield f"{run.failed:,} failed, expected {printed.failed:,}"
 
 
-def _is_as_printed(found: float, printed: float) -> bool:
-    return abs(found - printed) <= HALF_A_DIGIT + ROUNDING
+def _is_as_printed(actual: float, printed: float) -> bool:
+    return abs(actual - printed) <= HALF_LAST_DIGIT + ROUNDING
 
 
-def _listed(numbers: Sequence[int]) -> str:
+def _join(numbers: Sequence[int]) -> str:
     return "/".join(map(str, numbers))

@@ -34,10 +34,10 @@ ReplayFactory = Callable[[TraceWorkload, Rng], RunningReplay]
 
 
 def _replay_factory(policy: TracePolicy) -> ReplayFactory:
-    def started(workload: TraceWorkload, rng: Rng) -> RunningReplay:
+    def start(workload: TraceWorkload, rng: Rng) -> RunningReplay:
         return TraceReplay(workload, policy, rng=rng)
 
-    return started
+    return start
 
 
 POLICIES: Final[Mapping[str, ReplayFactory]] = {

@@ -57,8 +57,8 @@ def published_mean(trace: str, policy: str, arrival_pct: int) -> PublishedMean |
     table = MEANS.get(arrival_pct, {}).get(trace)
     if table is None or policy not in POLICIES:
         return None
-    place = POLICIES.index(policy)
-    return PublishedMean(mean_pct=table[place], tolerance_pct=TOLERANCES[place])
+    index = POLICIES.index(policy)
+    return PublishedMean(mean_pct=table[index], tolerance_pct=TOLERANCES[index])
 
 
 POLICIES: Final = ("random", "dotprod", "gpu-clustering", "gpu-packing", "bestfit", "fgd")

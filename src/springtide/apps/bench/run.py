@@ -56,7 +56,7 @@ class BenchRequest(msgspec.Struct, frozen=True, kw_only=True):
     seeds: range
     recording: RecordedOrder | None = None
     repeat: int = 1
-    wanted: JobOutputs = JobOutputs()
+    outputs: JobOutputs = JobOutputs()
     done_by: str = "this process"
 
 
@@ -64,30 +64,30 @@ class BenchResult(msgspec.Struct, frozen=True, kw_only=True):
     """The report and the job results, in the same order."""
 
     report: BenchReport
-    answers: tuple[BenchJobResult, ...]
+    results: tuple[BenchJobResult, ...]
 
 
-def run(request: BenchRequest, sweep: Sweep, *, onlooker: Reporter = NULL_REPORTER) -> BenchResult:
+def run(request: BenchRequest, sweep: Sweep, *, reporter: Reporter = NULL_REPORTER) -> BenchResult:
     """Run the benchmark.
 
     Raises `TooManyRunsError`, `SweepError` and the errors of an invalid trace.
     """
-    onlooker.progress.begin("Reading the traces")
+    reporter.progress.begin("Reading the traces")
     jobs = _jobs(request)
     _validate_input(request)
-    results = _run_jobs(jobs, sweep, onlooker)
-    runs = tuple(each.report for each in results)
+    results = _run_jobs(jobs, sweep, reporter)
+    runs = tuple(result.report for result in results)
     means = aggregate_runs(runs)
-    checked = tuple(_checks(request, results, means)) if request.wanted.is_checked else ()
+    check_reports = tuple(_checks(request, results, means)) if request.outputs.is_checked else ()
     report = BenchReport(
-        summary=summarize(runs, means, checked),
+        summary=summarize(runs, means, check_reports),
         reference=REFERENCE_CAVEAT,
         done_by=request.done_by,
         runs=runs,
         spreads=means,
-        checks=checked,
+        checks=check_reports,
     )
-    return BenchResult(report=report, answers=results)
+    return BenchResult(report=report, results=results)
 
 
 def _jobs(request: BenchRequest) -> list[BenchJob]:
@@ -103,7 +103,7 @@ def _jobs(request: BenchRequest) -> list[BenchJob]:
             nodes=request.nodes,
             pods=trace.pods,
             repeat=request.repeat,
-            wanted=request.wanted,
+            outputs=request.outputs,
         )
         for trace in request.traces
         for policy in request.policies
@@ -126,15 +126,15 @@ def _validate_input(request: BenchRequest) -> None:
 
 
 def _run_jobs(
-    jobs: Sequence[BenchJob], sweep: Sweep, onlooker: Reporter
+    jobs: Sequence[BenchJob], sweep: Sweep, reporter: Reporter
 ) -> tuple[BenchJobResult, ...]:
-    onlooker.progress.begin(progress_bar(0, len(jobs)))
-    found: dict[int, BenchJobResult] = {}
-    for number, done in sweep.each(run_job, jobs):
-        found[number] = done
-        onlooker.progress.begin(progress_bar(len(found), len(jobs)))
-        report = done.report
-        onlooker.tell(
+    reporter.progress.begin(progress_bar(0, len(jobs)))
+    results: dict[int, BenchJobResult] = {}
+    for number, result in sweep.map_unordered(run_job, jobs):
+        results[number] = result
+        reporter.progress.begin(progress_bar(len(results), len(jobs)))
+        report = result.report
+        reporter.tell(
             LogLevel.DECISION,
             "replayed",
             run=jobs[number].name,
@@ -142,31 +142,31 @@ def _run_jobs(
             failed=report.failed,
             pods_per_s=round(report.pods_per_s),
         )
-    return tuple(found[number] for number in range(len(jobs)))
+    return tuple(results[number] for number in range(len(jobs)))
 
 
 def progress_bar(done: int, total: int) -> str:
     """Return an ASCII progress bar."""
-    drawn = ("#" * (BAR_WIDTH * done // total)).ljust(BAR_WIDTH, ".")
-    return f"Replaying [{drawn}] {done:,} of {total:,} runs"
+    bar = ("#" * (BAR_WIDTH * done // total)).ljust(BAR_WIDTH, ".")
+    return f"Replaying [{bar}] {done:,} of {total:,} runs"
 
 
 def _checks(
-    request: BenchRequest, answers: Sequence[BenchJobResult], means: Sequence[SpreadReport]
+    request: BenchRequest, results: Sequence[BenchJobResult], means: Sequence[SpreadReport]
 ) -> Iterator[CheckReport]:
-    runs = [each.report for each in answers]
+    runs = [result.report for result in results]
     recording = request.recording
     if recording is not None:
-        yield from _parity(request, answers)
+        yield from _parity(request, results)
         if recording.name == PRINTED_REPLAY:
             yield from parity.check_numbers(runs)
     else:
-        yield from checks.check_means(means, terms=_conditions(request, runs))
-    yield from checks.check_invariants(answers)
+        yield from checks.check_means(means, conditions=_conditions(request, runs))
+    yield from checks.check_invariants(results)
     yield from checks.check_baseline(means)
 
 
-def _parity(request: BenchRequest, answers: Sequence[BenchJobResult]) -> Iterator[CheckReport]:
+def _parity(request: BenchRequest, results: Sequence[BenchJobResult]) -> Iterator[CheckReport]:
     recorded = {}
     for trace in request.traces:
         if trace.placements is None:
@@ -176,7 +176,7 @@ def _parity(request: BenchRequest, answers: Sequence[BenchJobResult]) -> Iterato
         else:
             source = trace.placements
             recorded[trace.name] = read_placements(source.data, source=source.name)
-    yield from parity.check_placements(answers, recorded)
+    yield from parity.check_placements(results, recorded)
 
 
 def _recorded(trace: BenchTrace) -> parity.RecordedPlacements | None:
@@ -194,9 +194,9 @@ def summarize(
     """Return the report's summary: the best policy and the number of passed checks."""
     sentences = [_describe_run(runs[0])] if len(runs) == 1 else list(_describe_best(spreads))
     if checks:
-        held = sum(check.state == "passed" for check in checks)
+        passed = sum(check.state == "passed" for check in checks)
         failed = sum(check.state == "failed" for check in checks)
-        sentences.append(f"{held} of {held + failed} checks passed.")
+        sentences.append(f"{passed} of {passed + failed} checks passed.")
     return " ".join(sentences)
 
 
@@ -209,10 +209,10 @@ def _describe_run(run: RunReport) -> str:
 
 def _describe_best(spreads: Sequence[SpreadReport]) -> Iterator[str]:
     by_trace: dict[str, list[SpreadReport]] = {}
-    for each in spreads:
-        by_trace.setdefault(each.trace, []).append(each)
-    for trace, found in by_trace.items():
-        best, *rest = sorted(found, key=lambda each: -each.gpu_pct.mean)
+    for spread in spreads:
+        by_trace.setdefault(spread.trace, []).append(spread)
+    for trace, trace_spreads in by_trace.items():
+        best, *rest = sorted(trace_spreads, key=lambda spread: -spread.gpu_pct.mean)
         text = f"{best.policy} allocates {best.gpu_pct.mean:.2f}% of the GPUs of {trace}"
         if rest:
             lead = best.gpu_pct.mean - rest[0].gpu_pct.mean
@@ -222,10 +222,10 @@ def _describe_best(spreads: Sequence[SpreadReport]) -> Iterator[str]:
 
 def aggregate_runs(runs: Sequence[RunReport]) -> tuple[SpreadReport, ...]:
     """Aggregate across seeds: one entry per trace and policy, in run order."""
-    together: dict[tuple[str, str], list[RunReport]] = {}
+    grouped: dict[tuple[str, str], list[RunReport]] = {}
     for run in runs:
-        together.setdefault((run.trace, run.policy), []).append(run)
-    return tuple(map(_aggregate, together.values()))
+        grouped.setdefault((run.trace, run.policy), []).append(run)
+    return tuple(map(_aggregate, grouped.values()))
 
 
 def mean_and_sd(values: Sequence[float]) -> Spread:
@@ -237,31 +237,31 @@ def mean_and_sd(values: Sequence[float]) -> Spread:
 
 
 def _aggregate(runs: Sequence[RunReport]) -> SpreadReport:
-    def over(value: Callable[[RunReport], float]) -> Spread:
+    def spread(value: Callable[[RunReport], float]) -> Spread:
         return mean_and_sd([value(run) for run in runs])
 
     first = runs[0]
-    pods_per_s = over(lambda run: run.pods_per_s)
+    pods_per_s = spread(lambda run: run.pods_per_s)
     reference = REFERENCES.get(first.policy) if is_published(first) else None
     return SpreadReport(
         trace=first.trace,
         policy=first.policy,
         runs=len(runs),
-        pods=over(lambda run: run.pods),
-        alloc_pct={at: _allocation_at(at, runs) for at in first.alloc_pct},
-        gpu_pct=over(lambda run: run.gpu_pct),
-        cpu_pct=over(lambda run: run.cpu_pct),
-        mem_pct=over(lambda run: run.mem_pct),
-        gpus_touched_pct=over(lambda run: run.gpus_touched_pct),
-        frag_pct_of_capacity=over(lambda run: run.frag_pct_of_capacity),
-        frag_pct_of_idle=over(lambda run: run.frag_pct_of_idle),
-        failed=over(lambda run: run.failed),
-        schedule_s=over(lambda run: run.schedule_s),
+        pods=spread(lambda run: run.pods),
+        alloc_pct={level: _allocation_at(level, runs) for level in first.alloc_pct},
+        gpu_pct=spread(lambda run: run.gpu_pct),
+        cpu_pct=spread(lambda run: run.cpu_pct),
+        mem_pct=spread(lambda run: run.mem_pct),
+        gpus_touched_pct=spread(lambda run: run.gpus_touched_pct),
+        frag_pct_of_capacity=spread(lambda run: run.frag_pct_of_capacity),
+        frag_pct_of_idle=spread(lambda run: run.frag_pct_of_idle),
+        failed=spread(lambda run: run.failed),
+        schedule_s=spread(lambda run: run.schedule_s),
         pods_per_s=pods_per_s,
-        pods_per_cpu_s=over(lambda run: run.pods_per_cpu_s),
-        decision_us_p50=over(lambda run: run.decision_us.p50),
-        decision_us_p99=over(lambda run: run.decision_us.p99),
-        peak_rss_mib=over(lambda run: run.peak_rss_mib),
+        pods_per_cpu_s=spread(lambda run: run.pods_per_cpu_s),
+        decision_us_p50=spread(lambda run: run.decision_us.p50),
+        decision_us_p99=spread(lambda run: run.decision_us.p99),
+        peak_rss_mib=spread(lambda run: run.peak_rss_mib),
         times_as_shipped=pods_per_s.mean / reference.as_shipped if reference else None,
         times_report_off=pods_per_s.mean / reference.report_off if reference else None,
     )
@@ -273,5 +273,5 @@ def is_published(run: RunReport) -> bool:
 
 
 def _allocation_at(arrival_pct: str, runs: Sequence[RunReport]) -> Spread | None:
-    found = [value for run in runs if (value := run.alloc_pct[arrival_pct]) is not None]
-    return mean_and_sd(found) if len(found) == len(runs) else None
+    values = [value for run in runs if (value := run.alloc_pct[arrival_pct]) is not None]
+    return mean_and_sd(values) if len(values) == len(runs) else None

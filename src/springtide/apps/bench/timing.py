@@ -28,12 +28,12 @@ def time_replay(start: ReplayFactory, workload: TraceWorkload, rng: Rng) -> Time
     clock = MachineClock()
     with _gc_disabled():
         before_s = clock.monotonic_s()
-        started = start(workload, rng)
+        replay = start(workload, rng)
         cpu_s = clock.processor_s()
-        marks_s = _place_all(started, len(workload.arrivals), clock)
+        marks_s = _place_all(replay, len(workload.arrivals), clock)
         cpu_s = clock.processor_s() - cpu_s
     return TimedRun(
-        run=started.run(),
+        run=replay.run(),
         start_s=float(marks_s[0]) - before_s,
         schedule_s=float(marks_s[-1] - marks_s[0]),
         cpu_s=cpu_s,
@@ -41,9 +41,9 @@ def time_replay(start: ReplayFactory, workload: TraceWorkload, rng: Rng) -> Time
     )
 
 
-def _place_all(started: RunningReplay, count: int, clock: MachineClock) -> Float64:
+def _place_all(replay: RunningReplay, count: int, clock: MachineClock) -> Float64:
     """Place all pods; return the time before the first, and after each."""
-    place, now_s = started.place, clock.monotonic_s
+    place, now_s = replay.place, clock.monotonic_s
     marks_s = [now_s()]
     for _ in range(count):
         place()

@@ -55,8 +55,8 @@ def node_of(recorded: TraceNode) -> Node:
 
 def pods_of(recorded: Sequence[TracePod], arrivals: Sequence[int]) -> list[Pod]:
     """Return one pod per arrival, with its index as UID. Clones share one spec."""
-    kinds = [pod_template(each) for each in recorded]
-    return [numbered_pod(kinds[index], number) for number, index in enumerate(arrivals)]
+    templates = [pod_template(pod) for pod in recorded]
+    return [numbered_pod(templates[index], number) for number, index in enumerate(arrivals)]
 
 
 def pod_template(recorded: TracePod) -> Pod:
@@ -70,9 +70,9 @@ def pod_template(recorded: TracePod) -> Pod:
     )
 
 
-def numbered_pod(kind: Pod, number: int) -> Pod:
+def numbered_pod(template: Pod, number: int) -> Pod:
     """Instantiate a template, with the number as UID."""
-    return replace(kind, name=f"{kind.name}-{number}", uid=f"{number}")
+    return replace(template, name=f"{template.name}-{number}", uid=f"{number}")
 
 
 def _spec(recorded: TracePod) -> PodSpec:

@@ -67,7 +67,7 @@ def run_report(
         placed=run.arrived - run.failed,
         failed=run.failed,
         failed_by_class=dict(run.failed_by_class),
-        alloc_pct={str(at): curve.alloc_at(at) for at in REPORTED},
+        alloc_pct={str(level): curve.alloc_at(level) for level in REPORTED},
         gpu_pct=_pct(used_milli, capacity.gpu_milli),
         cpu_pct=_pct(run.cpu_used_milli, capacity.cpu_milli),
         mem_pct=_pct(run.memory_used_mib, capacity.memory_mib),
@@ -98,8 +98,8 @@ def _pct(part: float, whole: float) -> float:
     return 100 * part / whole if whole else 0.0
 
 
-def _rate(count: int, took_s: float) -> float:
-    return count / took_s if took_s else 0.0
+def _rate(count: int, elapsed_s: float) -> float:
+    return count / elapsed_s if elapsed_s else 0.0
 
 
 def _decisions(decisions_s: Float64) -> Decisions:
@@ -119,14 +119,14 @@ def run_job(job: BenchJob) -> BenchJobResult:
     workload = build_workload(job.order, nodes, pods)
     times = SetupTimes(load_s=read_s - started_s, prepare_s=clock.monotonic_s() - read_s)
     fastest = _fastest([_time_job(job, workload) for _ in range(job.repeat)])
-    run, wanted = fastest.run, job.wanted
+    run, outputs = fastest.run, job.outputs
     curves = arrival_curve(run)
     return BenchJobResult(
         report=run_report(job, workload, fastest, curve=curves, times=times),
         curve=curves,
-        steps=arrival_steps(run) if wanted.has_steps else None,
-        cells=placement_cells(workload, run) if wanted.has_cells else None,
-        violation=_violation(job, workload, run) if wanted.is_checked else None,
+        steps=arrival_steps(run) if outputs.has_steps else None,
+        cells=placement_cells(workload, run) if outputs.has_cells else None,
+        violation=_violation(job, workload, run) if outputs.is_checked else None,
     )
 
 
@@ -151,13 +151,13 @@ def build_workload(
     return recorded_workload(
         nodes,
         pods,
-        arrivals=[(each.pod, each.is_clone) for each in arrivals],
+        arrivals=[(arrival.pod, arrival.is_clone) for arrival in arrivals],
         ranks=read_ranks(recording.ranks.data, source=recording.ranks.name),
     )
 
 
 def _violation(job: BenchJob, workload: TraceWorkload, run: TraceRun) -> str | None:
-    return first_violation(workload, run, pods_a_gpu=PODS_PER_GPU.get(job.policy, UNLIMITED))
+    return first_violation(workload, run, pods_per_gpu=PODS_PER_GPU.get(job.policy, UNLIMITED))
 
 
 def _time_job(job: BenchJob, workload: TraceWorkload) -> TimedRun:
@@ -170,4 +170,4 @@ def _fastest(repetitions: Sequence[TimedRun]) -> TimedRun:
     first = repetitions[0].run
     for other in repetitions[1:]:
         assert other.run.devices == first.devices, "two runs of one job differ"
-    return min(repetitions, key=lambda each: each.schedule_s)
+    return min(repetitions, key=lambda timed: timed.schedule_s)

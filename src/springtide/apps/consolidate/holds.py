@@ -62,15 +62,19 @@ class NodeHolds:
             *missing_cluster(decoded),
             *_missing_pods(decoded),
         )
-        self._input_gap = next((each for each in self._input_problems if each.is_blocking), None)
+        self._input_gap = next(
+            (problem for problem in self._input_problems if problem.is_blocking), None
+        )
         self._requests = tuple(_request_problems(decoded))
         pending = self._unevaluated_pending()
-        self._pending = {each.problem: self._feasible_rows(each.pods) for each in pending}
+        self._pending = {cause.problem: self._feasible_rows(cause.pods) for cause in pending}
         # Pending pods have the first claim on free capacity. Unevaluated ones may need any of it.
-        unknown = {pod.uid: pod for each in pending for pod in each.pods}
-        known = [pod for pod in state.picture.waiting if pod.uid not in unknown]
-        filled = fill_nodes(known, state.tables, Overlay(self._ledger), state.classifier)
-        self._waiting_for_devices = dict(self._missing_devices((*filled.left, *unknown.values())))
+        unevaluated = {pod.uid: pod for cause in pending for pod in cause.pods}
+        evaluated = [pod for pod in state.snapshot.pending if pod.uid not in unevaluated]
+        filled = fill_nodes(evaluated, state.tables, Overlay(self._ledger), state.classifier)
+        self._waiting_for_devices = dict(
+            self._missing_devices((*filled.unplaced, *unevaluated.values()))
+        )
 
     def of(self, name: str) -> Unremovable | None:
         """Return what holds a node, or None."""
@@ -93,13 +97,13 @@ class NodeHolds:
         """Return the problems of the input, and those on which the fate of a kept node depends."""
         held = [
             name
-            for name, why in unremovable.items()
-            if why.reason is UnremovableReason.NOT_EVALUATED
+            for name, entry in unremovable.items()
+            if entry.reason is UnremovableReason.NOT_EVALUATED
         ]
         pods = [pod for name in held for pod in self._workload(name)]
         problems = [
             *self._input_problems,
-            *(each.problem for each in unevaluated_pods(self._decoded, self._state, pods)),
+            *(cause.problem for cause in unevaluated_pods(self._decoded, self._state, pods)),
             *_job_problems(
                 [job.pod for name in held if (job := self._unknown_job(name)) and job.pod]
             ),
@@ -115,19 +119,19 @@ class NodeHolds:
             rows[self._ledger.rows[name]] = True
             yield from (
                 problem
-                for problem, wanted in self._pending.items()
-                if rows[: len(wanted)][wanted].any()
+                for problem, feasible in self._pending.items()
+                if rows[: len(feasible)][feasible].any()
             )
 
     def _unevaluated_pending(self) -> list[UnevaluatedPods]:
-        snapshot = self._state.picture
+        snapshot = self._state.snapshot
         gated = [
             pod
-            for pod, _ in snapshot.apart
+            for pod, _ in snapshot.blocked
             if pod.spec.scheduling_gates and not (pod.is_terminating or pod.is_daemon)
         ]
-        causes = unevaluated_pods(self._decoded, self._state, (*snapshot.waiting, *gated))
-        explained = {pod.uid for each in causes for pod in each.pods}
+        causes = unevaluated_pods(self._decoded, self._state, (*snapshot.pending, *gated))
+        explained = {pod.uid for cause in causes for pod in cause.pods}
         if gated := [pod for pod in gated if pod.uid not in explained]:
             message = "it may need capacity once its scheduling gates are removed."
             problem = _blocking(f"Pod/{gated[0].key}", message, gated)
@@ -139,7 +143,9 @@ class NodeHolds:
         ledger, cluster = self._ledger, self._cluster
         causes = DeviceCauses(ledger, cluster.evictable.residents, cluster.devices)
         for spec, pod in {pod.spec: pod for pod in pods}.items():
-            selected = NodeAffinity().meeting(spec, ledger, select_rows(np.arange(ledger.count)))
+            selected = NodeAffinity().matching_rows(
+                spec, ledger, select_rows(np.arange(ledger.count))
+            )
             for resource, amount in held_amounts(spec):
                 faults = causes.faults(resource) if amount and accelerator_family(resource) else {}
                 for row, fault in faults.items():
@@ -149,7 +155,7 @@ class NodeHolds:
     def _feasible_rows(self, pods: Iterable[Pod]) -> Bool:
         rows: Bool = np.zeros(self._ledger.count, np.bool_)
         for pod_class in {
-            each for each, _ in classify_replacements(pods, self._cluster.classifier)
+            pod_class for pod_class, _ in classify_replacements(pods, self._cluster.classifier)
         }:
             rows[self._cluster.tables.candidates(pod_class)] = True
         return rows
@@ -175,7 +181,7 @@ class NodeHolds:
         """Return the UIDs of the running pods that cannot be evaluated."""
         pods = [pod for name in self._cluster.group_of for pod in self._workload(name)]
         causes = unevaluated_pods(self._decoded, self._state, pods)
-        return {pod.uid for each in causes for pod in each.pods}
+        return {pod.uid for cause in causes for pod in cause.pods}
 
 
 def _missing_pods(decoded: DecodedInput) -> Iterator[InputProblem]:
@@ -198,12 +204,12 @@ def _job_problems(pods: Sequence[Pod]) -> Iterator[InputProblem]:
 
 def _request_problems(decoded: DecodedInput) -> Iterator[InputProblem]:
     for item in capacity_requests(decoded.custom_objects):
-        metadata = item.read.metadata
+        metadata = item.resource.metadata
         message = (
             "it holds capacity for pods that do not exist yet, which is not evaluated. "
             "Replace it in the input with a Deployment of those pods."
         )
-        yield _blocking(f"{item.read.kind}/{namespace_of(metadata)}/{metadata.name}", message)
+        yield _blocking(f"{item.resource.kind}/{namespace_of(metadata)}/{metadata.name}", message)
 
 
 def _blocking(name: str, message: str, pods: Collection[Pod] = ()) -> InputProblem:

@@ -25,7 +25,7 @@ from springtide.wire.documents import DecodedInput
 
 
 def run(
-    found: DecodedInput,
+    decoded: DecodedInput,
     options: ScaleDownOptions,
     policies: PlacementPolicies,
     *,
@@ -34,9 +34,9 @@ def run(
     optimize_s: float | None = None,
 ) -> ConsolidationReport:
     """Return the report. With `optimize_s`, search this long for cheaper replacement nodes."""
-    state = build_cluster_state(found, policies=policies)
-    cluster = scale_down_input(state, found)
-    holds = NodeHolds(found, state, cluster, options, now_s)
+    state = build_cluster_state(decoded, policies=policies)
+    cluster = scale_down_input(state, decoded)
+    holds = NodeHolds(decoded, state, cluster, options, now_s)
     # A Job that is not in the input holds its node, so that it is reported only where it matters.
     options = replace(options, skips_unknown_jobs=False)
 
@@ -44,7 +44,7 @@ def run(
         from springtide.engine.cost import replacement, search  # noqa: PLC0415 - HiGHS is slow to load
 
         remaining_s = search.countdown(clock, clock.monotonic_s(), optimize_s or 0.0)
-        groups = state.picture.groups
+        groups = state.snapshot.groups
         return replacement.replace_nodes(removals, simulator, groups, remaining_s, holds.of)
 
     result = consolidate(
@@ -55,10 +55,10 @@ def run(
         for name, group in result.added.items()
     )
     removable = tuple(_outcome(name, result, cluster) for name in result.removed)
-    prices = [each.price for each in removable if each.price is not None]
-    net = sum(prices) - sum(each.price for each in added)
+    prices = [node.price for node in removable if node.price is not None]
+    net = sum(prices) - sum(node.price for node in added)
     saving = round(net, 6) if len(prices) == len(removable) else None
-    moved = [pod for pod in found.pods if pod.uid in result.destinations]
+    moved = [pod for pod in decoded.pods if pod.uid in result.destinations]
     return ConsolidationReport(
         summary=_summary(result, saving),
         saving=saving,
@@ -67,7 +67,9 @@ def run(
         kept=tuple(_outcome(name, result, cluster) for name in sorted(result.unremovable)),
         not_evaluated=not_evaluated(moved),
         problems=problem_reports(holds.problems(result.unremovable)),
-        input=input_report(found, (*state.picture.device_notes, *_notes(found, result, saving))),
+        input=input_report(
+            decoded, (*state.snapshot.device_notes, *_notes(decoded, result, saving))
+        ),
     )
 
 
@@ -80,9 +82,12 @@ def _outcome(name: str, result: Consolidation, cluster: ScaleDownInput) -> NodeO
         utilization=round(used.fraction, 4) if used else None,
         resource=used.resource if used else "",
     )
-    if why := result.unremovable.get(name):
-        reason, pod = str(why.pod_reason or why.reason), why.pod.key if why.pod else ""
-        return replace(outcome, reason=reason, blocking_pod=pod, message=why.message)
+    if unremovable := result.unremovable.get(name):
+        reason, pod = (
+            str(unremovable.pod_reason or unremovable.reason),
+            unremovable.pod.key if unremovable.pod else "",
+        )
+        return replace(outcome, reason=reason, blocking_pod=pod, message=unremovable.message)
     moves = (
         PodMove(pod=pod.key, node=result.destinations[pod.uid])
         for pod in cluster.pods_on(name)
@@ -93,9 +98,9 @@ def _outcome(name: str, result: Consolidation, cluster: ScaleDownInput) -> NodeO
 
 def _summary(result: Consolidation, saving: float | None) -> str:
     if not result.removed:
-        reasons = {why.reason for why in result.unremovable.values()}
-        is_open = UnremovableReason.NOT_EVALUATED in reasons
-        return "No node is known to be removable." if is_open else "No node can be removed."
+        reasons = {unremovable.reason for unremovable in result.unremovable.values()}
+        is_incomplete = UnremovableReason.NOT_EVALUATED in reasons
+        return "No node is known to be removable." if is_incomplete else "No node can be removed."
     text = f"{len(result.removed)} of {pluralize(len(result.utilization), 'node')} can be removed"
     if result.destinations:
         text += f" by moving {pluralize(len(result.destinations), 'pod')}"
@@ -104,15 +109,17 @@ def _summary(result: Consolidation, saving: float | None) -> str:
     return f"{text}." if saving is None else f"{text}. This saves {format_price(saving)} per hour."
 
 
-def _notes(found: DecodedInput, result: Consolidation, saving: float | None) -> Iterator[str]:
-    if not found.groups:
+def _notes(decoded: DecodedInput, result: Consolidation, saving: float | None) -> Iterator[str]:
+    if not decoded.groups:
         yield (
             "No node group was given or discovered: name the pool label with --group-by-label, "
             "or pass a NodeGroups file with --groups."
         )
     if saving is None:
         yield "To see the saving, set `price` for each group in a NodeGroups file."
-    if result.destinations and not (found.budgets or "PodDisruptionBudget" in found.listed_kinds):
+    if result.destinations and not (
+        decoded.budgets or "PodDisruptionBudget" in decoded.listed_kinds
+    ):
         yield (
             "The input has no PodDisruptionBudget, so none was applied. If the cluster has any, "
             "add the output of `kubectl get pdb -A -o json`."

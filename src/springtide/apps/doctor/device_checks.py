@@ -22,13 +22,13 @@ _REGISTRATION: Final = re.compile(r"hami\.io/node-.*register.*")
 Families = Mapping[str, DeviceFamily]
 
 
-def check_devices(found: DecodedInput, families: Families, now_s: float) -> Iterator[Finding]:
-    snapshot = assemble(found, families)
-    for problem in found.problems:
+def check_devices(decoded: DecodedInput, families: Families, now_s: float) -> Iterator[Finding]:
+    snapshot = assemble(decoded, families)
+    for problem in decoded.problems:
         message = ": ".join(filter(None, (problem.source, problem.field, problem.message)))
         yield Finding("configuration", problem.object, message, "Correct or delete the object.")
-    bound = {f"Pod/{pod.key}" for pod in found.pods if pod.node_name}
-    for problem in (*snapshot.problems, *missing_geometries(found, snapshot.ledger)):
+    bound = {f"Pod/{pod.key}" for pod in decoded.pods if pod.node_name}
+    for problem in (*snapshot.problems, *missing_geometries(decoded, snapshot.ledger)):
         if problem.object.startswith("Node/"):
             remedy = "Read the log of the node's device plugin. HAMi 2.5 to 2.10 is supported."
             yield Finding("registration", problem.object, problem.message, remedy)
@@ -37,7 +37,7 @@ def check_devices(found: DecodedInput, families: Families, now_s: float) -> Iter
     kinds = _registrations(families)
     known = {key for kind in kinds for key in kind.annotations}
     locks = {kind.lock.key for kind in kinds if kind.lock}
-    for node in found.nodes:
+    for node in decoded.nodes:
         for key in filter(_REGISTRATION.fullmatch, node.annotations.keys() - known):
             message = f"{key} registers devices of a vendor that is not enabled or not supported."
             remedy = "Add the vendor to the device configuration, or use another scheduler for it."
@@ -45,12 +45,12 @@ def check_devices(found: DecodedInput, families: Families, now_s: float) -> Iter
         for key in locks & node.annotations.keys():
             yield from _check_lock(node, key, now_s)
     yield from _check_overcommitment(snapshot.ledger)
-    yield from _check_scheduler(found, families)
+    yield from _check_scheduler(decoded, families)
 
 
-def registered_resources(found: DecodedInput, families: Families) -> list[str]:
+def registered_resources(decoded: DecodedInput, families: Families) -> list[str]:
     """Return the count resource of each chip model that some node registers."""
-    return [kind.count for kind in _registrations(families) if any(map(kind.is_on, found.nodes))]
+    return [kind.count for kind in _registrations(families) if any(map(kind.is_on, decoded.nodes))]
 
 
 def _registrations(families: Families) -> list[DeviceRegistration]:
@@ -60,8 +60,8 @@ def _registrations(families: Families) -> list[DeviceRegistration]:
 def _check_lock(node: Node, key: str, now_s: float) -> Iterator[Finding]:
     lock = node_lock.parse(node.annotations[key])
     if isinstance(lock, node_lock.MalformedLock):
-        message = f"The node lock is invalid: {lock.fault}."
-    elif (age_s := now_s - lock.taken_s) > LOCK_TIMEOUT_S:
+        message = f"The node lock is invalid: {lock.error}."
+    elif (age_s := now_s - lock.acquired_s) > LOCK_TIMEOUT_S:
         message = f"The device plugin has not released the node lock for {age_s // 60:.0f} minutes."
     else:
         return
@@ -75,7 +75,7 @@ def _check_overcommitment(ledger: Ledger) -> Iterator[Finding]:
             case [node, family, position] if family in ledger.devices:
                 view = ledger.view(ledger.rows[node], family)
                 assert view is not None
-                device, use = view.inventory.devices[int(position)], view.uses[int(position)]
+                device, use = view.inventory.devices[int(position)], view.usages[int(position)]
                 message = (
                     f"{device.id} is overcommitted: pods hold {use.memory_mib} of "
                     f"{device.memory_mib} MiB and {use.slots} of {device.slots} shares."
@@ -86,19 +86,21 @@ def _check_overcommitment(ledger: Ledger) -> Iterator[Finding]:
                 pass
 
 
-def _check_scheduler(found: DecodedInput, families: Families) -> Iterator[Finding]:
-    if found.scheduler is None:
+def _check_scheduler(decoded: DecodedInput, families: Families) -> Iterator[Finding]:
+    if decoded.scheduler is None:
         return
-    config, label = found.scheduler.configuration, "KubeSchedulerConfiguration"
-    managed = [each for extender in config.extenders for each in extender.managed_resources]
-    ignored = {each.name for each in managed if each.ignored_by_scheduler}
+    config, label = decoded.scheduler.configuration, "KubeSchedulerConfiguration"
+    managed = [resource for extender in config.extenders for resource in extender.managed_resources]
+    ignored = {resource.name for resource in managed if resource.ignored_by_scheduler}
     supported = {name for family in families.values() for name in family.resource_names()}
-    requested = {name for spec in {pod.spec for pod in found.pods} for name in resource_names(spec)}
+    requested = {
+        name for spec in {pod.spec for pod in decoded.pods} for name in resource_names(spec)
+    }
     for name in (ignored & requested) - supported:
         message = f"Pods request {name}, which neither kube-scheduler nor Springtide checks."
         remedy = "Add its vendor to the device configuration, or remove it from managedResources."
         yield Finding("vendors", label, message, remedy)
-    counts = set(registered_resources(found, families))
+    counts = set(registered_resources(decoded, families))
     in_use = {
         name
         for family in families.values()
@@ -106,11 +108,11 @@ def _check_scheduler(found: DecodedInput, families: Families) -> Iterator[Findin
         for name in family.resource_names() & requested
     }
     # Nodes advertise the counts, so kube-scheduler may check those too.
-    for name in (counts - {each.name for each in managed}) | (in_use - counts - ignored):
+    for name in (counts - {resource.name for resource in managed}) | (in_use - counts - ignored):
         remedy = "List it in managedResources with ignoredByScheduler: true."
         yield Finding("managed-resources", label, f"{name} is not left to the extender.", remedy)
-    samples = [each.percentage_of_nodes_to_score for each in config.profiles]
+    samples = [profile.percentage_of_nodes_to_score for profile in config.profiles]
     samples.append(config.percentage_of_nodes_to_score)
-    if len(found.nodes) > SAMPLING_NODES_MIN and ALL_NODES_PCT not in samples:
+    if len(decoded.nodes) > SAMPLING_NODES_MIN and ALL_NODES_PCT not in samples:
         message = "The extender gets only a sample of the nodes, which may have no free devices."
         yield Finding("configuration", label, message, "Set percentageOfNodesToScore: 100.")

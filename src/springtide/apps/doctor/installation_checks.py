@@ -26,20 +26,22 @@ def check_versions(version: str, installed: Sequence[Deployment]) -> Iterator[Fi
         yield Finding("versions", "cluster", f"Kubernetes {version} is not supported.", remedy)
     for deployment in installed:
         for container in deployment.containers:
-            own = _VERSION.search(container.image) if container.name == "kube-scheduler" else None
+            scheduler = (
+                _VERSION.search(container.image) if container.name == "kube-scheduler" else None
+            )
             # Kubernetes' skew policy allows a scheduler to be one minor version older.
-            if cluster and own and int(cluster[1]) - int(own[1]) not in (0, 1):
-                message = f"kube-scheduler 1.{own[1]} does not support Kubernetes {version}."
+            if cluster and scheduler and int(cluster[1]) - int(scheduler[1]) not in (0, 1):
+                message = f"kube-scheduler 1.{scheduler[1]} does not support Kubernetes {version}."
                 remedy = f"Set its image tag to {cluster[0]}."
                 yield Finding("versions", deployment.label, message, remedy)
 
 
 def check_availability(installed: Sequence[Deployment]) -> Iterator[Finding]:
-    for each in installed:
-        if not each.status.available_replicas:
+    for deployment in installed:
+        if not deployment.status.available_replicas:
             remedy = "Read the events and logs of its pods, and their /readyz?verbose."
-            yield Finding("availability", each.label, "No replica is available.", remedy)
-    extenders = [each.label for each in installed if each.component == "extender"]
+            yield Finding("availability", deployment.label, "No replica is available.", remedy)
+    extenders = [deployment.label for deployment in installed if deployment.component == "extender"]
     for label in extenders[1:]:
         message = f"{extenders[0]} also schedules devices, so both may allocate the same card."
         remedy = "Keep one: with HAMi's chart, set extender.enabled=false in Springtide's."
@@ -57,24 +59,26 @@ def check_certificate(label: str, client: ClientConfig, now_s: float) -> Iterato
         remedy = "Set it to the CA that signed the serving certificate, or check cert-manager."
         yield Finding("certificates", label, "caBundle holds no valid certificate.", remedy)
         return
-    ends_s = [ssl.cert_time_to_seconds(str(each["notAfter"])) for each in context.get_ca_certs()]
-    if ends_s and max(ends_s) < now_s + EXPIRY_WARNING_S:
-        message = f"The CA is valid only until {datetime.fromtimestamp(max(ends_s), UTC):%F}."
+    expiries_s = [
+        ssl.cert_time_to_seconds(str(cert["notAfter"])) for cert in context.get_ca_certs()
+    ]
+    if expiries_s and max(expiries_s) < now_s + EXPIRY_WARNING_S:
+        message = f"The CA is valid only until {datetime.fromtimestamp(max(expiries_s), UTC):%F}."
         remedy = "Renew it. If the chart signed it, delete the TLS Secret and run helm upgrade."
         yield Finding("certificates", label, message, remedy)
 
 
 def check_autoscalers(deployments: Sequence[Deployment], notes: list[str]) -> Iterator[Finding]:
-    ours = [each for each in deployments if each.component == "autoscaler"]
+    springtide_autoscalers = [d for d in deployments if d.component == "autoscaler"]
     for other in deployments:
-        if not any(_AUTOSCALER_IMAGE.search(each.image) for each in other.containers):
+        if not any(_AUTOSCALER_IMAGE.search(c.image) for c in other.containers):
             continue
-        if not ours:
+        if not springtide_autoscalers:
             notes.append(f"{other.label} scales nodes. Use Springtide's autoscaler as a companion.")
-        for own in ours:
-            words = (word for each in own.containers for word in (*each.command, *each.args))
-            if not _PASSIVE_FLAGS.search(" ".join(words)):
-                message = f"It competes with {own.label} for pending pods and nodes."
+        for autoscaler in springtide_autoscalers:
+            argv = (arg for c in autoscaler.containers for arg in (*c.command, *c.args))
+            if not _PASSIVE_FLAGS.search(" ".join(argv)):
+                message = f"It competes with {autoscaler.label} for pending pods and nodes."
                 remedy = "Stop it, or set autoscaler.cloudProvider to karpenter or placeholder."
                 yield Finding("autoscaler", other.label, message, remedy)
 
@@ -82,19 +86,19 @@ def check_autoscalers(deployments: Sequence[Deployment], notes: list[str]) -> It
 def check_metrics_adapter(
     services: Sequence[ApiService], installed: Sequence[Deployment], now_s: float, notes: list[str]
 ) -> Iterator[Finding]:
-    adapters = {e.metadata.name: e for e in installed if e.component == "replicas-adapter"}
-    ours = [each for each in services if each.spec.service and each.spec.service.name in adapters]
-    for each in ours:
-        label = f"APIService/{each.metadata.name}"
-        yield from check_certificate(label, each.spec, now_s)
-        for condition in each.status.conditions:
+    adapters = {d.metadata.name: d for d in installed if d.component == "replicas-adapter"}
+    adapter_services = [s for s in services if s.spec.service and s.spec.service.name in adapters]
+    for service in adapter_services:
+        label = f"APIService/{service.metadata.name}"
+        yield from check_certificate(label, service.spec, now_s)
+        for condition in service.status.conditions:
             if condition.type == "Available" and condition.status != "True":
                 message = f"It is unavailable: {condition.message}."
                 remedy = "Check that the adapter is ready and that the API server can reach it."
                 yield Finding("metrics-adapter", label, message, remedy)
-    if ours:
+    if adapter_services:
         return
-    owner = next((e.spec.service for e in services if e.metadata.name == EXTERNAL_METRICS), None)
+    owner = next((s.spec.service for s in services if s.metadata.name == EXTERNAL_METRICS), None)
     message, remedy = "No APIService points to it.", "Set replicasAdapter.externalMetrics=true."
     if owner is not None:
         message = f"The Service {owner.namespace}/{owner.name} serves external metrics."

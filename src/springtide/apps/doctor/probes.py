@@ -50,29 +50,29 @@ class ClusterProbes:
 
     async def pages(self, resource: ApiResource) -> list[bytes] | None:
         """Return the list pages, or None if an inessential resource is forbidden."""
-        listing = list_pages(self._transport.get, resource, patience=self._backoff)
+        listing = list_pages(self._transport.get, resource, backoff=self._backoff)
         if resource.is_essential:
             return await listing
-        with self._needing(f"list {resource.name}"):
+        with self._requiring(f"list {resource.name}"):
             return await listing
         return None
 
     async def items(
-        self, resource: ApiResource, page: type[installation.ListPage[T]]
+        self, resource: ApiResource, page_type: type[installation.ListPage[T]]
     ) -> list[T] | None:
         pages = await self.pages(resource)
         if pages is None:
             return None
-        return [item for each in pages for item in _decode(each, page).items or ()]
+        return [item for page in pages for item in _decode(page, page_type).items or ()]
 
     async def check_permissions(self, deployment: installation.Deployment) -> None:
         namespace = deployment.metadata.namespace
         account = deployment.spec.template.spec.service_account_name
-        with self._needing("create subjectaccessreviews"):
+        with self._requiring("create subjectaccessreviews"):
             missing = [
-                each
-                for each in CORE_PERMISSIONS[deployment.component]
-                if not await self._is_allowed(namespace, account, each)
+                permission
+                for permission in CORE_PERMISSIONS[deployment.component]
+                if not await self._is_allowed(namespace, account, permission)
             ]
             if missing:
                 message = f"Its service account {account} may not {', '.join(missing)}."
@@ -126,14 +126,14 @@ class ClusterProbes:
         request = ApiRequest(method="POST", path=path, body={"spec": spec})
         return (await self._send(request, installation.AccessReview)).status.allowed
 
-    async def _send(self, request: ApiRequest, kind: type[T]) -> T:
+    async def _send(self, request: ApiRequest, response_type: type[T]) -> T:
         response = await self._transport.send(request)
         if response.status not in (HTTPStatus.OK, HTTPStatus.CREATED):
             raise object_error(response, request.path)
-        return _decode(response.body, kind)
+        return _decode(response.body, response_type)
 
     @contextmanager
-    def _needing(self, permission: str) -> Iterator[None]:
+    def _requiring(self, permission: str) -> Iterator[None]:
         try:
             yield
         except errors.UnauthorizedError:
@@ -144,9 +144,9 @@ class ClusterProbes:
             self.findings.append(Finding("incomplete", permission, message, remedy))
 
 
-def _decode(body: bytes, kind: type[T]) -> T:
+def _decode(body: bytes, response_type: type[T]) -> T:
     try:
-        return msgspec.json.decode(body, type=kind)
+        return msgspec.json.decode(body, type=response_type)
     except msgspec.DecodeError as error:
         raise errors.MalformedApiResponseError(
             f"Invalid response ({error}). Check that the kubeconfig names a Kubernetes API server."

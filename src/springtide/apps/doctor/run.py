@@ -15,7 +15,9 @@ from springtide.wire.k8s.api_resources import HAMI_SELECTOR, RESOURCES
 from springtide.wire.source import InputSource
 
 _DEVICE_RESOURCES: Final = tuple(
-    each for each in RESOURCES if each.is_essential or each.selector == HAMI_SELECTOR
+    resource
+    for resource in RESOURCES
+    if resource.is_essential or resource.selector == HAMI_SELECTOR
 )
 
 
@@ -24,9 +26,9 @@ async def diagnose(probes: ClusterProbes, *, namespace: str, now_s: float) -> Do
     version = await probes.version()
     nodes, resources = await _check_devices(probes, now_s)
     listed = await probes.items(api.DEPLOYMENTS, api.ListPage[api.Deployment])
-    deployments = [each for each in listed or () if each.spec.replicas]
-    installed = [each for each in deployments if each.component in CORE_PERMISSIONS]
-    components = {each.component for each in installed}
+    deployments = [d for d in listed or () if d.spec.replicas]
+    installed = [d for d in deployments if d.component in CORE_PERMISSIONS]
+    components = {d.component for d in installed}
     findings = probes.findings
     notes: list[str] = []
     findings += checks.check_versions(version, installed)
@@ -35,8 +37,8 @@ async def diagnose(probes: ClusterProbes, *, namespace: str, now_s: float) -> Do
     services = await probes.items(api.API_SERVICES, api.ListPage[api.ApiService])
     if services is not None and listed is not None:
         findings += checks.check_metrics_adapter(services, installed, now_s, notes)
-    for each in installed:
-        await probes.check_permissions(each)
+    for deployment in installed:
+        await probes.check_permissions(deployment)
     webhooks = await _check_webhooks(probes, components, now_s)
     if HAMI_WEBHOOK in webhooks and resources:
         await probes.check_admission(namespace, resources[0])
@@ -54,20 +56,20 @@ async def diagnose(probes: ClusterProbes, *, namespace: str, now_s: float) -> Do
 async def _check_devices(probes: ClusterProbes, now_s: float) -> tuple[int, list[str]]:
     """Return the number of nodes and the device resources that they register."""
     sources = [
-        InputSource(each.name, page)
-        for each in _DEVICE_RESOURCES
-        for page in await probes.pages(each) or ()
+        InputSource(resource.name, page)
+        for resource in _DEVICE_RESOURCES
+        for page in await probes.pages(resource) or ()
     ]
     try:
-        found = decode(sources)
-        families = families_of(found, PlacementPolicies())
+        decoded = decode(sources)
+        families = families_of(decoded, PlacementPolicies())
     except (DocumentError, InvalidInputError) as error:
         remedy = "Correct the scheduler's ConfigMap. The other checks assumed the defaults."
         probes.findings.append(Finding("configuration", "ConfigMap", str(error), remedy))
-        found = decode([each for each in sources if each.name != "configmaps"])
-        families = families_of(found, PlacementPolicies())
-    probes.findings += check_devices(found, families, now_s)
-    return len(found.nodes), registered_resources(found, families)
+        decoded = decode([source for source in sources if source.name != "configmaps"])
+        families = families_of(decoded, PlacementPolicies())
+    probes.findings += check_devices(decoded, families, now_s)
+    return len(decoded.nodes), registered_resources(decoded, families)
 
 
 async def _check_webhooks(probes: ClusterProbes, components: set[str], now_s: float) -> set[str]:
@@ -77,7 +79,9 @@ async def _check_webhooks(probes: ClusterProbes, components: set[str], now_s: fl
     for resource, (component, name) in zip(api.WEBHOOK_CONFIGURATIONS, expected, strict=True):
         listed = await probes.items(resource, api.ListPage[api.WebhookConfiguration])
         label = f"Webhook/{name}"
-        for hook in (hook for each in listed or () for hook in each.webhooks if hook.name == name):
+        for hook in (
+            hook for config in listed or () for hook in config.webhooks if hook.name == name
+        ):
             registered.add(name)
             probes.findings += checks.check_certificate(label, hook.client_config, now_s)
         if listed is not None and component in components and name not in registered:

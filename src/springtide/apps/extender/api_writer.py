@@ -50,7 +50,7 @@ from springtide.engine.extender import (
     ReadPod,
 )
 from springtide.model.event import RecordEvent
-from springtide.runtime.events import WAITING_MAX, EventRecorder
+from springtide.runtime.events import BACKLOG_MAX, EventRecorder
 
 T = TypeVar("T")
 
@@ -104,23 +104,23 @@ class ApiWriter:
     def __init__(
         self,
         cluster: SchedulerCluster,
-        calendar: WallClock,
+        wall_clock: WallClock,
         *,
-        pace: WriterLimits,
+        limits: WriterLimits,
         component: str,
         log: Log,
     ) -> None:
         self._cluster = cluster
-        self._pace = pace
+        self._limits = limits
         self._log = log
-        self._announcer = EventRecorder(cluster, calendar, component=component)
-        self._lanes: dict[str, deque[Command]] = {}
-        self._waiting = 0
-        self._pressing = 0
-        self._request_slots = asyncio.Semaphore(pace.requests_max)
+        self._recorder = EventRecorder(cluster, wall_clock, component=component)
+        self._queues: dict[str, deque[Command]] = {}
+        self._pending = 0
+        self._pending_writes = 0
+        self._request_slots = asyncio.Semaphore(limits.requests_max)
         self._tasks: dict[str, asyncio.Task[None]] = {}
-        self.tell: OutcomeCallback = _unexpected_outcome
-        self.answer: BindCallback = _unexpected_bind
+        self.on_outcome: OutcomeCallback = _unexpected_outcome
+        self.on_bind_result: BindCallback = _unexpected_bind
         self.dropped = 0
         self.failed = 0
 
@@ -130,7 +130,7 @@ class ApiWriter:
     async def __aexit__(
         self,
         kind: type[BaseException] | None,
-        fault: BaseException | None,
+        error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
         for task in self._tasks.values():
@@ -139,22 +139,22 @@ class ApiWriter:
         self._tasks.clear()
 
     @property
-    def waiting(self) -> int:
+    def pending(self) -> int:
         """Return the number of unfinished commands."""
-        return self._waiting
+        return self._pending
 
-    async def idle(self) -> None:
+    async def wait_idle(self) -> None:
         """Wait until all queued commands have finished."""
         while self._tasks:
             await asyncio.wait(set(self._tasks.values()))
 
-    def ask(self, commands: Commands) -> None:
+    def submit(self, commands: Commands) -> None:
         """Queue commands."""
         for command in commands:
             if isinstance(command, AnswerBind):
-                self.answer(command)
+                self.on_bind_result(command)
             elif self._has_capacity(command):
-                self._queue(command)
+                self._enqueue(command)
             else:
                 self._drop(command)
 
@@ -166,51 +166,51 @@ class ApiWriter:
         await self._with_retries(command)
 
     def _has_capacity(self, command: Command) -> bool:
-        if isinstance(command, RecordEvent) and self._waiting - self._pressing >= WAITING_MAX:
+        if isinstance(command, RecordEvent) and self._pending - self._pending_writes >= BACKLOG_MAX:
             return False
-        return self._waiting < self._pace.commands_max
+        return self._pending < self._limits.commands_max
 
-    def _queue(self, command: Command) -> None:
-        self._wait(command, 1)
+    def _enqueue(self, command: Command) -> None:
+        self._add_pending(command, 1)
         key = _queue_key(command)
-        queue = self._lanes.get(key)
+        queue = self._queues.get(key)
         if queue is not None:
             queue.append(command)
             return
-        self._lanes[key] = deque([command])
-        self._tasks[key] = asyncio.get_running_loop().create_task(self._drive(key))
+        self._queues[key] = deque([command])
+        self._tasks[key] = asyncio.get_running_loop().create_task(self._run_queue(key))
 
     def _drop(self, command: Command) -> None:
         self.dropped += 1
         bind = getattr(command, "bind", "")
         if bind:
             message = "the API write queue is full; retry later"
-            self.tell(bind, CommandFailed(fault=FailureKind.OTHER, message=message))
+            self.on_outcome(bind, CommandFailed(fault=FailureKind.OTHER, message=message))
 
-    async def _drive(self, key: str) -> None:
-        queue = self._lanes[key]
+    async def _run_queue(self, key: str) -> None:
+        queue = self._queues[key]
         try:
             while queue:
                 command = queue[0]
-                await self._perform(command)
-                self._wait(queue.popleft(), -1)
+                await self._process(command)
+                self._add_pending(queue.popleft(), -1)
         finally:
             for command in queue:
-                self._wait(command, -1)
-            del self._lanes[key], self._tasks[key]
+                self._add_pending(command, -1)
+            del self._queues[key], self._tasks[key]
 
-    def _wait(self, command: Command, count: int) -> None:
+    def _add_pending(self, command: Command, count: int) -> None:
         """Adjust the pending counts, and hold events back while other writes are pending."""
-        self._waiting += count
+        self._pending += count
         if isinstance(command, RecordEvent):
             return
-        self._pressing += count
-        if self._pressing:
-            self._announcer.quiet.clear()
+        self._pending_writes += count
+        if self._pending_writes:
+            self._recorder.quiet.clear()
         else:
-            self._announcer.quiet.set()
+            self._recorder.quiet.set()
 
-    async def _perform(self, command: Command) -> None:
+    async def _process(self, command: Command) -> None:
         outcome = await self._outcome(command)
         if isinstance(outcome, CommandFailed):
             self.failed += 1
@@ -223,7 +223,7 @@ class ApiWriter:
             )
         bind = getattr(command, "bind", "")
         if bind:
-            self.tell(bind, outcome)
+            self.on_outcome(bind, outcome)
 
     async def _outcome(self, command: Command) -> CommandResult:
         try:
@@ -240,19 +240,19 @@ class ApiWriter:
 
     async def _with_retries(self, command: Command) -> CommandResult:
         """Retry after 429 as `Retry-After` specifies, waiting at most one request timeout in total."""
-        remaining_s = self._pace.request_s
+        remaining_s = self._limits.request_s
         for _ in range(0 if isinstance(command, RecordEvent) else RETRIES_MAX):
             try:
-                return await self._done(command)
+                return await self._execute(command)
             except ThrottledError as error:
                 delay_s = RETRY_AFTER_S if error.retry_after_s is None else error.retry_after_s
                 remaining_s -= delay_s
                 if isinstance(error, EvictionBlockedError) or remaining_s < 0:
                     raise
                 await asyncio.sleep(delay_s)
-        return await self._done(command)
+        return await self._execute(command)
 
-    async def _done(self, command: Command) -> CommandResult:
+    async def _execute(self, command: Command) -> CommandResult:
         match command:
             case PatchNode():
                 return CommandSucceeded(version=await self._patch_node(command))
@@ -266,13 +266,13 @@ class ApiWriter:
                 await self._bind(command)
             case EvictPod():
                 target = pod_ref(command.namespace, command.name, uid=command.uid)
-                await self._in_time(self._cluster.evict(target))
+                await self._with_timeout(self._cluster.evict(target))
             case RecordEvent():
                 if not command.is_warning:
                     await asyncio.sleep(-asyncio.get_running_loop().time() % EVENT_BATCH_S)
-                await self._announcer.announce(command, self._in_time)
+                await self._recorder.record(command, self._with_timeout)
             case AnswerBind():
-                self.answer(command)
+                self.on_bind_result(command)
             case _:
                 assert_never(command)
         return CommandSucceeded()
@@ -282,45 +282,43 @@ class ApiWriter:
         target = msgspec.structs.replace(pod, version=command.version)
         metadata = {"annotations": command.annotations, "labels": command.labels}
         # Without metadata, a plain `Cluster` is sufficient.
-        given = {key: each for key, each in metadata.items() if each}
-        await self._in_time(self._cluster.bind(target, command.node, **given))
+        kwargs = {key: value for key, value in metadata.items() if value}
+        await self._with_timeout(self._cluster.bind(target, command.node, **kwargs))
 
     async def _read_node(self, command: ReadNode) -> NodeRead:
         await asyncio.sleep(command.after_s)
-        found = (await self._in_time(self._cluster.read(_NODE, command.name))).metadata
-        return NodeRead(annotations=found.annotations, version=found.resource_version)
+        metadata = (await self._with_timeout(self._cluster.read(_NODE, command.name))).metadata
+        return NodeRead(annotations=metadata.annotations, version=metadata.resource_version)
 
     async def _read_pod(self, command: ReadPod) -> PodRead:
         await asyncio.sleep(command.after_s)
-        reading = self._cluster.read(_POD, command.name, namespace=command.namespace)
+        request = self._cluster.read(_POD, command.name, namespace=command.namespace)
         try:
-            found = await self._in_time(reading)
+            pod = await self._with_timeout(request)
         except InvalidObjectError as error:
             raise NotFoundError(f"{command.name!r} is not a valid pod name.") from error
-        if command.uid not in {"", found.metadata.uid}:
+        if command.uid not in {"", pod.metadata.uid}:
             raise NotFoundError(f"Pod {command.namespace}/{command.name} has another UID.")
-        return PodRead(
-            is_finished=found.status.phase in _TERMINAL_PHASES, node=found.spec.node_name
-        )
+        return PodRead(is_finished=pod.status.phase in _TERMINAL_PHASES, node=pod.spec.node_name)
 
     async def _patch_node(self, command: PatchNode) -> str:
         target = node_ref(command.name, version=command.version)
         change = MetadataPatch(annotations=command.annotations)
-        return await self._in_time(self._cluster.patch(target, change))
+        return await self._with_timeout(self._cluster.patch(target, change))
 
     async def _patch_pod(self, command: PatchPod) -> str:
         target = pod_ref(command.namespace, command.name, uid=command.uid)
         change = MetadataPatch(annotations=command.annotations, labels=command.labels)
-        return await self._in_time(self._cluster.patch(target, change))
+        return await self._with_timeout(self._cluster.patch(target, change))
 
-    async def _in_time(self, work: Coroutine[object, object, T]) -> T:
+    async def _with_timeout(self, work: Coroutine[object, object, T]) -> T:
         async with self._request_slots:
             try:
-                with SharedTimeout(self._pace.request_s):
+                with SharedTimeout(self._limits.request_s):
                     return await work
             except TimeoutError as error:
                 raise ClusterTimeoutError(
-                    f"The API server did not respond within {self._pace.request_s:g} s. Check that "
+                    f"The API server did not respond within {self._limits.request_s:g} s. Check that "
                     "it is running and reachable."
                 ) from error
 

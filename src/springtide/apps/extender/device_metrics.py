@@ -86,8 +86,8 @@ class _Exposition:
 
     def add(self, name: str, labels: str, value: float, *, percent_of: int = 0) -> None:
         """Add a sample, as a percentage if a total is given. Legacy metrics keep the raw value."""
-        shown = -(-value * 100 // percent_of) if percent_of else value
-        self._lines[name].append(f"{name}{{{labels}}} {shown}\n")
+        scaled = -(-value * 100 // percent_of) if percent_of else value
+        self._lines[name].append(f"{name}{{{labels}}} {scaled}\n")
         if self._with_legacy and name in LEGACY:
             self.add(*to_legacy(name, labels), value)
 
@@ -100,50 +100,58 @@ class _Exposition:
 
 
 async def render_device_metrics(
-    live: DeviceScheduler, pods: Mapping[str, Pod], *, with_legacy: bool = False
+    scheduler: DeviceScheduler, pods: Mapping[str, Pod], *, with_legacy: bool = False
 ) -> bytes:
     """Render the metrics. `pods` is the pod cache, by UID."""
-    text = _Exposition(with_legacy=with_legacy)
-    for family in [name for name in live.families if name in live.ledger.devices]:
-        for first in range(0, live.ledger.count, ROWS_PER_BATCH):
-            _add_nodes(text, live, family, range(first, first + ROWS_PER_BATCH))
+    exposition = _Exposition(with_legacy=with_legacy)
+    for family in [name for name in scheduler.families if name in scheduler.ledger.devices]:
+        for first in range(0, scheduler.ledger.count, ROWS_PER_BATCH):
+            _add_nodes(exposition, scheduler, family, range(first, first + ROWS_PER_BATCH))
             await asyncio.sleep(0)
-    uids = [each.uid for each in live.holders.all()]
+    uids = [holder.uid for holder in scheduler.allocations.all()]
     for first in range(0, len(uids), PODS_PER_BATCH):
-        _add_pods(text, live, uids[first : first + PODS_PER_BATCH], pods)
+        _add_pods(exposition, scheduler, uids[first : first + PODS_PER_BATCH], pods)
         await asyncio.sleep(0)
-    _add_quotas(text, live)
-    text.add("hami_build_info", _build(), 1)
-    return text.bytes()
+    _add_quotas(exposition, scheduler)
+    exposition.add("hami_build_info", _build_labels(), 1)
+    return exposition.bytes()
 
 
-def _add_nodes(text: _Exposition, live: DeviceScheduler, family: str, rows: Iterable[int]) -> None:
+def _add_nodes(
+    exposition: _Exposition, scheduler: DeviceScheduler, family: str, rows: Iterable[int]
+) -> None:
     for row in rows:
         # Nodes may have been removed since the previous batch.
-        view = live.ledger.view(row, family) if row < live.ledger.count else None
+        view = scheduler.ledger.view(row, family) if row < scheduler.ledger.count else None
         if view is None:
             continue
-        node = live.ledger.names[row]
-        for device, use in zip(view.inventory.devices, view.uses, strict=True):
-            _add_device(text, node, device, use)
+        node = scheduler.ledger.names[row]
+        for device, use in zip(view.inventory.devices, view.usages, strict=True):
+            _add_device(exposition, node, device, use)
 
 
-def _add_device(text: _Exposition, node: str, device: Device, use: DeviceUsage) -> None:
+def _add_device(exposition: _Exposition, node: str, device: Device, use: DeviceUsage) -> None:
     kind = f'device_type="{_escape_label(device.type)}"'
-    named = f'node="{node}",device_uuid="{_escape_label(device.id)}",device_index="{device.index}"'
-    plain, cores = f"{named},{kind},{_ZONE}", f'device_cores="{device.cores}"'
+    identity = (
+        f'node="{node}",device_uuid="{_escape_label(device.id)}",device_index="{device.index}"'
+    )
+    plain, cores = f"{identity},{kind},{_ZONE}", f'device_cores="{device.cores}"'
     limit = f'device_memory_limit="{device.memory_mib}"'
     units = _compute_units(device)
     used_bytes = use.memory_mib * MIB
-    text.add("hami_gpu_memory_limit_bytes", plain, device.memory_mib * MIB)
-    text.add("hami_gpu_core_limit_ratio", plain, device.cores, percent_of=units)
-    text.add("hami_gpu_memory_allocated_bytes", f"{named},{cores},{kind},{_ZONE}", used_bytes)
-    text.add("hami_gpu_shared_count", plain, use.slots)
-    text.add("hami_gpu_core_allocated_ratio", plain, use.cores, percent_of=units)
-    text.add("hami_node_gpu_overview", f"{named},{cores},{limit},{kind},{_ZONE}", used_bytes)
+    exposition.add("hami_gpu_memory_limit_bytes", plain, device.memory_mib * MIB)
+    exposition.add("hami_gpu_core_limit_ratio", plain, device.cores, percent_of=units)
+    exposition.add(
+        "hami_gpu_memory_allocated_bytes", f"{identity},{cores},{kind},{_ZONE}", used_bytes
+    )
+    exposition.add("hami_gpu_shared_count", plain, use.slots)
+    exposition.add("hami_gpu_core_allocated_ratio", plain, use.cores, percent_of=units)
+    exposition.add(
+        "hami_node_gpu_overview", f"{identity},{cores},{limit},{kind},{_ZONE}", used_bytes
+    )
     if device.memory_mib:
         ratio = use.memory_mib / device.memory_mib
-        text.add("hami_node_gpu_memory_allocated_ratio", plain, ratio)
+        exposition.add("hami_node_gpu_memory_allocated_ratio", plain, ratio)
 
 
 def _compute_units(device: Device) -> int:
@@ -152,41 +160,48 @@ def _compute_units(device: Device) -> int:
 
 
 def _add_pods(
-    text: _Exposition, live: DeviceScheduler, uids: Iterable[str], pods: Mapping[str, Pod]
+    exposition: _Exposition,
+    scheduler: DeviceScheduler,
+    uids: Iterable[str],
+    pods: Mapping[str, Pod],
 ) -> None:
     for uid in uids:
-        held, record = live.holders.get(uid), pods.get(uid)
-        if held is None or record is None:
+        holder, record = scheduler.allocations.get(uid), pods.get(uid)
+        if holder is None or record is None:
             continue
-        named = f'namespace="{held.namespace}",node="{held.node}",pod="{record.name}"'
-        pod = f'{named},container_index="0"'
-        node = live.stock.get(held.node)
+        identity = f'namespace="{holder.namespace}",node="{holder.node}",pod="{record.name}"'
+        pod = f'{identity},container_index="0"'
+        node = scheduler.nodes.get(holder.node)
         amd = node.inventories.get(AmdGpu.name) if node else None
-        units = {each.id: _compute_units(each) for each in amd.devices} if amd else {}
-        for allocation in held.allocations:
+        units = {device.id: _compute_units(device) for device in amd.devices} if amd else {}
+        for allocation in holder.allocations:
             for charge in collapse(
                 allocation.containers, allocation.init_count, allocation.sidecars
             ):
                 labels = f'{pod},device_uuid="{_escape_label(charge.device_id)}",{_ZONE}'
-                text.add("hami_vgpu_memory_allocated_bytes", labels, charge.memory_mib * MIB)
+                exposition.add("hami_vgpu_memory_allocated_bytes", labels, charge.memory_mib * MIB)
                 total = units.get(charge.device_id, 0)
-                text.add("hami_vgpu_core_allocated_ratio", labels, charge.cores, percent_of=total)
+                exposition.add(
+                    "hami_vgpu_core_allocated_ratio", labels, charge.cores, percent_of=total
+                )
 
         if MIG_ALLOCATIONS in record.annotations:
-            _add_instances(text, live, held.node, record)
+            _add_instances(exposition, scheduler, holder.node, record)
 
 
-def _add_instances(text: _Exposition, live: DeviceScheduler, node: str, pod: Pod) -> None:
+def _add_instances(
+    exposition: _Exposition, scheduler: DeviceScheduler, node: str, pod: Pod
+) -> None:
     """Add the MIG instances that the device plugin has created for a pod."""
-    row = live.ledger.rows.get(node)
-    view = None if row is None else live.ledger.view(row, FAMILY_NAME)
+    row = scheduler.ledger.rows.get(node)
+    view = None if row is None else scheduler.ledger.view(row, FAMILY_NAME)
     if view is None:
         return
-    cards = {each.id: each for each in view.inventory.devices if each.mode == MODE}
+    cards = {card.id: card for card in view.inventory.devices if card.mode == MODE}
     for instance in created_mig_instances(pod):
         card = cards.get(instance.device_id)
         if card is not None:
-            text.add("hami_node_gpu_mig_instance_info", _instance(node, card, instance), 1)
+            exposition.add("hami_node_gpu_mig_instance_info", _instance(node, card, instance), 1)
 
 
 def _instance(node: str, card: Device, instance: MigReservation) -> str:
@@ -199,36 +214,36 @@ def _instance(node: str, card: Device, instance: MigReservation) -> str:
     )
 
 
-def _add_quotas(text: _Exposition, live: DeviceScheduler) -> None:
+def _add_quotas(exposition: _Exposition, scheduler: DeviceScheduler) -> None:
     used: dict[tuple[str, str], int] = {}
-    for held in live.holders.all():
-        for resource, amount in live.holders.charges(held.allocations):
-            key = held.namespace, resource
+    for holder in scheduler.allocations.all():
+        for resource, amount in scheduler.allocations.charges(holder.allocations):
+            key = holder.namespace, resource
             used[key] = used.get(key, 0) + amount
-    limits = _limits(live)
+    limits = _limits(scheduler)
     for (namespace, resource), amount in sorted({**dict.fromkeys(limits, 0), **used}.items()):
         limit = limits.get((namespace, resource))
         labels = f'namespace="{namespace}",quota_name="{_escape_label(resource)}"'
-        text.add("hami_resource_quota_used", f'{labels},limit="{limit or 0}",{_ZONE}', amount)
+        exposition.add("hami_resource_quota_used", f'{labels},limit="{limit or 0}",{_ZONE}', amount)
         if limit is not None:
-            text.add("hami_resource_quota_limit", f"{labels},{_ZONE}", limit)
+            exposition.add("hami_resource_quota_limit", f"{labels},{_ZONE}", limit)
 
 
-def _limits(live: DeviceScheduler) -> dict[tuple[str, str], int]:
+def _limits(scheduler: DeviceScheduler) -> dict[tuple[str, str], int]:
     """Return the limits in the units of the ResourceQuota, by namespace and resource."""
     factors = {
         name: factor
-        for family in live.families.values()
+        for family in scheduler.families.values()
         for name, factor in family.quota_factors().items()
     }
     return {
         (namespace, resource): limit // factors.get(resource, 1)
-        for namespace, own in live.ledger.quotas.limits.items()
-        for resource, limit in own.items()
+        for namespace, limits in scheduler.ledger.quotas.limits.items()
+        for resource, limit in limits.items()
     }
 
 
-def _build() -> str:
+def _build_labels() -> str:
     return (
         f'version="{__version__}",revision="",build_date="",go_version="",compiler="",platform=""'
     )

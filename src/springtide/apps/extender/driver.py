@@ -62,7 +62,7 @@ class NodesRejected(msgspec.Struct, frozen=True):
 class RequestFailed(msgspec.Struct, frozen=True):
     """The request could not be processed."""
 
-    why: str
+    message: str
 
 
 FilterOutcome = NodesPassed | NodesRejected | RequestFailed
@@ -76,95 +76,95 @@ class DriverTimeouts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SchedulerDriver:
-    """Owns the scheduler and in-flight binds. `onlookers` are called on leader changes."""
+    """Owns the scheduler and the in-flight binds."""
 
     def __init__(
         self,
-        live: DeviceScheduler,
-        performer: ApiWriter,
+        scheduler: DeviceScheduler,
+        writer: ApiWriter,
         *,
         clock: Clock,
-        calendar: WallClock,
-        waits: DriverTimeouts,
-        figures: ExtenderMetrics,
+        wall_clock: WallClock,
+        timeouts: DriverTimeouts,
+        metrics: ExtenderMetrics,
         log: Log,
     ) -> None:
-        self.live = live
-        self.figures = figures
+        self.scheduler = scheduler
+        self.metrics = metrics
         self.is_leading = False
-        self.holds: Callable[[], bool] = lambda: True
+        self.holds_lease: Callable[[], bool] = lambda: True
         self.is_stopping = False
         self.ready = asyncio.Event()
-        self.onlookers: list[Callable[[], None]] = []
-        self._performer = performer
+        self.leader_callbacks: list[Callable[[], None]] = []
+        self._writer = writer
         self._clock = clock
-        self._wall_clock = calendar
-        self._waits = waits
+        self._wall_clock = wall_clock
+        self._timeouts = timeouts
         self._log = log
-        self._turns = KeyedLock()
-        self._binding: dict[str, asyncio.Future[str]] = {}
-        performer.tell = self._deliver_result
-        performer.answer = self._answer
+        self._pod_locks = KeyedLock()
+        self._pending_binds: dict[str, asyncio.Future[str]] = {}
+        writer.on_outcome = self._deliver_result
+        writer.on_bind_result = self._complete_bind
 
     @property
     def binds(self) -> int:
         """Return the number of in-flight binds."""
-        return len(self._binding)
+        return len(self._pending_binds)
 
     def now_s(self) -> float:
         """Return the Unix time."""
         return self._wall_clock.unix_s()
 
-    def ask(self, commands: Commands) -> None:
+    def submit(self, commands: Commands) -> None:
         """Queue the commands of a step."""
-        self._performer.ask(commands)
+        self._writer.submit(commands)
 
     def tick(self) -> None:
         """Run the scheduler's periodic work."""
-        self.live.is_entitled = self.holds()
-        self.ask(self.live.tick(now_s=self.now_s()))
+        self.scheduler.is_entitled = self.holds_lease()
+        self.submit(self.scheduler.tick(now_s=self.now_s()))
 
-    def lead(self, *, is_leading: bool) -> None:
+    def set_leading(self, *, is_leading: bool) -> None:
         """Handle a change of leadership."""
         if is_leading == self.is_leading:
             return
         self.is_leading = is_leading
         self._log("leading" if is_leading else "following")
-        self.ask(self.live.lead(is_leading=is_leading, now_s=self.now_s()))
-        for each in self.onlookers:
-            each()
+        self.submit(self.scheduler.lead(is_leading=is_leading, now_s=self.now_s()))
+        for callback in self.leader_callbacks:
+            callback()
 
     async def filter(self, candidates: FilterArguments) -> FilterOutcome:
         """Choose a node for a pod, reserve its devices and annotate the pod."""
         started_s = self._clock.monotonic_s()
         if not candidates.has_nodes:
             return RequestFailed(NO_NODES)
-        unavailable = await self._hindrance()
+        unavailable = await self._unavailable_reason()
         if unavailable:
             return RequestFailed(unavailable)
-        verdict = await self._filtered(candidates, started_s)
-        self.figures.filter_s.observe(self._clock.monotonic_s() - started_s)
-        return verdict
+        outcome = await self._filter(candidates, started_s)
+        self.metrics.filter_s.observe(self._clock.monotonic_s() - started_s)
+        return outcome
 
-    async def _hindrance(self) -> str:
+    async def _unavailable_reason(self) -> str:
         """Wait for cache sync; return why requests cannot be served, or an empty string."""
         if self.is_stopping:
             return STOPPING
         try:
             if not self.ready.is_set():
-                async with asyncio.timeout(self._waits.ready_s):
+                async with asyncio.timeout(self._timeouts.ready_s):
                     await self.ready.wait()
         except TimeoutError:
             return NOT_READY
         # After a stall, the lease may have expired before the elector has reported it.
-        return "" if self.is_leading and self.holds() else NOT_LEADER
+        return "" if self.is_leading and self.holds_lease() else NOT_LEADER
 
     async def prioritize(self, candidates: FilterArguments) -> Mapping[str, int] | RequestFailed:
         """Score the candidate nodes."""
-        unavailable = await self._hindrance()
+        unavailable = await self._unavailable_reason()
         if unavailable:
             return RequestFailed(unavailable)
-        scores = self.live.prioritize(candidates.pod, candidates.names, most=SCORE_MAX)
+        scores = self.scheduler.prioritize(candidates.pod, candidates.names, most=SCORE_MAX)
         best = max(scores, key=scores.__getitem__, default="")
         pod = candidates.pod
         self._log("prioritize", pod=pod.key, uid=pod.uid, candidates=len(scores), best=best)
@@ -172,77 +172,77 @@ class SchedulerDriver:
 
     async def preempt(self, arguments: PreemptionArguments) -> list[str] | RequestFailed:
         """Return the nodes on which kube-scheduler may evict its victims."""
-        unavailable = await self._hindrance()
+        unavailable = await self._unavailable_reason()
         if unavailable:
             return RequestFailed(unavailable)
         pod = arguments.pod
         victims = {
-            node: {victim.uid for victim in each.pods} for node, each in arguments.victims.items()
+            node: {victim.uid for victim in entry.pods} for node, entry in arguments.victims.items()
         }
-        nodes = self.live.preempt(pod, victims, now_s=self.now_s())
+        nodes = self.scheduler.preempt(pod, victims, now_s=self.now_s())
         self._log("preempt", pod=pod.key, uid=pod.uid, candidates=len(victims), kept=len(nodes))
         return nodes
 
-    async def _filtered(self, candidates: FilterArguments, started_s: float) -> FilterOutcome:
+    async def _filter(self, candidates: FilterArguments, started_s: float) -> FilterOutcome:
         pod = candidates.pod
         # A client that timed out may retry while its first patch is still in flight.
-        async with self._turns.turn(pod.uid):
+        async with self._pod_locks.hold(pod.uid):
             before_s = self._clock.monotonic_s()
-            filtered = self.live.filter(pod, candidates.names, now_s=self.now_s())
-            self.figures.decision_s.observe(self._clock.monotonic_s() - before_s)
-            self.ask(filtered.commands)
-            why = await self._written(filtered)
-        verdict = _verdict(candidates, filtered, why)
+            decision = self.scheduler.filter(pod, candidates.names, now_s=self.now_s())
+            self.metrics.decision_s.observe(self._clock.monotonic_s() - before_s)
+            self.submit(decision.commands)
+            error = await self._write_reservation(decision)
+        outcome = _filter_outcome(candidates, decision, error)
         took_s = self._clock.monotonic_s() - started_s
-        self._log_filter(candidates, filtered, verdict, took_s=took_s)
-        return verdict
+        self._log_filter(candidates, decision, outcome, took_s=took_s)
+        return outcome
 
-    async def _written(self, filtered: FilterDecision) -> str:
+    async def _write_reservation(self, decision: FilterDecision) -> str:
         """Write the reservation to its pod. On failure, roll it back and return the error."""
-        patch = filtered.patch
+        patch = decision.patch
         if patch is None:
-            self.ask(filtered.events)
-            return filtered.error
+            self.submit(decision.events)
+            return decision.error
         try:
-            await self._performer.patch(patch)
+            await self._writer.patch(patch)
         except ClusterError as error:
-            self.ask(self.live.take_back(patch.uid))
-            self.figures.patch_failures.inc()
-            self.ask((_failure_event(patch, str(error)),))
+            self.submit(self.scheduler.roll_back(patch.uid))
+            self.metrics.patch_failures.inc()
+            self.submit((_failure_event(patch, str(error)),))
             return str(error)
-        self.ask(filtered.events)
+        self.submit(decision.events)
         return ""
 
     def _log_filter(
         self,
         candidates: FilterArguments,
-        filtered: FilterDecision,
-        verdict: FilterOutcome,
+        decision: FilterDecision,
+        outcome: FilterOutcome,
         *,
         took_s: float,
     ) -> None:
-        reasons = _count_reasons(filtered.refusals.values())
-        self.figures.filtered(_outcome_label(verdict, filtered), reasons)
+        reasons = _count_reasons(decision.refusals.values())
+        self.metrics.record_filter(_outcome_label(outcome, decision), reasons)
         self._log(
             "filter",
-            is_fault=isinstance(verdict, RequestFailed),
-            verdict=_outcome_label(verdict, filtered),
+            is_fault=isinstance(outcome, RequestFailed),
+            verdict=_outcome_label(outcome, decision),
             pod=candidates.pod.key,
             uid=candidates.pod.uid,
             candidates=len(candidates.names),
-            node=filtered.node or "",
+            node=decision.node or "",
             reasons=reasons,
-            error=verdict.why if isinstance(verdict, RequestFailed) else "",
+            error=outcome.message if isinstance(outcome, RequestFailed) else "",
             took_ms=round(took_s * 1e3, 3),
         )
 
     async def bind(self, arguments: BindingArguments) -> str:
         """Bind a pod; return the error, or an empty string on success."""
         started_s = self._clock.monotonic_s()
-        unavailable = await self._hindrance()
-        error = unavailable or await self._bound(arguments)
+        unavailable = await self._unavailable_reason()
+        error = unavailable or await self._bind(arguments)
         took_s = self._clock.monotonic_s() - started_s
-        self.figures.bound(took_s, is_bound=not error)
+        self.metrics.record_bind(took_s, is_bound=not error)
         self._log(
             "bind",
             is_fault=bool(error),
@@ -254,13 +254,13 @@ class SchedulerDriver:
         )
         return error
 
-    async def _bound(self, arguments: BindingArguments) -> str:
-        known = self._binding.get(arguments.uid)
-        if known is not None:
+    async def _bind(self, arguments: BindingArguments) -> str:
+        in_flight = self._pending_binds.get(arguments.uid)
+        if in_flight is not None:
             # A retried call, for example after a broken connection, shares the first one's result.
-            return await self._awaited(known)
-        self.live.is_entitled = self.holds()
-        commands = self.live.bind(
+            return await self._wait_for_bind(in_flight)
+        self.scheduler.is_entitled = self.holds_lease()
+        commands = self.scheduler.bind(
             uid=arguments.uid,
             namespace=arguments.namespace,
             name=arguments.name,
@@ -268,38 +268,38 @@ class SchedulerDriver:
             now_s=self.now_s(),
         )
         result: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        self._binding[arguments.uid] = result
-        self.ask(commands)
-        return await self._awaited(result)
+        self._pending_binds[arguments.uid] = result
+        self.submit(commands)
+        return await self._wait_for_bind(result)
 
-    async def _awaited(self, result: asyncio.Future[str]) -> str:
+    async def _wait_for_bind(self, result: asyncio.Future[str]) -> str:
         try:
-            with SharedTimeout(self._waits.bind_s):
+            with SharedTimeout(self._timeouts.bind_s):
                 return await asyncio.shield(result)
         except TimeoutError:
             return BIND_TIMED_OUT
 
-    def _answer(self, result: AnswerBind) -> None:
-        waiting = self._binding.pop(result.uid, None)
-        if waiting is not None and not waiting.done():
-            waiting.set_result(result.error)
+    def _complete_bind(self, result: AnswerBind) -> None:
+        future = self._pending_binds.pop(result.uid, None)
+        if future is not None and not future.done():
+            future.set_result(result.error)
 
     def _deliver_result(self, bind: str, outcome: CommandResult) -> None:
-        self.live.is_entitled = self.holds()
-        self.ask(self.live.outcome(bind, outcome, now_s=self.now_s()))
+        self.scheduler.is_entitled = self.holds_lease()
+        self.submit(self.scheduler.outcome(bind, outcome, now_s=self.now_s()))
 
     def admit(self, submitted: SubmittedPod) -> AdmissionDecision:
         """Run admission for a pod. Any replica can do this, at any time."""
-        admitted = self.live.admit(submitted)
-        self.figures.admitted(admitted.code if not admitted.is_allowed else 0)
+        decision = self.scheduler.admit(submitted)
+        self.metrics.record_review(decision.code if not decision.is_allowed else 0)
         self._log(
             "webhook",
             pod=submitted.pod.key,
-            allowed=admitted.is_allowed,
-            changed=bool(admitted.spec or admitted.scheduler_name or admitted.environment),
-            message=admitted.message,
+            allowed=decision.is_allowed,
+            changed=bool(decision.spec or decision.scheduler_name or decision.environment),
+            message=decision.message,
         )
-        return admitted
+        return decision
 
 
 def _failure_event(patch: PatchPod, message: str) -> RecordEvent:
@@ -313,26 +313,28 @@ def _failure_event(patch: PatchPod, message: str) -> RecordEvent:
     )
 
 
-def _verdict(candidates: FilterArguments, filtered: FilterDecision, why: str) -> FilterOutcome:
-    if why:
-        return RequestFailed(why)
-    if filtered.passes:
+def _filter_outcome(
+    candidates: FilterArguments, decision: FilterDecision, error: str
+) -> FilterOutcome:
+    if error:
+        return RequestFailed(error)
+    if decision.passes:
         return NodesPassed(candidates.names)
-    if filtered.node is not None:
-        return NodesPassed((filtered.node,))
-    if filtered.nodes:
-        return NodesPassed(filtered.nodes)
-    return NodesRejected(filtered.refusals)
+    if decision.node is not None:
+        return NodesPassed((decision.node,))
+    if decision.nodes:
+        return NodesPassed(decision.nodes)
+    return NodesRejected(decision.refusals)
 
 
-def _outcome_label(verdict: FilterOutcome, filtered: FilterDecision) -> str:
-    if isinstance(verdict, RequestFailed):
+def _outcome_label(outcome: FilterOutcome, decision: FilterDecision) -> str:
+    if isinstance(outcome, RequestFailed):
         return "error"
-    if filtered.passes:
+    if decision.passes:
         return "passed"
-    if filtered.nodes:
+    if decision.nodes:
         return "offered"
-    return "placed" if isinstance(verdict, NodesPassed) else "refused"
+    return "placed" if isinstance(outcome, NodesPassed) else "refused"
 
 
 def _count_reasons(texts: Collection[str]) -> dict[str, int]:

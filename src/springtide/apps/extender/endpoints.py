@@ -47,8 +47,8 @@ FILTER: Final = Endpoint(
     description=(
         "Reserves devices and annotates the pod. For a pod without device requests, all nodes pass."
     ),
-    body=Content(holds=calls.ExtenderArgs),
-    replies={200: Content(holds=ExtenderFilterResult), **_COMMON_ERRORS},
+    body=Content(body_type=calls.ExtenderArgs),
+    responses={200: Content(body_type=ExtenderFilterResult), **_COMMON_ERRORS},
 )
 _REQUEST_ERRORS: Final = {
     400: Content(media_type=TEXT, description="The request is malformed."),
@@ -66,16 +66,20 @@ PRIORITIZE: Final = Endpoint(
         "Scores from 0 to 10, in /filter's order of preference. The response has no error field, "
         "so errors use HTTP status codes."
     ),
-    body=Content(holds=calls.ExtenderArgs),
-    replies={200: Content(holds=list[HostPriority]), **CLIENT_CERT_RESPONSES, **_REQUEST_ERRORS},
+    body=Content(body_type=calls.ExtenderArgs),
+    responses={
+        200: Content(body_type=list[HostPriority]),
+        **CLIENT_CERT_RESPONSES,
+        **_REQUEST_ERRORS,
+    },
 )
 PREEMPT: Final = Endpoint(
     method="POST",
     path="/preempt",
     summary="Keep the preemption candidates on which the pod's devices would fit",
-    body=Content(holds=calls.ExtenderPreemptionArgs),
-    replies={
-        200: Content(holds=ExtenderPreemptionResult),
+    body=Content(body_type=calls.ExtenderPreemptionArgs),
+    responses={
+        200: Content(body_type=ExtenderPreemptionResult),
         **CLIENT_CERT_RESPONSES,
         **_REQUEST_ERRORS,
     },
@@ -84,15 +88,15 @@ BIND: Final = Endpoint(
     method="POST",
     path="/bind",
     summary="Lock the node and bind the pod to it",
-    body=Content(holds=calls.ExtenderBindingArgs),
-    replies={200: Content(holds=ExtenderBindingResult), **_COMMON_ERRORS},
+    body=Content(body_type=calls.ExtenderBindingArgs),
+    responses={200: Content(body_type=ExtenderBindingResult), **_COMMON_ERRORS},
 )
 WEBHOOK: Final = Endpoint(
     method="POST",
     path="/webhook",
     summary="Admit and mutate a new pod",
-    body=Content(holds=reviews.AdmissionReviewRequest),
-    replies={200: Content(holds=reviews.AdmissionReviewResponse), **_COMMON_ERRORS},
+    body=Content(body_type=reviews.AdmissionReviewRequest),
+    responses={200: Content(body_type=reviews.AdmissionReviewResponse), **_COMMON_ERRORS},
 )
 
 
@@ -109,7 +113,7 @@ def _get_endpoint(path: str, summary: str, content: Content, *, is_probe: bool =
         method="GET",
         path=path,
         summary=summary,
-        replies={200: content, **(_FAILING if is_probe else {})},
+        responses={200: content, **(_FAILING if is_probe else {})},
         parameters=_VERBOSE if is_probe else (),
         is_public=True,
     )
@@ -120,29 +124,30 @@ _PLAIN_TEXT: Final = Content(media_type=TEXT)
 HEALTHZ: Final = _get_endpoint("/healthz", "Liveness probe", _PLAIN_TEXT, is_probe=True)
 LIVEZ: Final = _get_endpoint("/livez", "Liveness probe", _PLAIN_TEXT, is_probe=True)
 READYZ: Final = _get_endpoint("/readyz", "Readiness probe", _PLAIN_TEXT, is_probe=True)
-VERSION: Final = _get_endpoint("/version", "Get the version", Content(holds=Version))
+VERSION: Final = _get_endpoint("/version", "Get the version", Content(body_type=Version))
 METRICS: Final = _get_endpoint(
     "/metrics", "Get Prometheus metrics, including HAMi's", Content(media_type=CONTENT_TYPE)
 )
 OPENAPI: Final = _get_endpoint(
-    "/openapi.json", "Get this OpenAPI document", Content(holds=dict[str, Any])
+    "/openapi.json", "Get this OpenAPI document", Content(body_type=dict[str, Any])
 )
 
 WHY: Final = Endpoint(
     method="GET",
     path="/v1/why",
     summary="Explain why pods are pending and what would help",
-    replies={
-        200: Content(holds=WhyReport),
-        400: Content(holds=WhyFault, description="The query is invalid."),
-        401: Content(holds=WhyFault, description="The client is not authenticated."),
+    responses={
+        200: Content(body_type=WhyReport),
+        400: Content(body_type=WhyFault, description="The query is invalid."),
+        401: Content(body_type=WhyFault, description="The client is not authenticated."),
         403: Content(
-            holds=WhyFault, description="The client is not authorized, or the endpoint is disabled."
+            body_type=WhyFault,
+            description="The client is not authorized, or the endpoint is disabled.",
         ),
-        429: Content(holds=WhyFault, description="The client exceeded its rate limit."),
-        404: Content(holds=WhyFault, description="The pod was not found."),
-        503: Content(holds=WhyFault, description="The extender is busy or not ready; retry."),
-        504: Content(holds=WhyFault, description="The explanation timed out or failed."),
+        429: Content(body_type=WhyFault, description="The client exceeded its rate limit."),
+        404: Content(body_type=WhyFault, description="The pod was not found."),
+        503: Content(body_type=WhyFault, description="The extender is busy or not ready; retry."),
+        504: Content(body_type=WhyFault, description="The explanation timed out or failed."),
     },
     parameters=(
         Parameter(name="pod", description="NAMESPACE/NAME; may be repeated, up to 16 times."),

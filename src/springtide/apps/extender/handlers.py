@@ -50,25 +50,25 @@ TEMPLATE_HINT: Final = (
 class ExtenderHandlers:
     def __init__(
         self,
-        scheduling: SchedulerDriver,
-        following: ExtenderInformers,
+        driver: SchedulerDriver,
+        informers: ExtenderInformers,
         *,
-        explaining: WhyHandler,
+        why_handler: WhyHandler,
         settings: ExtenderSettings,
         registry: CollectorRegistry,
         log: Log | None = None,
     ) -> None:
         self._log = log
         self._has_warned_of_templates = False
-        self._scheduling = scheduling
-        self._following = following
-        self._explaining = explaining
+        self._driver = driver
+        self._informers = informers
+        self._why_handler = why_handler
         self._settings = settings
         self._registry = registry
         self.readiness = ReadinessChecks(self._sync_checks)
-        self._parts = DecodeCache()
+        self._decode_cache = DecodeCache()
 
-    def calls(self) -> tuple[Route, ...]:
+    def routes(self) -> tuple[Route, ...]:
         """Return the routes of the main listener, including probes and metrics."""
         sizes = self._settings.sizes
         return (
@@ -100,12 +100,12 @@ class ExtenderHandlers:
                 limits=self._limits(sizes.review_bytes),
                 refuse=_review_error,
             ),
-            Route(endpoint=endpoints.WHY, answer=self._explaining.why, refuse=_why_error),
+            Route(endpoint=endpoints.WHY, answer=self._why_handler.why, refuse=_why_error),
             Route(endpoint=endpoints.OPENAPI, answer=_openapi),
-            *self.pages(),
+            *self.metrics_routes(),
         )
 
-    def pages(self) -> tuple[Route, ...]:
+    def metrics_routes(self) -> tuple[Route, ...]:
         """Return the routes of probes and metrics."""
         return (
             *probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ)),
@@ -117,73 +117,73 @@ class ExtenderHandlers:
         return BodyLimits(size_max=size, time_s_max=self._settings.deadlines.body_s)
 
     def _sync_checks(self) -> Iterator[HealthCheck]:
-        for informer in self._following.heard.values():
-            reason = informer.fault or "the initial list has not finished"
+        for informer in self._informers.statuses.values():
+            reason = informer.error or "the initial list has not finished"
             yield HealthCheck(
-                name=f"{informer.name}-synced", why="" if informer.is_whole else reason
+                name=f"{informer.name}-synced", why="" if informer.is_synced else reason
             )
 
     async def _metrics(self, _request: HttpRequest) -> HttpResponse:
         devices = await render_device_metrics(
-            self._scheduling.live, self._following.pods, with_legacy=self._settings.legacy_metrics
+            self._driver.scheduler, self._informers.pods, with_legacy=self._settings.legacy_metrics
         )
         return HttpResponse(
             body=devices + generate_latest(self._registry), content_type=CONTENT_TYPE
         )
 
-    async def _candidates(self, request: HttpRequest) -> extender.FilterArguments:
+    async def _read_filter_arguments(self, request: HttpRequest) -> extender.FilterArguments:
         """Decode filter arguments incrementally, yielding to the event loop."""
-        steps = extender.read_filter_incrementally(request.body, self._parts)
+        steps = extender.read_filter_incrementally(request.body, self._decode_cache)
         try:
             while True:
                 try:
                     next(steps)
                 except StopIteration as done:
-                    found: extender.FilterArguments = done.value
-                    return found
+                    arguments: extender.FilterArguments = done.value
+                    return arguments
                 await asyncio.sleep(0)
         except extender.MalformedArgumentsError:
-            self._misunderstood(request)
+            self._count_malformed(request)
             raise
 
     async def _filter(self, request: HttpRequest) -> HttpResponse:
         try:
-            candidates = await self._candidates(request)
+            candidates = await self._read_filter_arguments(request)
         except extender.MalformedArgumentsError as error:
             return HttpResponse(body=extender.filter_error(str(error)))
-        verdict = await self._scheduling.filter(candidates)
-        if candidates.objects is not None and not isinstance(verdict, RequestFailed):
+        outcome = await self._driver.filter(candidates)
+        if candidates.objects is not None and not isinstance(outcome, RequestFailed):
             self._warn_of_templates(candidates.names)
-        return HttpResponse(body=_encode_filter_result(candidates, verdict))
+        return HttpResponse(body=_encode_filter_result(candidates, outcome))
 
     def _warn_of_templates(self, names: Iterable[str]) -> None:
         """Log once that a client seems to use /filter as a simulation, which HAMi allows."""
         if self._log is None or self._has_warned_of_templates:
             return
-        unknown = next((each for each in names if each not in self._scheduling.live.stock), None)
+        unknown = next((name for name in names if name not in self._driver.scheduler.nodes), None)
         if unknown is not None:
             self._has_warned_of_templates = True
             self._log("unknown_node", level="warning", node=unknown, message=TEMPLATE_HINT)
 
     async def _prioritize(self, request: HttpRequest) -> HttpResponse:
         try:
-            candidates = await self._candidates(request)
+            candidates = await self._read_filter_arguments(request)
         except extender.MalformedArgumentsError as error:
             return text_response(str(error), 400)
-        scores = await self._scheduling.prioritize(candidates)
+        scores = await self._driver.prioritize(candidates)
         if isinstance(scores, RequestFailed):
-            return text_response(scores.why, 503)
+            return text_response(scores.message, 503)
         return HttpResponse(body=extender.encode_priorities(scores))
 
     async def _preempt(self, request: HttpRequest) -> HttpResponse:
         try:
-            arguments = extender.read_preemption(request.body, self._parts)
+            arguments = extender.read_preemption(request.body, self._decode_cache)
         except extender.MalformedArgumentsError as error:
-            self._misunderstood(request)
+            self._count_malformed(request)
             return text_response(str(error), 400)
-        nodes = await self._scheduling.preempt(arguments)
+        nodes = await self._driver.preempt(arguments)
         if isinstance(nodes, RequestFailed):
-            return text_response(nodes.why, 503)
+            return text_response(nodes.message, 503)
         victims = {node: arguments.victims[node] for node in nodes}
         return HttpResponse(body=extender.preemption_result(victims))
 
@@ -191,45 +191,45 @@ class ExtenderHandlers:
         try:
             arguments = extender.read_binding(bytes(request.body))
         except extender.MalformedArgumentsError as error:
-            self._misunderstood(request)
+            self._count_malformed(request)
             return HttpResponse(body=extender.binding_result(str(error)))
-        return HttpResponse(body=extender.binding_result(await self._scheduling.bind(arguments)))
+        return HttpResponse(body=extender.binding_result(await self._driver.bind(arguments)))
 
     async def _review(self, request: HttpRequest) -> HttpResponse:
         try:
             review = admission.read_review(bytes(request.body))
         except admission.MalformedReviewError as error:
-            self._misunderstood(request)
+            self._count_malformed(request)
             return _review_error(str(error), 400)
-        wrong = _content_type_error(request)
-        if wrong:
-            return HttpResponse(body=admission.deny_response(review, wrong, code=400))
+        type_error = _content_type_error(request)
+        if type_error:
+            return HttpResponse(body=admission.deny_response(review, type_error, code=400))
         if not review.is_creation:
             return HttpResponse(body=admission.allow_response(review))
         try:
-            creation = admission.read_creation(review, self._parts)
+            creation = admission.read_creation(review, self._decode_cache)
         except (MalformedObjectError, msgspec.MsgspecError, UnicodeDecodeError) as error:
-            self._misunderstood(request)
+            self._count_malformed(request)
             return HttpResponse(body=admission.deny_response(review, str(error), code=400))
-        return HttpResponse(body=_encode_review(review, creation, self._admitted(creation)))
+        return HttpResponse(body=_encode_review(review, creation, self._admit(creation)))
 
-    def _admitted(self, creation: admission.PodCreation) -> AdmissionDecision:
+    def _admit(self, creation: admission.PodCreation) -> AdmissionDecision:
         submitted = SubmittedPod(
             pod=creation.pod,
             scheduler_name=creation.scheduler_name,
             privileged=creation.privileged,
             has_runtime_class=creation.has_runtime_class,
         )
-        return self._scheduling.admit(submitted)
+        return self._driver.admit(submitted)
 
-    def _misunderstood(self, request: HttpRequest) -> None:
-        self._scheduling.figures.misunderstood(request.path)
+    def _count_malformed(self, request: HttpRequest) -> None:
+        self._driver.metrics.record_malformed(request.path)
 
 
-def _encode_filter_result(candidates: extender.FilterArguments, verdict: FilterOutcome) -> bytes:
-    match verdict:
-        case RequestFailed(why=why):
-            return extender.filter_error(why)
+def _encode_filter_result(candidates: extender.FilterArguments, outcome: FilterOutcome) -> bytes:
+    match outcome:
+        case RequestFailed(message=message):
+            return extender.filter_error(message)
         case NodesRejected(reasons=reasons):
             return extender.encode_failed_nodes(reasons)
         case NodesPassed(names=names) if candidates.objects is None:
@@ -244,57 +244,57 @@ def _objects(candidates: extender.FilterArguments, names: tuple[str, ...]) -> It
         return candidates.objects
     chosen = set(names)
     return (
-        each
-        for name, each in zip(candidates.names, candidates.objects, strict=True)
+        raw
+        for name, raw in zip(candidates.names, candidates.objects, strict=True)
         if name in chosen
     )
 
 
 def _encode_review(
-    review: admission.PodReview, creation: admission.PodCreation, admitted: AdmissionDecision
+    review: admission.PodReview, creation: admission.PodCreation, decision: AdmissionDecision
 ) -> bytes:
-    if not admitted.is_allowed:
-        return admission.deny_response(review, admitted.message, code=admitted.code)
+    if not decision.is_allowed:
+        return admission.deny_response(review, decision.message, code=decision.code)
     patch = admission.JsonPatch(review.raw)
-    if admitted.spec is not None:
-        admission.patch_resources(patch, before=creation.pod.spec, after=admitted.spec)
-    if admitted.environment:
-        admission.add_environment(patch, creation.pod.spec, admitted.environment)
-    if defaults := admitted.default_environment:
+    if decision.spec is not None:
+        admission.patch_resources(patch, before=creation.pod.spec, after=decision.spec)
+    if decision.environment:
+        admission.add_environment(patch, creation.pod.spec, decision.environment)
+    if defaults := decision.default_environment:
         admission.add_environment(patch, creation.pod.spec, defaults, overrides=False)
-    for key, value in admitted.annotations:
+    for key, value in decision.annotations:
         patch.set(("metadata", "annotations", key), value)
-    if admitted.runtime_class:
-        patch.set(("spec", "runtimeClassName"), admitted.runtime_class)
-    if admitted.scheduler_name:
-        patch.set(("spec", "schedulerName"), admitted.scheduler_name)
-    return admission.allow_response(review, patch.operations, message=admitted.message)
+    if decision.runtime_class:
+        patch.set(("spec", "runtimeClassName"), decision.runtime_class)
+    if decision.scheduler_name:
+        patch.set(("spec", "schedulerName"), decision.scheduler_name)
+    return admission.allow_response(review, patch.operations, message=decision.message)
 
 
 def _content_type_error(request: HttpRequest) -> str:
     """Validate a review's content type; the message matches controller-runtime's."""
-    kind = request.header("content-type")
-    if kind.partition(";")[0].strip().lower() == JSON:
+    content_type = request.header("content-type")
+    if content_type.partition(";")[0].strip().lower() == JSON:
         return ""
-    return f"contentType={kind}, expected {JSON}"
+    return f"contentType={content_type}, expected {JSON}"
 
 
-def _filter_error(why: str, status: int) -> HttpResponse:
+def _filter_error(message: str, status: int) -> HttpResponse:
     remedy = f" {BODY_SIZE_HINT}" if status == TOO_LARGE else ""
-    return HttpResponse(body=extender.filter_error(f"{why}{remedy}"))
+    return HttpResponse(body=extender.filter_error(f"{message}{remedy}"))
 
 
-def _bind_error(why: str, status: int) -> HttpResponse:
+def _bind_error(message: str, status: int) -> HttpResponse:
     del status
-    return HttpResponse(body=extender.binding_result(why))
+    return HttpResponse(body=extender.binding_result(message))
 
 
 def _why_error(message: str, status: int) -> HttpResponse:
     return HttpResponse(body=msgspec.json.encode(WhyFault(message)), status=status)
 
 
-def _review_error(why: str, status: int) -> HttpResponse:
-    return HttpResponse(body=admission.deny_response(None, why, code=status))
+def _review_error(message: str, status: int) -> HttpResponse:
+    return HttpResponse(body=admission.deny_response(None, message, code=status))
 
 
 async def _version(_request: HttpRequest) -> HttpResponse:

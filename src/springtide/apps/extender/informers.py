@@ -51,20 +51,20 @@ _QUOTA: Final = msgspec.json.Decoder(ResourceQuota)
 class NodeWarnings:
     """Logs unusable device registrations, once per node and problem."""
 
-    def __init__(self, live: DeviceScheduler, log: Log) -> None:
-        self._stock = live.stock
+    def __init__(self, scheduler: DeviceScheduler, log: Log) -> None:
+        self._nodes = scheduler.nodes
         self._log = log
         self._disabled = {
-            family.reader.key(chip.word): family
-            for family in live.families.values()
+            family.reader.key(chip.common_word): family
+            for family in scheduler.families.values()
             if isinstance(family, StandardFamily) and not family.chips
             for chip in type(family).chips
         }
         self._logged: dict[str, set[tuple[str, str]]] = {}
 
-    def node_seen(self, node: Node) -> None:
+    def update_node(self, node: Node) -> None:
         """Log the problems that the node did not have before."""
-        problems = {("registration_unreadable", each) for each in self._stock.errors(node.name)}
+        problems = {("registration_unreadable", error) for error in self._nodes.errors(node.name)}
         problems |= {
             (
                 "unsupported_devices",
@@ -78,7 +78,7 @@ class NodeWarnings:
         if problems:
             self._logged[node.name] = problems
 
-    def node_gone(self, name: str) -> None:
+    def delete_node(self, name: str) -> None:
         """Forget a deleted node."""
         self._logged.pop(name, None)
 
@@ -86,163 +86,161 @@ class NodeWarnings:
 class NodeListener(Protocol):
     """An additional consumer of node events."""
 
-    def node_seen(self, node: Node) -> None:
+    def update_node(self, node: Node) -> None:
         """Handle an added or updated node."""
         ...
 
-    def node_gone(self, name: str) -> None:
+    def delete_node(self, name: str) -> None:
         """Handle a deleted node."""
         ...
 
 
 class InformerStatus:
-    """The status of one informer. `is_whole` means synced; `fault` is the current error."""
+    """The sync state and the current error of one informer."""
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.is_whole = False
+        self.is_synced = False
         self.skipped = 0
-        self.last_s: float | None = None
-        self.fault = ""
+        self.last_event_s: float | None = None
+        self.error = ""
 
 
 class ExtenderInformers:
     """The informers of one scheduler. `pods` caches all pods by UID.
 
-    The listeners in `onlookers` share the node watch, so each node is decoded once.
+    The `node_listeners` share the node watch, so each node is decoded once.
     """
 
     def __init__(
-        self, cluster: Cluster, scheduling: SchedulerDriver, *, clock: Clock, log: Log
+        self, cluster: Cluster, driver: SchedulerDriver, *, clock: Clock, log: Log
     ) -> None:
         self._cluster = cluster
-        self._scheduling = scheduling
+        self._driver = driver
         self._clock = clock
         self._log = log
-        self.heard = {name: InformerStatus(name) for name in ("nodes", "pods", "quotas")}
-        if scheduling.live.settings.evicts:
-            self.heard["budgets"] = InformerStatus("budgets")
+        self.statuses = {name: InformerStatus(name) for name in ("nodes", "pods", "quotas")}
+        if driver.scheduler.settings.evicts:
+            self.statuses["budgets"] = InformerStatus("budgets")
         self.pods: dict[str, Pod] = {}
-        self.onlookers: list[NodeListener] = [NodeWarnings(scheduling.live, log)]
+        self.node_listeners: list[NodeListener] = [NodeWarnings(driver.scheduler, log)]
 
     async def run(self) -> Never:
         """Run all informers until cancelled."""
-        live, parts = self._scheduling.live, DecodeCache()
-        now_s = self._scheduling.now_s
-        nodes = TypedResource(NODES, lambda raw: decode_node(raw, parts))
-        pods = TypedResource(PODS, lambda raw: decode_pod(raw, parts))
-        quotas = TypedResource(QUOTAS, lambda raw: to_quota(decode_typed(raw, _QUOTA), parts))
+        scheduler, cache = self._driver.scheduler, DecodeCache()
+        now_s = self._driver.now_s
+        nodes = TypedResource(NODES, lambda raw: decode_node(raw, cache))
+        pods = TypedResource(PODS, lambda raw: decode_pod(raw, cache))
+        quotas = TypedResource(QUOTAS, lambda raw: to_quota(decode_typed(raw, _QUOTA), cache))
 
-        def node_seen(change: Added[Node] | Updated[Node]) -> Commands:
-            commands = live.node_seen(change.record, now_s=now_s(), version=change.version)
-            for each in self.onlookers:
-                each.node_seen(change.record)
+        def update_node(event: Added[Node] | Updated[Node]) -> Commands:
+            commands = scheduler.update_node(event.record, now_s=now_s(), version=event.version)
+            for listener in self.node_listeners:
+                listener.update_node(event.record)
             return commands
 
-        def pod_seen(change: Added[Pod] | Updated[Pod]) -> Commands:
-            self.pods[change.uid] = change.record
-            return live.pod_seen(change.record, now_s=now_s(), version=change.version)
+        def update_pod(event: Added[Pod] | Updated[Pod]) -> Commands:
+            self.pods[event.uid] = event.record
+            return scheduler.update_pod(event.record, now_s=now_s(), version=event.version)
 
-        def quota_seen(change: Added[NamespaceQuota] | Updated[NamespaceQuota]) -> Commands:
-            live.quota_seen(change.record)
+        def update_quota(event: Added[NamespaceQuota] | Updated[NamespaceQuota]) -> Commands:
+            scheduler.update_quota(event.record)
             return ()
 
-        def node_gone(change: Deleted) -> Commands:
-            for each in self.onlookers:
-                each.node_gone(change.key)
-            return live.node_gone(change.key, now_s=now_s())
+        def delete_node(event: Deleted) -> Commands:
+            for listener in self.node_listeners:
+                listener.delete_node(event.key)
+            return scheduler.delete_node(event.key, now_s=now_s())
 
-        def pod_gone(change: Deleted) -> Commands:
-            self.pods.pop(change.uid, None)
-            return live.pod_gone(change.uid, now_s=now_s())
+        def delete_pod(event: Deleted) -> Commands:
+            self.pods.pop(event.uid, None)
+            return scheduler.delete_pod(event.uid, now_s=now_s())
 
-        def quota_gone(change: Deleted) -> Commands:
-            namespace, _, name = change.key.partition("/")
-            live.quota_gone(namespace, name)
+        def delete_quota(event: Deleted) -> Commands:
+            namespace, _, name = event.key.partition("/")
+            scheduler.delete_quota(namespace, name)
             return ()
 
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._follow("nodes", nodes, node_seen, node_gone))
-            group.create_task(self._follow("pods", pods, pod_seen, pod_gone))
-            group.create_task(self._follow("quotas", quotas, quota_seen, quota_gone))
-            if "budgets" in self.heard:
-                group.create_task(self._follow_budgets())
+            group.create_task(self._watch("nodes", nodes, update_node, delete_node))
+            group.create_task(self._watch("pods", pods, update_pod, delete_pod))
+            group.create_task(self._watch("quotas", quotas, update_quota, delete_quota))
+            if "budgets" in self.statuses:
+                group.create_task(self._watch_budgets())
             group.create_task(self._tick())
         raise AssertionError("watches run until cancelled")
 
-    async def _follow_budgets(self) -> Never:
-        budgets = self._scheduling.live.eviction_policy.budgets
+    async def _watch_budgets(self) -> Never:
+        budgets = self._driver.scheduler.eviction_policy.budgets
 
-        def seen(change: Added[DisruptionBudget] | Updated[DisruptionBudget]) -> Commands:
-            budgets.update(change.record)
+        def on_update(event: Added[DisruptionBudget] | Updated[DisruptionBudget]) -> Commands:
+            budgets.update(event.record)
             return ()
 
-        def gone(change: Deleted) -> Commands:
-            budgets.remove(*change.key.split("/"))
+        def on_delete(event: Deleted) -> Commands:
+            budgets.remove(*event.key.split("/"))
             return ()
 
         kind = TypedResource(BUDGETS, lambda raw: to_budget(decode_typed(raw, _BUDGET)))
-        await self._follow("budgets", kind, seen, gone)
+        await self._watch("budgets", kind, on_update, on_delete)
 
-    async def _follow(
+    async def _watch(
         self,
         name: str,
         kind: TypedResource[T],
-        seen: Callable[[Added[T] | Updated[T]], Commands],
-        gone: Callable[[Deleted], Commands],
+        on_update: Callable[[Added[T] | Updated[T]], Commands],
+        on_delete: Callable[[Deleted], Commands],
     ) -> Never:
-        status = self.heard[name]
+        status = self.statuses[name]
 
-        async def deliver(change: InformerEvent[T]) -> None:
-            self._on_change(status, change)
+        async def deliver(event: InformerEvent[T]) -> None:
+            self._update_status(status, event)
             try:
-                match change:
+                match event:
                     case Added() | Updated():
-                        self._scheduling.ask(seen(change))
+                        self._driver.submit(on_update(event))
                     case Deleted():
-                        self._scheduling.ask(gone(change))
+                        self._driver.submit(on_delete(event))
                     case Skipped() | Synced() | Interrupted() | Resumed():
                         pass
                     case _:
-                        assert_never(change)
+                        assert_never(event)
             except Exception as error:  # noqa: BLE001 - one object must not stop the watch
-                log_exception(self._log, name, error, change=repr(change)[:256])
+                log_exception(self._log, name, error, change=repr(event)[:256])
 
         await self._cluster.follow(kind, deliver)
 
-    def _on_change(self, status: InformerStatus, change: InformerEvent[T]) -> None:
-        match change:
-            case Interrupted(fault=fault, failures=failures):
-                if not status.fault:
+    def _update_status(self, status: InformerStatus, event: InformerEvent[T]) -> None:
+        match event:
+            case Interrupted(fault=error, failures=failures):
+                if not status.error:
                     self._log(
                         "interrupted",
                         is_fault=True,
                         kind=status.name,
                         failures=failures,
-                        message=str(fault),
+                        message=str(error),
                     )
-                status.fault = str(fault)
+                status.error = str(error)
                 # A kind that the cluster does not serve counts as empty.
-                status.is_whole |= isinstance(fault, NotServedError)
-            case Skipped(key=key, why=why):
+                status.is_synced |= isinstance(error, NotServedError)
+            case Skipped(key=key, why=message):
                 status.skipped += 1
-                self._log("skipped", is_fault=True, kind=status.name, object=key, message=why)
+                self._log("skipped", is_fault=True, kind=status.name, object=key, message=message)
             case Synced():
-                status.is_whole, status.fault = True, ""
+                status.is_synced, status.error = True, ""
             case Resumed():
                 self._log("resumed", kind=status.name)
-                status.fault = ""
+                status.error = ""
             case _:
                 pass
-        if not isinstance(change, Interrupted):
-            status.last_s = self._clock.monotonic_s()
-        if not self._scheduling.ready.is_set() and all(
-            each.is_whole for each in self.heard.values()
-        ):
-            self._log("rebuilt", skipped={name: each.skipped for name, each in self.heard.items()})
-            self._scheduling.ready.set()
+        if not isinstance(event, Interrupted):
+            status.last_event_s = self._clock.monotonic_s()
+        if not self._driver.ready.is_set() and all(s.is_synced for s in self.statuses.values()):
+            self._log("rebuilt", skipped={name: s.skipped for name, s in self.statuses.items()})
+            self._driver.ready.set()
 
     async def _tick(self) -> Never:
         while True:
             await asyncio.sleep(TICK_S)
-            self._scheduling.tick()
+            self._driver.tick()

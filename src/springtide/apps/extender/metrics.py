@@ -42,7 +42,7 @@ class ExtenderMetrics:
         self._reviews = counter("reviews", "Admission reviews by outcome.", ("outcome",))
         self._request_errors = counter("request_faults", "Malformed requests.", ("path",))
 
-    def filtered(self, verdict: str, reasons: Mapping[str, int]) -> None:
+    def record_filter(self, verdict: str, reasons: Mapping[str, int]) -> None:
         """Count a filter call and the nodes that it rejected."""
         self._filters.labels(verdict).inc()
         for reason, count in reasons.items():
@@ -50,15 +50,15 @@ class ExtenderMetrics:
             name = reason if _REASON.fullmatch(reason) else OTHER
             self._rejections.labels(name).inc(count)
 
-    def bound(self, took_s: float, *, is_bound: bool) -> None:
+    def record_bind(self, took_s: float, *, is_bound: bool) -> None:
         """Count one bind call."""
         self.bind_s.observe(took_s)
         self._binds.labels("bound" if is_bound else "failed").inc()
 
-    def admitted(self, code: int) -> None:
+    def record_review(self, code: int) -> None:
         """Count an admission review; code 0 means allowed."""
         self._reviews.labels(f"refused_{code}" if code else "allowed").inc()
 
-    def misunderstood(self, path: str) -> None:
+    def record_malformed(self, path: str) -> None:
         """Count a malformed request."""
         self._request_errors.labels(path).inc()

@@ -49,17 +49,17 @@ class RoleLabeler:
     def __init__(
         self,
         cluster: Cluster,
-        scheduling: SchedulerDriver,
-        performer: ApiWriter,
+        driver: SchedulerDriver,
+        writer: ApiWriter,
         *,
-        own: str,
+        pod_name: str,
         scope: WatchScope,
         log: Log,
     ) -> None:
         self._cluster = cluster
-        self._scheduling = scheduling
-        self._performer = performer
-        self._own = own
+        self._driver = driver
+        self._writer = writer
+        self._pod_name = pod_name
         self._scope = scope
         self._log = log
         self._replicas: dict[str, _Metadata] = {}
@@ -67,42 +67,42 @@ class RoleLabeler:
 
     async def run(self) -> Never:
         """Watch the replicas, and label them while leading."""
-        self._scheduling.onlookers.append(self._label)
+        self._driver.leader_callbacks.append(self._label)
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._cluster.follow(_REPLICAS, self._on_change, scope=self._scope))
-            group.create_task(self._again())
+            group.create_task(self._cluster.follow(_REPLICAS, self._on_event, scope=self._scope))
+            group.create_task(self._resync())
         raise AssertionError("watches run until cancelled")
 
-    async def _on_change(self, change: InformerEvent[_Replica]) -> None:
-        match change:
+    async def _on_event(self, event: InformerEvent[_Replica]) -> None:
+        match event:
             case Added(key=key, record=replica) | Updated(key=key, record=replica):
                 self._replicas[key] = replica.metadata
                 self._requested.pop(key, None)
             case Deleted(key=key):
                 self._replicas.pop(key, None)
                 self._requested.pop(key, None)
-            case Interrupted(fault=fault):
-                self._log("interrupted", is_fault=True, kind="replicas", message=str(fault))
+            case Interrupted(fault=error):
+                self._log("interrupted", is_fault=True, kind="replicas", message=str(error))
             case _:
                 pass
         self._label()
 
-    async def _again(self) -> Never:
+    async def _resync(self) -> Never:
         while True:
             await asyncio.sleep(RESYNC_S)
             self._requested.clear()
             self._label()
 
     def _label(self) -> None:
-        if not self._scheduling.is_leading:
+        if not self._driver.is_leading:
             self._requested.clear()
             return
         for key, replica in self._replicas.items():
-            role = LEADER if replica.name == self._own else FOLLOWER
+            role = LEADER if replica.name == self._pod_name else FOLLOWER
             if role in (replica.labels.get(ROLE), self._requested.get(key)):
                 continue
             self._requested[key] = role
-            self._performer.ask((_patch(replica, role),))
+            self._writer.submit((_patch(replica, role),))
 
 
 def _patch(replica: _Metadata, role: str) -> PatchPod:

@@ -10,6 +10,7 @@ from contextlib import suppress
 import msgspec
 from prometheus_client import CollectorRegistry
 
+from springtide._compat.members import deprecated_aliases
 from springtide.apps.extender.api_writer import ApiWriter, WriterLimits
 from springtide.apps.extender.driver import DriverTimeouts, SchedulerDriver
 from springtide.apps.extender.handlers import ExtenderHandlers
@@ -36,6 +37,9 @@ class ExtenderClocks(msgspec.Struct, frozen=True):
     calendar: WallClock
 
 
+@deprecated_aliases(
+    performer="writer", scheduling="driver", following="informers", surface="handlers"
+)
 class ExtenderServer:
     def __init__(
         self,
@@ -54,10 +58,10 @@ class ExtenderServer:
         self._cluster = cluster
         self.registry = CollectorRegistry()
         deadlines, sizes = settings.deadlines, settings.sizes
-        self.performer = ApiWriter(
+        self.writer = ApiWriter(
             cluster,
             times.calendar,
-            pace=WriterLimits(
+            limits=WriterLimits(
                 request_s=deadlines.request_s,
                 requests_max=sizes.requests,
                 commands_max=sizes.commands,
@@ -65,34 +69,34 @@ class ExtenderServer:
             component=settings.component,
             log=log,
         )
-        self.scheduling = SchedulerDriver(
+        self.driver = SchedulerDriver(
             live,
-            self.performer,
+            self.writer,
             clock=times.clock,
-            calendar=times.calendar,
-            waits=DriverTimeouts(ready_s=deadlines.ready_s, bind_s=deadlines.bind_s),
-            figures=ExtenderMetrics(self.registry),
+            wall_clock=times.calendar,
+            timeouts=DriverTimeouts(ready_s=deadlines.ready_s, bind_s=deadlines.bind_s),
+            metrics=ExtenderMetrics(self.registry),
             log=log,
         )
-        self.following = ExtenderInformers(cluster, self.scheduling, clock=times.clock, log=log)
-        self._leading = create_elector(
+        self.informers = ExtenderInformers(cluster, self.driver, clock=times.clock, log=log)
+        self._elector = create_elector(
             cluster,
             candidacy,
-            on_change=self.scheduling.lead,
+            on_change=self.driver.set_leading,
             clock=times.clock,
-            calendar=times.calendar,
+            wall_clock=times.calendar,
             watchdog=watchdog,
             log=log,
         )
-        self.scheduling.holds = self._leading.is_leader
+        self.driver.holds_lease = self._elector.is_leader
         self.registry.register(
-            ExtenderStatusCollector(self.scheduling, self.performer, self.following, times.clock)
+            ExtenderStatusCollector(self.driver, self.writer, self.informers, times.clock)
         )
-        self.surface = ExtenderHandlers(
-            self.scheduling,
-            self.following,
-            explaining=WhyHandler(
-                self.scheduling, self.following, choosing=settings.choosing, log=log
+        self.handlers = ExtenderHandlers(
+            self.driver,
+            self.informers,
+            why_handler=WhyHandler(
+                self.driver, self.informers, placement=settings.choosing, log=log
             ),
             settings=settings,
             registry=self.registry,
@@ -101,26 +105,26 @@ class ExtenderServer:
         self._guard = guard or (
             require_client_cert if settings.needs_client_certificate else allow_all
         )
-        self.profiles = self._profiles(times) if settings.keeps_profiles else None
+        self.profiles = self._create_profile_controller(times) if settings.keeps_profiles else None
 
-    def _profiles(self, times: ExtenderClocks) -> ProfileController:
+    def _create_profile_controller(self, clocks: ExtenderClocks) -> ProfileController:
         """Create the DeviceProfile controller, which writes only while this replica leads."""
-        scheduling, settings = self.scheduling, self._settings
+        driver, settings = self.driver, self._settings
         controller = ProfileController(
             self._cluster,
-            scheduling.live.families,
-            calendar=times.calendar,
+            driver.scheduler.families,
+            wall_clock=clocks.calendar,
             component=settings.component,
-            request_s=settings.deadlines.request_s,
+            request_timeout_s=settings.deadlines.request_s,
             log=self._log,
         )
         controller.may_act = lambda: (
-            scheduling.ready.is_set()
-            and scheduling.is_leading
-            and scheduling.holds()
-            and not scheduling.is_stopping
+            driver.ready.is_set()
+            and driver.is_leading
+            and driver.holds_lease()
+            and not driver.is_stopping
         )
-        self.following.onlookers.append(controller)
+        self.informers.node_listeners.append(controller)
         self.registry.register(ProfileFigures(controller))
         return controller
 
@@ -128,47 +132,47 @@ class ExtenderServer:
         """Serve until `stop` is set."""
         settings = self._settings
         service = Service(
-            routes=self.surface.calls(),
-            metrics_routes=self.surface.pages(),
+            routes=self.handlers.routes(),
+            metrics_routes=self.handlers.metrics_routes(),
             guard=self._guard,
             bodies_bytes_max=settings.sizes.bodies_bytes,
             tasks=self._tasks(),
-            readiness=self.surface.readiness,
+            readiness=self.handlers.readiness,
             shutdown_delay_s=settings.deadlines.leave_s,
             drain_s=settings.deadlines.drain_s,
             before_drain=self._stop_scheduling,
             on_drained=self._flush_and_release,
             stop_log_fields=lambda: {
-                "binds": self.scheduling.binds,
-                "commands": self.performer.waiting,
+                "binds": self.driver.binds,
+                "commands": self.writer.pending,
             },
         )
-        async with self.performer:
+        async with self.writer:
             await serve(service, endpoints, stop, log=self._log)
 
     def _tasks(self) -> list[AsyncCallback]:
-        work: list[AsyncCallback] = [self.following.run, self._leading.run]
+        tasks: list[AsyncCallback] = [self.informers.run, self._elector.run]
         if self.profiles is not None:
-            work.append(self.profiles.run)
+            tasks.append(self.profiles.run)
         settings = self._settings
         if settings.pod_name and settings.pod_namespace:
             scope = WatchScope(namespace=settings.pod_namespace, labels=settings.replica_labels)
             roles = RoleLabeler(
                 self._cluster,
-                self.scheduling,
-                self.performer,
-                own=settings.pod_name,
+                self.driver,
+                self.writer,
+                pod_name=settings.pod_name,
                 scope=scope,
                 log=self._log,
             )
-            work.append(roles.run)
-        return work
+            tasks.append(roles.run)
+        return tasks
 
     async def _stop_scheduling(self) -> None:
-        self.scheduling.is_stopping = True
+        self.driver.is_stopping = True
 
     async def _flush_and_release(self) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(self._settings.deadlines.drain_s):
-                await self.performer.idle()
-        await self._leading.release()
+                await self.writer.wait_idle()
+        await self._elector.release()

@@ -47,10 +47,10 @@ class HostEnvironment(msgspec.Struct, frozen=True, kw_only=True):
 def parse_device_config(data: bytes, source: str) -> Mapping[str, object]:
     """Parse HAMi's device configuration. Raises `InvalidSetupError`."""
     try:
-        found = yaml.load_documents(data, source)
+        documents = yaml.load_documents(data, source)
     except DocumentError as error:
         raise InvalidSetupError(str(error)) from error
-    value = found[0].value if found else None
+    value = documents[0].value if documents else None
     if not isinstance(value, dict) or not value:
         raise InvalidSetupError(
             f"{source}: all configurations are empty. Use the device configuration from HAMi's "
@@ -65,31 +65,31 @@ def build_scheduler(
     *,
     origin: Origin,
     config_source: str,
-    whereabouts: HostEnvironment,
+    environment: HostEnvironment,
 ) -> DeviceScheduler:
     """Build the scheduler. Raises an error for an invalid configuration."""
-    times = parse_timeouts(document, origin=origin)
+    timeouts = parse_timeouts(document, origin=origin)
     try:
-        known = build_families(config, parse_policies(document, origin=origin))
+        families = build_families(config, parse_policies(document, origin=origin))
     except DeviceConfigError as error:
         raise InvalidSetupError(f"{config_source}: {error}") from error
     settings = DeviceSchedulerSettings(
         scheduler_name=document.scheduler_name,
         forces_default_scheduler=document.force_overwrite_default_scheduler,
         node_selector=document.node_selector,
-        lock_timeout_s=times.node_lock_s,
-        lock_wait_s=times.node_lock_retry_s,
-        single_wait_s=times.bind_wait_s,
-        reservation_timeout_s=times.reservation_s,
+        lock_timeout_s=timeouts.node_lock_s,
+        lock_wait_s=timeouts.node_lock_retry_s,
+        single_wait_s=timeouts.bind_wait_s,
+        reservation_timeout_s=timeouts.reservation_s,
         writes_at_bind=document.reservation_written_at == "bind",
         annotates_in_binding=True,
         records_success=document.success_events,
-        utc_offset_s=whereabouts.utc_offset_s,
+        utc_offset_s=environment.utc_offset_s,
         leaves_choice=document.node_choice == BY_SCHEDULER,
         evicts=document.preemption.evict,
         unsupported_resources=configured_resources(config, default_device_config()),
     )
-    return DeviceScheduler(known, settings)
+    return DeviceScheduler(families, settings)
 
 
 def parse_policies(document: ExtenderDocument, *, origin: Origin) -> PlacementPolicies:
@@ -102,13 +102,11 @@ def parse_policies(document: ExtenderDocument, *, origin: Origin) -> PlacementPo
             f'"{configured.node}" is not a valid node policy; '
             f"{suggest_name(configured.node, [*NODE_POLICIES])}"
         )
-        raise origin.fault(("nodeSchedulerPolicy",), reason)
-    for word in (each.strip() for each in configured.device.split(",")):
-        if word not in DEVICE_POLICIES:
-            reason = (
-                f'"{word}" is not a valid device policy; {suggest_name(word, [*DEVICE_POLICIES])}'
-            )
-            raise origin.fault(("gpuSchedulerPolicy",), reason)
+        raise origin.error(("nodeSchedulerPolicy",), reason)
+    for policy in (part.strip() for part in configured.device.split(",")):
+        if policy not in DEVICE_POLICIES:
+            reason = f'"{policy}" is not a valid device policy; {suggest_name(policy, [*DEVICE_POLICIES])}'
+            raise origin.error(("gpuSchedulerPolicy",), reason)
     return configured
 
 
@@ -117,19 +115,21 @@ def build_settings(
     config: Mapping[str, object] | None,
     *,
     origin: Origin,
-    whereabouts: HostEnvironment,
+    environment: HostEnvironment,
 ) -> ExtenderSettings:
-    times = parse_timeouts(document, origin=origin)
+    timeouts = parse_timeouts(document, origin=origin)
     body_bytes = document.limits.body_mib * MIB
     return ExtenderSettings(
         component=document.scheduler_name or "springtide",
-        pod_name=whereabouts.pod_name,
-        pod_namespace=whereabouts.pod_namespace,
+        pod_name=environment.pod_name,
+        pod_namespace=environment.pod_namespace,
         keeps_profiles=document.device_profiles.enabled,
         legacy_metrics=document.legacy_metrics,
         needs_client_certificate=bool(document.tls.client_ca_file),
         deadlines=ExtenderDeadlines(
-            request_s=times.request_s, bind_s=times.bind_wait_s + 1.0, leave_s=times.leave_s
+            request_s=timeouts.request_s,
+            bind_s=timeouts.bind_wait_s + 1.0,
+            leave_s=timeouts.shutdown_delay_s,
         ),
         sizes=ExtenderLimits(
             body_bytes=body_bytes,
@@ -143,7 +143,7 @@ def build_settings(
 
 
 def leader_election_config(
-    document: ExtenderDocument, *, origin: Origin, whereabouts: HostEnvironment
+    document: ExtenderDocument, *, origin: Origin, environment: HostEnvironment
 ) -> LeaderElectionConfig | None:
     """Return the lease to use, or None if leader election is disabled."""
     election = document.leader_election
@@ -152,13 +152,13 @@ def leader_election_config(
     for name, text in (("name", election.name), ("namespace", election.namespace)):
         if not text:
             reason = "this field is required when leader election is enabled."
-            raise origin.fault(("leaderElection", name), reason)
-    is_beside = not election.own
+            raise origin.error(("leaderElection", name), reason)
+    is_sidecar = not election.own
     return LeaderElectionConfig(
         namespace=election.namespace,
         name=election.name,
-        identity=whereabouts.host if is_beside else f"{whereabouts.host}_{whereabouts.run}",
-        is_beside=is_beside,
+        identity=environment.host if is_sidecar else f"{environment.host}_{environment.run}",
+        is_beside=is_sidecar,
     )
 
 

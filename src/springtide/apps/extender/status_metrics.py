@@ -20,27 +20,27 @@ _BUILD: Final = "springtide_build"
 class ExtenderStatusCollector(Collector):
     def __init__(
         self,
-        scheduling: SchedulerDriver,
-        performer: ApiWriter,
-        following: ExtenderInformers,
+        driver: SchedulerDriver,
+        writer: ApiWriter,
+        informers: ExtenderInformers,
         clock: Clock,
     ) -> None:
-        self._scheduling = scheduling
-        self._performer = performer
-        self._following = following
+        self._driver = driver
+        self._writer = writer
+        self._informers = informers
         self._clock = clock
 
     def collect(self) -> Iterator[Metric]:
-        scheduling, performer = self._scheduling, self._performer
-        yield _gauge("leading", "Whether this replica is the leader.", scheduling.is_leading)
-        yield _gauge("ready", "Whether the caches have synced.", scheduling.ready.is_set())
-        yield _gauge("binds_waiting", "Binds in flight.", scheduling.binds)
-        yield _gauge("commands_waiting", "Queued and in-flight API operations.", performer.waiting)
-        yield _counter("commands_failed", "Failed API operations.", performer.failed)
+        driver, writer = self._driver, self._writer
+        yield _gauge("leading", "Whether this replica is the leader.", driver.is_leading)
+        yield _gauge("ready", "Whether the caches have synced.", driver.ready.is_set())
+        yield _gauge("binds_waiting", "Binds in flight.", driver.binds)
+        yield _gauge("commands_waiting", "Queued and in-flight API operations.", writer.pending)
+        yield _counter("commands_failed", "Failed API operations.", writer.failed)
         yield _counter(
             "commands_dropped",
             "API operations dropped because the queue was full.",
-            performer.dropped,
+            writer.dropped,
         )
         yield from self._reservations()
         yield self._ages()
@@ -50,21 +50,24 @@ class ExtenderStatusCollector(Collector):
         yield build
 
     def _reservations(self) -> Iterator[Metric]:
-        live, pods = self._scheduling.live, self._following.pods
-        tracking = live.tracking
-        lost = sum(
-            each.uid not in pods and each.uid not in tracking.waiting for each in live.holders.all()
+        scheduler, pods = self._driver.scheduler, self._informers.pods
+        tracking = scheduler.pods
+        leaked = sum(
+            holder.uid not in pods and holder.uid not in tracking.pending
+            for holder in scheduler.allocations.all()
         )
         held = len(tracking.reservations)
         yield _gauge("reservations_held", "Device reservations of unbound pods.", held)
         yield _gauge(
-            "reservations_leaked", "Device reservations of pods that no longer exist.", lost
+            "reservations_leaked", "Device reservations of pods that no longer exist.", leaked
         )
         yield _counter(
             "reservations_expired", "Reservations that expired before a bind.", tracking.expired
         )
-        yield _gauge("nominations", "Preemptors waiting for devices.", len(live.nominations.by_uid))
-        yield _counter("evictions", "Pods evicted to free devices.", live.preemption.evicted)
+        yield _gauge(
+            "nominations", "Preemptors waiting for devices.", len(scheduler.nominations.by_uid)
+        )
+        yield _counter("evictions", "Pods evicted to free devices.", scheduler.preemption.evicted)
 
     def _ages(self) -> Metric:
         now_s = self._clock.monotonic_s()
@@ -73,9 +76,9 @@ class ExtenderStatusCollector(Collector):
             "Time since the last watch event, by kind.",
             labels=["kind"],
         )
-        for name, status in self._following.heard.items():
-            if status.last_s is not None:
-                ages.add_metric([name], now_s - status.last_s)
+        for name, status in self._informers.statuses.items():
+            if status.last_event_s is not None:
+                ages.add_metric([name], now_s - status.last_event_s)
         return ages
 
     def _skipped(self) -> Metric:
@@ -84,7 +87,7 @@ class ExtenderStatusCollector(Collector):
             "Object versions that could not be decoded.",
             labels=["kind"],
         )
-        for name, status in self._following.heard.items():
+        for name, status in self._informers.statuses.items():
             skipped.add_metric([name], status.skipped)
         return skipped
 

@@ -42,33 +42,33 @@ class WhyWorkerInput:
     """A point-in-time snapshot of the caches. Records are immutable, so none is copied."""
 
     def __init__(
-        self, live: DeviceScheduler, pods: Mapping[str, Pod], question: WhyWorkerRequest
+        self, scheduler: DeviceScheduler, pods: Mapping[str, Pod], request: WhyWorkerRequest
     ) -> None:
-        self._families = live.families
-        self._nodes = live.stock.all()
-        self._held = effective_pods(live, apart_from=_uids(live, question.names))
+        self._families = scheduler.families
+        self._nodes = scheduler.nodes.all()
+        self._effective_pods = effective_pods(scheduler, apart_from=_uids(scheduler, request.names))
         # A pod from a recent filter call may not be in the informer cache yet.
-        uncached = (pod for uid, pod in live.tracking.waiting.items() if uid not in pods)
+        uncached = (pod for uid, pod in scheduler.pods.pending.items() if uid not in pods)
         self._pods = (*pods.values(), *uncached)
-        self._question = replace(question, quotas=live.quotas())
+        self._request = replace(request, quotas=scheduler.quotas())
 
-    def pieces(self) -> Iterator[bytes]:
+    def chunks(self) -> Iterator[bytes]:
         """Yield the request and the snapshot in chunks."""
-        yield encode_chunk(self._question)
+        yield encode_chunk(self._request)
         for first in range(0, len(self._nodes), RECORDS_PER_CHUNK):
             nodes = self._nodes[first : first + RECORDS_PER_CHUNK]
-            yield encode_chunk([effective_node(each, self._families) for each in nodes])
+            yield encode_chunk([effective_node(node, self._families) for node in nodes])
         yield encode_chunk(())
         for first in range(0, len(self._pods), RECORDS_PER_CHUNK):
             pods = self._pods[first : first + RECORDS_PER_CHUNK]
-            yield encode_chunk([self._held.get(each.uid, each) for each in pods])
+            yield encode_chunk([self._effective_pods.get(pod.uid, pod) for pod in pods])
         yield encode_chunk(())
 
 
-def _uids(live: DeviceScheduler, names: PodSelection) -> Iterator[str]:
+def _uids(scheduler: DeviceScheduler, names: PodSelection) -> Iterator[str]:
     """Yield the UIDs of the pending pods that the names can refer to."""
     keys = {key for name in names.pods for key in candidate_keys(name, names.namespace)}
-    return (uid for uid, pod in live.tracking.waiting.items() if pod.key in keys)
+    return (uid for uid, pod in scheduler.pods.pending.items() if pod.key in keys)
 
 
 class WhyFault(msgspec.Struct, frozen=True):
@@ -80,22 +80,22 @@ class WhyFault(msgspec.Struct, frozen=True):
 class WhyHandler:
     def __init__(
         self,
-        scheduling: SchedulerDriver,
-        following: ExtenderInformers,
+        driver: SchedulerDriver,
+        informers: ExtenderInformers,
         *,
-        choosing: PlacementSettings,
+        placement: PlacementSettings,
         log: Log,
     ) -> None:
-        self._scheduling = scheduling
-        self._following = following
-        self._selector = choosing
+        self._driver = driver
+        self._informers = informers
+        self._placement = placement
         self._log = log
-        self._turn = asyncio.Semaphore(1)
+        self._worker_slot = asyncio.Semaphore(1)
         self._waiting = 0
 
-    async def why(self, asked: HttpRequest) -> HttpResponse:
+    async def why(self, request: HttpRequest) -> HttpResponse:
         """Return the report, or an error response."""
-        query = asked.query
+        query = request.query
         pods = tuple(filter(None, query.get("pod", ())))
         if not pods:
             return _error_response(400, POD_REQUIRED)
@@ -103,30 +103,30 @@ class WhyHandler:
             return _error_response(
                 400, f"The request names {len(pods)} pods; the limit is {PODS_MAX}."
             )
-        if self._scheduling.is_stopping:
+        if self._driver.is_stopping:
             return _error_response(503, STOPPING)
-        if not self._scheduling.ready.is_set():
+        if not self._driver.ready.is_set():
             return _error_response(503, NOT_READY)
         if self._waiting > WAITING_MAX:
             return _error_response(503, BUSY)
-        question = WhyWorkerRequest(
+        worker_request = WhyWorkerRequest(
             names=PodSelection(pods=pods, namespace=next(iter(query.get("namespace", ())), "")),
-            tells_all_nodes="allNodes" in query,
-            policies=self._selector.policies,
-            device_config=self._selector.device_config or default_device_config(),
+            shows_all_nodes="allNodes" in query,
+            policies=self._placement.policies,
+            device_config=self._placement.device_config or default_device_config(),
         )
         self._waiting += 1
         try:
-            async with self._turn:
-                return await self._answered(question)
+            async with self._worker_slot:
+                return await self._explain(worker_request)
         finally:
             self._waiting -= 1
 
-    async def _answered(self, question: WhyWorkerRequest) -> HttpResponse:
-        pods = list(question.names.pods)
-        snapshot = WhyWorkerInput(self._scheduling.live, self._following.pods, question)
+    async def _explain(self, request: WhyWorkerRequest) -> HttpResponse:
+        pods = list(request.names.pods)
+        snapshot = WhyWorkerInput(self._driver.scheduler, self._informers.pods, request)
         try:
-            output = await run_worker(_WORKER_MODULE, snapshot.pieces(), time_s_max=TIME_S_MAX)
+            output = await run_worker(_WORKER_MODULE, snapshot.chunks(), time_s_max=TIME_S_MAX)
         except WorkerError as error:
             self._log("unexplained", is_fault=True, pods=pods, message=str(error))
             return _error_response(
@@ -139,5 +139,5 @@ class WhyHandler:
         return HttpResponse(body=bytes(result.report))
 
 
-def _error_response(status: int, why: str) -> HttpResponse:
-    return HttpResponse(body=msgspec.json.encode(WhyFault(why)), status=status)
+def _error_response(status: int, message: str) -> HttpResponse:
+    return HttpResponse(body=msgspec.json.encode(WhyFault(message)), status=status)

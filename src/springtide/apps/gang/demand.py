@@ -31,8 +31,8 @@ def workload_demand(jobs: Sequence[Job], hours: int) -> list[list[Pod]]:
     day: list[list[Pod]] = [[] for _ in range(DAY_HOURS)]
     for job in jobs:
         pods, profile = [_unbound(task.pod) for task in job.tasks], _profile(job)
-        for hour, wanted in enumerate(day):
-            wanted.extend(pods[: profile[hour * len(profile) // DAY_HOURS]])
+        for hour, hourly in enumerate(day):
+            hourly.extend(pods[: profile[hour * len(profile) // DAY_HOURS]])
     return [day[hour % DAY_HOURS] for hour in range(hours)]
 
 
@@ -41,10 +41,10 @@ def background_demand(
 ) -> list[list[Pod]]:
     """Return short-lived pods by hour: on average `churn` for each node that a job can use."""
     demand: list[list[Pod]] = [[] for _ in range(hours)]
-    chance = churn * len(_BACKGROUND_HOURS) / sum(_BACKGROUND_HOURS)
+    probability = churn * len(_BACKGROUND_HOURS) / sum(_BACKGROUND_HOURS)
     for index, template in enumerate(_background_templates(jobs, nodes)):
         for hour in range(hours):
-            if rng.choice_index(_DRAWS) >= chance * _DRAWS:
+            if rng.choice_index(_DRAWS) >= probability * _DRAWS:
                 continue
             # No real pod has a name with a colon.
             name = f"background:{hour}:{index}"
@@ -57,35 +57,37 @@ def background_demand(
                 preferences=preferences,
             )
             lifetime = _BACKGROUND_HOURS[rng.choice_index(len(_BACKGROUND_HOURS))]
-            for wanted in demand[hour : hour + lifetime]:
-                wanted.append(pod)
+            for hourly in demand[hour : hour + lifetime]:
+                hourly.append(pod)
     return demand
 
 
 def _profile(job: Job) -> list[int]:
     size = len(job.tasks)
     counts = [
-        each.strip() for each in job.annotations.get(PROFILE_ANNOTATION, str(size)).split(",")
+        count.strip() for count in job.annotations.get(PROFILE_ANNOTATION, str(size)).split(",")
     ]
     if len(counts) > DAY_HOURS or not all(
-        is_integer(each) and int(each) <= size for each in counts
+        is_integer(count) and int(count) <= size for count in counts
     ):
         raise InvalidInputError(
             f"{job.key}: {PROFILE_ANNOTATION} must be up to {DAY_HOURS} comma-separated counts from "
             f"0 to {size}. For a higher peak, raise the workload's replicas."
         )
-    return [int(each) for each in counts]
+    return [int(count) for count in counts]
 
 
 def _unbound(pod: Pod) -> Pod:
-    kept = {key: text for key, text in pod.annotations.items() if not _ALLOCATION.fullmatch(key)}
+    annotations = {
+        key: text for key, text in pod.annotations.items() if not _ALLOCATION.fullmatch(key)
+    }
     return replace(
         pod,
         node_name="",
         nominated_node="",
         phase="Pending",
         created=pod.created or _EARLIER,
-        annotations=kept,
+        annotations=annotations,
     )
 
 

@@ -20,47 +20,47 @@ from springtide.wire.documents import DecodedInput
 
 
 def plan_gangs(
-    found: DecodedInput, *, previous: DecodedInput, policies: PlacementPolicies
+    decoded: DecodedInput, *, previous: DecodedInput, policies: PlacementPolicies
 ) -> GangPlanReport:
     """Return the plan. `previous` is an earlier state, which shows where ranks ran."""
     action = FairShare()
     scheduler = GangScheduler(policy_for, (action,))
-    state = build_cluster_state(found, policies=policies, with_preferences=True)
-    gang_input = build_gang_input(found, state)
+    state = build_cluster_state(decoded, policies=policies, with_preferences=True)
+    gang_input = build_gang_input(decoded, state)
     earlier = build_cluster_state(previous, policies=policies)
     scheduler.history.observe(build_gang_input(previous, earlier, config=gang_input.config), 0)
     result = scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=0)
     placed: dict[str, list[Assignment]] = defaultdict(list)
-    for each in chain(result.assignments, *action.reservations.plans.values()):
-        placed[each.job].append(each)
+    for assignment in chain(result.assignments, *action.reservations.plans.values()):
+        placed[assignment.job].append(assignment)
     jobs = tuple(
         _job_report(job, placed[job.key], result.waiting.get(job.key))
         for job in gang_input.jobs
         if job.pending
     )
-    snapshot = state.picture
+    snapshot = state.snapshot
     problems = (
         *previous.problems,
         *state.problems,
         *gang_input.problems,
-        *unplanned_pods(snapshot.apart),
+        *unplanned_pods(snapshot.blocked),
         *denied_pods(snapshot.denied),
-        *pending_problems(found, state, snapshot.waiting, fitting=()),
+        *pending_problems(decoded, state, snapshot.pending, fitting=()),
     )
     return GangPlanReport(
         fits=is_complete(problems) and all(len(job.ranks) == job.pending for job in jobs),
         jobs=jobs,
         evictions=tuple(
             EvictionReport(
-                pod=each.task.pod.key,
-                node=each.task.pod.node_name,
-                reason=each.reason,
-                message=each.message,
+                pod=eviction.task.pod.key,
+                node=eviction.task.pod.node_name,
+                reason=eviction.reason,
+                message=eviction.message,
             )
-            for each in result.evictions
+            for eviction in result.evictions
         ),
         problems=problem_reports(problems),
-        input=input_report(found, snapshot.device_notes),
+        input=input_report(decoded, snapshot.device_notes),
     )
 
 
@@ -73,23 +73,27 @@ def _job_report(job: Job, placed: Sequence[Assignment], waiting: Waiting | None)
         job=job.key,
         policy=policy,
         pending=len(job.pending),
-        ranks=tuple(map(_rank_report, sorted(placed, key=lambda each: each.task.rank))),
+        ranks=tuple(map(_rank_report, sorted(placed, key=lambda a: a.task.rank))),
         reason=waiting.reason if waiting else None,
         message=waiting.message if waiting else "",
     )
 
 
-def _rank_report(each: Assignment) -> RankReport:
-    if grant := each.grant:
+def _rank_report(assignment: Assignment) -> RankReport:
+    if grant := assignment.grant:
         chips = [f"{chip}-{grant.template}".rstrip("-") for chip in grant.chips]
     else:
-        chips = [share.device_id for held in each.allocations for share in chain(*held.containers)]
+        chips = [
+            share.device_id
+            for allocation in assignment.allocations
+            for share in chain(*allocation.containers)
+        ]
     return RankReport(
-        pod=each.task.pod.name,
-        rank=None if each.task.rank == NO_RANK else each.task.rank,
-        node=each.node,
+        pod=assignment.task.pod.name,
+        rank=None if assignment.task.rank == NO_RANK else assignment.task.rank,
+        node=assignment.node,
         chips=tuple(chips),
-        block=None if each.block < 0 else each.block,
-        previous_node=each.previous_node,
-        miss=each.miss,
+        block=None if assignment.block < 0 else assignment.block,
+        previous_node=assignment.previous_node,
+        miss=assignment.miss,
     )

@@ -53,20 +53,20 @@ class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def simulate(
-    found: DecodedInput, options: SimulationOptions, progress: ProgressReporter
+    decoded: DecodedInput, options: SimulationOptions, progress: ProgressReporter
 ) -> GangSimulationReport:
     """Return the comparison, or raise `InvalidInputError`. Every accelerator job starts pending."""
-    state = build_cluster_state(found, with_preferences=True)
-    gang_input = build_gang_input(found, state)
+    state = build_cluster_state(decoded, with_preferences=True)
+    gang_input = build_gang_input(decoded, state)
     hours = options.days * DAY_HOURS
     jobs = _simulated_jobs(gang_input, hours)
     workloads = workload_demand(jobs, hours)
     background = background_demand(
-        jobs, found.nodes, hours, churn=options.churn, rng=SeededRng(options.seed)
+        jobs, decoded.nodes, hours, churn=options.churn, rng=SeededRng(options.seed)
     )
     policies = {task.pod.key: policy_name(job) for job in jobs for task in job.tasks}
-    staying = [pod for pod in found.pods if pod.node_name and not pod.is_terminating]
-    fixed = replace(found, manifests=(), pods=tuple(p for p in staying if p.key not in policies))
+    bound = [pod for pod in decoded.pods if pod.node_name and not pod.is_terminating]
+    fixed = replace(decoded, manifests=(), pods=tuple(p for p in bound if p.key not in policies))
     config = replace(gang_input.config, return_wait_s=0, tracks_free_chips=True)
     runs = [
         _Run(fixed, replace(config, prefer_previous_node=prefers), policies, options)
@@ -84,10 +84,10 @@ def simulate(
             run.advance(hour, [*workloads[hour], *background[hour]])
         timeline.append(compare(names))
     stuck = [
-        InputProblem(source="", object=key, message=f"never started: {why}", is_blocking=True)
-        for key, why in runs[0].never_started().items()
+        InputProblem(source="", object=key, message=f"never started: {reason}", is_blocking=True)
+        for key, reason in runs[0].never_started().items()
     ]
-    unplanned = (*unplanned_pods(state.picture.apart), *denied_pods(state.picture.denied))
+    unplanned = (*unplanned_pods(state.snapshot.blocked), *denied_pods(state.snapshot.denied))
     return GangSimulationReport(
         hit_rate=timeline[-1].preferred.hit_rate,
         baseline_hit_rate=timeline[-1].baseline.hit_rate,
@@ -97,7 +97,7 @@ def simulate(
         policies={name: compare([name]) for name in names},
         timeline=tuple(timeline),
         problems=problem_reports((*state.problems, *gang_input.problems, *unplanned, *stuck)),
-        input=input_report(found, ()),
+        input=input_report(decoded, ()),
     )
 
 
@@ -173,13 +173,13 @@ class _Run:
     def never_started(self) -> dict[str, str]:
         """Return the jobs of which no pod has run, with the last reason."""
         started = {job for job, _ in self._last_node}
-        return {job: why for job, why in self._waiting.items() if job not in started}
+        return {job: reason for job, reason in self._waiting.items() if job not in started}
 
     def _run_cycle(self, now_s: float) -> bool:
         pods = (*self._fixed.pods, *self._pods.values())
-        found = replace(self._fixed, nodes=tuple(self._nodes.values()), pods=pods)
-        state = build_cluster_state(found, with_preferences=True)
-        gang_input = build_gang_input(found, state, config=self._config)
+        decoded = replace(self._fixed, nodes=tuple(self._nodes.values()), pods=pods)
+        state = build_cluster_state(decoded, with_preferences=True)
+        gang_input = build_gang_input(decoded, state, config=self._config)
         result = self._scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=now_s)
         jobs = {job.key: job for job in gang_input.jobs}
         for key, waiting in result.waiting.items():
@@ -191,45 +191,50 @@ class _Run:
             for task in job.running
             if task.count
         }
-        for each in result.assignments:
-            job = jobs[each.job]
-            previous = self._last_node.get((job.key, each.task.rank))
-            if previous != each.node and previous in highest:
-                self._count(each.task.pod, occupied=highest[previous] >= job.priority)
-            self._bind(job, each, gang_input, state)
+        for assignment in result.assignments:
+            job = jobs[assignment.job]
+            previous = self._last_node.get((job.key, assignment.task.rank))
+            if previous != assignment.node and previous in highest:
+                self._count(assignment.task.pod, occupied=highest[previous] >= job.priority)
+            self._bind(job, assignment, gang_input, state)
         for eviction in result.evictions:
             pod = eviction.task.pod
             self._count(pod, evictions=1)
             if self._pods.pop(pod.key, None) is None:
-                others = tuple(each for each in self._fixed.pods if each.key != pod.key)
+                others = tuple(p for p in self._fixed.pods if p.key != pod.key)
                 self._fixed = replace(self._fixed, pods=others)
         return bool(result.assignments or result.evictions)
 
-    def _bind(self, job: Job, each: Assignment, gang_input: GangInput, state: ClusterState) -> None:
-        pod, npu = each.task.pod, gang_input.npu_nodes.get(each.node)
-        annotations = {**pod.annotations, **pod_annotations(job, each, npu, self._nodes[each.node])}
-        if each.grant:
+    def _bind(
+        self, job: Job, assignment: Assignment, gang_input: GangInput, state: ClusterState
+    ) -> None:
+        pod, npu = assignment.task.pod, gang_input.npu_nodes.get(assignment.node)
+        annotations = {
+            **pod.annotations,
+            **pod_annotations(job, assignment, npu, self._nodes[assignment.node]),
+        }
+        if assignment.grant:
             # The device plugin confirms the chips, which lets a node cut its next vNPU.
-            annotations[REAL_CHIPS_ANNOTATION] = ",".join(map(str, each.grant.chips))
-        for allocation in each.allocations:
+            annotations[REAL_CHIPS_ANNOTATION] = ",".join(map(str, assignment.grant.chips))
+        for allocation in assignment.allocations:
             annotations |= state.families[allocation.family].encode(allocation)
         self._pods[pod.key] = replace(
-            pod, node_name=each.node, phase="Running", annotations=annotations
+            pod, node_name=assignment.node, phase="Running", annotations=annotations
         )
-        if each.task.count:
-            pulls = self._load_image(each.node, _image_of(pod))
-            if previous := self._last_node.get((job.key, each.task.rank)):
-                self._count(pod, rescheduled=1, returned=previous == each.node, pulls=pulls)
-            self._last_node[job.key, each.task.rank] = each.node
+        if assignment.task.count:
+            pulls = self._load_image(assignment.node, _image_of(pod))
+            if previous := self._last_node.get((job.key, assignment.task.rank)):
+                self._count(pod, rescheduled=1, returned=previous == assignment.node, pulls=pulls)
+            self._last_node[job.key, assignment.task.rank] = assignment.node
 
     def _load_image(self, name: str, image: NodeImage) -> bool:
         """Make an image a node's most recent one, and return whether it had to be pulled."""
         node = self._nodes[name]
-        images = [*(each for each in node.images if each != image), image]
+        images = [*(cached for cached in node.images if cached != image), image]
         if (excess := len(images) - self._options.cached_images) > 0:
             in_use = {_image_of(pod) for pod in self._pods.values() if pod.node_name == name}
-            removed = [each for each in images if each not in in_use][:excess]
-            images = [each for each in images if each not in removed]
+            removed = [cached for cached in images if cached not in in_use][:excess]
+            images = [cached for cached in images if cached not in removed]
         self._nodes[name] = replace(node, images=tuple(images))
         return image not in node.images
 

@@ -21,7 +21,7 @@ from springtide.wire.k8s.api_resources import RESOURCES
 
 Status = dict[str, Any]
 
-_GROUPS: Final = {each.group: each for each in RESOURCES if each.kind == "PodGroup"}
+_GROUPS: Final = {resource.group: resource for resource in RESOURCES if resource.kind == "PodGroup"}
 _INITIALLY_SCHEDULED: Final = "PodGroupInitiallyScheduled"
 _UNSCHEDULABLE: Final = "Unschedulable"
 
@@ -81,23 +81,27 @@ async def _update(context: GangContext, target: ObjectRef, status: Status) -> bo
     """Return whether the object was found."""
     kind = TypedResource[Any](target.resource, msgspec.json.decode)
     try:
-        found = await context.cluster.read(kind, target.name, namespace=target.namespace)
+        current = await context.cluster.read(kind, target.name, namespace=target.namespace)
     except (NotFoundError, NotServedError):
         return False
-    old = found.get("status") or {}
-    conditions = {each.get("type"): each for each in old.get("conditions") or ()}
+    old = current.get("status") or {}
+    conditions = {condition.get("type"): condition for condition in old.get("conditions") or ()}
     is_final = conditions.get(_INITIALLY_SCHEDULED, {}).get("status") == "True"
-    if is_final or found["metadata"]["uid"] != target.uid or found.get("spec", {}).get("nodeName"):
+    if (
+        is_final
+        or current["metadata"]["uid"] != target.uid
+        or current.get("spec", {}).get("nodeName")
+    ):
         return True
-    for each in status.get("conditions", ()):
-        before = conditions.get(each["type"], {})
-        if before.get("status") != each["status"]:
-            before = {"lastTransitionTime": format_timestamp(context.calendar.unix_s())}
-        conditions[each["type"]] = before | each
+    for condition in status.get("conditions", ()):
+        before = conditions.get(condition["type"], {})
+        if before.get("status") != condition["status"]:
+            before = {"lastTransitionTime": format_timestamp(context.wall_clock.unix_s())}
+        conditions[condition["type"]] = before | condition
     if conditions:
         status = status | {"conditions": list(conditions.values())}
     if old | status != old and context.is_leader():
-        target = replace(target, version=found["metadata"]["resourceVersion"])
+        target = replace(target, version=current["metadata"]["resourceVersion"])
         if target.resource.group == GangApi.VOLCANO:
             await context.cluster.patch_inline_status(target, status)
         else:

@@ -35,7 +35,7 @@ class GangContext(msgspec.Struct, frozen=True, kw_only=True):
     informers: ClusterInformers
     settings: GangSettings
     clock: Clock
-    calendar: WallClock
+    wall_clock: WallClock
     log: Log
     metrics: GangMetrics = msgspec.field(default_factory=GangMetrics)
     is_leader: Callable[[], bool] = lambda: True

@@ -21,7 +21,7 @@ from springtide.edge.json_log import log_exception
 from springtide.model.event import RecordEvent
 from springtide.model.gang import GangApi
 from springtide.model.gang_job import Eviction, Job
-from springtide.runtime.events import WAITING_MAX, EventRecorder
+from springtide.runtime.events import BACKLOG_MAX, EventRecorder
 from springtide.wire.ascend.keys import FAULT_ANNOTATION
 
 PERIOD_S: Final = 1.0
@@ -44,7 +44,7 @@ class GangController(ABC):
         self.requests = asyncio.Semaphore(REQUESTS_MAX)
         self._store = StateStore(context, self.planner.scheduler.cache)
         self._recorder = EventRecorder(
-            context.cluster, context.calendar, component=context.settings.scheduler_name
+            context.cluster, context.wall_clock, component=context.settings.scheduler_name
         )
         self._group = asyncio.TaskGroup()
         self._running: set[Hashable] = set()
@@ -105,9 +105,9 @@ class GangController(ABC):
     def evict(self, evictions: Iterable[Eviction]) -> None:
         """Evict pods, those of one job in order."""
         by_job = defaultdict(list)
-        for each in evictions:
-            if (each.task.pod.uid, each.is_forced) not in self._evicted:
-                by_job[each.job].append(each)
+        for eviction in evictions:
+            if (eviction.task.pod.uid, eviction.is_forced) not in self._evicted:
+                by_job[eviction.job].append(eviction)
         for key, victims in by_job.items():
             self.start("evict", key, partial(self._evict, self.decisions.jobs[key], victims))
 
@@ -128,12 +128,12 @@ class GangController(ABC):
             message=message,
             is_warning=is_warning,
         )
-        if len(self._running) < WAITING_MAX:
-            self.start("event", event, partial(self._recorder.announce, event, lambda call: call))
+        if len(self._running) < BACKLOG_MAX:
+            self.start("event", event, partial(self._recorder.record, event, lambda call: call))
 
     def next_order(self) -> str:
         """Return a `predicate-time`. The device plugin serves the pod with the lowest first."""
-        self._order_ns = max(self._order_ns + 1, int(self.context.calendar.unix_s() * 1e9))
+        self._order_ns = max(self._order_ns + 1, int(self.context.wall_clock.unix_s() * 1e9))
         return str(self._order_ns)
 
     def invalidate(self) -> None:
@@ -155,7 +155,7 @@ class GangController(ABC):
         self._planned = cache.version, started_s
         self._confirm_binds()
         plan = partial(
-            self.planner.plan, list(self.unconfirmed.values()), context.calendar.unix_s()
+            self.planner.plan, list(self.unconfirmed.values()), context.wall_clock.unix_s()
         )
         thread = asyncio.ensure_future(context.offload(plan))
         try:
@@ -166,7 +166,7 @@ class GangController(ABC):
         context.metrics.cycle.observe(spent_s)
         result = self.decisions.result
         self.unconfirmed |= self.decisions.binds
-        self._evicted &= {(each.task.pod.uid, each.is_forced) for each in result.evictions}
+        self._evicted &= {(e.task.pod.uid, e.is_forced) for e in result.evictions}
         for task, fault in result.external_faults:
             patch = MetadataPatch({FAULT_ANNOTATION: f"Unhealthy-{fault}"})
             if not patch.annotations.items() <= task.pod.annotations.items():
@@ -195,19 +195,19 @@ class GangController(ABC):
     async def _evict(self, job: Job, evictions: Sequence[Eviction]) -> None:
         context, failure = self.context, None
         self.record(job, evictions[0].reason.value, f"Evicting pods: {evictions[0].message}")
-        for each in evictions:
-            pod = each.task.pod
+        for eviction in evictions:
+            pod = eviction.task.pod
             try:
                 async with self.requests:
                     if not context.is_leader():
                         return
                     with suppress(NotFoundError, ConflictError):  # Already gone or replaced.
-                        if each.is_forced:
+                        if eviction.is_forced:
                             await context.cluster.delete(ref_of(pod), grace_s=NO_GRACE)
                         else:
                             await context.cluster.evict(ref_of(pod))
-                        context.metrics.count_eviction(each.reason)
-                self._evicted.add((pod.uid, each.is_forced))
+                        context.metrics.count_eviction(eviction.reason)
+                self._evicted.add((pod.uid, eviction.is_forced))
             except ClusterError as error:
                 failure = error
         if failure is not None:

@@ -62,29 +62,33 @@ class GangPlanner:
             if pod.nominated_node and pod.spec.scheduler_name == settings.scheduler_name:
                 cache.set_pod(pod.key, replace(pod, nominated_node=""))
         with cache.open(clock=self._context.clock, groups=()) as state:
-            found = self._inputs.build(
+            gang_input = self._inputs.build(
                 cache.input(), state, config=settings.config, scheduler_name=settings.scheduler_name
             )
-            jobs = {job.key: self._adjust(job, state) if job.pending else job for job in found.jobs}
-            found = replace(found, jobs=tuple(jobs.values()))
-            result = self.scheduler.run_cycle(found, state.tables, state.classifier, now_s=now_s)
+            jobs = {
+                job.key: self._adjust(job, state) if job.pending else job for job in gang_input.jobs
+            }
+            gang_input = replace(gang_input, jobs=tuple(jobs.values()))
+            result = self.scheduler.run_cycle(
+                gang_input, state.tables, state.classifier, now_s=now_s
+            )
         plans = self.fair_share.reservations.plans.values()
-        annotate = partial(self._annotate, found)
+        annotate = partial(self._annotate, gang_input)
         is_busy = result.assignments or result.waiting or result.evictions or self.is_recovering
         return Decisions(
             jobs=jobs,
             result=result,
             binds={e.task.pod.uid: annotate(jobs[e.job], e) for e in result.assignments},
-            reserved={each.task.pod.uid: each.node for plan in plans for each in plan},
+            reserved={a.task.pod.uid: a.node for plan in plans for a in plan},
             accounts=self.fair_share.accounts,
-            problems=tuple(f"{e.object}: {e.field}: {e.message}" for e in found.problems),
+            problems=tuple(f"{e.object}: {e.field}: {e.message}" for e in gang_input.problems),
             is_idle=not (is_busy or unconfirmed) and self._partial_gangs.is_idle,
         )
 
     @property
     def is_recovering(self) -> bool:
         """Return whether a job is being restarted after a fault."""
-        return any(each.faulty for each in self.scheduler.history.faults.values())
+        return any(state.faulty for state in self.scheduler.history.faults.values())
 
     def _adjust(self, job: Job, state: ClusterState) -> Job:
         job = self._prepare(_without_hami(job, state))
@@ -96,15 +100,15 @@ class GangPlanner:
 
     def _hold_unconfirmed(self, session: Session) -> None:
         for bind in self._unconfirmed:
-            each = bind.assignment
-            row = session.ledger.rows.get(each.node)
-            if row is not None and session.row_of(each.task) is None:
-                session.hold(replace(each, holding=replace(each.holding, row=row)))
+            assignment = bind.assignment
+            row = session.ledger.rows.get(assignment.node)
+            if row is not None and session.row_of(assignment.task) is None:
+                session.hold(replace(assignment, holding=replace(assignment.holding, row=row)))
 
-    def _annotate(self, found: GangInput, job: Job, assignment: Assignment) -> PlannedBind:
+    def _annotate(self, gang_input: GangInput, job: Job, assignment: Assignment) -> PlannedBind:
         assert not assignment.allocations, "HAMi's devices belong to the extender"
         node = self._context.informers.cache.nodes[assignment.node]
-        annotations = pod_annotations(job, assignment, found.npu_nodes.get(node.name), node)
+        annotations = pod_annotations(job, assignment, gang_input.npu_nodes.get(node.name), node)
         if job.minimum > 1:
             annotations[BOUND_MINIMUM_ANNOTATION] = str(job.minimum)
         return PlannedBind(assignment, annotations)
@@ -113,11 +117,11 @@ class GangPlanner:
 def _without_hami(job: Job, state: ClusterState) -> Job:
     """Keep a job away from the devices that HAMi's scheduler or Springtide's extender allocates."""
     for task in job.pending:
-        if not state.classifier.classify(task.pod).asks:
+        if not state.classifier.classify(task.pod).device_requests:
             continue
         if state.device_models.select(task.pod).requires_hami or job.resource in CHIP_RESOURCES:
             error = "its devices are allocated by HAMi; set schedulerName to HAMi's scheduler"
             return replace(job, error=job.error or f"pod {task.pod.name}: {error}")
         nodes = state.tables.ledger.hami_nodes.values()
-        job = replace(job, excluded=tuple((each, "HAMi manages the node") for each in nodes))
+        job = replace(job, excluded=tuple((names, "HAMi manages the node") for names in nodes))
     return job

@@ -57,44 +57,44 @@ def standalone_service(context: GangContext, election: LeaderElectionConfig | No
         election,
         on_change=partial(context.log, "leadership"),
         clock=context.clock,
-        calendar=context.calendar,
+        wall_clock=context.wall_clock,
         log=context.log,
     )
-    terms = _Terms(replace(context, is_leader=elector.is_leader), StandaloneController)
+    runner = _TermRunner(replace(context, is_leader=elector.is_leader), StandaloneController)
 
     async def elect() -> Never:
         await context.informers.synced.wait()
         await elector.run()
 
     async def stop() -> None:
-        await terms.drain()
+        await runner.drain()
         await elector.release()
 
-    service = terms.service()
+    service = runner.service()
     return replace(service, tasks=(*service.tasks, elect), on_drained=stop)
 
 
 def volcano_service(context: GangContext) -> Service:
     """Return the service of `gang volcano`. Only the leading Volcano calls its sidecar."""
-    heard_s = -math.inf
+    last_request_s = -math.inf
 
     def is_leader() -> bool:
-        return context.clock.monotonic_s() < heard_s + SILENCE_S_MAX
+        return context.clock.monotonic_s() < last_request_s + SILENCE_S_MAX
 
-    terms = _Terms(replace(context, is_leader=is_leader), VolcanoController)
+    runner = _TermRunner(replace(context, is_leader=is_leader), VolcanoController)
 
     async def handle(verb: str, request: HttpRequest) -> HttpResponse:
-        nonlocal heard_s
-        kind, method = _VERBS.get(verb, (volcano.IgnoredRequest, None))
+        nonlocal last_request_s
+        request_type, method = _VERBS.get(verb, (volcano.IgnoredRequest, None))
         try:
-            body: object = msgspec.json.decode(request.body, type=kind)
-            heard_s = context.clock.monotonic_s()
+            body: object = msgspec.json.decode(request.body, type=request_type)
+            last_request_s = context.clock.monotonic_s()
             if method is None:
                 response = volcano.NEUTRAL_RESPONSES[verb]
-            elif terms.controller is None or context.informers.is_stale:
+            elif runner.controller is None or context.informers.is_stale:
                 return text_response("The view of the cluster is not current; retry.", 503)
             else:
-                response = await method(terms.controller, body)
+                response = await method(runner.controller, body)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return text_response(f"The body is not a {verb} request of Volcano: {error}", 400)
         return HttpResponse(body=msgspec.json.encode(response))
@@ -102,14 +102,14 @@ def volcano_service(context: GangContext) -> Service:
     verbs = [
         Route(
             endpoint=Endpoint(
-                method="POST", path=f"/{verb}", summary=verb, body=Content(), replies={}
+                method="POST", path=f"/{verb}", summary=verb, body=Content(), responses={}
             ),
             answer=partial(handle, verb),
             limits=BODY_LIMITS,
         )
         for verb in (*_VERBS, *volcano.NEUTRAL_RESPONSES)
     ]
-    service = terms.service()
+    service = runner.service()
     return replace(
         service,
         routes=(*service.routes, *verbs),
@@ -118,7 +118,7 @@ def volcano_service(context: GangContext) -> Service:
     )
 
 
-class _Terms(Generic[ControllerT]):
+class _TermRunner(Generic[ControllerT]):
     """Runs a new controller for each term. A standby only keeps its informer cache current."""
 
     def __init__(self, context: GangContext, create: Callable[[GangContext], ControllerT]) -> None:

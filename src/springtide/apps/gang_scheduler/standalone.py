@@ -58,14 +58,14 @@ class StandaloneController(GangController):
             self._unsent.add(uid)
             self._sent.clear()
         # The kubelet admits pods that arrive together in order of creation.
-        for bind in sorted(decisions.binds.values(), key=lambda e: e.assignment.task.pod.created):
+        for bind in sorted(decisions.binds.values(), key=lambda b: b.assignment.task.pod.created):
             self.start(
                 "bind", object(), partial(self._bind, decisions.jobs[bind.assignment.job], bind)
             )
         for key, placed in by_job.items():
             message = f"Assigned {len(placed)} of {len(decisions.jobs[key].pending)} pending pods"
-            if known := [each.miss for each in placed if each.previous_node]:
-                message += f"; {known.count(None)} of {len(known)} return to their previous node"
+            if misses := [a.miss for a in placed if a.previous_node]:
+                message += f"; {misses.count(None)} of {len(misses)} return to their previous node"
             self.record(decisions.jobs[key], "Scheduled", message, is_warning=False)
         self._report_waiting()
         self._report_groups()
@@ -118,15 +118,15 @@ class StandaloneController(GangController):
         if not self.unconfirmed:
             self._node_locks.clear()
         for key, waiting in self.decisions.result.waiting.items():
-            job, (shown, since_s) = self.decisions.jobs[key], before.get(key, (None, 0))
-            is_outdated = shown != waiting and now_s >= since_s + MESSAGE_REFRESH_S
-            if shown is None or shown.reason is not waiting.reason or is_outdated:
-                shown, since_s = waiting, now_s
+            job, (reported, since_s) = self.decisions.jobs[key], before.get(key, (None, 0))
+            is_outdated = reported != waiting and now_s >= since_s + MESSAGE_REFRESH_S
+            if reported is None or reported.reason is not waiting.reason or is_outdated:
+                reported, since_s = waiting, now_s
                 self.record(job, "FailedScheduling", f"{waiting.reason}: {waiting.message}")
-            self._reported[key] = shown, since_s
+            self._reported[key] = reported, since_s
             # Most incomplete gangs are just being created; do not patch each of their pods.
-            is_brief = shown.reason is WaitReason.NOT_ENOUGH_PODS
-            condition = conditions.pod_condition(shown)
+            is_brief = reported.reason is WaitReason.NOT_ENOUGH_PODS
+            condition = conditions.pod_condition(reported)
             pods = [
                 pod
                 for index, pod in enumerate(task.pod for task in job.pending)
@@ -146,18 +146,18 @@ class StandaloneController(GangController):
                         await conditions.write_pod_condition(self.context, pod, condition)
 
     def _report_groups(self) -> None:
-        wanted: dict[str, tuple[PodGroup, conditions.Status]] = {}
+        desired: dict[str, tuple[PodGroup, conditions.Status]] = {}
         if self.context.settings.enqueues:
             for group in self.context.informers.cache.objects.pod_groups:
                 if group.api == GangApi.VOLCANO and group.phase in {"", "Pending"}:
-                    wanted[group.uid] = group, {"phase": "Inqueue"}
+                    desired[group.uid] = group, {"phase": "Inqueue"}
         for job in self.decisions.jobs.values():
             if job.group is not None and job.group.uid:
                 waiting, _ = self._reported.get(job.key, (None, 0))
                 if status := conditions.group_status(job, job.group.api, waiting):
-                    wanted[job.group.uid] = job.group, status
-        self._group_statuses = {k: v for k, v in self._group_statuses.items() if k in wanted}
-        for uid, (group, status) in wanted.items():
+                    desired[job.group.uid] = job.group, status
+        self._group_statuses = {k: v for k, v in self._group_statuses.items() if k in desired}
+        for uid, (group, status) in desired.items():
             if self._group_statuses.get(uid) != status:
                 self.start("group_status", uid, partial(self._write_group, group, status))
 

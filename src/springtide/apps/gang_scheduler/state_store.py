@@ -39,7 +39,7 @@ class StateStore:
     def __init__(self, context: GangContext, cache: AffinityCache) -> None:
         self._context = context
         self._cache = cache
-        self._wanted: dict[str, str] = {}
+        self._desired: dict[str, str] = {}
         self._written: dict[str, str] = {}
         self._status = GangStatus()
         self._is_current = False
@@ -52,9 +52,11 @@ class StateStore:
             return
         name = config_map_name(settings.scheduler_name, CACHE_KEY)
         try:
-            found = await context.cluster.read(CONFIG_MAP, name, namespace=settings.namespace)
-            for each in msgspec.json.decode(found.data.get(CACHE_KEY, ""), type=list[CacheEntry]):
-                self._cache.restore(each.owner, each.nodes, touched_s=each.seen)
+            config_map = await context.cluster.read(CONFIG_MAP, name, namespace=settings.namespace)
+            for entry in msgspec.json.decode(
+                config_map.data.get(CACHE_KEY, ""), type=list[CacheEntry]
+            ):
+                self._cache.restore(entry.owner, entry.nodes, last_seen_s=entry.seen)
         except NotFoundError:
             pass
         except (ClusterError, msgspec.DecodeError, RecursionError) as error:
@@ -73,11 +75,13 @@ class StateStore:
             self._export(status, decisions)
             if status != self._status or now_s >= self._stamped_s + HEARTBEAT_S:
                 self._status, self._stamped_s = status, now_s
-                stamped = replace(status, time=format_timestamp(context.calendar.unix_s()))
-                self._wanted[STATUS_KEY] = msgspec.json.encode(stamped).decode()
+                stamped = replace(status, time=format_timestamp(context.wall_clock.unix_s()))
+                self._desired[STATUS_KEY] = msgspec.json.encode(stamped).decode()
             if context.settings.persists_cache:
-                self._wanted[CACHE_KEY] = encode_cache(self._cache.committed, self._cache.touched)
-        return dict(self._wanted.items() - self._written.items())
+                self._desired[CACHE_KEY] = encode_cache(
+                    self._cache.committed, self._cache.last_seen_s
+                )
+        return dict(self._desired.items() - self._written.items())
 
     async def write(self, key: str, text: str) -> None:
         """Update or create one ConfigMap."""
@@ -93,20 +97,22 @@ class StateStore:
     def _build_status(self, decisions: Decisions) -> GangStatus:
         metrics, waiting = self._context.metrics, decisions.result.waiting
         jobs = (job for job in decisions.jobs.values() if job.key in waiting)
-        unreadable = (f"{key}: {why}" for key, why in self._context.informers.unreadable.items())
+        unreadable = (
+            f"{key}: {reason}" for key, reason in self._context.informers.unreadable.items()
+        )
         problems = (*decisions.problems, *unreadable)[:_PROBLEMS_MAX]
         return GangStatus(
             queues=tuple(
                 QueueStatus(
-                    name=each.queue.name,
+                    name=account.queue.name,
                     resource=resource,
-                    used=each.used[resource],
+                    used=account.used[resource],
                     demand=demand,
-                    fair_share=round(each.fair_share[resource], 2),
-                    limit=each.limit.get(resource),
+                    fair_share=round(account.fair_share[resource], 2),
+                    limit=account.limit.get(resource),
                 )
-                for each in decisions.accounts
-                for resource, demand in sorted(each.demand.items())
+                for account in decisions.accounts
+                for resource, demand in sorted(account.demand.items())
                 if demand
             ),
             waiting=tuple(
@@ -125,18 +131,18 @@ class StateStore:
             misses=dict(metrics.misses),
             hit_rate=metrics.hit_rate,
             evictions=dict(metrics.evictions),
-            problems=tuple(each[:MESSAGE_CHARS_MAX] for each in problems),
+            problems=tuple(problem[:MESSAGE_CHARS_MAX] for problem in problems),
         )
 
     def _export(self, status: GangStatus, decisions: Decisions) -> None:
         metrics = self._context.metrics
-        reasons = Counter(each.reason for each in decisions.result.waiting.values())
+        reasons = Counter(waiting.reason for waiting in decisions.result.waiting.values())
         for reason in WaitReason:
             metrics.waiting.labels(reason).set(reasons[reason])
         metrics.used.clear()
         metrics.fair_share.clear()
-        for each in status.queues:
-            metrics.used.labels(each.name, each.resource).set(each.used)
-            metrics.fair_share.labels(each.name, each.resource).set(each.fair_share)
+        for queue in status.queues:
+            metrics.used.labels(queue.name, queue.resource).set(queue.used)
+            metrics.fair_share.labels(queue.name, queue.resource).set(queue.fair_share)
         for problem in set(status.problems).difference(self._status.problems):
             self._context.log("invalid_input", level="warning", message=problem)

@@ -1,7 +1,7 @@
 """`gang volcano`: steers an unmodified Volcano to the planned nodes.
 
 Whole gangs are planned from the informer cache, and the planned binds are offered to Volcano, which
-keeps the last word: it binds the pods, and it must evict one victim before the rest of a preemption
+has the final say: it binds the pods, and it must evict one victim before the rest of a preemption
 is carried out. An offer that it does not take expires.
 """
 
@@ -99,11 +99,11 @@ class VolcanoController(GangController):
             self._offers[bind.assignment.job].renewed_s = now_s
         for key, offer in self._offers.items():
             self._expire(decisions.jobs[key], offer, now_s)
-        self._confirmed_victims &= {each.task.pod.uid for each in decisions.result.evictions}
+        self._confirmed_victims &= {e.task.pod.uid for e in decisions.result.evictions}
         self.evict(
-            each
-            for each in decisions.result.evictions
-            if not each.preemptor or each.task.pod.uid in self._confirmed_victims
+            e
+            for e in decisions.result.evictions
+            if not e.preemptor or e.task.pod.uid in self._confirmed_victims
         )
         self._cycled.set()
         self._cycled = asyncio.Event()
@@ -120,7 +120,7 @@ class VolcanoController(GangController):
         if job is None or task is None:
             error = _UNKNOWN_POD
         elif task.count and (node := self._planned_node(uid)):
-            if any(each.name == node for each in request.nodes):
+            if any(candidate.name == node for candidate in request.nodes):
                 scores[node] = PLANNED_SCORE
                 self._offers[job.key].missed.discard(uid)
             else:
@@ -135,8 +135,8 @@ class VolcanoController(GangController):
         """Accept a placement on the planned node, or make Volcano undo it."""
         error = ""
         if request.task.status in {TaskStatus.ALLOCATED, TaskStatus.PIPELINED}:
-            found = await self._find(request.task.uid)
-            error = await self._check(*found, request.task) if found else _UNKNOWN_POD
+            entry = await self._find(request.task.uid)
+            error = await self._check(*entry, request.task) if entry else _UNKNOWN_POD
         if error:
             self.context.metrics.vetoes.inc()
         return {"errorMessage": error}
@@ -145,7 +145,7 @@ class VolcanoController(GangController):
         """Note an undone allocation, or an eviction that confirms a planned preemption."""
         uid, evictions = request.task.uid, self.decisions.result.evictions
         if request.task.status == TaskStatus.RELEASING:
-            preemptors = {each.preemptor for each in evictions if each.task.pod.uid == uid}
+            preemptors = {e.preemptor for e in evictions if e.task.pod.uid == uid}
             self._confirmed_victims |= {
                 e.task.pod.uid for e in evictions if e.preemptor in preemptors
             }
@@ -156,7 +156,7 @@ class VolcanoController(GangController):
     async def victims(self, request: VictimsRequest, reason: EvictionReason) -> Response:
         """Return the evictees that the plan needs. The first request starts that plan."""
         evictees = {
-            msgspec.json.decode(each, type=VolcanoTask).uid: each for each in request.evictees or ()
+            msgspec.json.decode(raw, type=VolcanoTask).uid: raw for raw in request.evictees or ()
         }
         job, task = await self._find(request.evictor.uid) or (None, None)
         if job is None or task is None:
@@ -168,7 +168,7 @@ class VolcanoController(GangController):
             offer.evictions += (reason,)
             self.invalidate()
         evictions = self.decisions.result.evictions
-        uids = [each.task.pod.uid for each in evictions if each.preemptor == job.key]
+        uids = [e.task.pod.uid for e in evictions if e.preemptor == job.key]
         return {"status": PERMIT, "victims": [evictees[uid] for uid in uids if uid in evictees]}
 
     async def is_job_ready(self, request: JobRequest) -> Response:
@@ -189,11 +189,11 @@ class VolcanoController(GangController):
                         await self._cycled.wait()
             if uid not in self._tasks:
                 self._waits_from_s = clock.monotonic_s() + 10 * PLAN_WAIT_S
-        found = self._tasks.get(uid)
-        if found and (offer := self._offers[found[0].key]).is_dormant:
+        entry = self._tasks.get(uid)
+        if entry and (offer := self._offers[entry[0].key]).is_dormant:
             offer.is_dormant = False
             self.invalidate()
-        return found
+        return entry
 
     async def _check(self, job: Job, task: Task, placed: VolcanoTask) -> str:
         if not task.count:
@@ -217,24 +217,24 @@ class VolcanoController(GangController):
         offer.missed.discard(placed.uid)
         return await self._annotate(bind, placed.pod_annotations or {})
 
-    async def _annotate(self, bind: PlannedBind, known: dict[str, str]) -> str:
-        """Put the annotations on the pod. `known` are those in Volcano's copy of it."""
-        wanted: dict[str, str | None] = dict(bind.annotations)
+    async def _annotate(self, bind: PlannedBind, current: dict[str, str]) -> str:
+        """Put the annotations on the pod. `current` are those in Volcano's copy of it."""
+        desired: dict[str, str | None] = dict(bind.annotations)
         if bind.assignment.grant is not None:
-            wanted.setdefault(REAL_CHIPS_ANNOTATION, None)
-            wanted[ORDER_ANNOTATION] = known.get(ORDER_ANNOTATION) or self.next_order()
-        changed = {key for key, value in wanted.items() if known.get(key) != value}
+            desired.setdefault(REAL_CHIPS_ANNOTATION, None)
+            desired[ORDER_ANNOTATION] = current.get(ORDER_ANNOTATION) or self.next_order()
+        changed = {key for key, value in desired.items() if current.get(key) != value}
         if not changed:
             return ""
         try:
             await self.context.cluster.patch(
-                ref_of(bind.assignment.task.pod), MetadataPatch(wanted)
+                ref_of(bind.assignment.task.pod), MetadataPatch(desired)
             )
         except ClusterError as error:
             self.context.report_error("annotate", error)
             return str(error)
         # Volcano's Binding would write the old values back. Its next session has the new ones.
-        return "" if changed.isdisjoint(known) else "the pod has annotations of an earlier plan"
+        return "" if changed.isdisjoint(current) else "the pod has annotations of an earlier plan"
 
     def _miss(self, job: Job, task: Task) -> str:
         self._offers[job.key].missed.add(task.pod.uid)

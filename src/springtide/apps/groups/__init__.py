@@ -9,32 +9,32 @@ from msgspec.structs import replace
 from springtide.wire.documents import DecodedInput
 
 
-def resolve_groups(found: DecodedInput, *, label: str = "") -> DecodedInput:
+def resolve_groups(decoded: DecodedInput, *, label: str = "") -> DecodedInput:
     """Return the input with its node groups, and with the assumptions behind them as notes.
 
     `NodeGroups` in the input turn discovery off, unless a `label` to group by is given.
     """
-    if label or not found.groups:
+    if label or not decoded.groups:
         from springtide.apps.groups.discovery import discover  # noqa: PLC0415
 
-        discovery = discover(found, label=label)
+        discovery = discover(decoded, label=label)
         replaced = (
-            ("--group-by-label overrides the NodeGroups in the input.",) if found.groups else ()
+            ("--group-by-label overrides the NodeGroups in the input.",) if decoded.groups else ()
         )
-        found = replace(
-            found,
+        decoded = replace(
+            decoded,
             groups=discovery.groups(),
-            notes=(*found.notes, *replaced, *discovery.notes),
-            problems=(*found.problems, *discovery.problems),
+            notes=(*decoded.notes, *replaced, *discovery.notes),
+            problems=(*decoded.problems, *discovery.problems),
         )
-    elif found.pool_objects:
+    elif decoded.pool_objects:
         from springtide.apps.groups.pool_status import block_unready_groups  # noqa: PLC0415
 
-        kinds = ", ".join(sorted({kind for kind, _, _ in found.pool_objects}))
+        kinds = ", ".join(sorted({kind for kind, _, _ in decoded.pool_objects}))
         note = f"The NodeGroups in the input override its other pool definitions ({kinds})."
-        found = block_unready_groups(replace(found, notes=(*found.notes, note)))
-    if any(group.instance_type for group in found.groups):
+        decoded = block_unready_groups(replace(decoded, notes=(*decoded.notes, note)))
+    if any(group.instance_type for group in decoded.groups):
         from springtide.apps.groups.catalog_devices import add_catalog_devices  # noqa: PLC0415
 
-        return add_catalog_devices(found)
-    return found
+        return add_catalog_devices(decoded)
+    return decoded

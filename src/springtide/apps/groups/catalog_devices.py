@@ -31,42 +31,42 @@ _ESTIMATED: Final = "Node resources are estimated from the instance catalog"
 _SHARED: Final = "HAMi is assumed to manage the GPUs (a DeviceProfile gives exact values)"
 
 
-def add_catalog_devices(found: DecodedInput) -> DecodedInput:
+def add_catalog_devices(decoded: DecodedInput) -> DecodedInput:
     """Return the input with devices on the templates of empty groups that have an `instanceType`."""
-    family = families_of(found, PlacementPolicies())[FAMILY_NAME]
+    family = families_of(decoded, PlacementPolicies())[FAMILY_NAME]
     samples: dict[str, Device] = {}
     has_plain_gpus = False
-    for node in sorted(found.nodes, key=lambda node: node.name):
+    for node in sorted(decoded.nodes, key=lambda node: node.name):
         inventory = family.inventory(node)
         if isinstance(inventory, Inventory) and inventory.devices:
             samples.setdefault(node.labels.get(INSTANCE_TYPE, ""), inventory.devices[0])
         elif inventory is None and catalog.GPU in dict(node.capacity):
             has_plain_gpus = True
-    has_hami = bool(samples) or _requests_hami(found, family)
+    has_hami = bool(samples) or _requests_hami(decoded, family)
     assumptions = Assumptions()
-    groups = list(found.groups)
+    groups = list(decoded.groups)
     for index, group in enumerate(groups):
         template = group.template
-        if not group.instance_type or template is None or group_nodes(group, found.nodes):
+        if not group.instance_type or template is None or group_nodes(group, decoded.nodes):
             continue
         instance = catalog.instance_types()[group.instance_type]
         assumptions.add(_ESTIMATED, instance.name)
         is_shared = has_hami and (not has_plain_gpus or template.labels.get("gpu") == "on")
-        profile = profile_of(template, found.profiles, named=group.profile)
+        profile = profile_of(template, decoded.profiles, group_profile=group.profile)
         if instance.gpus and is_shared and profile is None and REGISTER not in template.annotations:
             assumptions.add(_SHARED, instance.name)
             groups[index] = replace(
                 group, template=_register(template, _devices(instance, samples))
             )
-    return replace(found, groups=tuple(groups), notes=(*found.notes, *assumptions.sentences()))
+    return replace(decoded, groups=tuple(groups), notes=(*decoded.notes, *assumptions.sentences()))
 
 
-def _requests_hami(found: DecodedInput, family: DeviceFamily) -> bool:
+def _requests_hami(decoded: DecodedInput, family: DeviceFamily) -> bool:
     """Return whether the input shows HAMi although no node has registered a GPU."""
-    hami_only = set(family.resource_names()) - {each.count for each in family.registrations()}
-    return found.device_config is not None or any(
+    hami_only = set(family.resource_names()) - {kind.count for kind in family.registrations()}
+    return decoded.device_config is not None or any(
         spec.scheduler_name == HAMI_SCHEDULER or not hami_only.isdisjoint(resource_names(spec))
-        for spec in {pod.spec for pod in (*found.pods, *found.manifests)}
+        for spec in {pod.spec for pod in (*decoded.pods, *decoded.manifests)}
     )
 
 
@@ -74,11 +74,11 @@ def _devices(instance: catalog.InstanceType, samples: dict[str, Device]) -> list
     """Return the GPUs of a new node, copied from a running node of the same family if there is one."""
     prefix = f"{instance.attributes()['family']}."
     sample = next(
-        (each for name, each in samples.items() if name.startswith(prefix)), None
+        (device for name, device in samples.items() if name.startswith(prefix)), None
     ) or Device(
         id="",
         index=0,
-        slots=min((each.slots for each in samples.values()), default=_DEFAULT_SLOTS),
+        slots=min((device.slots for device in samples.values()), default=_DEFAULT_SLOTS),
         memory_mib=_USABLE_MEMORY_MIB.get(instance.gpu_name, instance.gpu_memory_mib),
         cores=100,
         type=f"{FAMILY_NAME} {instance.gpu_name}",
@@ -93,7 +93,7 @@ def _devices(instance: catalog.InstanceType, samples: dict[str, Device]) -> list
 
 
 def _register(node: Node, devices: Sequence[Device]) -> Node:
-    slots = {catalog.GPU: quantity.from_int(sum(each.slots for each in devices))}
+    slots = {catalog.GPU: quantity.from_int(sum(device.slots for device in devices))}
     return replace(
         node,
         annotations={**node.annotations, REGISTER: register.encode(devices)},

@@ -54,33 +54,37 @@ class DiscoveredGroups(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(replace(group, is_discovered=True) for group in groups)
 
 
-def discover(found: DecodedInput, *, label: str = "") -> DiscoveredGroups:
+def discover(decoded: DecodedInput, *, label: str = "") -> DiscoveredGroups:
     """Discover node groups, by `label` first. Raises `InvalidInputError` if no node has it."""
-    if label and not any(node.labels.get(label) for node in found.nodes):
+    if label and not any(node.labels.get(label) for node in decoded.nodes):
         close = closest_match(
-            label, sorted({key for node in found.nodes for key in node.labels} - {label})
+            label, sorted({key for node in decoded.nodes for key in node.labels} - {label})
         )
         remedy = f"Did you mean {close}?" if close else "See kubectl get nodes --show-labels."
         raise InvalidInputError(
             f"--group-by-label {label}: no node has a value for this label. {remedy}"
         )
-    if not found.pool_objects:
-        return _DocumentBuilder(found, label).build((), ())
+    if not decoded.pool_objects:
+        return _DocumentBuilder(decoded, label).build((), ())
     from springtide.wire.pools.definitions import PoolDefinitions  # noqa: PLC0415
 
-    read = PoolDefinitions(found.pool_objects)
-    built = _DocumentBuilder(found, label).build([*read.specs.values()], [*read.statuses.values()])
-    return replace(built, notes=(*built.notes, *read.notes), problems=tuple(read.problems))
+    definitions = PoolDefinitions(decoded.pool_objects)
+    built = _DocumentBuilder(decoded, label).build(
+        [*definitions.specs.values()], [*definitions.statuses.values()]
+    )
+    return replace(
+        built, notes=(*built.notes, *definitions.notes), problems=tuple(definitions.problems)
+    )
 
 
 class _DocumentBuilder:
     """Turns each pool into node groups and the limits that they share."""
 
-    def __init__(self, found: DecodedInput, label: str) -> None:
-        self._found = found
+    def __init__(self, decoded: DecodedInput, label: str) -> None:
+        self._decoded = decoded
         self._label = label
-        self._nodes = sorted(found.nodes, key=lambda node: node.name)
-        self._families = families_of(found, PlacementPolicies())
+        self._nodes = sorted(decoded.nodes, key=lambda node: node.name)
+        self._families = families_of(decoded, PlacementPolicies())
         self._assumptions = assumptions.Assumptions()
         self._groups: dict[str, GroupEntry] = {}
         self._limits: list[LimitEntry] = []
@@ -89,10 +93,10 @@ class _DocumentBuilder:
         pools = assign_nodes(self._nodes, specs, self._label, self._assumptions)
         unmatched = set(statuses)
         for pool in pools:
-            own = pool_statuses(pool, statuses)
-            unmatched -= set(own)
-            self._apply_status(pool, own)
-            self._add_pool(pool, own)
+            matched = pool_statuses(pool, statuses)
+            unmatched -= set(matched)
+            self._apply_status(pool, matched)
+            self._add_pool(pool, matched)
         for status in sorted(unmatched, key=lambda status: status.name):
             name = status.pool_name.rpartition("/")[2]
             self._assumptions.add(assumptions.NO_TEMPLATE, name)
@@ -119,7 +123,7 @@ class _DocumentBuilder:
     def _offerings(self) -> Offerings:
         from springtide.apps.groups.offerings import Offerings  # noqa: PLC0415
 
-        return Offerings(self._found, self._assumptions)
+        return Offerings(self._decoded, self._assumptions)
 
     def _apply_status(self, pool: DiscoveredPool, statuses: Sequence[GroupStatus]) -> None:
         """Override the sizes of the definition with those that Cluster Autoscaler enforces."""
@@ -127,10 +131,10 @@ class _DocumentBuilder:
             return
         pool.spec = replace(
             pool.spec,
-            min_size=sum(each.health.min_size for each in statuses),
-            max_size=sum(each.health.max_size for each in statuses),
+            min_size=sum(status.health.min_size for status in statuses),
+            max_size=sum(status.health.max_size for status in statuses),
         )
-        target = sum(each.health.cloud_provider_target for each in statuses)
+        target = sum(status.health.cloud_provider_target for status in statuses)
         if target > len(pool.nodes):
             statement = "Nodes that Cluster Autoscaler has already requested count as new nodes"
             self._assumptions.add(statement, f"{pool.spec.name} ({len(pool.nodes)} → {target})")
@@ -139,7 +143,7 @@ class _DocumentBuilder:
         spec = pool.spec
         variants = running_variants(pool, self._families)
         if spec.chooses_type or not variants:
-            allowed = [each for each in variants if not _is_drifted(each, spec)]
+            allowed = [variant for variant in variants if not _is_drifted(variant, spec)]
             variants += self._offerings.variants(pool, allowed)
         for statement in _statements(pool, variants, self._label):
             self._assumptions.add(statement, spec.name)
@@ -248,17 +252,21 @@ def _name_variants(
     pool: str, variants: Sequence[Variant]
 ) -> Iterator[tuple[Variant, dict[str, str], str]]:
     """Yield each variant with the labels that distinguish it and a name built from them."""
-    pairs = {pair for each in variants for pair in each.labels.items()}
+    pairs = {pair for variant in variants for pair in variant.labels.items()}
     value_counts = Counter(key for key, _ in pairs)
     labels = [
-        {key: value for key, value in each.labels.items() if value_counts[key] > 1}
-        for each in variants
+        {key: value for key, value in variant.labels.items() if value_counts[key] > 1}
+        for variant in variants
     ]
-    names = ["-".join([pool, *each.values()]) for each in labels]
+    names = ["-".join([pool, *distinct.values()]) for distinct in labels]
     uses = Counter(names)
-    for variant, own, name in zip(variants, labels, names, strict=True):
+    for variant, variant_labels, name in zip(variants, labels, names, strict=True):
         is_ambiguous = uses[name] > 1 and variant.nodes
-        yield variant, own, f"{name}-like-{variant.nodes[0].name}" if is_ambiguous else name
+        yield (
+            variant,
+            variant_labels,
+            f"{name}-like-{variant.nodes[0].name}" if is_ambiguous else name,
+        )
 
 
 def _max_size(pool: DiscoveredPool, variant: Variant, statuses: Sequence[GroupStatus]) -> int:
@@ -267,10 +275,10 @@ def _max_size(pool: DiscoveredPool, variant: Variant, statuses: Sequence[GroupSt
         return size
     if pool.spec.max_size is None:
         return size + assumptions.ASSUMED_GROWTH
-    zonal = [each.health.max_size for each in zonal_statuses(statuses, variant.nodes)]
+    zonal = [status.health.max_size for status in zonal_statuses(statuses, variant.nodes)]
     return sum(zonal) if zonal else max(0, size + pool.spec.max_size - len(pool.nodes))
 
 
 def _is_drifted(variant: Variant, spec: PoolSpec) -> bool:
     labels = variant.nodes[0].labels if variant.nodes and spec.chooses_type else {}
-    return any(each.key in labels and not each.matches(labels) for each in spec.requirements)
+    return any(term.key in labels and not term.matches(labels) for term in spec.requirements)

@@ -43,7 +43,7 @@ def assign_nodes(
 ) -> list[DiscoveredPool]:
     """Return the defined pools and those that only nodes reveal, sorted by name."""
     pools = {spec.label or spec.owner: DiscoveredPool(spec) for spec in specs}
-    by_provider_id = {each: spec for spec in specs for each in spec.provider_ids}
+    by_provider_id = {provider_id: spec for spec in specs for provider_id in spec.provider_ids}
     by_machine = {spec.machine_prefix: spec for spec in specs if spec.machine_prefix}
     for node in filter(_is_worker, nodes):
         machine = node.annotations.get(OPENSHIFT_MACHINE, "")

@@ -42,13 +42,13 @@ _GENERAL_PURPOSE_MIB_PER_CPU: Final = 4096
 class Offerings:
     """Builds the variants without nodes for the pools of one input."""
 
-    def __init__(self, found: DecodedInput, assumptions: Assumptions) -> None:
+    def __init__(self, decoded: DecodedInput, assumptions: Assumptions) -> None:
         self._assumptions = assumptions
-        specs = {pod.spec for pod in (*found.pods, *found.manifests) if not pod.node_name}
-        self._selected = _selected_labels(specs, has_claims=bool(found.storage.claims))
+        specs = {pod.spec for pod in (*decoded.pods, *decoded.manifests) if not pod.node_name}
+        self._selected = _selected_labels(specs, has_claims=bool(decoded.storage.claims))
         self._requested = {name for spec in specs for name in resource_names(spec)}
         self._locations = {
-            key: sorted({node.labels[key] for node in found.nodes if key in node.labels})
+            key: sorted({node.labels[key] for node in decoded.nodes if key in node.labels})
             for key in (ZONE, REGION)
         }
 
@@ -66,7 +66,7 @@ class Offerings:
             relevant = {key: chosen[key] for key in chosen if key in self._selected}
             relevant[INSTANCE_TYPE] = instance.name
             capacity = self._capacity(spec, template, instance)
-            nodes = (each.nodes[0] for each in running)
+            nodes = (variant.nodes[0] for variant in running)
             if capacity.get(catalog.EFA):
                 nodes = (node for node in nodes if catalog.EFA in dict(node.capacity))
             if any(relevant.items() <= node.labels.items() for node in nodes):
@@ -82,11 +82,11 @@ class Offerings:
 
     def has_unknown_types(self, spec: PoolSpec, running: Sequence[Variant]) -> bool:
         """Return whether a pool may choose a type that neither a node nor the catalog describes."""
-        known = {each.labels.get(INSTANCE_TYPE, "") for each in running}
+        known = {variant.labels.get(INSTANCE_TYPE, "") for variant in running}
         if spec.uses_catalog:
             known |= catalog.instance_types().keys()
         lists = {
-            each.key: each.values for each in spec.requirements if each.operator is Operator.IN
+            term.key: term.values for term in spec.requirements if term.operator is Operator.IN
         }
         if INSTANCE_TYPE in lists:
             return not known.issuperset(lists[INSTANCE_TYPE])
@@ -111,11 +111,11 @@ class Offerings:
     def _instance_types(self, spec: PoolSpec) -> list[catalog.InstanceType]:
         requirements = list(self._type_requirements(spec))
         is_listed = any(
-            each.key == INSTANCE_TYPE and each.operator is Operator.IN for each in requirements
+            term.key == INSTANCE_TYPE and term.operator is Operator.IN for term in requirements
         )
         classes: defaultdict[Hashable, list[catalog.InstanceType]] = defaultdict(list)
-        for each in sorted(catalog.instance_types().values(), key=_preference):
-            labels = each.labels(spec.template.labels)
+        for instance in sorted(catalog.instance_types().values(), key=_preference):
+            labels = instance.labels(spec.template.labels)
             if all(requirement.matches(labels) for requirement in requirements):
                 selected = [
                     (key, labels[key])
@@ -123,58 +123,58 @@ class Offerings:
                     if labels.get(key) in values
                 ]
                 devices = (
-                    each.gpus,
-                    each.gpu_memory_mib,
-                    each.is_neuron,
-                    each.neurons,
-                    each.neuron_cores,
+                    instance.gpus,
+                    instance.gpu_memory_mib,
+                    instance.is_neuron,
+                    instance.neurons,
+                    instance.neuron_cores,
                 )
-                efas = each.efas if catalog.EFA in self._requested else 0
-                classes[each.arch, devices, efas, *selected].append(each)
+                efas = instance.efas if catalog.EFA in self._requested else 0
+                classes[instance.arch, devices, efas, *selected].append(instance)
         if is_listed:
-            return [each for alike in classes.values() for each in alike]
-        types = [each for alike in classes.values() for each in _representatives(alike)]
+            return [instance for similar in classes.values() for instance in similar]
+        types = [instance for similar in classes.values() for instance in _representatives(similar)]
         if any(name.startswith(catalog.NEURON) for name in self._requested):
             return types
-        return [each for each in types if not each.is_neuron] or types
+        return [instance for instance in types if not instance.is_neuron] or types
 
     def _type_requirements(self, spec: PoolSpec) -> Iterator[Requirement]:
         types = catalog.instance_types()
         attributes = next(iter(types.values())).attributes()
-        for each in spec.requirements:
-            if each.key == INSTANCE_TYPE and each.operator is Operator.IN:
-                unknown = (name for name in each.values if name not in types)
+        for term in spec.requirements:
+            if term.key == INSTANCE_TYPE and term.operator is Operator.IN:
+                unknown = (name for name in term.values if name not in types)
                 self._assumptions.add("Instance types that are not in the catalog", *unknown)
             if (
-                each.key.startswith(_TYPE_PREFIXES)
-                and each.key.partition("/instance-")[2] not in attributes
+                term.key.startswith(_TYPE_PREFIXES)
+                and term.key.partition("/instance-")[2] not in attributes
             ):
                 self._assumptions.add(
-                    f"The requirement on {each.key} is assumed to be met", spec.name
+                    f"The requirement on {term.key} is assumed to be met", spec.name
                 )
-            elif _depends_on_type(each.key):
-                yield each
+            elif _depends_on_type(term.key):
+                yield term
 
     def _combinations(self, spec: PoolSpec) -> list[dict[str, str]]:
         """Return the combinations of the labels that do not depend on the instance type."""
         choices = {key: values for key, values in self._locations.items() if values}
         if spec.chooses_type:
             choices |= {KARPENTER_CAPACITY_TYPE: ["on-demand", "spot"], OS: ["linux"]}
-        requirements = [each for each in spec.requirements if not _depends_on_type(each.key)]
-        for each in requirements:
-            if each.operator is Operator.IN:
-                choices[each.key] = sorted(set(each.values))
-            elif each.operator is Operator.EXISTS and self._selected.get(each.key):
-                choices.setdefault(each.key, sorted(self._selected[each.key]))
+        requirements = [term for term in spec.requirements if not _depends_on_type(term.key)]
+        for term in requirements:
+            if term.operator is Operator.IN:
+                choices[term.key] = sorted(set(term.values))
+            elif term.operator is Operator.EXISTS and self._selected.get(term.key):
+                choices.setdefault(term.key, sorted(self._selected[term.key]))
         axes = []
         for key in sorted(choices.keys() - spec.template.labels.keys()):
             allowed = [
                 (key, value)
                 for value in choices[key]
-                if all(each.matches({key: value}) for each in requirements if each.key == key)
+                if all(term.matches({key: value}) for term in requirements if term.key == key)
             ]
             axes.append(allowed if key in self._selected else allowed[:1])
-        combinations = [dict(each) for each in islice(product(*axes), _COMBINATIONS_MAX + 1)]
+        combinations = [dict(pairs) for pairs in islice(product(*axes), _COMBINATIONS_MAX + 1)]
         if len(combinations) > _COMBINATIONS_MAX:
             statement = f"Only {_COMBINATIONS_MAX} combinations of zones and labels are evaluated"
             self._assumptions.add(statement, spec.name)
@@ -188,23 +188,23 @@ def _depends_on_type(key: str) -> bool:
 def _representatives(types: Sequence[catalog.InstanceType]) -> list[catalog.InstanceType]:
     """Return the first type for each doubling of CPUs, and those with the most CPUs and memory."""
     by_size: dict[tuple[int, bool], catalog.InstanceType] = {}
-    for each in types:
-        has_high_memory = each.memory_mib >= 2 * _GENERAL_PURPOSE_MIB_PER_CPU * each.cpus
-        by_size.setdefault((each.cpus.bit_length(), has_high_memory), each)
-    largest = (max(types, key=lambda each: each.cpus), max(types, key=lambda each: each.memory_mib))
+    for instance in types:
+        has_high_memory = instance.memory_mib >= 2 * _GENERAL_PURPOSE_MIB_PER_CPU * instance.cpus
+        by_size.setdefault((instance.cpus.bit_length(), has_high_memory), instance)
+    largest = (max(types, key=lambda t: t.cpus), max(types, key=lambda t: t.memory_mib))
     return list(dict.fromkeys([*by_size.values(), *largest]))
 
 
-def _preference(each: catalog.InstanceType) -> tuple[object, ...]:
+def _preference(instance: catalog.InstanceType) -> tuple[object, ...]:
     """Order by likely cost: small GPUs first, then plain general-purpose types on Nitro."""
     return (
-        each.gpu_memory_mib,
-        each.arch,
-        abs(each.memory_mib / each.cpus - _GENERAL_PURPOSE_MIB_PER_CPU),
-        not each.name.startswith("m"),
-        each.hypervisor != "nitro",
-        each.name.index("."),
-        each.cpus,
+        instance.gpu_memory_mib,
+        instance.arch,
+        abs(instance.memory_mib / instance.cpus - _GENERAL_PURPOSE_MIB_PER_CPU),
+        not instance.name.startswith("m"),
+        instance.hypervisor != "nitro",
+        instance.name.index("."),
+        instance.cpus,
     )
 
 
@@ -218,8 +218,8 @@ def _selected_labels(specs: Iterable[PodSpec], *, has_claims: bool) -> Mapping[s
             for expression in term.expressions:
                 selected[expression.key].update(expression.values)
         rules = spec.neighbours
-        keys = [each.topology_key for each in (*rules.affinity, *rules.anti_affinity)]
-        keys += [each.topology_key for each in rules.spread if each.is_hard]
+        keys = [term.topology_key for term in (*rules.affinity, *rules.anti_affinity)]
+        keys += [term.topology_key for term in rules.spread if term.is_hard]
         if spec.volumes and has_claims:
             keys.append(ZONE)
         for key in keys:

@@ -50,10 +50,11 @@ def block_unready_groups(decoded: DecodedInput) -> DecodedInput:
     assumptions, groups = Assumptions(), []
     for group in decoded.groups:
         nodes = group_nodes(group, decoded.nodes)
-        own = {id(pool): pool for node in nodes if (pool := pool_of.get(node.name))}
+        group_pools = {id(pool): pool for node in nodes if (pool := pool_of.get(node.name))}
         reasons = [
             blocker(pool.spec, pool_statuses(pool, statuses), nodes)
-            for pool in own.values() or (pool for pool in pools if _is_named(group, pool.spec))
+            for pool in group_pools.values()
+            or (pool for pool in pools if _is_named(group, pool.spec))
         ]
         named = [status for status in statuses if group.name in {status.name, status.pool_name}]
         reason = group.scale_up_blocked_by or _unanimous(reasons) or _status_blocker(named)

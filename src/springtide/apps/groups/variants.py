@@ -28,15 +28,17 @@ class Variant(msgspec.Struct, frozen=True, kw_only=True):
 def running_variants(pool: DiscoveredPool, families: Mapping[str, DeviceFamily]) -> list[Variant]:
     """Return the variants that have nodes."""
     # A limit that variants share needs a label, so Cluster API pools are not split.
-    keys = (*VARIANT_LABELS, *(each.key for each in pool.spec.requirements if _is_custom(each.key)))
-    alike: defaultdict[tuple[tuple[tuple[str, str], ...], Hashable], list[Node]] = defaultdict(list)
+    keys = (*VARIANT_LABELS, *(term.key for term in pool.spec.requirements if _is_custom(term.key)))
+    by_key: defaultdict[tuple[tuple[tuple[str, str], ...], Hashable], list[Node]] = defaultdict(
+        list
+    )
     for node in pool.nodes:
         labels = tuple(
             (key, node.labels[key]) for key in keys if pool.spec.label and key in node.labels
         )
-        alike[labels, None if pool.is_managed else _hardware(node, families)].append(node)
-    ordered = sorted(alike, key=lambda key: key[0])
-    return [Variant(labels=dict(key[0]), nodes=alike[key]) for key in ordered]
+        by_key[labels, None if pool.is_managed else _hardware(node, families)].append(node)
+    ordered = sorted(by_key, key=lambda key: key[0])
+    return [Variant(labels=dict(key[0]), nodes=by_key[key]) for key in ordered]
 
 
 def homogeneity(nodes: Sequence[Node], families: Mapping[str, DeviceFamily]) -> Homogeneity | None:
@@ -69,12 +71,19 @@ def _hardware(node: Node, families: Mapping[str, DeviceFamily]) -> Hashable:
 def _devices(node: Node, families: Mapping[str, DeviceFamily]) -> tuple[Hashable, ...]:
     return tuple(
         (
-            *(each.type, each.memory_mib, each.cores, each.slots, each.mode, each.mig_profiles),
-            each.network,
-            each.attributes,
-            *sorted(score for _, score in each.links),
+            *(
+                device.type,
+                device.memory_mib,
+                device.cores,
+                device.slots,
+                device.mode,
+                device.mig_profiles,
+            ),
+            device.network,
+            device.attributes,
+            *sorted(score for _, score in device.links),
         )
         for family in families.values()
         if isinstance(inventory := family.inventory(node), Inventory)
-        for each in inventory.devices
+        for device in inventory.devices
     )

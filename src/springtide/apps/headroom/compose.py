@@ -21,41 +21,41 @@ from springtide.state.report import GangPlaces, InputReport, problem_reports
 
 
 class HeadroomResult(msgspec.Struct, frozen=True, kw_only=True):
-    """A query and its headroom; `room` is None if the pod is invalid or denied."""
+    """A query and its headroom, which is None if the pod is invalid or denied."""
 
-    asked: HeadroomQuery
-    room: ClassHeadroom | None
+    query: HeadroomQuery
+    headroom: ClassHeadroom | None
 
 
 def compose(
-    answers: Sequence[HeadroomResult],
+    results: Sequence[HeadroomResult],
     ledger: Ledger,
     pools: PoolAssignment,
     *,
-    left_out: int,
+    omitted: int,
     gangs: Iterable[GangPlaces],
     unhealthy: Mapping[str, Int64],
-    read: InputReport,
+    input_report: InputReport,
     problems: Iterable[InputProblem],
     dra: DraDevices = NO_DRA_DEVICES,
 ) -> HeadroomReport:
-    """Build the report. `left_out` counts the pod shapes that were not evaluated."""
-    asks = tuple(_query_report(each, ledger, pools) for each in answers)
-    found = occupancy(ledger, pools, unhealthy, dra)
+    """Build the report. `omitted` counts the pod shapes that were not evaluated."""
+    reports = tuple(_query_report(result, ledger, pools) for result in results)
+    pool_reports = occupancy(ledger, pools, unhealthy, dra)
     return HeadroomReport(
-        summary=summary(asks, found),
+        summary=summary(reports, pool_reports),
         pools_by=pools.by,
-        asks=asks,
-        asks_left_out=left_out,
-        pools=found,
+        asks=reports,
+        asks_left_out=omitted,
+        pools=pool_reports,
         gangs=tuple(gangs),
         problems=problem_reports(problems),
-        input=read,
+        input=input_report,
     )
 
 
 def _query_report(result: HeadroomResult, ledger: Ledger, pools: PoolAssignment) -> AskReport:
-    query, room = result.asked, result.room
+    query, headroom = result.query, result.headroom
     report = AskReport(
         name=query.name,
         source=query.source,
@@ -63,21 +63,21 @@ def _query_report(result: HeadroomResult, ledger: Ledger, pools: PoolAssignment)
         requests=display_names.requests_of(query.pod.spec),
         workloads=query.workloads,
         running=query.running,
-        waiting=query.waiting,
+        waiting=query.pending,
         denied=query.denied,
         device=query.device,
         portion=query.portion,
     )
-    if room is None or not ledger.count:
+    if headroom is None or not ledger.count:
         return report
-    every, each = limits_by_pool(room.refusals, pools.of_row, pools=len(pools.names))
-    best = int(np.argmax(room.counts))
-    on_one_node = int(room.counts[best])
+    limits, pool_limits = limits_by_pool(headroom.refusals, pools.of_row, pools=len(pools.names))
+    best = int(np.argmax(headroom.counts))
+    on_one_node = int(headroom.counts[best])
     return replace(
         report,
-        more=int(room.counts.sum()),
-        is_at_least=room.is_cut,
-        nodes=int((room.counts > 0).sum()),
+        more=int(headroom.counts.sum()),
+        is_at_least=headroom.is_cut,
+        nodes=int((headroom.counts > 0).sum()),
         on_one_node=on_one_node,
         node=ledger.names[best] if on_one_node else "",
         pools=tuple(
@@ -86,54 +86,54 @@ def _query_report(result: HeadroomResult, ledger: Ledger, pools: PoolAssignment)
                 more=int(counts.sum()),
                 nodes=int((counts > 0).sum()),
                 on_one_node=int(counts.max(initial=0)),
-                limits=each[index],
+                limits=pool_limits[index],
             )
             for index, name in enumerate(pools.names)
-            for counts in (room.counts[pools.of_row == index],)
+            for counts in (headroom.counts[pools.of_row == index],)
         ),
-        limits=every,
+        limits=limits,
     )
 
 
-def summary(asks: Sequence[AskReport], pools: Sequence[PoolReport]) -> str:
+def summary(reports: Sequence[AskReport], pools: Sequence[PoolReport]) -> str:
     nodes = sum(pool.nodes for pool in pools)
     if not nodes:
         return "There is no node in the input, so nothing fits."
-    return " ".join([*_explicit_summaries(asks), _cluster(pools, nodes)])
+    return " ".join([*_explicit_summaries(reports), _cluster(pools, nodes)])
 
 
-def _explicit_summaries(asks: Iterable[AskReport]) -> list[str]:
+def _explicit_summaries(reports: Iterable[AskReport]) -> list[str]:
     """Return one sentence per explicit query."""
-    return [_sentence(ask) for ask in asks if ask.source == "Given"]
+    return [_sentence(report) for report in reports if report.source == "Given"]
 
 
-def _sentence(ask: AskReport) -> str:
-    if ask.denied:
-        return f"Cannot evaluate a pod with {ask.text}: {ask.denied}."
-    if not ask.more:
-        return f"No pod with {ask.text} fits{_main_limit(ask)}."
-    least = "At least " if ask.is_at_least else ""
-    fit = "fits" if ask.more == 1 else "fit"
-    most = f", at most {ask.on_one_node} on one node" if ask.nodes > 1 else " on one node"
-    return f"{least}{ask.more} more with {ask.text} {fit}{most}."
+def _sentence(report: AskReport) -> str:
+    if report.denied:
+        return f"Cannot evaluate a pod with {report.text}: {report.denied}."
+    if not report.more:
+        return f"No pod with {report.text} fits{_main_limit(report)}."
+    prefix = "At least " if report.is_at_least else ""
+    fit = "fits" if report.more == 1 else "fit"
+    per_node = f", at most {report.on_one_node} on one node" if report.nodes > 1 else " on one node"
+    return f"{prefix}{report.more} more with {report.text} {fit}{per_node}."
 
 
-def _main_limit(ask: AskReport) -> str:
-    first = next(iter(ask.limits), None)
+def _main_limit(report: AskReport) -> str:
+    first = next(iter(report.limits), None)
     return "" if first is None else f": {first.reason} on {_count(first.nodes, 'node')}"
 
 
 def _cluster(pools: Sequence[PoolReport], nodes: int) -> str:
-    devices = [each for pool in pools for each in pool.devices]
+    types = [report for pool in pools for report in pool.devices]
     where = f"{_count(nodes, 'node')} in {_count(len(pools), 'pool')}"
-    if not devices:
+    if not types:
         return f"{where}, without devices."
-    count = sum(each.devices for each in devices)
-    unused = sum(each.unused for each in devices)
-    total = sum(each.memory_mib for each in devices)
-    used = sum(each.memory_used_mib for each in devices)
+    count = sum(report.devices for report in types)
+    unused = sum(report.unused for report in types)
+    total = sum(report.memory_mib for report in types)
+    used = sum(report.memory_used_mib for report in types)
     memory = f", {used * 100 // total}% of device memory is in use" if total else ""
-    unhealthy = sum(each.unhealthy for each in devices)
+    unhealthy = sum(report.unhealthy for report in types)
     health = f", {unhealthy} {'is' if unhealthy == 1 else 'are'} unhealthy" if unhealthy else ""
     return f"{unused} of {_count(count, 'device')} on {where} are unused{health}{memory}."
 

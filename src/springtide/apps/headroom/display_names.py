@@ -36,7 +36,7 @@ def model(family: str, type_name: str) -> str:
 
 def slug(text: str) -> str:
     """Reduce text to lowercase letters, digits and dashes."""
-    words = "".join(sign if sign.isalnum() else " " for sign in text.lower())
+    words = "".join(char if char.isalnum() else " " for char in text.lower())
     return "-".join(words.split())
 
 

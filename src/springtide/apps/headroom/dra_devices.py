@@ -38,7 +38,7 @@ NO_DRA_DEVICES: Final = DraDevices()
 
 def dra_devices(ledger: Ledger, objects: DraObjects, pods: Iterable[Pod]) -> DraDevices:
     """Return the node-local accelerators of the ResourceSlices, with their use by claims."""
-    slices = [each for each in objects.slices.values() if is_accelerator_driver(each.driver)]
+    slices = [s for s in objects.slices.values() if is_accelerator_driver(s.driver)]
     usage = ClaimUsage(claim.allocation for claim in objects.claims.values() if claim.allocation)
     by_type: dict[tuple[str, str], list[DraDevice]] = defaultdict(list)
     skipped: dict[str, list[str]] = defaultdict(list)
@@ -48,8 +48,10 @@ def dra_devices(ledger: Ledger, objects: DraObjects, pods: Iterable[Pod]) -> Dra
         elif (row := ledger.rows.get(pool.only_node)) is not None:
             driver = pool.name.driver
             for device in pool.candidates:
-                product = device.facts.attributes.get(f"{driver}/productName", driver)
-                by_type[driver, str(product)].append(_device(device, row, usage.of(pool.name)))
+                product = device.properties.attributes.get(f"{driver}/productName", driver)
+                by_type[driver, str(product)].append(
+                    _device(device, row, usage.for_pool(pool.name))
+                )
     messages = [
         f"The DRA devices of {join_truncated(names)} are not counted, because {reason}."
         for reason, names in skipped.items()
@@ -62,8 +64,8 @@ def dra_devices(ledger: Ledger, objects: DraObjects, pods: Iterable[Pod]) -> Dra
 
 
 def _uncountable_reason(pool: ResourcePool) -> str:
-    if pool.fault:
-        return f"the pool is invalid: {pool.fault}"
+    if pool.error:
+        return f"the pool is invalid: {pool.error}"
     if pool.is_incomplete:
         return "some of the pool's ResourceSlices are missing; read them again"
     if pool.counters:
@@ -74,7 +76,7 @@ def _uncountable_reason(pool: ResourcePool) -> str:
 
 
 def _device(device: PoolDevice, row: int, usage: DevicePoolUsage) -> DraDevice:
-    memory = device.facts.capacity.get(f"{device.pool.driver}/memory")
+    memory = device.properties.capacity.get(f"{device.pool.driver}/memory")
     return DraDevice(
         row=row,
         memory_mib=0 if memory is None else memory.value() // 2**20,

@@ -21,49 +21,51 @@ WHOLE: Final = (1, 2, 4, 8)
 PLAIN: Final = (("1", "4Gi"), ("2", "8Gi"), ("4", "16Gi"), ("8", "32Gi"), ("16", "64Gi"))
 
 
-def ladder(ledger: Ledger, making: SyntheticPodContext) -> list[HeadroomQuery]:
+def ladder(ledger: Ledger, context: SyntheticPodContext) -> list[HeadroomQuery]:
     """Return the ladder of every device type, up to the largest node's device count."""
-    plain_rows = making.plain.rows
-    if not making.types and not plain_rows:
-        return [_plain(cpu, memory, making) for cpu, memory in PLAIN]
+    plain_rows = context.plain.rows
+    if not context.types and not plain_rows:
+        return [_plain(cpu, memory, context) for cpu, memory in PLAIN]
     hami = [
-        replace(ask, rows=_registered_rows(ledger, family)) if plain_rows else ask
-        for family, types in making.types.items()
+        replace(query, rows=_registered_rows(ledger, family)) if plain_rows else query
+        for family, types in context.types.items()
         for name in types
-        for ask in _type_ladder(ledger.devices[family], name, making)
+        for query in _type_ladder(ledger.devices[family], name, context)
     ]
-    return [*hami, *_extended_resources(making.without_hami())]
+    return [*hami, *_extended_resources(context.without_hami())]
 
 
 def _registered_rows(ledger: Ledger, family: str) -> frozenset[int]:
     return frozenset(np.flatnonzero(ledger.is_registered(family, np.arange(ledger.count))).tolist())
 
 
-def _extended_resources(making: SyntheticPodContext) -> Iterator[HeadroomQuery]:
+def _extended_resources(context: SyntheticPodContext) -> Iterator[HeadroomQuery]:
     """Yield the ladders of plain accelerators and of extended resources that DRA provides."""
-    plain = making.plain
+    plain = context.plain
     limits: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
-    for each, units in plain.units.items():
-        if each.replicas > 1:
+    for accelerator, units in plain.units.items():
+        if accelerator.replicas > 1:
             # A second replica of a shared device gives a pod no more of it.
-            limits[f"{each.type} replica", each.resource].update(dict.fromkeys(units, 1))
+            limits[f"{accelerator.type} replica", accelerator.resource].update(
+                dict.fromkeys(units, 1)
+            )
         else:
-            limits[each.type, each.resource].update(units)
+            limits[accelerator.type, accelerator.resource].update(units)
     for resource in plain.dra_resources:
         limits[f"{resource} via DRA", resource] = dict.fromkeys(plain.dra_rows, max(WHOLE))
     for (title, resource), by_row in limits.items():
         for count in WHOLE:
             if count <= max(by_row.values()):
                 query = _ladder_query(
-                    f"{count} {title}", PodResources(((resource, parse(str(count))),)), making
+                    f"{count} {title}", PodResources(((resource, parse(str(count))),)), context
                 )
                 yield replace(query, device=title, portion=str(count), rows=frozenset(by_row))
 
 
 def device_types(ledger: Ledger) -> Mapping[str, tuple[str, ...]]:
     """Return the device types in the cluster, by family."""
-    found = {family: _present(columns) for family, columns in ledger.devices.items()}
-    return {family: types for family, types in found.items() if types}
+    by_family = {family: _present(columns) for family, columns in ledger.devices.items()}
+    return {family: types for family, types in by_family.items() if types}
 
 
 def _present(columns: DeviceColumns) -> tuple[str, ...]:
@@ -75,16 +77,16 @@ def _present(columns: DeviceColumns) -> tuple[str, ...]:
 
 
 def _type_ladder(
-    columns: DeviceColumns, name: str, making: SyntheticPodContext
+    columns: DeviceColumns, name: str, context: SyntheticPodContext
 ) -> Iterator[HeadroomQuery]:
     is_present = np.arange(columns.width) < columns.count[:, None]
     matching = is_present & (columns.model == columns.types.code(name))
     sizes = np.sort(columns.memory_total[matching])
     memory = int(sizes[len(sizes) // 2])
-    most = int(matching.sum(axis=1).max())
+    max_count = int(matching.sum(axis=1).max())
     title = display_names.model(columns.family, name)
     parts = [(f"1/{part}", memory // part) for part in PARTS if memory // part]
-    others = tuple(other for other in making.types[columns.family] if other != name)
+    others = tuple(other for other in context.types[columns.family] if other != name)
     restricted = DevicePortion(types=(name,), other_types=others)
     steps = [
         *(
@@ -94,27 +96,29 @@ def _type_ladder(
         *(
             (str(count), f"{count} whole {title}", replace(restricted, count=count))
             for count in WHOLE
-            if count <= most
+            if count <= max_count
         ),
     ]
     for label, text, portion in steps:
-        spelling = making.families[columns.family].spell(portion)
-        if not isinstance(spelling, Rejection):
-            yield replace(_ladder_query(text, spelling, making), device=title, portion=label)
+        resources = context.families[columns.family].to_resources(portion)
+        if not isinstance(resources, Rejection):
+            yield replace(_ladder_query(text, resources, context), device=title, portion=label)
 
 
-def _ladder_query(text: str, spelling: PodResources, making: SyntheticPodContext) -> HeadroomQuery:
+def _ladder_query(
+    text: str, resources: PodResources, context: SyntheticPodContext
+) -> HeadroomQuery:
     return build_query(
         display_names.slug(text.partition(" (")[0]),
         "Ladder",
         text,
-        dict(spelling.requests),
-        making,
-        annotations=dict(spelling.annotations),
+        dict(resources.requests),
+        context,
+        annotations=dict(resources.annotations),
     )
 
 
-def _plain(cpu: str, memory: str, making: SyntheticPodContext) -> HeadroomQuery:
+def _plain(cpu: str, memory: str, context: SyntheticPodContext) -> HeadroomQuery:
     text = f"cpu={cpu} memory={memory}"
     amounts = {"cpu": parse(cpu), "memory": parse(memory)}
-    return build_query(display_names.slug(text), "Ladder", text, amounts, making, annotations={})
+    return build_query(display_names.slug(text), "Ladder", text, amounts, context, annotations={})

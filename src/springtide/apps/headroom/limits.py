@@ -28,18 +28,18 @@ Counts = dict[_Key, _Count]
 
 
 def limits_by_pool(
-    refusals: Iterable[tuple[Rejection, Rows]], of_row: Rows, *, pools: int
+    rejections: Iterable[tuple[Rejection, Rows]], pool_of_row: Rows, *, pools: int
 ) -> tuple[tuple[LimitReport, ...], list[tuple[LimitReport, ...]]]:
     """Return the reasons for the whole cluster and for each pool."""
-    every: Counts = {}
-    each: Sequence[Counts] = [{} for _ in range(pools)]
-    for rejection, rows in refusals:
-        named = list(_reasons(rejection))
-        in_pools = np.bincount(of_row[rows], minlength=pools)
+    total: Counts = {}
+    by_pool: Sequence[Counts] = [{} for _ in range(pools)]
+    for rejection, rows in rejections:
+        reasons = list(_reasons(rejection))
+        in_pools = np.bincount(pool_of_row[rows], minlength=pools)
         for pool in np.flatnonzero(in_pools).tolist():
-            for counts in (every, each[pool]):
-                _add(counts, named, rejection, nodes=int(in_pools[pool]))
-    return _limit_reports(every), [_limit_reports(counts) for counts in each]
+            for counts in (total, by_pool[pool]):
+                _add(counts, reasons, rejection, nodes=int(in_pools[pool]))
+    return _limit_reports(total), [_limit_reports(counts) for counts in by_pool]
 
 
 def _reasons(rejection: Rejection) -> list[tuple[str, int]]:
@@ -51,16 +51,16 @@ def _reasons(rejection: Rejection) -> list[tuple[str, int]]:
 
 
 def _add(
-    counts: Counts, named: Iterable[tuple[str, int]], rejection: Rejection, *, nodes: int
+    counts: Counts, reasons: Iterable[tuple[str, int]], rejection: Rejection, *, nodes: int
 ) -> None:
-    for reason, devices in named:
+    for reason, devices in reasons:
         count = counts.setdefault(_Key(reason, rejection.is_unresolvable), _Count())
         count.nodes += nodes
         count.devices += nodes * devices
 
 
 def _limit_reports(counts: Counts) -> tuple[LimitReport, ...]:
-    found = [
+    reports = [
         LimitReport(
             reason=key.reason,
             nodes=count.nodes,
@@ -69,10 +69,10 @@ def _limit_reports(counts: Counts) -> tuple[LimitReport, ...]:
         )
         for key, count in counts.items()
     ]
-    return tuple(sorted(found, key=_rank))
+    return tuple(sorted(reports, key=_rank))
 
 
 def _rank(limit: LimitReport) -> tuple[bool, bool, int, int, str]:
     # This reason counts the devices that do fit, so it is not the root cause.
-    is_rest = limit.reason == DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST
-    return limit.is_lasting, is_rest, -limit.nodes, -limit.devices, limit.reason
+    is_secondary = limit.reason == DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST
+    return limit.is_lasting, is_secondary, -limit.nodes, -limit.devices, limit.reason

@@ -66,8 +66,8 @@ def _plain(
 
 
 def _dra(dra: DraDevices, in_pool: Bool) -> Iterator[DevicesReport]:
-    for (driver, product), everywhere in dra.by_type.items():
-        if devices := [device for device in everywhere if in_pool[device.row]]:
+    for (driver, product), all_devices in dra.by_type.items():
+        if devices := [device for device in all_devices if in_pool[device.row]]:
             healthy = [device for device in devices if not device.is_tainted]
             claimed = [device for device in devices if device.is_claimed]
             unused = sum(not device.is_claimed for device in healthy)
@@ -95,7 +95,7 @@ def _plain_type(
     index = resources.index(accelerator.resource)
     slots = resources.allocatable[index, rows]
     used = resources.used[index, rows]
-    if (cores := resources.known(NEURON_CORES)) not in {
+    if (cores := resources.find(NEURON_CORES)) not in {
         None,
         index,
     } and accelerator.family == "Neuron":
@@ -105,10 +105,10 @@ def _plain_type(
     used = np.minimum(used, slots)
     devices = -(-slots // replicas)
     installed = sum(map(accelerator.devices, capacity.values()))
-    on_each, with_one_more = np.divmod(used, np.maximum(devices, 1))
+    per_device, with_one_more = np.divmod(used, np.maximum(devices, 1))
     histogram = np.zeros(BINS, np.int64)
-    np.add.at(histogram, _bins(replicas, on_each), devices - with_one_more)
-    np.add.at(histogram, _bins(replicas, on_each + 1), with_one_more)
+    np.add.at(histogram, _bins(replicas, per_device), devices - with_one_more)
+    np.add.at(histogram, _bins(replicas, per_device + 1), with_one_more)
     histogram[-1] -= unhealthy
     return DevicesReport(
         family=accelerator.family,

@@ -35,12 +35,12 @@ class PlainDevices(msgspec.Struct, frozen=True, kw_only=True):
 
 def plain_devices(ledger: Ledger, objects: DraObjects) -> PlainDevices:
     """Return the accelerators that pods can request as ordinary extended resources."""
-    names = {each.extended_resource for each in objects.classes.values()}
+    names = {device_class.extended_resource for device_class in objects.classes.values()}
     resources = sorted(filter(accelerator_family, names))
     rows = frozenset(
         ledger.rows[node]
         for node, slices in slices_by_node(objects.slices.values() if resources else ()).items()
-        if node in ledger.rows and any(is_accelerator_driver(each.driver) for each in slices)
+        if node in ledger.rows and any(is_accelerator_driver(s.driver) for s in slices)
     )
     return PlainDevices(
         units=allocatable_units(ledger), dra_resources=resources if rows else (), dra_rows=rows
@@ -66,6 +66,11 @@ def _units(ledger: Ledger, resources: Callable[[Node], Resources]) -> UnitsByRow
     units: dict[PlainAccelerator, dict[int, int]] = defaultdict(dict)
     for row, node in enumerate(ledger.nodes):
         hami = [family for family, names in ledger.hami_nodes.items() if node.name in names]
-        for each, count in plain_accelerators(resources(node), node.labels, hami_families=hami):
-            units[each][row] = count
-    return {each: units[each] for each in sorted(units, key=msgspec.structs.astuple)}
+        for accelerator, count in plain_accelerators(
+            resources(node), node.labels, hami_families=hami
+        ):
+            units[accelerator][row] = count
+    return {
+        accelerator: units[accelerator]
+        for accelerator in sorted(units, key=msgspec.structs.astuple)
+    }

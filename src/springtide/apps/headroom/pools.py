@@ -46,7 +46,7 @@ def assign_pools(ledger: Ledger, groups: Sequence[NodeGroup], *, by: str = "") -
     Raises `UnknownLabelError` if no node has the label.
     """
     if by == GROUP or (not by and groups):
-        return _index(GROUP, _groups(ledger, groups), order=[each.name for each in groups])
+        return _index(GROUP, _groups(ledger, groups), order=[group.name for group in groups])
     labelled = any(INSTANCE_TYPE in node.labels for node in ledger.nodes)
     if by == DEVICES or (not by and not labelled):
         plain = capacity_units(ledger)
@@ -75,11 +75,11 @@ def _groups(ledger: Ledger, groups: Sequence[NodeGroup]) -> list[str]:
 
 
 def _types(ledger: Ledger, row: int, plain: UnitsByRow) -> str:
-    found = [
+    types = [
         device.type or columns.family
         for columns in ledger.devices.values()
         if (inventory := columns.inventory_at(row)) is not None
         for device in inventory.devices
     ]
-    found += [each.type for each, rows in plain.items() if row in rows]
-    return " + ".join(sorted(set(found))) or NO_DEVICES
+    types += [accelerator.type for accelerator, rows in plain.items() if row in rows]
+    return " + ".join(sorted(set(types))) or NO_DEVICES

@@ -22,8 +22,8 @@ WORKLOADS_MAX: Final = 100
 class HeadroomQuery(msgspec.Struct, frozen=True, kw_only=True):
     """A pod shape to evaluate, with the workloads that use it.
 
-    `is_nobodys` marks a synthetic pod without a namespace, to which no quota applies. `rows`
-    restricts the result to some nodes.
+    No quota applies to a pod that `is_synthetic`, because it has no namespace. `rows` restricts the
+    result to some nodes.
     """
 
     name: str
@@ -32,24 +32,26 @@ class HeadroomQuery(msgspec.Struct, frozen=True, kw_only=True):
     pod: Pod
     workloads: tuple[str, ...] = ()
     running: int = 0
-    waiting: int = 0
+    pending: int = 0
     denied: str = ""
     device: str = ""
     portion: str = ""
-    is_nobodys: bool = False
+    is_synthetic: bool = False
     rows: frozenset[int] | None = None
 
 
 def from_pods(pods: Iterable[Pod], classifier: PodClassifier) -> list[HeadroomQuery]:
     """Return one query per pod class, the most frequent first."""
-    alike: dict[PodClass, list[Pod]] = {}
-    bare: dict[PodSpec, PodSpec] = {}
+    by_class: dict[PodClass, list[Pod]] = {}
+    generic_specs: dict[PodSpec, PodSpec] = {}
     for pod in pods:
-        spec = bare.get(pod.spec) or bare.setdefault(pod.spec, _generic_spec(pod.spec))
-        kind = replace(pod, spec=spec, node_name="", nominated_node="", resize=None)
-        alike.setdefault(classifier.classify(kind), []).append(pod)
-    found = [_query_for(members, bare) for members in alike.values()]
-    return sorted(found, key=lambda ask: (-(ask.running + ask.waiting), -ask.waiting))
+        spec = generic_specs.get(pod.spec) or generic_specs.setdefault(
+            pod.spec, _generic_spec(pod.spec)
+        )
+        template = replace(pod, spec=spec, node_name="", nominated_node="", resize=None)
+        by_class.setdefault(classifier.classify(template), []).append(pod)
+    queries = [_query_for(members, generic_specs) for members in by_class.values()]
+    return sorted(queries, key=lambda query: (-(query.running + query.pending), -query.pending))
 
 
 def is_queryable(pod: Pod) -> bool:
@@ -62,18 +64,18 @@ def device_claim_notes(pods: Iterable[Pod]) -> tuple[str, ...]:
     count = len({pod.uid for pod in pods if _is_replicable(pod) and pod.spec.device_claims})
     if not count:
         return ()
-    who = "1 pod claims devices" if count == 1 else f"{count} pods claim devices"
-    return (f"{who} (resourceClaims) and {'is' if count == 1 else 'are'} not evaluated.",)
+    subject = "1 pod claims devices" if count == 1 else f"{count} pods claim devices"
+    return (f"{subject} (resourceClaims) and {'is' if count == 1 else 'are'} not evaluated.",)
 
 
 def _is_replicable(pod: Pod) -> bool:
-    is_over = pod.is_finished or pod.is_terminating
-    return not (is_over or pod.is_daemon or pod.is_mirror)
+    is_done = pod.is_finished or pod.is_terminating
+    return not (is_done or pod.is_daemon or pod.is_mirror)
 
 
-def _query_for(pods: Sequence[Pod], bare: Mapping[PodSpec, PodSpec]) -> HeadroomQuery:
+def _query_for(pods: Sequence[Pod], generic_specs: Mapping[PodSpec, PodSpec]) -> HeadroomQuery:
     first = pods[0]
-    spec = bare[first.spec]
+    spec = generic_specs[first.spec]
     workloads = tuple(dict.fromkeys(map(display_names.workload, pods)))
     running = sum(bool(pod.node_name) for pod in pods)
     return HeadroomQuery(
@@ -83,7 +85,7 @@ def _query_for(pods: Sequence[Pod], bare: Mapping[PodSpec, PodSpec]) -> Headroom
         pod=replace(first, spec=spec, node_name="", nominated_node="", resize=None),
         workloads=workloads[:WORKLOADS_MAX],
         running=running,
-        waiting=len(pods) - running,
+        pending=len(pods) - running,
     )
 
 
@@ -104,21 +106,21 @@ def _generic_containers(containers: Sequence[Container]) -> tuple[Container, ...
     # Only device families read limits, and they ignore native resources.
     return tuple(
         replace(
-            each,
+            container,
             name=f"container-{index}",
-            limits=tuple(pair for pair in each.limits if pair[0] not in NATIVE_NAMES),
+            limits=tuple(pair for pair in container.limits if pair[0] not in NATIVE_NAMES),
         )
-        for index, each in enumerate(containers)
+        for index, container in enumerate(containers)
     )
 
 
 def from_manifests(pods: Iterable[Pod], classifier: PodClassifier) -> list[HeadroomQuery]:
     """Return one query per pod class of the manifests."""
-    found: dict[PodClass, HeadroomQuery] = {}
+    queries: dict[PodClass, HeadroomQuery] = {}
     for pod in pods:
         pod_class = classifier.classify(pod)
-        if pod_class not in found:
+        if pod_class not in queries:
             text = display_names.format_requests(display_names.requests_of(pod.spec))
             name = display_names.workload(pod)
-            found[pod_class] = HeadroomQuery(name=name, source="Given", text=text, pod=pod)
-    return list(found.values())
+            queries[pod_class] = HeadroomQuery(name=name, source="Given", text=text, pod=pod)
+    return list(queries.values())

@@ -40,79 +40,79 @@ class HeadroomRequest(msgspec.Struct, frozen=True, kw_only=True):
 class QuerySources(msgspec.Struct, frozen=True, kw_only=True):
     """The pods from which queries are derived.
 
-    `given` are the UIDs of pods from `--manifest`; `claiming` are those with resource claims.
+    `manifest_uids` are the pods from `--manifest`; `with_claims` are those with resource claims.
     """
 
-    picture: ClusterSnapshot
+    snapshot: ClusterSnapshot
     pods: Sequence[Pod]
     device_models: DeviceModelSelector | None = None
     plain: PlainDevices = PlainDevices()
-    given: frozenset[str] = frozenset()
-    claiming: tuple[Pod, ...] = ()
+    manifest_uids: frozenset[str] = frozenset()
+    with_claims: tuple[Pod, ...] = ()
 
 
 class SelectedQueries(msgspec.Struct, frozen=True, kw_only=True):
     """The queries to evaluate, and how many pod shapes were omitted."""
 
-    asks: tuple[HeadroomQuery, ...]
-    left_out: int
+    queries: tuple[HeadroomQuery, ...]
+    omitted: int
 
 
 def select_queries(
     request: HeadroomRequest,
-    subjects: QuerySources,
+    sources: QuerySources,
     families: Mapping[str, DeviceFamily],
     classifier: PodClassifier,
 ) -> SelectedQueries:
     """Return the queries in the order of `request.about`."""
-    has_given = bool(request.asks or subjects.given or subjects.claiming)
-    about = request.about or (("given",) if has_given else ("pods", "ladder"))
-    ledger = subjects.picture.ledger
-    pods = {pod.key: pod for pod in subjects.pods if queries.is_queryable(pod)}.values()
+    has_explicit = bool(request.asks or sources.manifest_uids or sources.with_claims)
+    kinds = request.about or (("given",) if has_explicit else ("pods", "ladder"))
+    ledger = sources.snapshot.ledger
+    pods = {pod.key: pod for pod in sources.pods if queries.is_queryable(pod)}.values()
     # Without a configuration, the name of HAMi's scheduler would only exclude the plain nodes.
-    is_configured = subjects.device_models is None or bool(subjects.device_models.profiles)
+    is_configured = sources.device_models is None or bool(sources.device_models.profiles)
     context = SyntheticPodContext(
         families=families,
         types=ladder.device_types(ledger),
-        tolerations=synthetic_pods.tolerations(ledger, subjects.plain.rows),
-        device_models=subjects.device_models,
-        plain=subjects.plain,
+        tolerations=synthetic_pods.tolerations(ledger, sources.plain.rows),
+        device_models=sources.device_models,
+        plain=sources.plain,
         scheduler=_scheduler(pods, families) if is_configured else DEFAULT_SCHEDULER,
     )
-    of_pods = queries.from_pods(pods, classifier) if "pods" in about else []
-    found: Mapping[QueryKind, Sequence[HeadroomQuery]] = {
+    pod_queries = queries.from_pods(pods, classifier) if "pods" in kinds else []
+    by_kind: Mapping[QueryKind, Sequence[HeadroomQuery]] = {
         # Always parsed, so that an invalid --ask fails even if it is not selected.
         "given": [
             *(synthetic_pods.parse_query(text, context) for text in request.asks),
-            *_manifest_queries(subjects, classifier),
+            *_manifest_queries(sources, classifier),
         ],
-        "pods": of_pods[: request.asks_max],
-        "ladder": ladder.ladder(ledger, context) if "ladder" in about else (),
+        "pods": pod_queries[: request.asks_max],
+        "ladder": ladder.ladder(ledger, context) if "ladder" in kinds else (),
     }
     return SelectedQueries(
-        asks=tuple(each for name in dict.fromkeys(about) for each in found[name]),
-        left_out=max(0, len(of_pods) - request.asks_max),
+        queries=tuple(query for name in dict.fromkeys(kinds) for query in by_kind[name]),
+        omitted=max(0, len(pod_queries) - request.asks_max),
     )
 
 
 def _manifest_queries(sources: QuerySources, classifier: PodClassifier) -> Iterator[HeadroomQuery]:
-    snapshot, given = sources.picture, sources.given
+    snapshot, uids = sources.snapshot, sources.manifest_uids
     yield from queries.from_manifests(
-        (pod for pod in snapshot.waiting if pod.uid in given), classifier
+        (pod for pod in snapshot.pending if pod.uid in uids), classifier
     )
-    claiming = [(pod, CLAIMS) for pod in sources.claiming]
-    denied = [each for each in (*snapshot.denied, *snapshot.apart) if each[0].uid in given]
-    for pod, why in (*claiming, *denied):
-        yield HeadroomQuery(name=pod.key, source="Given", text=pod.name, pod=pod, denied=why)
+    with_claims = [(pod, CLAIMS) for pod in sources.with_claims]
+    denied = [pair for pair in (*snapshot.denied, *snapshot.blocked) if pair[0].uid in uids]
+    for pod, reason in (*with_claims, *denied):
+        yield HeadroomQuery(name=pod.key, source="Given", text=pod.name, pod=pod, denied=reason)
 
 
 def _scheduler(pods: Iterable[Pod], families: Mapping[str, DeviceFamily]) -> str:
     """Return the most common scheduler name among device pods."""
-    managed = frozenset(name for each in families.values() for name in each.resource_names())
+    managed = frozenset(name for family in families.values() for name in family.resource_names())
     counts = Counter(pod.spec for pod in pods)
     names: Counter[str] = Counter()
     for spec, count in counts.items():
-        stated = (pair for each in spec.containers for pair in (*each.limits, *each.requests))
-        if any(name in managed for name, _ in stated):
+        quantities = (pair for c in spec.containers for pair in (*c.limits, *c.requests))
+        if any(name in managed for name, _ in quantities):
             names[spec.scheduler_name] += count
     return names.most_common(1)[0][0] if names else DEFAULT_SCHEDULER

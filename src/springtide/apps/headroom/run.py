@@ -54,30 +54,34 @@ def run(
 
     Raises `InvalidAskError` and the errors of `open_cluster_state`.
     """
-    given = [_as_probe(pod, number) for number, pod in enumerate(manifests)]
-    plain = [pod for pod in given if not pod.spec.device_claims]
-    whole = replace(found, manifests=(*found.manifests, *plain))
+    probe_pods = [_as_probe(pod, number) for number, pod in enumerate(manifests)]
+    plain = [pod for pod in probe_pods if not pod.spec.device_claims]
+    combined = replace(found, manifests=(*found.manifests, *plain))
     policies = request.policies
     probes = frozenset(pod.uid for pod in plain)
     with open_cluster_state(
-        whole, policies=policies, calls=None, clock=clock, onlooker=onlooker, probes=probes
+        combined, policies=policies, calls=None, clock=clock, reporter=onlooker, probes=probes
     ) as state:
-        snapshot = state.picture
-        sources = _query_sources(found, state, given)
+        snapshot = state.snapshot
+        sources = _query_sources(found, state, probe_pods)
         selected = select_queries(request, sources, state.families, state.classifier)
-        queries = _with_progress(selected.asks, onlooker.progress)
+        queries = _with_progress(selected.queries, onlooker.progress)
         results = list(_evaluate(queries, state.classifier, state.tables))
-        results = [_within_quota(each, found) for each in results]
-        if jobs := find_policy_jobs(whole, state):
+        results = [_within_quota(result, found) for result in results]
+        if jobs := find_policy_jobs(combined, state):
             results = [
-                replace(each, room=each.room and jobs.limit_headroom(each.asked.pod, each.room))
-                for each in results
+                replace(
+                    result,
+                    headroom=result.headroom
+                    and jobs.limit_headroom(result.query.pod, result.headroom),
+                )
+                for result in results
             ]
-        ground = ExistingNodes(state.tables, Overlay(snapshot.ledger), state.classifier)
-        gangs = tuple(GangFitCache(snapshot.gangs, ground, jobs).all())
-        account = state.heard.account()
+        existing = ExistingNodes(state.tables, Overlay(snapshot.ledger), state.classifier)
+        gangs = tuple(GangFitCache(snapshot.gangs, existing, jobs).all())
+        account = state.extenders.summarize()
     _log_results(results, onlooker.tell)
-    waiting = [each.pod for each in selected.asks if each.source != "Ladder"]
+    queried = [query.pod for query in selected.queries if query.source != "Ladder"]
     bound = {pod.uid: pod for pod in found.pods if pod.node_name}
     dra = dra_devices(snapshot.ledger, found.device_objects, found.pods)
     causes = DeviceCauses(snapshot.ledger, snapshot.evictable.residents, found.device_objects)
@@ -85,53 +89,55 @@ def run(
         *([f"Not counted: {idle}."] if (idle := causes.describe_unadvertised()) else ()),
         *device_claim_notes(sources.pods),
         *snapshot.device_notes,
-        *scheduler_notes(state.judges, waiting, found.selecting),
+        *scheduler_notes(state.frameworks, queried, found.pod_selectors),
         *account.notes,
     )
     return compose(
         results,
         snapshot.ledger,
         assign_pools(snapshot.ledger, found.groups, by=request.by),
-        left_out=selected.left_out,
+        omitted=selected.omitted,
         gangs=gangs,
         unhealthy=jobs.unhealthy_chips if jobs else {},
         dra=dra,
-        read=input_report(found, notes),
+        input_report=input_report(found, notes),
         problems=(
             *state.problems,
             *dra.problems,
-            *denied_pods((pod, f"{CLAIMS}; `springtide plan` does.") for pod in sources.claiming),
+            *denied_pods(
+                (pod, f"{CLAIMS}; `springtide plan` does.") for pod in sources.with_claims
+            ),
             *(jobs.problems if jobs else ()),
-            *headroom_problems(whole, state, [bound.get(pod.uid, pod) for pod in waiting]),
+            *headroom_problems(combined, state, [bound.get(pod.uid, pod) for pod in queried]),
         ),
     )
 
 
 def _within_quota(result: HeadroomResult, decoded: DecodedInput) -> HeadroomResult:
     """Cap the count for a manifest by the ResourceQuotas of its namespace."""
-    query = result.asked
-    if result.room is None or query.source != "Given" or query.is_nobodys:
+    query = result.query
+    if result.headroom is None or query.source != "Given" or query.is_synthetic:
         return result
     allowance = quota_allowance(decoded.quotas, decoded.pods, query.pod)
     if allowance is None:
         return result
     count, limit = allowance
     rejection = Rejection(rule="ResourceQuota", reasons=(f"exceeded {limit}",))
-    return replace(result, room=result.room.capped(min(count, _COUNT_MAX), rejection))
+    return replace(result, headroom=result.headroom.capped(min(count, _COUNT_MAX), rejection))
 
 
 def _log_results(results: Iterable[HeadroomResult], log: VerboseLogger) -> None:
-    for each in results:
-        more = 0 if each.room is None else int(each.room.counts.sum())
-        log(LogLevel.DECISION, "room_counted", ask=each.asked.name, more=more)
+    for result in results:
+        more = 0 if result.headroom is None else int(result.headroom.counts.sum())
+        log(LogLevel.DECISION, "room_counted", ask=result.query.name, more=more)
 
 
 def _with_progress(
     queries: Sequence[HeadroomQuery], progress: ProgressReporter
 ) -> Iterator[HeadroomQuery]:
-    for number, each in enumerate(queries, start=1):
+    for number, query in enumerate(queries, start=1):
         progress.begin(f"Evaluating pod shape {number:,} of {len(queries):,}")
-        yield each
+        yield query
 
 
 def _as_probe(pod: Pod, number: int) -> Pod:
@@ -139,38 +145,40 @@ def _as_probe(pod: Pod, number: int) -> Pod:
     return replace(pod, uid=f"{_PROBE_UID_PREFIX}{number}", node_name="")
 
 
-def _query_sources(found: DecodedInput, state: ClusterState, given: Sequence[Pod]) -> QuerySources:
-    snapshot = state.picture
-    names = frozenset(pod.uid for pod in given)
-    stored = {pod.key for pod in found.pods}
-    planned = (pod for pod in snapshot.waiting if pod.uid not in names and pod.key not in stored)
+def _query_sources(
+    decoded: DecodedInput, state: ClusterState, probes: Sequence[Pod]
+) -> QuerySources:
+    snapshot = state.snapshot
+    uids = frozenset(pod.uid for pod in probes)
+    stored = {pod.key for pod in decoded.pods}
+    planned = (pod for pod in snapshot.pending if pod.uid not in uids and pod.key not in stored)
     return QuerySources(
-        picture=snapshot,
-        pods=(*found.pods, *planned),
+        snapshot=snapshot,
+        pods=(*decoded.pods, *planned),
         device_models=state.device_models,
-        plain=plain_devices(snapshot.ledger, found.device_objects),
-        given=names,
-        claiming=tuple(pod for pod in given if pod.spec.device_claims),
+        plain=plain_devices(snapshot.ledger, decoded.device_objects),
+        manifest_uids=uids,
+        with_claims=tuple(pod for pod in probes if pod.spec.device_claims),
     )
 
 
 def _evaluate(
     queries: Iterable[HeadroomQuery], classifier: PodClassifier, tables: ClassTables
 ) -> Iterator[HeadroomResult]:
-    overlay, walks = Overlay(tables.ledger), ExactHeadroom(tables)
-    for selected in queries:
-        pod_class = classifier.classify(selected.pod)
-        if selected.is_nobodys:
+    overlay, exact = Overlay(tables.ledger), ExactHeadroom(tables)
+    for query in queries:
+        pod_class = classifier.classify(query.pod)
+        if query.is_synthetic:
             pod_class = without_quota(pod_class)
-        rejection = pod_class.refusal
+        rejection = pod_class.rejection
         if rejection is not None:
             text = f"{rejection.text}; {rejection.detail}" if rejection.detail else rejection.text
-            yield HeadroomResult(asked=replace(selected, denied=selected.denied or text), room=None)
-        elif selected.denied:
-            yield HeadroomResult(asked=selected, room=None)
+            yield HeadroomResult(query=replace(query, denied=query.denied or text), headroom=None)
+        elif query.denied:
+            yield HeadroomResult(query=query, headroom=None)
         else:
-            found = compute_headroom(pod_class, tables, overlay, walks)
+            headroom = compute_headroom(pod_class, tables, overlay, exact)
             yield HeadroomResult(
-                asked=selected,
-                room=found if selected.rows is None else found.restrict(selected.rows),
+                query=query,
+                headroom=headroom if query.rows is None else headroom.restrict(query.rows),
             )

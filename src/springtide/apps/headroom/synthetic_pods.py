@@ -54,39 +54,45 @@ class SyntheticPodContext(msgspec.Struct, frozen=True, kw_only=True):
         return replace(self, scheduler=DEFAULT_SCHEDULER, labels={WEBHOOK_LABEL: WEBHOOK_IGNORE})
 
 
-def parse_query(text: str, making: SyntheticPodContext) -> HeadroomQuery:
+def parse_query(text: str, context: SyntheticPodContext) -> HeadroomQuery:
     """Parse a value such as `gpu=1,gpumem=16384,cpu=4,memory=16Gi,type=A100`."""
     amounts: dict[str, Quantity] = {}
     device_type = ""
     for part in filter(None, (part.strip() for part in text.split(","))):
-        word, sign, value = (piece.strip() for piece in part.partition("="))
+        name, sign, value = (piece.strip() for piece in part.partition("="))
         if not sign or not value:
             raise InvalidAskError(
                 f"--ask {text}: expected NAME=AMOUNT, such as cpu=4; got {part!r}."
             )
-        if word == TYPE:
+        if name == TYPE:
             device_type = value
         else:
-            amounts[_resource(word, text, making)] = _amount(value, part, text)
+            amounts[_resource(name, text, context)] = _amount(value, part, text)
     if not amounts:
         raise InvalidAskError(
             f"--ask {text!r} requests no resources; use for example cpu=4,memory=16Gi."
         )
     title = text.replace(",", " ")
-    rows = _plain_rows(device_type, making)
+    rows = _plain_rows(device_type, context)
     if rows:
-        query = build_query(text, "Given", title, amounts, making.without_hami(), annotations={})
+        query = build_query(text, "Given", title, amounts, context.without_hami(), annotations={})
         return replace(query, rows=rows)
-    annotations = _type_annotations(device_type, text, making) if device_type else {}
-    return build_query(text, "Given", title, amounts, making, annotations=annotations)
+    annotations = _type_annotations(device_type, text, context) if device_type else {}
+    return build_query(text, "Given", title, amounts, context, annotations=annotations)
 
 
-def _plain_rows(device_type: str, making: SyntheticPodContext) -> frozenset[int]:
+def _plain_rows(device_type: str, context: SyntheticPodContext) -> frozenset[int]:
     """Return the rows with plain accelerators of this type, unless a HAMi type matches too."""
-    word = device_type.lower()
-    if not word or any(word in name.lower() for types in making.types.values() for name in types):
+    needle = device_type.lower()
+    if not needle or any(
+        needle in name.lower() for types in context.types.values() for name in types
+    ):
         return frozenset()
-    matching = (rows for each, rows in making.plain.units.items() if word in each.type.lower())
+    matching = (
+        rows
+        for accelerator, rows in context.plain.units.items()
+        if needle in accelerator.type.lower()
+    )
     return frozenset().union(*matching)
 
 
@@ -95,7 +101,7 @@ def build_query(
     source: Source,
     text: str,
     amounts: Mapping[str, Quantity],
-    making: SyntheticPodContext,
+    context: SyntheticPodContext,
     *,
     annotations: Mapping[str, str],
 ) -> HeadroomQuery:
@@ -108,20 +114,20 @@ def build_query(
         uid=f"ask {name}",
         spec=PodSpec(
             containers=(Container(name="main", requests=requests, limits=limits),),
-            tolerations=making.tolerations,
-            scheduler_name=making.scheduler,
+            tolerations=context.tolerations,
+            scheduler_name=context.scheduler,
         ),
-        labels=making.labels,
+        labels=context.labels,
         annotations=annotations,
     )
-    selector = making.selector
-    if making.types and not making.labels and selector.opts_out(pod):
+    selector = context.selector
+    if context.types and not context.labels and selector.opts_out(pod):
         # The namespace is a placeholder, so its labels must not keep the pod from HAMi.
         pod = replace(pod, spec=replace(pod.spec, scheduler_name=selector.hami_scheduler))
     result = selector.admit(pod)
     if isinstance(result, Rejection):
         return HeadroomQuery(name=name, source=source, text=text, pod=pod, denied=result.text)
-    return HeadroomQuery(name=name, source=source, text=text, pod=result, is_nobodys=True)
+    return HeadroomQuery(name=name, source=source, text=text, pod=result, is_synthetic=True)
 
 
 def tolerations(ledger: Ledger, plain_rows: frozenset[int] = frozenset()) -> tuple[Toleration, ...]:
@@ -144,34 +150,38 @@ def tolerations(ledger: Ledger, plain_rows: frozenset[int] = frozenset()) -> tup
     )
 
 
-def _resource(word: str, text: str, making: SyntheticPodContext) -> str:
-    if word in NATIVE_NAMES or "/" in word or word.startswith("hugepages-"):
-        return word
-    managed = {name for each in making.families.values() for name in each.resource_names()}
-    present = {each.resource for each in making.plain.units}
+def _resource(short_name: str, text: str, context: SyntheticPodContext) -> str:
+    if short_name in NATIVE_NAMES or "/" in short_name or short_name.startswith("hugepages-"):
+        return short_name
+    managed = {name for family in context.families.values() for name in family.resource_names()}
+    present = {accelerator.resource for accelerator in context.plain.units}
     known = sorted(managed | present)
-    found = [name for name in known if display_names.short_name(name) == word]
+    matches = [name for name in known if display_names.short_name(name) == short_name]
     # Several vendors use the name `gpu`: prefer the cluster's own devices, then NVIDIA.
-    in_use = {name for family in making.types for name in making.families[family].resource_names()}
-    found = (
-        [name for name in found if name in in_use or name in present]
-        or [name for name in found if name.startswith("nvidia.com/")]
-        or found
+    in_use = {
+        name for family in context.types for name in context.families[family].resource_names()
+    }
+    matches = (
+        [name for name in matches if name in in_use or name in present]
+        or [name for name in matches if name.startswith("nvidia.com/")]
+        or matches
     )
-    if len(found) == 1:
-        return found[0]
-    if found:
-        raise InvalidAskError(f"--ask {text}: {word} is ambiguous; use {' or '.join(found)}.")
-    choice = [
+    if len(matches) == 1:
+        return matches[0]
+    if matches:
+        raise InvalidAskError(
+            f"--ask {text}: {short_name} is ambiguous; use {' or '.join(matches)}."
+        )
+    choices = [
         CPU,
         MEMORY,
         EPHEMERAL_STORAGE,
         TYPE,
         *dict.fromkeys(map(display_names.short_name, known)),
     ]
-    close = closest_match(word, choice)
-    hint = f" Did you mean {close}?" if close else f" Known names: {', '.join(choice)}."
-    raise InvalidAskError(f"--ask {text}: unknown resource {word}.{hint}")
+    close = closest_match(short_name, choices)
+    hint = f" Did you mean {close}?" if close else f" Known names: {', '.join(choices)}."
+    raise InvalidAskError(f"--ask {text}: unknown resource {short_name}.{hint}")
 
 
 def _amount(value: str, part: str, text: str) -> Quantity:
@@ -184,18 +194,18 @@ def _amount(value: str, part: str, text: str) -> Quantity:
     return amount
 
 
-def _type_annotations(value: str, text: str, making: SyntheticPodContext) -> dict[str, str]:
+def _type_annotations(value: str, text: str, context: SyntheticPodContext) -> dict[str, str]:
     """Return the annotations that restrict a pod to device types containing `value`."""
-    for family, types in making.types.items():
+    for family, types in context.types.items():
         matching = tuple(name for name in types if value.lower() in name.lower())
         if matching:
             others = tuple(name for name in types if name not in matching)
             portion = DevicePortion(types=matching, other_types=others)
-            spelling = making.families[family].spell(portion)
-            if isinstance(spelling, Rejection):
-                raise InvalidAskError(f"--ask {text}: {spelling.text}.")
-            return dict(spelling.annotations)
-    known = sorted(name for types in making.types.values() for name in types)
-    known += dict.fromkeys(each.type for each in making.plain.units)
-    there = f"available types: {', '.join(known)}" if known else "the input has no devices"
-    raise InvalidAskError(f"--ask {text}: no device type contains {value!r}; {there}.")
+            resources = context.families[family].to_resources(portion)
+            if isinstance(resources, Rejection):
+                raise InvalidAskError(f"--ask {text}: {resources.text}.")
+            return dict(resources.annotations)
+    known = sorted(name for types in context.types.values() for name in types)
+    known += dict.fromkeys(accelerator.type for accelerator in context.plain.units)
+    available = f"available types: {', '.join(known)}" if known else "the input has no devices"
+    raise InvalidAskError(f"--ask {text}: no device type contains {value!r}; {available}.")

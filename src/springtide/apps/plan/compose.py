@@ -39,18 +39,18 @@ from springtide.state.report import (
     problem_reports,
 )
 from springtide.state.snapshot import ClusterSnapshot
-from springtide.state.text import are, fit, join_words, pluralize, with_detail
+from springtide.state.text import conjugate_fit, join_words, pluralize, pluralize_is, with_detail
 
 REASONS_MAX: Final = 3
 # Prefix of the engine's reason for a group that lost only the input-order tie-break.
-EQUAL: Final = "as good as "
+TIE_PREFIX: Final = "as good as "
 
 
 def compose(
     plan: ScaleUpPlan,
-    picture: ClusterSnapshot,
+    snapshot: ClusterSnapshot,
     *,
-    read: InputReport,
+    input_summary: InputReport,
     problems: Sequence[InputProblem],
     remedies: Mapping[int, str] = MappingProxyType({}),
     extenders: tuple[ExtenderReport, ...] = (),
@@ -63,58 +63,60 @@ def compose(
     preferences were evaluated.
     """
     is_reliable = scheduling is UNSET or scheduling.is_reliable
-    entries = [_stuck(item, remedies.get(index, "")) for index, item in enumerate(plan.stuck)]
+    entries = [
+        _stuck(item, remedies.get(index, "")) for index, item in enumerate(plan.unschedulable)
+    ]
     stuck = _merge_equal(entries)
     unevaluated = [
-        (pod, "needs devices that could not be evaluated") for pod in picture.unevaluated
+        (pod, "needs devices that could not be evaluated") for pod in snapshot.unevaluated
     ]
     return PlanReport(
         summary=" ".join(
             [
-                summary(plan, len(picture.waiting), is_reliable=is_reliable)
-                if picture.waiting
+                summary(plan, len(snapshot.pending), is_reliable=is_reliable)
+                if snapshot.pending
                 or plan.steps
-                or (is_complete(problems) and not (picture.denied or picture.queued))
+                or (is_complete(problems) and not (snapshot.denied or snapshot.queued))
                 else "No pending pod was evaluated.",
                 *summarize_blocked_gangs(plan.gangs),
-                *_other_blockers(stuck, len(picture.waiting)),
-                *_denials(len(picture.denied)),
-                *_queued(len(picture.queued)),
+                *_other_blockers(stuck, len(snapshot.pending)),
+                *_denials(len(snapshot.denied)),
+                *_queued(len(snapshot.queued)),
             ]
         ),
         is_satisfied=is_complete(problems)
         and not stuck
-        and not (picture.denied or picture.queued)
-        and all(each.is_met for each in plan.gangs),
-        pending=len(picture.waiting),
-        fitting=tuple(FittingPod(pod=pod.key, node=node) for pod, node in plan.fitting),
-        groups=tuple(_group(item, plan) for item in picture.groups),
+        and not (snapshot.denied or snapshot.queued)
+        and all(gang.is_met for gang in plan.gangs),
+        pending=len(snapshot.pending),
+        fitting=tuple(FittingPod(pod=pod.key, node=node) for pod, node in plan.on_existing),
+        groups=tuple(_group(sized_group, plan) for sized_group in snapshot.groups),
         gangs=tuple(_gangs(plan, remedies)),
         stuck=stuck,
         apart=tuple(
             ApartPod(
                 pod=pod.key,
                 reason=reason,
-                is_denied=pods is picture.denied,
-                is_queued=pods is picture.queued,
+                is_denied=pods is snapshot.denied,
+                is_queued=pods is snapshot.queued,
             )
-            for pods in (picture.apart, picture.denied, picture.queued, unevaluated)
+            for pods in (snapshot.blocked, snapshot.denied, snapshot.queued, unevaluated)
             for pod, reason in pods
         ),
-        not_evaluated=_not_evaluated((*picture.waiting, *picture.unevaluated), scored),
+        not_evaluated=_not_evaluated((*snapshot.pending, *snapshot.unevaluated), scored),
         extenders=extenders,
         problems=problem_reports(problems),
-        input=read,
+        input=input_summary,
         price=UNSET if plan.price is None or not plan.steps else plan.price,
         scheduling=scheduling,
     )
 
 
 def _not_evaluated(pods: Sequence[Pod], scored: Container[str]) -> tuple[NotEvaluated, ...]:
-    required = [each for each in not_evaluated(pods) if each.is_required]
+    required = [entry for entry in not_evaluated(pods) if entry.is_required]
     unscored = not_evaluated([pod for pod in pods if pod.uid not in scored])
-    preferred = [each for each in unscored if not each.is_required]
-    return tuple(sorted((*required, *preferred), key=lambda each: each.field))
+    preferred = [entry for entry in unscored if not entry.is_required]
+    return tuple(sorted((*required, *preferred), key=lambda entry: entry.field))
 
 
 def _denials(count: int) -> list[str]:
@@ -123,32 +125,38 @@ def _denials(count: int) -> list[str]:
 
 
 def _queued(count: int) -> list[str]:
-    return [f"{are(count, 'pod')} held by a queue, so no node would help."] if count else []
+    return (
+        [f"{pluralize_is(count, 'pod')} held by a queue, so no node would help."] if count else []
+    )
 
 
 def summary(plan: ScaleUpPlan, pending: int, *, is_reliable: bool = True) -> str:
     if not pending:
         return " ".join(["No pod is pending.", *_min_size_summary(plan.steps)])
-    parts = [f"{are(pending, 'pod')} pending."]
-    if plan.fitting:
+    parts = [f"{pluralize_is(pending, 'pod')} pending."]
+    if plan.on_existing:
         parts.append(
-            f"{pluralize(len(plan.fitting), 'pod')} already {fit(len(plan.fitting))} existing "
+            f"{pluralize(len(plan.on_existing), 'pod')} already {conjugate_fit(len(plan.on_existing))} existing "
             "nodes."
         )
-    added = _added_nodes(step for step in plan.steps if not step.is_raise or step.nodes)
+    added = _added_nodes(step for step in plan.steps if not step.is_min_size or step.nodes)
     helped = sum(len(node.pods) for step in plan.steps for node in step.nodes)
-    left = sum(len(item.pods) for item in plan.stuck)
+    unschedulable = sum(len(item.pods) for item in plan.unschedulable)
     if added:
-        rest = f"; {left} {fit(left)} nowhere." if left else "."
+        suffix = (
+            f"; {unschedulable} {conjugate_fit(unschedulable)} nowhere." if unschedulable else "."
+        )
         pods = _helped_phrase(helped, pending)
         effect = f"lets {pods} run" if is_reliable else f"makes room for {pods}"
         if plan.spare_nodes and not helped:
             effect = "keeps room for them in any order"
-        parts.append(f"Adding {_format_added(added)} {effect}{rest}")
-    elif left:
-        parts.append(_no_help(left, pending, has_groups=bool(plan.sizes)))
+        parts.append(f"Adding {_format_added(added)} {effect}{suffix}")
+    elif unschedulable:
+        parts.append(_no_help(unschedulable, pending, has_groups=bool(plan.sizes)))
     if spare := plan.spare_nodes:
-        parts.append(f"{are(spare, 'new node')} needed only because of kube-scheduler's choices.")
+        parts.append(
+            f"{pluralize_is(spare, 'new node')} needed only because of kube-scheduler's choices."
+        )
     if not is_reliable:
         parts.append("kube-scheduler may still leave pods pending.")
     return " ".join([*parts, *_min_size_summary(plan.steps)])
@@ -156,7 +164,7 @@ def summary(plan: ScaleUpPlan, pending: int, *, is_reliable: bool = True) -> str
 
 def _min_size_summary(steps: Iterable[PlanStep]) -> list[str]:
     """Describe the nodes that are added only to reach a group's minimum size."""
-    added = _added_nodes(step for step in steps if step.is_raise and not step.nodes)
+    added = _added_nodes(step for step in steps if step.is_min_size and not step.nodes)
     if not added:
         return []
     size = "its minimum size" if len(added) == 1 else "their minimum sizes"
@@ -181,13 +189,13 @@ def _other_blockers(stuck: Iterable[StuckReport], pending: int) -> list[str]:
         if item.remedy:
             counts[_blocker(item)] += len(item.pods)
     return [
-        f"{_waiting_phrase(count, pending)} for {what}, not for a node."
-        for what, count in counts.items()
+        f"{_waiting_phrase(count, pending)} for {blocker}, not for a node."
+        for blocker, count in counts.items()
     ]
 
 
 def _blocker(item: StuckReport) -> str:
-    namespaces = {each.namespace for each in item.quota}
+    namespaces = {quota.namespace for quota in item.quota}
     if item.remedy.startswith(NO_EXTENDER):
         return "HAMi's scheduler"
     if not namespaces:
@@ -207,15 +215,15 @@ def _helped_phrase(helped: int, pending: int) -> str:
     return {1: "it", 2: "both of them"}.get(helped, "all of them")
 
 
-def _no_help(left: int, pending: int, *, has_groups: bool) -> str:
-    what = "No node group helps" if has_groups else "There is no node group to scale up"
-    if left == pending:
-        return f"{what}: {'it fits' if left == 1 else 'they fit'} nowhere."
-    return f"{what}: {left} of them {fit(left)} nowhere."
+def _no_help(unschedulable: int, pending: int, *, has_groups: bool) -> str:
+    prefix = "No node group helps" if has_groups else "There is no node group to scale up"
+    if unschedulable == pending:
+        return f"{prefix}: {'it fits' if unschedulable == 1 else 'they fit'} nowhere."
+    return f"{prefix}: {unschedulable} of them {conjugate_fit(unschedulable)} nowhere."
 
 
 def _gangs(plan: ScaleUpPlan, remedies: Mapping[int, str]) -> Iterator[GangReport]:
-    index = len(plan.stuck)
+    index = len(plan.unschedulable)
     for result in plan.gangs:
         if result.obstacle is None:
             yield gang_report(result)
@@ -224,33 +232,35 @@ def _gangs(plan: ScaleUpPlan, remedies: Mapping[int, str]) -> Iterator[GangRepor
             index += 1
 
 
-def _group(item: SizedGroup, plan: ScaleUpPlan) -> GroupReport:
-    name = item.group.name
+def _group(sized_group: SizedGroup, plan: ScaleUpPlan) -> GroupReport:
+    name = sized_group.group.name
     steps = [step for step in plan.steps if step.group.name == name]
     before, after = next((b, a) for group, b, a in plan.sizes if group == name)
-    rejections = next((found for group, found in plan.objections if group == name), ())
-    short = dict(plan.short).get(name)
+    rejections = next((reasons for group, reasons in plan.group_rejections if group == name), ())
+    shortfall = dict(plan.below_min).get(name)
     return GroupReport(
         name=name,
         size_before=before,
         size_after=after,
-        min_size=item.group.min_size,
-        max_size=item.group.max_size,
-        why=_why(steps, short) if steps else _why_not(item, plan, rejections),
+        min_size=sized_group.group.min_size,
+        max_size=sized_group.group.max_size,
+        why=_why_scaled_up(steps, shortfall)
+        if steps
+        else _why_not_scaled_up(sized_group, plan, rejections),
         nodes=tuple(_node(node.name, node.pods) for step in steps for node in step.nodes),
         objections=tuple(_reason(rejection, count) for rejection, count in rejections),
     )
 
 
-def _why(steps: Sequence[PlanStep], short: Rejection | None) -> str:
-    why = steps[0].why
-    needed = [step for step in steps if not step.is_raise]
+def _why_scaled_up(steps: Sequence[PlanStep], shortfall: Rejection | None) -> str:
+    why = steps[0].reason
+    needed = [step for step in steps if not step.is_min_size]
     surplus = sum(step.size_after - step.size_before - len(step.nodes) for step in needed)
     if spare := sum(step.size_after - step.size_before for step in steps if step.is_spare):
         why = f"{why}; {spare} spare for kube-scheduler's choices"
     elif surplus:
         why = f"{why}; {surplus} more than the pods need, because {_surplus_reason(needed)}"
-    return why if short is None else f"{why}, but only partly: {with_detail(short)}"
+    return why if shortfall is None else f"{why}, but only partly: {with_detail(shortfall)}"
 
 
 def _surplus_reason(steps: Sequence[PlanStep]) -> str:
@@ -262,20 +272,20 @@ def _surplus_reason(steps: Sequence[PlanStep]) -> str:
     return "pods fit on other new nodes"
 
 
-def _why_not(
-    item: SizedGroup, plan: ScaleUpPlan, objections: Sequence[tuple[Rejection, int]]
+def _why_not_scaled_up(
+    sized_group: SizedGroup, plan: ScaleUpPlan, rejections: Sequence[tuple[Rejection, int]]
 ) -> str:
-    name = item.group.name
-    short = dict(plan.short).get(name)
-    if short is not None:
-        return f"stays below its minimum size of {item.group.min_size}: {with_detail(short)}"
-    passed_over = _expander_reason(name, plan.steps)
-    if passed_over:
-        return passed_over
+    name = sized_group.group.name
+    shortfall = dict(plan.below_min).get(name)
+    if shortfall is not None:
+        return f"stays below its minimum size of {sized_group.group.min_size}: {with_detail(shortfall)}"
+    expander_reason = _expander_reason(name, plan.steps)
+    if expander_reason:
+        return expander_reason
     limited = next(
         (
             rejection
-            for stuck in plan.stuck
+            for stuck in plan.unschedulable
             for group, rejection in stuck.on_groups
             if group == name and rejection.rule == "limit"
         ),
@@ -283,35 +293,35 @@ def _why_not(
     )
     if limited is not None:
         return f"would help, but {with_detail(limited)}"
-    of_gangs = limited_by(plan.gangs, name)
-    is_outbid = sum(count for _, count in objections) < len(plan.assigned)
-    if of_gangs or (objections and not is_outbid):
-        return of_gangs or _format_rejections(objections)
-    if item.size >= item.group.max_size:
-        return f"max node group size reached: {item.size} of at most {item.group.max_size} nodes"
-    return "not part of the cheapest mix" if is_outbid else "not needed"
+    gang_limit = limited_by(plan.gangs, name)
+    is_outranked = sum(count for _, count in rejections) < len(plan.assigned)
+    if gang_limit or (rejections and not is_outranked):
+        return gang_limit or _format_rejections(rejections)
+    if sized_group.size >= sized_group.group.max_size:
+        return f"max node group size reached: {sized_group.size} of at most {sized_group.group.max_size} nodes"
+    return "not part of the cheapest mix" if is_outranked else "not needed"
 
 
 def _expander_reason(name: str, steps: Iterable[PlanStep]) -> str:
     return next(
         (
             f"would help equally, but {step.group.name} is listed first"
-            if why.startswith(EQUAL)
+            if why.startswith(TIE_PREFIX)
             else f"would help, but ranks below {step.group.name} ({why})"
             for step in steps
-            for other, why in step.rejected
-            if other == name
+            for group, why in step.rejected
+            if group == name
         ),
         "",
     )
 
 
-def _format_rejections(objections: Sequence[tuple[Rejection, int]]) -> str:
+def _format_rejections(rejections: Sequence[tuple[Rejection, int]]) -> str:
     """Format a group's rejection reasons, the most frequent first."""
     by_text: dict[str, list[tuple[Rejection, int]]] = {}
-    for rejection, count in objections:
+    for rejection, count in rejections:
         by_text.setdefault(rejection.text, []).append((rejection, count))
-    counts = {text: sum(count for _, count in found) for text, found in by_text.items()}
+    counts = {text: sum(count for _, count in entries) for text, entries in by_text.items()}
     ordered = sorted(by_text, key=lambda text: -counts[text])
     parts = [
         f"{pluralize(counts[text], 'pod')}: {_format_rejection(by_text[text])}"
@@ -323,10 +333,10 @@ def _format_rejections(objections: Sequence[tuple[Rejection, int]]) -> str:
     return "; ".join([*parts, f"and {pluralize(omitted, 'other reason')}"] if omitted else parts)
 
 
-def _format_rejection(same: Sequence[tuple[Rejection, int]]) -> str:
+def _format_rejection(rejections: Sequence[tuple[Rejection, int]]) -> str:
     """Format one reason, with the details that apply to the most pods."""
-    rejection, _ = max(same, key=lambda item: item[1])
-    if len(same) == 1 or not rejection.detail:
+    rejection, _ = max(rejections, key=lambda item: item[1])
+    if len(rejections) == 1 or not rejection.detail:
         return with_detail(rejection)
     return f"{rejection.text}: for example {rejection.detail}"
 
@@ -361,20 +371,20 @@ def _stuck(item: UnschedulablePods, remedy: str) -> StuckReport:
     )
 
 
-def _quota(lack: QuotaShortage) -> QuotaReport:
+def _quota(shortage: QuotaShortage) -> QuotaReport:
     return QuotaReport(
-        namespace=lack.namespace,
-        resource=lack.resource,
-        limit=lack.stated,
-        used=lack.used,
-        asked=lack.asked,
-        enough=lack.enough,
+        namespace=shortage.namespace,
+        resource=shortage.resource,
+        limit=shortage.current_quota,
+        used=shortage.used,
+        asked=shortage.requested,
+        enough=shortage.required_quota,
     )
 
 
 def _merge_equal(items: Iterable[StuckReport]) -> tuple[StuckReport, ...]:
     """Merge entries that differ only in their pods."""
-    found: dict[StuckReport, list[str]] = {}
+    merged: dict[StuckReport, list[str]] = {}
     for item in items:
-        found.setdefault(replace(item, pods=()), []).extend(item.pods)
-    return tuple(replace(item, pods=tuple(pods)) for item, pods in found.items())
+        merged.setdefault(replace(item, pods=()), []).extend(item.pods)
+    return tuple(replace(item, pods=tuple(pods)) for item, pods in merged.items())

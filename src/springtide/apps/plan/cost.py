@@ -21,8 +21,8 @@ def optimize(
         # A tighter packing may need more spare nodes.
         best = min(verify(cheapest.plan), greedy, key=_rank)
     price = best.plan.price
-    plain = {pod.uid for pod in best.pods}
-    unplaced = sum(pod.uid not in plain for pod in unplaced_without_hints(inputs, best.plan))
+    scored_uids = {pod.uid for pod in best.pods}
+    unplaced = sum(pod.uid not in scored_uids for pod in unplaced_without_hints(inputs, best.plan))
     return best, OptimizationReport(
         greedy_price=greedy.plan.price or 0.0,
         lower_bound=round(cheapest.bound, 6),
@@ -34,4 +34,4 @@ def optimize(
 
 
 def _rank(verified: VerifiedPlan) -> tuple[bool, bool, float]:
-    return bool(verified.plan.stuck), not verified.is_reliable, verified.plan.price or 0.0
+    return bool(verified.plan.unschedulable), not verified.is_reliable, verified.plan.price or 0.0

@@ -46,7 +46,7 @@ class _PolicyPlanner:
         self._session = policies.session
         minimums = {task.pod.uid: job.minimum for job in policies.jobs for task in job.pending}
         self._gangs = [
-            replace(gang, minimum=minimums.get(gang.waiting[0].pod.uid, gang.minimum))
+            replace(gang, minimum=minimums.get(gang.pending[0].pod.uid, gang.minimum))
             for gang in inputs.gangs
         ]
         # By uid: why pods cannot be planned for, and why others need new nodes.
@@ -68,13 +68,15 @@ class _PolicyPlanner:
                 policies.allocate_partly(job)
         unusable: set[tuple[int, str]] = set()
         for job in filter(policies.is_node_level, jobs):
-            left = {
-                task.pod.uid: session.evaluate(job, task) for task in self._left(job) if task.count
+            candidates_by_uid = {
+                task.pod.uid: session.evaluate(job, task)
+                for task in self._unassigned(job)
+                if task.count
             }
-            for candidates in set(left.values()):
+            for candidates in set(candidates_by_uid.values()):
                 if rows := self._inputs.tables.candidates(candidates.filters.pod_class).tolist():
                     unusable.update((row, job.resource) for row in rows)
-                    self._causes |= dict.fromkeys(left, f"{candidates.summary()}.")
+                    self._causes |= dict.fromkeys(candidates_by_uid, f"{candidates.summary()}.")
         # The planner only counts resources, so it must not see the chips that policies rejected.
         for row, resource in unusable:
             amounts = ((resource, session.ledger.resources.free(row)[resource]),)
@@ -94,14 +96,18 @@ class _PolicyPlanner:
             ],
         )
 
-    def complete(self, rest: ScaleUpPlan) -> ScaleUpPlan:
+    def complete(self, plan: ScaleUpPlan) -> ScaleUpPlan:
         """Add the policy jobs to the plan for the remainder."""
-        planned = {each.gang.identity: each for each in rest.gangs}
+        planned = {result.gang.identity: result for result in plan.gangs}
         gangs = tuple(self._result(gang, planned.get(gang.identity)) for gang in self._gangs)
-        unmet = {pod.uid for each in gangs if not each.is_met for pod in each.gang.pods}
+        unmet = {pod.uid for result in gangs if not result.is_met for pod in result.gang.pods}
         assignments = self._session.assignments.items()
-        fitting = [(each.task.pod, each.node) for uid, each in assignments if uid not in unmet]
-        stuck = [self._with_cause(each) for each in rest.stuck]
+        fitting = [
+            (assignment.task.pod, assignment.node)
+            for uid, assignment in assignments
+            if uid not in unmet
+        ]
+        stuck = [self._with_cause(pods) for pods in plan.unschedulable]
         stuck += [
             UnschedulablePods(
                 pods=(pod,),
@@ -114,9 +120,11 @@ class _PolicyPlanner:
             for pod in self._inputs.pending
             if pod.uid in self._blocked and pod.uid not in unmet
         ]
-        return replace(rest, fitting=(*fitting, *rest.fitting), stuck=tuple(stuck), gangs=gangs)
+        return replace(
+            plan, on_existing=(*fitting, *plan.on_existing), unschedulable=tuple(stuck), gangs=gangs
+        )
 
-    def _left(self, job: Job) -> list[Task]:
+    def _unassigned(self, job: Job) -> list[Task]:
         return [task for task in job.pending if task.pod.uid not in self._session.assignments]
 
     def _block(self, job: Job, waiting: Waiting | None) -> None:
@@ -124,7 +132,7 @@ class _PolicyPlanner:
         message = describe_waiting(waiting)
         if self._inputs.groups and waiting.reason is not WaitReason.INVALID:
             message += f". {_NO_SCALE_UP}"
-        self._blocked |= {task.pod.uid: message for task in self._left(job)}
+        self._blocked |= {task.pod.uid: message for task in self._unassigned(job)}
 
     def _with_cause(self, pods: UnschedulablePods) -> UnschedulablePods:
         cause = self._causes.get(pods.pods[0].uid)
@@ -141,12 +149,13 @@ class _PolicyPlanner:
 
 def _with_placed(gang: Gang, placed: Container[str]) -> Gang:
     """Return a gang whose placed pods count as running."""
-    counts = Counter(each.task for each in gang.waiting if each.pod.uid in placed)
+    counts = Counter(member.task for member in gang.pending if member.pod.uid in placed)
     return replace(
         gang,
-        standing=gang.standing + counts.total(),
+        scheduled_count=gang.scheduled_count + counts.total(),
         tasks=tuple(
-            replace(each, standing=each.standing + counts[each.name]) for each in gang.tasks
+            replace(task, scheduled_count=task.scheduled_count + counts[task.name])
+            for task in gang.tasks
         ),
-        waiting=tuple(each for each in gang.waiting if each.pod.uid not in placed),
+        pending=tuple(member for member in gang.pending if member.pod.uid not in placed),
     )

@@ -9,15 +9,14 @@ from springtide.engine.scaleup.plan_types import GangResult
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.gang import Gang
 from springtide.state.report import GroupVerdict
-from springtide.state.text import fit, join_words, pluralize
-from springtide.state.text import with_detail as told
+from springtide.state.text import conjugate_fit, join_words, pluralize, with_detail
 
 NAMED_MAX: Final = 3
 
 
-def gang_report(answer: GangResult, *, remedy: str = "") -> GangReport:
+def gang_report(result: GangResult, *, remedy: str = "") -> GangReport:
     """Report one gang. `remedy` is the fix if more nodes would not help."""
-    gang, tally, obstacle = answer.gang, answer.tally, answer.obstacle
+    gang, tally, obstacle = result.gang, result.tally, result.obstacle
     closest = None
     if obstacle is not None and obstacle.closest and not remedy:
         rejection = dict(obstacle.on_groups)[obstacle.closest]
@@ -29,10 +28,10 @@ def gang_report(answer: GangResult, *, remedy: str = "") -> GangReport:
         api=gang.api,
         minimum=gang.minimum,
         running=tally.running,
-        standing=gang.standing,
-        is_met=answer.is_met,
+        standing=gang.scheduled_count,
+        is_met=result.is_met,
         short_by=tally.missing,
-        why=_why_met(answer) if answer.is_met else _why_short(answer, remedy),
+        why=_why_met(result) if result.is_met else _why_short(result, remedy),
         pods=tuple(pod.key for pod in gang.pods),
         tasks=tuple(
             TaskReport(name=task.name, minimum=task.minimum, running=task.running)
@@ -40,75 +39,83 @@ def gang_report(answer: GangResult, *, remedy: str = "") -> GangReport:
         ),
         message="" if obstacle is None else obstacle.message,
         closest=closest,
-        nodes_needed=answer.nodes_needed,
-        nodes_allowed=answer.nodes_allowed,
+        nodes_needed=result.nodes_needed,
+        nodes_allowed=result.nodes_allowed,
         remedy=remedy,
     )
 
 
-def summarize_blocked_gangs(answers: Sequence[GangResult]) -> list[str]:
+def summarize_blocked_gangs(results: Sequence[GangResult]) -> list[str]:
     """Describe the gangs that cannot reach their minimum, if any."""
-    short = [answer for answer in answers if not answer.is_met]
-    if not short:
+    unmet = [result for result in results if not result.is_met]
+    if not unmet:
         return []
-    named = [f"{each.gang.key} is short by {each.tally.missing}" for each in short[:NAMED_MAX]]
-    others = len(short) - len(named)
+    named = [
+        f"{result.gang.key} is short by {result.tally.missing}" for result in unmet[:NAMED_MAX]
+    ]
+    others = len(unmet) - len(named)
     if others:
         named.append(
             f"{pluralize(others, 'other gang')} {'falls' if others == 1 else 'fall'} short too"
         )
-    pods = pluralize(sum(len(answer.gang.waiting) for answer in short), "pod")
-    which, whose = ("The gang", "its") if len(short) == 1 else ("Of the gangs,", "their")
-    return [f"{which} {join_words(named)}, so nothing is planned for {whose} {pods}."]
+    pods = pluralize(sum(len(result.gang.pending) for result in unmet), "pod")
+    subject, pronoun = ("The gang", "its") if len(unmet) == 1 else ("Of the gangs,", "their")
+    return [f"{subject} {join_words(named)}, so nothing is planned for {pronoun} {pods}."]
 
 
-def limited_by(answers: Sequence[GangResult], name: str) -> str:
+def limited_by(results: Sequence[GangResult], name: str) -> str:
     """Describe how a limit of this group blocks a gang, or return an empty string."""
-    for answer in answers:
-        if answer.obstacle is None:
+    for result in results:
+        if result.obstacle is None:
             continue
-        rejection = dict(answer.obstacle.on_groups).get(name)
+        rejection = dict(result.obstacle.on_groups).get(name)
         if rejection is None or rejection.rule != LIMIT:
             continue
-        if answer.nodes_needed and answer.obstacle.closest == name:
-            return f"would help the gang {answer.gang.key}, but {_nodes(answer)}: {rejection.text}"
-        return f"would help the gang {answer.gang.key}, but not enough: {told(rejection)}"
+        if result.nodes_needed and result.obstacle.closest == name:
+            return f"would help the gang {result.gang.key}, but {_nodes(result)}: {rejection.text}"
+        return f"would help the gang {result.gang.key}, but not enough: {with_detail(rejection)}"
     return ""
 
 
-def _why_met(answer: GangResult) -> str:
-    waiting = len(answer.gang.waiting) + answer.gang.standing - answer.tally.running
-    more = f"; {pluralize(waiting, 'further pod')} {fit(waiting)} nowhere" if waiting else ""
-    return f"reaches its minimum{more}"
+def _why_met(result: GangResult) -> str:
+    unplaced = len(result.gang.pending) + result.gang.scheduled_count - result.tally.running
+    suffix = (
+        f"; {pluralize(unplaced, 'further pod')} {conjugate_fit(unplaced)} nowhere"
+        if unplaced
+        else ""
+    )
+    return f"reaches its minimum{suffix}"
 
 
-def _why_short(answer: GangResult, remedy: str) -> str:
-    parts = [f"short by {answer.tally.missing}", *_tasks(answer.tally)]
+def _why_short(result: GangResult, remedy: str) -> str:
+    parts = [f"short by {result.tally.missing}", *_tasks(result.tally)]
     if remedy:
         return f"{'; '.join(parts)}. {remedy}"
-    obstacle = _too_few(answer.gang) if answer.obstacle is None else _describe_obstacle(answer)
-    return "; ".join([*parts, answer.constraint or obstacle])
+    obstacle = _too_few(result.gang) if result.obstacle is None else _describe_obstacle(result)
+    return "; ".join([*parts, result.constraint or obstacle])
 
 
 def _too_few(gang: Gang) -> str:
-    there = pluralize(len(gang.waiting) + gang.standing, "pod")
-    waits = "waits" if gang.apart == 1 else "wait"
-    apart = f"; {pluralize(gang.apart, 'pod')} {waits} for something else" if gang.apart else ""
-    return f"only {there} can be planned for{apart}"
+    available = pluralize(len(gang.pending) + gang.scheduled_count, "pod")
+    waits = "waits" if gang.blocked == 1 else "wait"
+    blocked = (
+        f"; {pluralize(gang.blocked, 'pod')} {waits} for something else" if gang.blocked else ""
+    )
+    return f"only {available} can be planned for{blocked}"
 
 
-def _describe_obstacle(answer: GangResult) -> str:
-    assert answer.obstacle is not None
-    closest = answer.obstacle.closest
+def _describe_obstacle(result: GangResult) -> str:
+    assert result.obstacle is not None
+    closest = result.obstacle.closest
     if not closest:
-        return f"the next pod fits nowhere: {answer.obstacle.message.rstrip('.')}"
-    nodes = f", {_nodes(answer)}" if answer.nodes_needed else ""
-    return f"closest is {closest}{nodes}: {told(dict(answer.obstacle.on_groups)[closest])}"
+        return f"the next pod fits nowhere: {result.obstacle.message.rstrip('.')}"
+    nodes = f", {_nodes(result)}" if result.nodes_needed else ""
+    return f"closest is {closest}{nodes}: {with_detail(dict(result.obstacle.on_groups)[closest])}"
 
 
-def _nodes(answer: GangResult) -> str:
-    needed = pluralize(answer.nodes_needed, "new node")
-    return f"{needed} needed, {answer.nodes_allowed or 'none'} allowed"
+def _nodes(result: GangResult) -> str:
+    needed = pluralize(result.nodes_needed, "new node")
+    return f"{needed} needed, {result.nodes_allowed or 'none'} allowed"
 
 
 def _tasks(tally: GangTally) -> list[str]:

@@ -25,7 +25,7 @@ from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.problem import InputProblem
 from springtide.policies.expanders import PriceModel, build_expanders
 from springtide.state.cluster_state import ClusterState, open_cluster_state
-from springtide.state.completeness import plan_problems, plannable
+from springtide.state.completeness import plan_problems, plannable_state
 from springtide.state.device_problems import webhook_remedies
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.gang_fit import find_policy_jobs
@@ -79,11 +79,11 @@ def run(
         calls=request.calls,
         clock=clock,
         namespace=request.namespace,
-        onlooker=onlooker,
+        reporter=onlooker,
     ) as opened:
-        state = plannable(found, opened)
+        state = plannable_state(found, opened)
         onlooker.progress.begin("Planning: existing nodes")
-        prices = PriceModel(cluster_size=state.picture.ledger.count)
+        prices = PriceModel(cluster_size=state.snapshot.ledger.count)
         inputs = replace(_plan_input(state, request, clock), progress=onlooker.progress)
         chain = build_expanders(request.expanders, prices=prices, rng=rng)
         solver = PlanSolver(found, state, chain, request.optimize_s)
@@ -94,26 +94,30 @@ def run(
             result = plan_with_policies(inputs, solver.solve, jobs)
         else:
             result = solver.solve(inputs)
-    log_plan(result, state.picture, onlooker.tell)
-    snapshot, frameworks, account = state.picture, state.judges, state.heard.account()
+    log_plan(result, state.snapshot, onlooker.tell)
+    snapshot, frameworks, extender_summary = (
+        state.snapshot,
+        state.frameworks,
+        state.extenders.summarize(),
+    )
     notes = (
         *state.notes,
         *snapshot.device_notes,
-        *scheduler_notes(frameworks, snapshot.waiting, found.selecting),
+        *scheduler_notes(frameworks, snapshot.pending, found.pod_selectors),
         *unused_limit_notes(request.bounds.quotas, snapshot),
         *exceeded_quota_notes(snapshot.ledger.quotas),
-        *account.notes,
+        *extender_summary.notes,
     )
     report = compose(
         result,
         snapshot,
-        read=input_report(found, notes),
+        input_summary=input_report(found, notes),
         problems=(
             *plan_problems(found, state, result, namespace=request.namespace),
             *(jobs.problems if jobs else ()),
             *_scheduling_problems(solver.scheduling, result),
         ),
-        extenders=account.reports,
+        extenders=extender_summary.reports,
         remedies=remedies(result.obstacles, frameworks, state.families, snapshot)
         | webhook_remedies(result.obstacles, state.device_models),
         scheduling=solver.scheduling,
@@ -134,27 +138,29 @@ def _plan_input(state: ClusterState, request: PlanRequest, clock: Clock) -> Plan
     return PlanInput(
         tables=state.tables,
         classifier=state.classifier,
-        pending=state.picture.waiting,
-        gangs=state.picture.gangs,
-        groups=state.picture.groups,
+        pending=state.snapshot.pending,
+        gangs=state.snapshot.gangs,
+        groups=state.snapshot.groups,
         clock=clock,
         bounds=request.bounds,
-        manner=request.manner,
-        evictable=state.picture.evictable,
+        options=request.manner,
+        evictable=state.snapshot.evictable,
     )
 
 
-def log_plan(plan: ScaleUpPlan, picture: ClusterSnapshot, tell: VerboseLogger) -> None:
+def log_plan(plan: ScaleUpPlan, snapshot: ClusterSnapshot, log: VerboseLogger) -> None:
     """Log every decision of the plan, and its reasons at debug level."""
-    if not tell.hears(LogLevel.DECISION):
+    if not log.hears(LogLevel.DECISION):
         return
-    tell(LogLevel.DECISION, "nodes_filled", pods=len(plan.fitting), pending=len(picture.waiting))
-    for pod, node in plan.fitting:
-        tell(LogLevel.DEBUG, "pod_fits", pod=pod.key, node=node)
+    log(
+        LogLevel.DECISION, "nodes_filled", pods=len(plan.on_existing), pending=len(snapshot.pending)
+    )
+    for pod, node in plan.on_existing:
+        log(LogLevel.DEBUG, "pod_fits", pod=pod.key, node=node)
     for number, step in enumerate(plan.steps, start=1):
-        _log_step(number, step, tell)
-    for item in plan.stuck:
-        tell(
+        _log_step(number, step, log)
+    for item in plan.unschedulable:
+        log(
             LogLevel.DECISION,
             "pods_stuck",
             pods=len(item.pods),
@@ -163,32 +169,32 @@ def log_plan(plan: ScaleUpPlan, picture: ClusterSnapshot, tell: VerboseLogger) -
         )
 
 
-def _log_step(number: int, step: PlanStep, tell: VerboseLogger) -> None:
-    tell(
+def _log_step(number: int, step: PlanStep, log: VerboseLogger) -> None:
+    log(
         LogLevel.DECISION,
-        "group_raised" if step.is_raise else "group_grown",
+        "group_raised" if step.is_min_size else "group_grown",
         step=number,
         group=step.group.name,
         nodes=f"{step.size_before}->{step.size_after}",
         pods=sum(len(node.pods) for node in step.nodes),
-        why=step.why,
+        why=step.reason,
     )
     for group, why in step.rejected:
-        tell(LogLevel.DEBUG, "group_rejected", step=number, group=group, why=why)
+        log(LogLevel.DEBUG, "group_rejected", step=number, group=group, why=why)
     for node in step.nodes:
         for pod in node.pods:
-            tell(LogLevel.DEBUG, "pod_placed", step=number, pod=pod.key, node=node.name)
+            log(LogLevel.DEBUG, "pod_placed", step=number, pod=pod.key, node=node.name)
 
 
 def unused_limit_notes(
-    quotas: Sequence[CapacityQuota], picture: ClusterSnapshot
+    quotas: Sequence[CapacityQuota], snapshot: ClusterSnapshot
 ) -> tuple[str, ...]:
     """Warn about limits on resources that no node or template has: probably a typo."""
     names = {name for quota in quotas for name, _ in quota.limits} - BUILTIN_LIMITS
     if not names:
         return ()
-    known = {name for node in _node_resources(picture) for name in node}
-    return tuple(_unused_limit_note(name, sorted(known)) for name in sorted(names - known))
+    resources = {name for node in _node_resources(snapshot) for name in node}
+    return tuple(_unused_limit_note(name, sorted(resources)) for name in sorted(names - resources))
 
 
 def _node_resources(snapshot: ClusterSnapshot) -> Iterator[ResourceCounts]:
@@ -199,7 +205,7 @@ def _node_resources(snapshot: ClusterSnapshot) -> Iterator[ResourceCounts]:
             yield node_counts(item.template.node, item.template.inventories)
 
 
-def _unused_limit_note(name: str, known: Sequence[str]) -> str:
-    close = closest_match(name, known)
-    hint = "" if close is None else f" Did you mean {close}?"
+def _unused_limit_note(name: str, resources: Sequence[str]) -> str:
+    suggestion = closest_match(name, resources)
+    hint = "" if suggestion is None else f" Did you mean {suggestion}?"
     return f"The limit on {name} has no effect: no existing or new node has this resource.{hint}"

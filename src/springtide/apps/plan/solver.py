@@ -35,7 +35,7 @@ class PlanSolver:
         self.scored: frozenset[str] = frozenset()
 
     def solve(self, inputs: PlanInput) -> ScaleUpPlan:
-        self.scored = self._plain_pods(inputs)
+        self.scored = self._scored_pods(inputs)
         if not self.scored:
             return self._best(inputs, lambda packed: VerifiedPlan(plan=packed, packed=packed)).plan
         from springtide.apps.plan.scheduling import scheduling_report  # noqa: PLC0415
@@ -59,12 +59,16 @@ class PlanSolver:
         verified, self.optimization = optimize(inputs, self._chain, self._optimize_s, verify)
         return verified
 
-    def _plain_pods(self, inputs: PlanInput) -> frozenset[str]:
+    def _scored_pods(self, inputs: PlanInput) -> frozenset[str]:
         """Return the UIDs of the pods that kube-scheduler places without a device extender."""
         state = self._state
-        schedulers = {DEFAULT_SCHEDULER, state.device_models.hami_scheduler, *state.judges.by_name}
+        schedulers = {
+            DEFAULT_SCHEDULER,
+            state.device_models.hami_scheduler,
+            *state.frameworks.by_name,
+        }
         # A gang that must stay together is placed as a whole, which no replay of single pods shows.
-        together = {
+        colocated = {
             pod.uid
             for gang in inputs.gangs
             if any(pod.spec.neighbours.affinity for pod in gang.pods)
@@ -73,5 +77,6 @@ class PlanSolver:
         return frozenset(
             pod.uid
             for pod in inputs.pending
-            if pod.spec.scheduler_name in schedulers and not inputs.classifier.classify(pod).asks
-        ).difference(together)
+            if pod.spec.scheduler_name in schedulers
+            and not inputs.classifier.classify(pod).device_requests
+        ).difference(colocated)

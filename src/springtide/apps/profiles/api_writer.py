@@ -45,32 +45,40 @@ class ProfileApiWriter:
     """Executes commands; `failed` counts the failures."""
 
     def __init__(
-        self, cluster: Cluster, calendar: WallClock, *, component: str, request_s: float, log: Log
+        self,
+        cluster: Cluster,
+        wall_clock: WallClock,
+        *,
+        component: str,
+        request_timeout_s: float,
+        log: Log,
     ) -> None:
         self._cluster = cluster
-        self._wall_clock = calendar
+        self._wall_clock = wall_clock
         self._component = component
-        self._request_s = request_s
+        self._request_timeout_s = request_timeout_s
         self._log = log
         self._request_slots = asyncio.Semaphore(CONCURRENCY_MAX)
         self.failed = 0
 
-    async def perform(
-        self, commands: ProfileCommands, *, while_so: Callable[[], bool]
+    async def execute(
+        self, commands: ProfileCommands, *, may_write: Callable[[], bool]
     ) -> tuple[ProfileCommand, ...]:
-        """Execute commands while `while_so()` is true; return those that did not succeed."""
+        """Execute commands while `may_write()` is true; return those that did not succeed."""
         async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(self._done(each, while_so)) for each in commands]
+            tasks = [
+                group.create_task(self._try_execute(command, may_write)) for command in commands
+            ]
         outcomes = zip(commands, tasks, strict=True)
         return tuple(command for command, task in outcomes if not task.result())
 
-    async def _done(self, command: ProfileCommand, while_so: Callable[[], bool]) -> bool:
+    async def _try_execute(self, command: ProfileCommand, may_write: Callable[[], bool]) -> bool:
         async with self._request_slots:
-            if not while_so():
+            if not may_write():
                 return False
             try:
-                async with asyncio.timeout(self._request_s):
-                    await self._work(command)
+                async with asyncio.timeout(self._request_timeout_s):
+                    await self._dispatch(command)
             except ConflictError:
                 # The object changed; the watch will deliver the update.
                 return False
@@ -85,7 +93,7 @@ class ProfileApiWriter:
         self.failed += 1
         self._log("command_failed", is_fault=True, command=type(command).__name__, message=message)
 
-    def _work(self, command: ProfileCommand) -> Coroutine[object, object, object]:
+    def _dispatch(self, command: ProfileCommand) -> Coroutine[object, object, object]:
         match command:
             case Quarantine():
                 self._log("quarantined", node=command.node, profile=command.taint.value)
@@ -115,22 +123,22 @@ class ProfileApiWriter:
 
     async def _record_node_event(self, command: TellNode) -> None:
         now = format_timestamp(self._wall_clock.unix_s())
-        occurrence = KubeEvent(
+        event = KubeEvent(
             name=_event_name(command),
             namespace=EVENTS_NAMESPACE,
             regarding=ObjectReference(kind="Node", name=command.node, uid=command.uid),
             reason=command.reason,
             message=command.message,
             component=self._component,
-            first=now,
-            last=now,
+            first_timestamp=now,
+            last_timestamp=now,
             is_warning=command.is_warning,
         )
         try:
-            await self._cluster.record(occurrence)
+            await self._cluster.record(event)
         except AlreadyExistsError:
             # The event exists, and its previous count is unknown.
-            await self._cluster.recount(replace(occurrence, count=2))
+            await self._cluster.recount(replace(event, count=2))
 
 
 def _event_name(command: TellNode) -> str:

@@ -63,10 +63,10 @@ class CaptureRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CaptureResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The profile documents, an error per node set that failed (`refused`), and notes."""
+    """The profile documents, an error per node set that failed, and notes."""
 
     documents: tuple[dict[str, Any], ...]
-    refused: tuple[str, ...] = ()
+    errors: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
 
 
@@ -78,67 +78,67 @@ class _NodeSet(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[Node, ...]
 
 
-def run(found: DecodedInput, request: CaptureRequest) -> CaptureResult:
+def run(decoded: DecodedInput, request: CaptureRequest) -> CaptureResult:
     """Capture the profiles. Raises `CaptureError`."""
-    families = families_of(found, PlacementPolicies())
-    registrations = {node.name: registered_devices(node, families) for node in found.nodes}
-    sets, notes = _sets(found, request, registrations)
+    families = families_of(decoded, PlacementPolicies())
+    registrations = {node.name: registered_devices(node, families) for node in decoded.nodes}
+    sets, notes = _sets(decoded, request, registrations)
     documents: dict[str, dict[str, Any]] = {}
-    refused = []
-    for each in sets:
+    errors = []
+    for node_set in sets:
         samples = [
             (node.name, registrations[node.name])
-            for node in each.nodes
+            for node in node_set.nodes
             if _is_sample(node, registrations)
         ]
         result = (
-            _common_devices(each.name, samples, families, request.homogeneity) if samples else ()
+            _common_devices(node_set.name, samples, families, request.homogeneity)
+            if samples
+            else ()
         )
         if not samples:
-            refused.append(_unregistered(each))
+            errors.append(_unregistered_error(node_set))
         elif isinstance(result, str):
-            refused.append(f"{each.name}: {result}. Select fewer nodes, or set --homogeneity.")
-        elif each.name in documents:
-            refused.append(
-                f"{each.name}: {each.selector} would have the same name. {NAME_CLASH_HINT}"
+            errors.append(f"{node_set.name}: {result}. Select fewer nodes, or set --homogeneity.")
+        elif node_set.name in documents:
+            errors.append(
+                f"{node_set.name}: {node_set.selector} would have the same name. {NAME_CLASH_HINT}"
             )
         else:
-            documents[each.name] = _document(each, result, request)
-            notes += _notes(each, samples, found.nodes)
-    return CaptureResult(
-        documents=(*documents.values(),), refused=tuple(refused), notes=tuple(notes)
-    )
+            documents[node_set.name] = _document(node_set, result, request)
+            notes += _notes(node_set, samples, decoded.nodes)
+    return CaptureResult(documents=(*documents.values(),), errors=tuple(errors), notes=tuple(notes))
 
 
-def _unregistered(each: _NodeSet) -> str:
-    counted = "1 node" if len(each.nodes) == 1 else f"{len(each.nodes)} nodes"
+def _unregistered_error(node_set: _NodeSet) -> str:
+    counted = "1 node" if len(node_set.nodes) == 1 else f"{len(node_set.nodes)} nodes"
     return (
-        f"{each.name}: no ready node with a valid device registration among {counted}. Wait for "
+        f"{node_set.name}: no ready node with a valid device registration among {counted}. Wait for "
         "the device plugins, or select other nodes."
     )
 
 
 def _is_sample(node: Node, registrations: Mapping[str, RegisteredDevices]) -> bool:
-    answers = registrations[node.name]
+    registered = registrations[node.name]
     return (
         node.is_ready
-        and bool(answers)
-        and all(isinstance(each, Inventory) for each in answers.values())
+        and bool(registered)
+        and all(isinstance(inventory, Inventory) for inventory in registered.values())
     )
 
 
 def _sets(
-    found: DecodedInput, request: CaptureRequest, registrations: Mapping[str, RegisteredDevices]
+    decoded: DecodedInput, request: CaptureRequest, registrations: Mapping[str, RegisteredDevices]
 ) -> tuple[list[_NodeSet], list[str]]:
     if request.selector and request.group:
         raise CaptureError("-l and --group are mutually exclusive.")
     if request.selector:
-        return [_set_by_selector(found.nodes, request)], []
+        return [_set_by_selector(decoded.nodes, request)], []
     if request.group:
-        return [_set_by_group(found, request)], []
+        return [_set_by_group(decoded, request)], []
     if request.name:
         raise CaptureError("--name applies to a single profile, so it requires -l or --group.")
-    return _sets_by_label(found.nodes, request.by, registrations)
+    return _sets_by_label(decoded.nodes, request.by, registrations)
 
 
 def _set_by_selector(nodes: Sequence[Node], request: CaptureRequest) -> _NodeSet:
@@ -146,24 +146,24 @@ def _set_by_selector(nodes: Sequence[Node], request: CaptureRequest) -> _NodeSet
         selector = parse_selector(request.selector)
     except MalformedSelectorError as error:
         raise CaptureError(f"-l: {error.reason}; use a selector such as pool=a.") from error
-    chosen = tuple(node for node in nodes if selector.matches(node.labels))
-    if not chosen:
+    selected = tuple(node for node in nodes if selector.matches(node.labels))
+    if not selected:
         raise CaptureError(
             f'-l: no node has the labels "{request.selector}". Correct the selector.'
         )
-    values = [value for each in selector.requirements for value in each.values]
+    values = [value for requirement in selector.requirements for value in requirement.values]
     name = request.name or _slug("-".join(values) or "nodes")
-    return _NodeSet(name=name, selector=selector, nodes=chosen)
+    return _NodeSet(name=name, selector=selector, nodes=selected)
 
 
-def _set_by_group(found: DecodedInput, request: CaptureRequest) -> _NodeSet:
-    group = next((each for each in found.groups if each.name == request.group), None)
+def _set_by_group(decoded: DecodedInput, request: CaptureRequest) -> _NodeSet:
+    group = next((group for group in decoded.groups if group.name == request.group), None)
     if group is None:
-        known = [each.name for each in found.groups]
-        close = closest_match(request.group, known)
-        hint = f"Did you mean {close}?" if close else "Define it with --groups FILE."
+        names = [group.name for group in decoded.groups]
+        suggestion = closest_match(request.group, names)
+        hint = f"Did you mean {suggestion}?" if suggestion else "Define it with --groups FILE."
         raise CaptureError(f'--group: unknown node group "{request.group}". {hint}')
-    nodes = group_nodes(group, found.nodes)
+    nodes = group_nodes(group, decoded.nodes)
     if not nodes:
         raise CaptureError(f"The group {group.name} has no node to capture. Select another group.")
     name = request.name or _slug(group.name)
@@ -188,7 +188,7 @@ def _sets_by_label(
 ) -> tuple[list[_NodeSet], list[str]]:
     """Group the nodes with devices by the value of a label."""
     sets: dict[str, list[Node]] = {}
-    without = []
+    unlabeled = []
     for node in nodes:
         if not registrations[node.name]:
             continue
@@ -196,16 +196,16 @@ def _sets_by_label(
         if value:
             sets.setdefault(value, []).append(node)
         else:
-            without.append(node.name)
+            unlabeled.append(node.name)
     if not sets:
         raise CaptureError(
             f"No node with registered devices has the label {by}. Pass another label with --by, or "
             "select nodes with -l."
         )
-    notes = [f"{name} has no label {by} and is skipped." for name in without]
+    notes = [f"{name} has no label {by} and is skipped." for name in unlabeled]
     return [
-        _NodeSet(name=_slug(value), selector=_by_label(by, value), nodes=tuple(own_nodes))
-        for value, own_nodes in sorted(sets.items())
+        _NodeSet(name=_slug(value), selector=_by_label(by, value), nodes=tuple(members))
+        for value, members in sorted(sets.items())
     ], notes
 
 
@@ -215,8 +215,8 @@ def _by_label(label: str, value: str) -> Selector:
 
 def _slug(text: str) -> str:
     """Convert text to a valid object name."""
-    found = re.sub(r"[^a-z0-9.-]+", "-", text.lower())[:NAME_CHARS_MAX]
-    return re.sub(r"[.-]*\.[.-]*", ".", found).strip("-.") or "nodes"
+    slug = re.sub(r"[^a-z0-9.-]+", "-", text.lower())[:NAME_CHARS_MAX]
+    return re.sub(r"[.-]*\.[.-]*", ".", slug).strip("-.") or "nodes"
 
 
 def _common_devices(
@@ -238,7 +238,9 @@ def _common_devices(
             return f"{family} devices on {present[0][0]}, none on {missing[0]}"
         if not present or not _is_shared(len(present), len(samples), policy):
             continue
-        inventories = [(node, each) for node, each in present if isinstance(each, Inventory)]
+        inventories = [
+            (node, inventory) for node, inventory in present if isinstance(inventory, Inventory)
+        ]
         result = common_inventory(name, inventories, policy)
         if isinstance(result, Rejection):
             return result.text.removeprefix("device profile heterogeneous: ")
@@ -255,37 +257,39 @@ def _is_shared(present: int, samples: int, policy: Homogeneity) -> bool:
     return 2 * present > samples if policy is Homogeneity.MAJORITY else present == samples
 
 
-def _document(each: _NodeSet, devices: FamilyDevices, request: CaptureRequest) -> dict[str, Any]:
+def _document(
+    node_set: _NodeSet, devices: FamilyDevices, request: CaptureRequest
+) -> dict[str, Any]:
     try:
         document = profile_object(
-            each.name,
-            each.selector,
+            node_set.name,
+            node_set.selector,
             devices,
             homogeneity=request.homogeneity,
             on_mismatch=request.on_mismatch,
         )
-        read_device_profile(document, origin=Origin(source=each.name))
+        read_device_profile(document, origin=Origin(source=node_set.name))
     except (UnrepresentableError, InvalidDocumentError) as error:
         raise CaptureError(f"Cannot generate a valid profile: {error}") from error
     return document
 
 
 def _notes(
-    each: _NodeSet, samples: Sequence[tuple[str, RegisteredDevices]], nodes: Sequence[Node]
+    node_set: _NodeSet, samples: Sequence[tuple[str, RegisteredDevices]], nodes: Sequence[Node]
 ) -> Iterator[str]:
     """Yield notes on nodes that were not sampled, and on other nodes that match."""
     sampled = {name for name, _ in samples}
-    omitted = [node.name for node in each.nodes if node.name not in sampled]
+    omitted = [node.name for node in node_set.nodes if node.name not in sampled]
     if omitted:
         yield (
-            f"{each.name}: skipped nodes that are not ready or have no valid registration: "
+            f"{node_set.name}: skipped nodes that are not ready or have no valid registration: "
             f"{', '.join(omitted)}."
         )
-    registrations = {node.name for node in each.nodes}
+    members = {node.name for node in node_set.nodes}
     others = [
         node.name
         for node in nodes
-        if each.selector.matches(node.labels) and node.name not in registrations
+        if node_set.selector.matches(node.labels) and node.name not in members
     ]
     if others:
-        yield f"{each.name}: its selector also matches other nodes: {', '.join(others)}."
+        yield f"{node_set.name}: its selector also matches other nodes: {', '.join(others)}."

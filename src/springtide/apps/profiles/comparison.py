@@ -29,43 +29,52 @@ _WORST_FIRST: Final = (
 _KIND: Final = "DeviceProfile"
 
 
-def run(found: DecodedInput) -> ProfilesReport:
+def run(decoded: DecodedInput) -> ProfilesReport:
     """Check all profiles. Raises `InvalidInputError` for an invalid device configuration."""
-    families = families_of(found, PlacementPolicies())
+    families = families_of(decoded, PlacementPolicies())
     usable = {
-        each.name: each for each in found.profiles if not unknown_vendor_error(each, families)
+        profile.name: profile
+        for profile in decoded.profiles
+        if not unknown_vendor_error(profile, families)
     }
-    on = _by_profile(found.nodes, usable, families)
+    verdicts = _by_profile(decoded.nodes, usable, families)
     reports = sorted(
         [
-            *(_report(each, on.get(each.name, ()), found.sources) for each in usable.values()),
-            *_invalid(found, families),
+            *(
+                _report(profile, verdicts.get(profile.name, ()), decoded.sources)
+                for profile in usable.values()
+            ),
+            *_invalid(decoded, families),
         ],
-        key=lambda each: each.name,
+        key=lambda report: report.name,
     )
-    others = [each for each in found.problems if not each.object.startswith(_KIND)]
+    others = [problem for problem in decoded.problems if not problem.object.startswith(_KIND)]
     return ProfilesReport(
         summary=_summary(reports),
-        agrees=all(each.verdict not in FAILING_VERDICTS for each in reports),
+        agrees=all(report.verdict not in FAILING_VERDICTS for report in reports),
         profiles=tuple(reports),
-        input=input_report(found, ()),
+        input=input_report(decoded, ()),
         problems=problem_reports(others),
     )
 
 
 def registered_devices(node: Node, families: Mapping[str, DeviceFamily]) -> RegisteredDevices:
     """Return what a node registers, by family."""
-    answers = ((name, each.inventory(node)) for name, each in families.items())
-    return {name: each for name, each in answers if each is not None}
+    inventories = ((name, family.inventory(node)) for name, family in families.items())
+    return {name: inventory for name, inventory in inventories if inventory is not None}
 
 
 def describe_devices(devices: FamilyDevices) -> str:
     """Summarize runs of equal devices, as in `8 × NVIDIA-A100-SXM4-80GB`."""
-    runs = ((len(list(run)), kind) for _, own in devices for kind, run in groupby(own, key=_short))
+    runs = (
+        (len(list(run)), kind)
+        for _, members in devices
+        for kind, run in groupby(members, key=_device_type)
+    )
     return ", ".join(f"{count} × {kind}" for count, kind in runs)
 
 
-def _short(device: Device) -> str:
+def _device_type(device: Device) -> str:
     return device.type
 
 
@@ -74,19 +83,19 @@ def _by_profile(
     usable: Mapping[str, DeviceProfile],
     families: Mapping[str, DeviceFamily],
 ) -> dict[str, list[NodeVerdict]]:
-    found: dict[str, list[NodeVerdict]] = {}
+    verdicts: dict[str, list[NodeVerdict]] = {}
     for node in nodes:
-        own = annotated_profile(node)
-        names = (own,) if own else matching_names(usable, node)[:1]
+        annotated = annotated_profile(node)
+        names = (annotated,) if annotated else matching_names(usable, node)[:1]
         for name in names:
             if name in usable:
                 verdict = _verdict(usable[name], node, registered_devices(node, families))
-                found.setdefault(name, []).append(verdict)
-    return found
+                verdicts.setdefault(name, []).append(verdict)
+    return verdicts
 
 
-def _verdict(profile: DeviceProfile, node: Node, own: RegisteredDevices) -> NodeVerdict:
-    comparison = compare_inventory(expected_devices(profile), own)
+def _verdict(profile: DeviceProfile, node: Node, registered: RegisteredDevices) -> NodeVerdict:
+    comparison = compare_inventory(expected_devices(profile), registered)
     return NodeVerdict(
         node=node.name, verdict=Verdict(comparison.outcome.value), why=comparison.text
     )
@@ -95,13 +104,13 @@ def _verdict(profile: DeviceProfile, node: Node, own: RegisteredDevices) -> Node
 def _report(
     profile: DeviceProfile, nodes: Sequence[NodeVerdict], sources: Mapping[str, str]
 ) -> ProfileReport:
-    first = min(nodes, key=lambda each: _WORST_FIRST.index(each.verdict), default=None)
-    verdict = Verdict.NO_NODES if first is None else first.verdict
+    worst = min(nodes, key=lambda node: _WORST_FIRST.index(node.verdict), default=None)
+    verdict = Verdict.NO_NODES if worst is None else worst.verdict
     return ProfileReport(
         name=profile.name,
         source=sources.get(f"{_KIND}/{profile.name}", ""),
         verdict=verdict,
-        why="" if first is None or not first.why else f"on {first.node} {first.why}",
+        why="" if worst is None or not worst.why else f"on {worst.node} {worst.why}",
         devices=describe_devices(profile.devices),
         node_selector=str(profile.selector),
         homogeneity=profile.homogeneity.value,
@@ -112,16 +121,18 @@ def _report(
     )
 
 
-def _invalid(found: DecodedInput, families: Mapping[str, DeviceFamily]) -> Iterator[ProfileReport]:
+def _invalid(
+    decoded: DecodedInput, families: Mapping[str, DeviceFamily]
+) -> Iterator[ProfileReport]:
     """Yield the profiles that are invalid or conflict with each other."""
-    for problem in found.problems:
+    for problem in decoded.problems:
         if problem.object.startswith(_KIND):
             yield _unusable(problem)
-    for profile in found.profiles:
+    for profile in decoded.profiles:
         if error := unknown_vendor_error(profile, families):
             name = f"{_KIND}/{profile.name}"
             field = "spec.devices[].vendor"
-            source = found.sources.get(name, "")
+            source = decoded.sources.get(name, "")
             yield _unusable(InputProblem(source=source, object=name, field=field, message=error))
 
 
@@ -134,14 +145,14 @@ def _unusable(problem: InputProblem) -> ProfileReport:
 def _summary(reports: Sequence[ProfileReport]) -> str:
     if not reports:
         return "There is no device profile in the input."
-    differing = sum(each.verdict in FAILING_VERDICTS - {Verdict.INVALID} for each in reports)
-    invalid = sum(each.verdict is Verdict.INVALID for each in reports)
+    differing = sum(report.verdict in FAILING_VERDICTS - {Verdict.INVALID} for report in reports)
+    invalid = sum(report.verdict is Verdict.INVALID for report in reports)
     counted = f"{len(reports)} device {'profile' if len(reports) == 1 else 'profiles'}"
     findings = [
         f"{differing} with mismatched nodes" if differing else "",
         f"{invalid} invalid" if invalid else "",
     ]
-    parts = [each for each in findings if each]
+    parts = [finding for finding in findings if finding]
     if not parts:
         return f"{counted}: no node differs."
     return f"{counted}: {', and '.join(parts)}."

@@ -43,72 +43,72 @@ class ProfileController:
         cluster: Cluster,
         families: Mapping[str, DeviceFamily],
         *,
-        calendar: WallClock,
+        wall_clock: WallClock,
         component: str,
-        request_s: float,
+        request_timeout_s: float,
         log: Log,
     ) -> None:
-        self.verification = ProfileVerifier(families)
-        self.performer = ProfileApiWriter(
-            cluster, calendar, component=component, request_s=request_s, log=log
+        self.verifier = ProfileVerifier(families)
+        self.writer = ProfileApiWriter(
+            cluster, wall_clock, component=component, request_timeout_s=request_timeout_s, log=log
         )
         self.may_act: Callable[[], bool] = lambda: False
         self._cluster = cluster
-        self._wall_clock = calendar
+        self._wall_clock = wall_clock
         self._log = log
-        self._is_whole = False
-        self._is_acting = False
+        self._is_synced = False
+        self._is_active = False
         self._is_interrupted = False
 
     async def run(self) -> Never:
         """Watch and reconcile profiles until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._cluster.follow(_PROFILE, self._on_change))
-            group.create_task(self._act())
+            group.create_task(self._reconcile_loop())
         raise AssertionError("watches run until cancelled")
 
-    def node_seen(self, node: Node) -> None:
+    def update_node(self, node: Node) -> None:
         """Handle a node update. Errors are logged, so they cannot stop the shared informer."""
         try:
-            self.verification.roster.node_seen(node)
+            self.verifier.cache.update_node(node)
         except Exception as error:  # noqa: BLE001 - one node must not stop the watch
             log_exception(self._log, "profiles", error, node=node.name)
 
-    def node_gone(self, name: str) -> None:
+    def delete_node(self, name: str) -> None:
         """Handle a deleted node."""
-        self.verification.roster.node_gone(name)
+        self.verifier.cache.delete_node(name)
 
     async def _on_change(self, change: InformerEvent[StoredProfile]) -> None:
         match change:
             case Added(record=profile) | Updated(record=profile):
-                self.verification.roster.profile_seen(profile)
+                self.verifier.cache.update_profile(profile)
             case Deleted(key=name):
-                self.verification.roster.profile_gone(name)
+                self.verifier.cache.delete_profile(name)
             case Skipped(key=key, why=why):
                 self._log("skipped", is_fault=True, kind="profiles", object=key, message=why)
-            case Interrupted(fault=fault):
+            case Interrupted(fault=error):
                 if not self._is_interrupted:
-                    self._log("interrupted", is_fault=True, kind="profiles", message=str(fault))
+                    self._log("interrupted", is_fault=True, kind="profiles", message=str(error))
                 self._is_interrupted = True
             case Synced():
-                self._is_whole, self._is_interrupted = True, False
+                self._is_synced, self._is_interrupted = True, False
             case _:
                 pass
 
-    async def _act(self) -> Never:
+    async def _reconcile_loop(self) -> Never:
         while True:
             await asyncio.sleep(TICK_S)
             try:
-                await self.turn()
+                await self.reconcile()
             except Exception as error:  # noqa: BLE001 - retried on the next tick
                 log_exception(self._log, "profiles", error)
 
-    async def turn(self) -> None:
+    async def reconcile(self) -> None:
         """Reconcile once and wait for the resulting writes."""
-        is_acting = self._is_whole and self.may_act()
-        if is_acting != self._is_acting:
-            self._is_acting = is_acting
-            self.verification.lead(is_leading=is_acting)
-        commands = self.verification.tick(now_s=self._wall_clock.unix_s())
-        for failed in await self.performer.perform(commands, while_so=self.may_act):
-            self.verification.failed(failed)
+        is_active = self._is_synced and self.may_act()
+        if is_active != self._is_active:
+            self._is_active = is_active
+            self.verifier.set_leading(is_leading=is_active)
+        commands = self.verifier.tick(now_s=self._wall_clock.unix_s())
+        for failed in await self.writer.execute(commands, may_write=self.may_act):
+            self.verifier.on_failure(failed)

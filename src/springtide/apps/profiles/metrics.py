@@ -17,31 +17,31 @@ class ProfileCollector(Collector):
         self._controller = controller
 
     def collect(self) -> Iterator[Metric]:
-        verification = self._controller.verification
+        verifier = self._controller.verifier
         nodes = GaugeMetricFamily(
             f"{PREFIX}_nodes",
             "Nodes by device profile and verification state.",
             labels=["profile", "standing"],
         )
-        for (profile, standing), count in sorted(verification.standings().items()):
-            nodes.add_metric([profile, standing], count)
+        for (profile, status), count in sorted(verifier.node_counts().items()):
+            nodes.add_metric([profile, status], count)
         yield nodes
         outcomes = CounterMetricFamily(
             f"{PREFIX}_outcomes",
             "Node verifications by outcome.",
             labels=["outcome"],
         )
-        for outcome, count in verification.counted.items():
+        for outcome, count in verifier.result_counts.items():
             outcomes.add_metric([outcome], count)
         yield outcomes
         differences = CounterMetricFamily(
             f"{PREFIX}_differences", "Mismatched nodes by differing field.", labels=["field"]
         )
-        for field, count in verification.differing.items():
+        for field, count in verifier.mismatches_by_field.items():
             differences.add_metric([field], count)
         yield differences
         yield CounterMetricFamily(
             f"{PREFIX}_commands_failed",
             "Failed API operations.",
-            value=float(self._controller.performer.failed),
+            value=float(self._controller.writer.failed),
         )

@@ -22,21 +22,21 @@ from springtide.engine.replay import FamilyFragmentation, OutcomeChange, compare
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.report import ApartPod, InputReport, not_evaluated, problem_reports
-from springtide.state.text import are, join_words, pluralize
+from springtide.state.text import join_words, pluralize, pluralize_is
 
 DIGITS: Final = 4
 
 
 class ReplayDiagnostics(msgspec.Struct, frozen=True, kw_only=True):
-    """The skipped pods (`apart`), the input's problems and its summary (`read`)."""
+    """The skipped pods, and the input's problems and summary."""
 
-    apart: Sequence[tuple[Pod, str]]
+    skipped: Sequence[tuple[Pod, str]]
     problems: Sequence[InputProblem]
-    read: InputReport
+    input_summary: InputReport
 
 
 def compose(
-    pods: Sequence[Pod], runs: Sequence[PolicyRun], told: ReplayDiagnostics
+    pods: Sequence[Pod], runs: Sequence[PolicyRun], diagnostics: ReplayDiagnostics
 ) -> ReplayReport:
     """Return the report; the first two runs are compared."""
     first, second = runs[:2]
@@ -52,42 +52,42 @@ def compose(
         runs=reports,
         changes=changes,
         differences=differences,
-        apart=tuple(ApartPod(pod=pod.key, reason=reason) for pod, reason in told.apart),
+        apart=tuple(ApartPod(pod=pod.key, reason=reason) for pod, reason in diagnostics.skipped),
         not_evaluated=not_evaluated(pods),
-        problems=problem_reports(told.problems),
-        input=told.read,
+        problems=problem_reports(diagnostics.problems),
+        input=diagnostics.input_summary,
     )
 
 
 def _run(run: PolicyRun, emptied: tuple[str, ...]) -> RunReport:
-    placed = sum(each.is_placed for each in run.fates)
+    placed = sum(outcome.is_placed for outcome in run.outcomes)
     reasons = Counter(limits[0].reason for limits in run.limits.values())
     return RunReport(
         policy=run.name,
         placed=placed,
-        refused=len(run.fates) - placed,
+        refused=len(run.outcomes) - placed,
         reasons=tuple(
             ReasonPods(reason=reason, pods=count)
             for reason, count in sorted(reasons.items(), key=lambda item: (-item[1], item[0]))
         ),
-        nodes_in_use=len(run.used),
+        nodes_in_use=len(run.used_rows),
         emptied=emptied,
         families=tuple(_families(run)),
     )
 
 
 def _emptied(run: PolicyRun, first: PolicyRun, second: PolicyRun) -> tuple[str, ...]:
-    others = {first.name: second, second.name: first}.get(run.name)
-    if others is None:
+    other_run = {first.name: second, second.name: first}.get(run.name)
+    if other_run is None:
         return ()
-    return tuple(sorted(run.names[row] for row in others.used - run.used))
+    return tuple(sorted(run.node_names[row] for row in other_run.used_rows - run.used_rows))
 
 
 def _families(run: PolicyRun) -> Iterator[FamilyReport]:
-    by_family = {each.family: each for each in run.fragments}
+    by_family = {entry.family: entry for entry in run.fragmentation}
     for use in run.devices:
-        none = FamilyFragmentation(family=use.family, free_mib=0, unusable_mib=0.0)
-        found = by_family.get(use.family, none)
+        empty = FamilyFragmentation(family=use.family, free_mib=0, unusable_mib=0.0)
+        fragmentation = by_family.get(use.family, empty)
         yield FamilyReport(
             family=use.family,
             devices=use.devices,
@@ -96,43 +96,45 @@ def _families(run: PolicyRun) -> Iterator[FamilyReport]:
             memory_used_mib=use.memory_used_mib,
             cores=use.cores,
             cores_used=use.cores_used,
-            free_mib=found.free_mib,
-            unusable_mib=round(found.unusable_mib),
-            fragmentation=round(found.unusable_mib / max(found.free_mib, 1), DIGITS),
+            free_mib=fragmentation.free_mib,
+            unusable_mib=round(fragmentation.unusable_mib),
+            fragmentation=round(
+                fragmentation.unusable_mib / max(fragmentation.free_mib, 1), DIGITS
+            ),
         )
 
 
 def _differences(pods: Sequence[Pod], runs: Sequence[PolicyRun]) -> Iterator[DifferenceReport]:
     first, second = runs[:2]
-    for number, (one, other) in enumerate(zip(first.fates, second.fates, strict=True)):
-        found = compare_outcomes(one, other)
-        if found is not None:
+    for number, (before, after) in enumerate(zip(first.outcomes, second.outcomes, strict=True)):
+        change = compare_outcomes(before, after)
+        if change is not None:
             pod = pods[number]
             yield DifferenceReport(
                 pod=pod.key,
                 order=number + 1,
                 created=pod.created,
-                change=found.value,
+                change=change.value,
                 decisions=tuple(_decision(number, run) for run in runs),
             )
 
 
 def _decision(number: int, run: PolicyRun) -> DecisionReport:
-    fate = run.fates[number]
-    if not fate.is_placed:
+    outcome = run.outcomes[number]
+    if not outcome.is_placed:
         limits = run.limits[number]
         return DecisionReport(policy=run.name, reason=limits[0].reason, refusals=limits)
     return DecisionReport(
         policy=run.name,
-        node=run.names[fate.row],
+        node=run.node_names[outcome.row],
         devices=tuple(
-            DevicesOn(family=family, positions=positions) for family, positions in fate.devices
+            DevicesOn(family=family, positions=positions) for family, positions in outcome.devices
         ),
     )
 
 
 def _changes(differences: Sequence[DifferenceReport]) -> ChangesReport:
-    counts = Counter(each.change for each in differences)
+    counts = Counter(difference.change for difference in differences)
     return ChangesReport(
         placed=counts[OutcomeChange.PLACED.value],
         refused=counts[OutcomeChange.REFUSED.value],
@@ -157,8 +159,8 @@ def summary(
         return f"{pluralize(pods, 'pod')} replayed: {names} do not differ."
     count = len(differences)
     verb = "differs" if count == 1 else "differ"
-    how = _describe_changes(changes, first, second)
-    opening = f"{count} of {pluralize(pods, 'pod')} {verb} between {names}: {how}."
+    details = _describe_changes(changes, first, second)
+    opening = f"{count} of {pluralize(pods, 'pod')} {verb} between {names}: {details}."
     return " ".join([opening, _outcome(first, second)])
 
 
@@ -192,4 +194,4 @@ def _describe_delta(change: int, noun: str) -> str:
     if not change:
         return f"as many {noun}s are"
     count, more = abs(change), "more" if change > 0 else "fewer"
-    return are(count, f"{more} {noun}")
+    return pluralize_is(count, f"{more} {noun}")

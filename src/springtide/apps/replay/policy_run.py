@@ -33,7 +33,7 @@ Limits = tuple[LimitReport, ...]
 
 NO_NODE: Final = LimitReport(reason="there is no node", nodes=0)
 
-WAITS = "waits for a node"
+PENDING_REASON = "waits for a node"
 PROGRESS_EVERY = 100
 
 
@@ -43,38 +43,38 @@ class RejectionReasonCache:
     def __init__(self, tables: ClassTables) -> None:
         self._tables = tables
         self._position = -1
-        self._known: dict[PodClass, Limits] = {}
+        self._cache: dict[PodClass, Limits] = {}
 
-    def of(self, pod_class: PodClass) -> Limits:
+    def get(self, pod_class: PodClass) -> Limits:
         """Return the reasons, the most frequent first. The class must fit no node."""
         position = self._tables.ledger.changes.position
         if position != self._position:
-            self._position, self._known = position, {}
-        found = self._known.get(pod_class)
-        if found is None:
-            found = self._known[pod_class] = self._found(pod_class)
-        return found
+            self._position, self._cache = position, {}
+        limits = self._cache.get(pod_class)
+        if limits is None:
+            limits = self._cache[pod_class] = self._compute(pod_class)
+        return limits
 
-    def _found(self, pod_class: PodClass) -> Limits:
+    def _compute(self, pod_class: PodClass) -> Limits:
         one_pool = np.zeros(self._tables.ledger.count, np.intp)
-        found, _ = limits_by_pool(current_rejections(pod_class, self._tables), one_pool, pools=1)
-        return found or (NO_NODE,)
+        limits, _ = limits_by_pool(current_rejections(pod_class, self._tables), one_pool, pools=1)
+        return limits or (NO_NODE,)
 
 
 class PolicyRun(msgspec.Struct, frozen=True, kw_only=True):
-    """Each pod's placement (`fates`), by index, and the final cluster usage.
+    """Each pod's outcome, by index, and the final cluster usage.
 
-    `limits` are the reasons for rejected pods, `names` the node names by row, and `used` the rows
-    with replayed pods at the end.
+    `limits` are the reasons for rejected pods. `node_names` are by row, and `used_rows` have
+    replayed pods at the end.
     """
 
     name: str
-    names: Sequence[str]
-    fates: tuple[PodOutcome, ...]
+    node_names: Sequence[str]
+    outcomes: tuple[PodOutcome, ...]
     limits: dict[int, Limits]
-    used: frozenset[int]
+    used_rows: frozenset[int]
     devices: tuple[FamilyUtilization, ...]
-    fragments: tuple[FamilyFragmentation, ...]
+    fragmentation: tuple[FamilyFragmentation, ...]
 
 
 class PodSequence(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,70 +84,76 @@ class PodSequence(msgspec.Struct, frozen=True, kw_only=True):
     order: tuple[TimelineEvent, ...]
 
 
-def run_policy(name: str, cast: PodSequence, stage: ClusterState, onlooker: Reporter) -> PolicyRun:
+def run_policy(
+    name: str, sequence: PodSequence, state: ClusterState, reporter: Reporter
+) -> PolicyRun:
     """Replay under one policy, modifying the cluster state."""
-    onlooker.progress.begin(f"Replaying under {name}")
-    reasons = RejectionReasonCache(stage.tables)
-    fates = [PodOutcome()] * len(cast.pods)
+    reporter.progress.begin(f"Replaying under {name}")
+    reasons = RejectionReasonCache(state.tables)
+    outcomes = [PodOutcome()] * len(sequence.pods)
     limits: dict[int, Limits] = {}
     placed = 0
-    results = replay_pods(cast.pods, cast.order, stage.classifier, stage.tables)
+    results = replay_pods(sequence.pods, sequence.order, state.classifier, state.tables)
     for number, result in enumerate(results):
         placement = result.placement
         if placement is None:
-            limits[result.pod] = reasons.of(result.pod_class)
+            limits[result.pod] = reasons.get(result.pod_class)
         else:
-            fates[result.pod] = pod_outcome(placement.row, placement.shares)
+            outcomes[result.pod] = pod_outcome(placement.row, placement.shares)
             placed += 1
         if number % PROGRESS_EVERY == 0:
-            onlooker.progress.placed(placed, len(cast.pods))
-    _log_run(name, cast, fates, stage, onlooker)
-    return _measure(name, cast.pods, tuple(fates), limits, stage)
+            reporter.progress.placed(placed, len(sequence.pods))
+    _log_run(name, sequence, outcomes, state, reporter)
+    return _measure(name, sequence.pods, tuple(outcomes), limits, state)
 
 
-def recorded_run(cast: PodSequence, stage: ClusterState) -> PolicyRun:
+def recorded_run(sequence: PodSequence, state: ClusterState) -> PolicyRun:
     """Read the recorded placement from a cluster state with the pods in place."""
-    holdings = stage.picture.ledger.holdings
-    fates = []
+    holdings = state.snapshot.ledger.holdings
+    outcomes = []
     limits: dict[int, Limits] = {}
-    for number, pod in enumerate(cast.pods):
+    for number, pod in enumerate(sequence.pods):
         holding = holdings.get(pod.uid)
-        fates.append(PodOutcome() if holding is None else pod_outcome(holding.row, holding.shares))
+        outcomes.append(
+            PodOutcome() if holding is None else pod_outcome(holding.row, holding.shares)
+        )
         if holding is None:
-            limits[number] = (LimitReport(reason=WAITS, nodes=0),)
-    return _measure(RECORDED, cast.pods, tuple(fates), limits, stage)
+            limits[number] = (LimitReport(reason=PENDING_REASON, nodes=0),)
+    return _measure(RECORDED, sequence.pods, tuple(outcomes), limits, state)
 
 
 def _measure(
     name: str,
     pods: Sequence[Pod],
-    fates: tuple[PodOutcome, ...],
+    outcomes: tuple[PodOutcome, ...],
     limits: dict[int, Limits],
-    stage: ClusterState,
+    state: ClusterState,
 ) -> PolicyRun:
-    ledger, classifier = stage.picture.ledger, stage.classifier
+    ledger, classifier = state.snapshot.ledger, state.classifier
     return PolicyRun(
         name=name,
-        names=tuple(ledger.names),
-        fates=fates,
+        node_names=tuple(ledger.names),
+        outcomes=outcomes,
         limits=limits,
-        used=rows_in_use(ledger, (pod.uid for pod in pods)),
+        used_rows=rows_in_use(ledger, (pod.uid for pod in pods)),
         devices=measure_usage(ledger),
-        fragments=measure_fragmentation(typical_shapes(pods, classifier), classifier, stage.tables),
+        fragmentation=measure_fragmentation(
+            typical_shapes(pods, classifier), classifier, state.tables
+        ),
     )
 
 
 def _log_run(
     name: str,
-    cast: PodSequence,
-    fates: Sequence[PodOutcome],
-    stage: ClusterState,
-    onlooker: Reporter,
+    sequence: PodSequence,
+    outcomes: Sequence[PodOutcome],
+    state: ClusterState,
+    reporter: Reporter,
 ) -> None:
-    log, names = onlooker.tell, stage.picture.ledger.names
-    placed = sum(each.is_placed for each in fates)
-    log(LogLevel.DECISION, "replayed", policy=name, placed=placed, refused=len(fates) - placed)
+    log, names = reporter.tell, state.snapshot.ledger.names
+    placed = sum(outcome.is_placed for outcome in outcomes)
+    log(LogLevel.DECISION, "replayed", policy=name, placed=placed, refused=len(outcomes) - placed)
     if log.hears(LogLevel.DEBUG):
-        for pod, each in zip(cast.pods, fates, strict=True):
-            node = names[each.row] if each.is_placed else ""
+        for pod, outcome in zip(sequence.pods, outcomes, strict=True):
+            node = names[outcome.row] if outcome.is_placed else ""
             log(LogLevel.DEBUG, "pod_replayed", policy=name, pod=pod.key, node=node)

@@ -53,11 +53,11 @@ class ReplayRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ReplayPass(msgspec.Struct, frozen=True, kw_only=True):
-    """One policy's run, with its pods (`cast`), skipped pods (`apart`) and diagnostics."""
+    """One policy's run, with its replayed pods, skipped pods and diagnostics."""
 
     run: PolicyRun
-    cast: PodSequence
-    apart: tuple[tuple[Pod, str], ...]
+    sequence: PodSequence
+    skipped: tuple[tuple[Pod, str], ...]
     notes: tuple[str, ...]
     problems: tuple[InputProblem, ...]
 
@@ -71,34 +71,34 @@ def run(
     `open_cluster_state`.
     """
     scenario = build_scenario(
-        found, managed=_managed(found), is_devices_only=request.is_devices_only
+        found, managed=_managed_resources(found), is_devices_only=request.is_devices_only
     )
     compared = (request.policy, request.against)
     _check(compared, scenario)
     runner = _ReplayRunner(scenario, request, clock, onlooker)
-    passes = {name: runner.act(name) for name in dict.fromkeys(compared) if name != RECORDED}
+    passes = {name: runner.replay(name) for name in dict.fromkeys(compared) if name != RECORDED}
     first = next(iter(passes.values()))
-    problems = [problem for act in passes.values() for problem in act.problems]
-    results = {name: act.run for name, act in passes.items()}
+    problems = [problem for replay in passes.values() for problem in replay.problems]
+    results = {name: replay.run for name, replay in passes.items()}
     if scenario.is_recorded:
-        with runner.staged(RECORDED) as state:
-            results[RECORDED] = policy_run.recorded_run(first.cast, state)
+        with runner.open_state(RECORDED) as state:
+            results[RECORDED] = policy_run.recorded_run(first.sequence, state)
             problems.extend(state.problems)
-    others = [each for name, each in results.items() if name not in compared]
+    others = [result for name, result in results.items() if name not in compared]
     return compose(
-        first.cast.pods,
+        first.sequence.pods,
         [*(results[name] for name in compared), *others],
         ReplayDiagnostics(
-            apart=first.apart,
+            skipped=first.skipped,
             problems=tuple(dict.fromkeys(problems)),
-            read=input_report(found, (*scenario.notes, *first.notes)),
+            input_summary=input_report(found, (*scenario.notes, *first.notes)),
         ),
     )
 
 
-def _managed(found: DecodedInput) -> frozenset[str]:
-    families = families_of(found, PlacementPolicies()).values()
-    return frozenset(name for each in families for name in each.resource_names())
+def _managed_resources(decoded: DecodedInput) -> frozenset[str]:
+    families = families_of(decoded, PlacementPolicies()).values()
+    return frozenset(name for family in families for name in family.resource_names())
 
 
 def _check(compared: tuple[str, str], scenario: ReplayScenario) -> None:
@@ -112,58 +112,62 @@ class _ReplayRunner:
     """Builds a fresh cluster state for each policy and replays the pods on it."""
 
     def __init__(
-        self, ready: ReplayScenario, request: ReplayRequest, clock: Clock, onlooker: Reporter
+        self, scenario: ReplayScenario, request: ReplayRequest, clock: Clock, reporter: Reporter
     ) -> None:
-        self._script = ready
+        self._scenario = scenario
         self._request = request
         self._clock = clock
-        self._reporter = onlooker
+        self._reporter = reporter
 
     @contextmanager
-    def staged(self, name: str) -> Iterator[ClusterState]:
+    def open_state(self, name: str) -> Iterator[ClusterState]:
         """Yield the cluster state for a policy, or for the recorded placement."""
         is_recorded = name == RECORDED
         with open_cluster_state(
-            self._script.recorded if is_recorded else self._script.cleared,
+            self._scenario.recorded if is_recorded else self._scenario.cleared,
             policies=PlacementPolicies() if is_recorded else parse_policy_pair(name),
             calls=None,
             clock=self._clock,
-            onlooker=self._reporter,
+            reporter=self._reporter,
         ) as state:
             yield state
 
-    def act(self, name: str) -> ReplayPass:
+    def replay(self, name: str) -> ReplayPass:
         """Replay the pods under one policy."""
-        with self.staged(name) as state:
-            snapshot = state.picture
-            sequence = self._cast(tuple(sort_by_creation(snapshot.waiting)))
+        with self.open_state(name) as state:
+            snapshot = state.snapshot
+            sequence = self._sequence(tuple(sort_by_creation(snapshot.pending)))
             return ReplayPass(
                 run=policy_run.run_policy(name, sequence, state, self._reporter),
-                cast=sequence,
-                apart=(*snapshot.apart, *snapshot.denied),
-                notes=replay_notes(sequence.pods, state, self._script.cleared),
+                sequence=sequence,
+                skipped=(*snapshot.blocked, *snapshot.denied),
+                notes=replay_notes(sequence.pods, state, self._scenario.cleared),
                 problems=state.problems,
             )
 
-    def _cast(self, pods: tuple[Pod, ...]) -> PodSequence:
+    def _sequence(self, pods: tuple[Pod, ...]) -> PodSequence:
         return PodSequence(pods=pods, order=self._order(pods))
 
     def _order(self, pods: tuple[Pod, ...]) -> tuple[TimelineEvent, ...]:
-        stays = self._request.stays
-        if not stays:
+        lifetimes = self._request.stays
+        if not lifetimes:
             return arrivals_only(len(pods))
-        times = [stays[pod.key] for pod in pods]
-        return build_timeline([came for came, _ in times], [went for _, went in times])
+        times = [lifetimes[pod.key] for pod in pods]
+        return build_timeline(
+            [created_s for created_s, _ in times], [deleted_s for _, deleted_s in times]
+        )
 
 
-def replay_notes(pods: Sequence[Pod], stage: ClusterState, found: DecodedInput) -> tuple[str, ...]:
+def replay_notes(
+    pods: Sequence[Pod], state: ClusterState, decoded: DecodedInput
+) -> tuple[str, ...]:
     """Return caveats on how these pods are replayed."""
     return (
         *_policy_notes(pods),
-        *_no_device_notes(pods, stage),
+        *_no_device_notes(pods, state),
         *_gang_notes(pods),
-        *scheduler_notes(stage.judges, pods, found.selecting),
-        *stage.heard.account().notes,
+        *scheduler_notes(state.frameworks, pods, decoded.pod_selectors),
+        *state.extenders.summarize().notes,
     )
 
 
@@ -171,22 +175,22 @@ def _policy_notes(pods: Sequence[Pod]) -> tuple[str, ...]:
     count = sum(not _POLICY_ANNOTATIONS.isdisjoint(pod.annotations) for pod in pods)
     if not count:
         return ()
-    who = f"{pluralize(count, 'pod')} {'names a policy' if count == 1 else 'name policies'}"
-    return (f"{who} in annotations, which override the replayed policies.",)
+    subject = f"{pluralize(count, 'pod')} {'names a policy' if count == 1 else 'name policies'}"
+    return (f"{subject} in annotations, which override the replayed policies.",)
 
 
 def _no_device_notes(pods: Sequence[Pod], state: ClusterState) -> tuple[str, ...]:
-    count = sum(not state.classifier.classify(pod).asks for pod in pods)
+    count = sum(not state.classifier.classify(pod).device_requests for pod in pods)
     if not count:
         return ()
-    who = f"{pluralize(count, 'pod')} {'requests' if count == 1 else 'request'} no devices"
-    what = "binpack and spread score only devices, so such pods get the first node that fits"
-    return (f"{who}: {what}; --devices-only leaves them where they are.",)
+    subject = f"{pluralize(count, 'pod')} {'requests' if count == 1 else 'request'} no devices"
+    effect = "binpack and spread score only devices, so such pods get the first node that fits"
+    return (f"{subject}: {effect}; --devices-only leaves them where they are.",)
 
 
 def _gang_notes(pods: Sequence[Pod]) -> tuple[str, ...]:
     count = sum(bool(pod.gang_links) for pod in pods)
     if not count:
         return ()
-    who = f"{pluralize(count, 'pod')} in gangs {'is' if count == 1 else 'are'}"
-    return (f"{who} placed individually, without gang scheduling.",)
+    subject = f"{pluralize(count, 'pod')} in gangs {'is' if count == 1 else 'are'}"
+    return (f"{subject} placed individually, without gang scheduling.",)

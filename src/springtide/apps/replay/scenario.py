@@ -23,8 +23,8 @@ SkipReason = tuple[str, str]
 
 FINISHED: Final = ("is finished", "are finished")
 NODE_BOUND: Final = ("is a DaemonSet or static pod", "are DaemonSet or static pods")
-CLAIMING: Final = ("claims devices (resourceClaims)", "claim devices (resourceClaims)")
-PLAIN: Final = ("requests no devices", "request no devices")
+HAS_CLAIMS: Final = ("claims devices (resourceClaims)", "claim devices (resourceClaims)")
+NO_DEVICES: Final = ("requests no devices", "request no devices")
 # Empty, because the input summary already reports pods on unknown nodes.
 UNKNOWN_NODE: Final = ("", "")
 
@@ -47,32 +47,36 @@ class ReplayScenario(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def build_scenario(
-    found: DecodedInput, *, managed: Set[str], is_devices_only: bool
+    decoded: DecodedInput, *, managed: Set[str], is_devices_only: bool
 ) -> ReplayScenario:
     """Prepare an input for replay.
 
     With `is_devices_only`, only pods that request a `managed` resource are replayed.
     """
-    wanted = managed if is_devices_only else None
-    known = {node.name for node in found.nodes}
-    stored = [(pod, _skip_reason(pod, known, wanted)) for pod in sort_by_creation(found.pods)]
-    planned = [(pod, _plain(pod, wanted)) for pod in sort_by_creation(found.manifests)]
-    kept = [(pod, reason) for pod, reason in stored if reason is None or _occupies(pod)]
-    bare = replace(
-        found,
-        nodes=tuple(sorted(found.nodes, key=lambda node: node.name)),
-        manifests=tuple(pod for pod, why in planned if why is None or _occupies(pod)),
+    required = managed if is_devices_only else None
+    node_names = {node.name for node in decoded.nodes}
+    stored = [
+        (pod, _skip_reason(pod, node_names, required)) for pod in sort_by_creation(decoded.pods)
+    ]
+    planned = [
+        (pod, _no_devices_reason(pod, required)) for pod in sort_by_creation(decoded.manifests)
+    ]
+    retained = [(pod, reason) for pod, reason in stored if reason is None or _occupies_node(pod)]
+    base = replace(
+        decoded,
+        nodes=tuple(sorted(decoded.nodes, key=lambda node: node.name)),
+        manifests=tuple(pod for pod, reason in planned if reason is None or _occupies_node(pod)),
         # A replay adds no nodes.
         groups=(),
         profiles=(),
         daemon_sets=(),
     )
     return ReplayScenario(
-        recorded=replace(bare, pods=tuple(replace(pod, nominated_node="") for pod, _ in kept)),
+        recorded=replace(base, pods=tuple(replace(pod, nominated_node="") for pod, _ in retained)),
         cleared=replace(
-            bare, pods=tuple(_unbound(pod) if why is None else pod for pod, why in kept)
+            base, pods=tuple(_unbound(pod) if reason is None else pod for pod, reason in retained)
         ),
-        is_recorded=any(reason is None and pod.node_name for pod, reason in kept),
+        is_recorded=any(reason is None and pod.node_name for pod, reason in retained),
         notes=tuple(_skip_notes([*stored, *planned])),
     )
 
@@ -82,29 +86,31 @@ def sort_by_creation(pods: Iterable[Pod]) -> list[Pod]:
     return sorted(pods, key=lambda pod: (not pod.created, pod.created, pod.key))
 
 
-def _skip_reason(pod: Pod, known: Set[str], managed: Set[str] | None) -> SkipReason | None:
+def _skip_reason(pod: Pod, node_names: Set[str], managed: Set[str] | None) -> SkipReason | None:
     """Return why a pod is not replayed, or None. If set, it must request from `managed`."""
     if pod.is_finished:
         return FINISHED
-    if pod.node_name and pod.node_name not in known:
+    if pod.node_name and pod.node_name not in node_names:
         return UNKNOWN_NODE
     if pod.is_mirror or (pod.is_daemon and pod.node_name):
         return NODE_BOUND
     # The allocation is stored in the claim, which is reserved for this pod.
     if pod.node_name and pod.spec.device_claims:
-        return CLAIMING
-    return _plain(pod, managed)
+        return HAS_CLAIMS
+    return _no_devices_reason(pod, managed)
 
 
-def _plain(pod: Pod, managed: Set[str] | None) -> SkipReason | None:
+def _no_devices_reason(pod: Pod, managed: Set[str] | None) -> SkipReason | None:
     if managed is None:
         return None
     containers = (*pod.spec.init_containers, *pod.spec.containers)
-    names = (name for each in containers for name, _ in (*each.limits, *each.requests))
-    return PLAIN if managed.isdisjoint(names) else None
+    names = (
+        name for container in containers for name, _ in (*container.limits, *container.requests)
+    )
+    return NO_DEVICES if managed.isdisjoint(names) else None
 
 
-def _occupies(pod: Pod) -> bool:
+def _occupies_node(pod: Pod) -> bool:
     return bool(pod.node_name) and not pod.is_finished
 
 
@@ -125,10 +131,12 @@ def _unbound(pod: Pod) -> Pod:
     )
 
 
-def _skip_notes(parted: Iterable[tuple[Pod, SkipReason | None]]) -> Iterator[str]:
+def _skip_notes(reasons: Iterable[tuple[Pod, SkipReason | None]]) -> Iterator[str]:
     """Yield a note per skip reason."""
     counts = Counter(
-        (not _occupies(pod), reason) for pod, reason in parted if reason not in {None, UNKNOWN_NODE}
+        (not _occupies_node(pod), reason)
+        for pod, reason in reasons
+        if reason not in {None, UNKNOWN_NODE}
     )
     for (is_absent, reason), count in sorted(counts.items()):
         assert reason is not None

@@ -35,12 +35,12 @@ def as_input(nodes: Sequence[TraceNode], pods: Sequence[TracePod]) -> DecodedInp
 
 def pod_lifetimes(pods: Sequence[TracePod], *, source: str) -> dict[str, PodLifetime]:
     """Return the lifetimes by pod key. Raises `InvalidInputError` if one is missing."""
-    found: dict[str, PodLifetime] = {}
+    lifetimes: dict[str, PodLifetime] = {}
     for pod in pods:
         if pod.created_s is None:
             raise InvalidInputError(f"{source}: {_NO_CREATION_TIME.format(pod.name)}")
-        found[f"{NAMESPACE}/{pod.name}"] = (pod.created_s, pod.deleted_s)
-    return found
+        lifetimes[f"{NAMESPACE}/{pod.name}"] = (pod.created_s, pod.deleted_s)
+    return lifetimes
 
 
 def _trace_pods(pods: Sequence[TracePod]) -> Iterator[Pod]:

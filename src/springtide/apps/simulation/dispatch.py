@@ -44,75 +44,84 @@ def context_factory(
 class _QueuedService:
     """A work queue and its service instance."""
 
-    def __init__(self, name: str, make: ContextFactory, clock: Clock, waiting_max: int) -> None:
-        self.lane = WorkQueue(name, waiting_max=waiting_max)
-        self.service = SimulationService(make(()), clock)
+    def __init__(
+        self, name: str, new_context: ContextFactory, clock: Clock, queued_max: int
+    ) -> None:
+        self.queue = WorkQueue(name, queued_max=queued_max)
+        self.service = SimulationService(new_context(()), clock)
 
-    async def learn(self, make: ContextFactory, profiles: tuple[DeviceProfile, ...]) -> None:
+    async def set_profiles(
+        self, new_context: ContextFactory, profiles: tuple[DeviceProfile, ...]
+    ) -> None:
         """Use these profiles for subsequent requests."""
 
-        def learnt() -> None:
-            self.service.rules = make(profiles)
+        def replace_context() -> None:
+            self.service.context = new_context(profiles)
 
-        await self.lane.run(learnt, is_own=True)
+        await self.queue.run(replace_context, is_internal=True)
 
 
 class SimulationQueues:
     """The filter, session and estimate queues."""
 
     def __init__(
-        self, make: ContextFactory, clock: Clock, *, waiting_max: int, live: LiveUsage | None = None
+        self,
+        new_context: ContextFactory,
+        clock: Clock,
+        *,
+        queued_max: int,
+        live: LiveUsage | None = None,
     ) -> None:
         self._live = live
-        self._make = make
-        self._filter = _QueuedService("filter", make, clock, waiting_max)
-        self._sessions = _QueuedService("sessions", make, clock, waiting_max)
-        self._estimate = _QueuedService("estimate", make, clock, waiting_max)
+        self._new_context = new_context
+        self._filter = _QueuedService("filter", new_context, clock, queued_max)
+        self._sessions = _QueuedService("sessions", new_context, clock, queued_max)
+        self._estimate = _QueuedService("estimate", new_context, clock, queued_max)
         self.profiles: tuple[DeviceProfile, ...] = ()
         self.sessions = self._sessions.service.sessions
 
     async def filter(self, body: Buffer, *, keeps_dynamic: bool) -> ServiceResponse:
         service = self._filter.service
 
-        def answered() -> ServiceResponse:
+        def run_filter() -> ServiceResponse:
             result = service.filter(body, keeps_dynamic=keeps_dynamic, live=self._live)
             return ServiceResponse(body=result.body, outcome=result.outcome, tally=result.tally)
 
-        return await self._filter.lane.run(answered)
+        return await self._filter.queue.run(run_filter)
 
     async def session(
         self, work: Callable[[SimulationService], ServiceResponse]
     ) -> ServiceResponse:
         service = self._sessions.service
-        return await self._sessions.lane.run(lambda: work(service))
+        return await self._sessions.queue.run(lambda: work(service))
 
     async def estimate(self, body: Buffer) -> ServiceResponse:
         service = self._estimate.service
-        return await self._estimate.lane.run(lambda: service.estimate(body))
+        return await self._estimate.queue.run(lambda: service.estimate(body))
 
-    async def learn(self, profiles: tuple[DeviceProfile, ...]) -> None:
+    async def set_profiles(self, profiles: tuple[DeviceProfile, ...]) -> None:
         """Update the profiles in every queue."""
         async with asyncio.TaskGroup() as group:
-            for each in self._all:
-                group.create_task(each.learn(self._make, profiles))
-        self.profiles = self._sessions.service.rules.profiles
+            for service in self._all:
+                group.create_task(service.set_profiles(self._new_context, profiles))
+        self.profiles = self._sessions.service.context.profiles
 
     async def expire(self, now_s: float) -> None:
         """Remove expired sessions, even if no request arrives."""
-        await self._sessions.lane.run(lambda: self.sessions.expire(now_s), is_own=True)
+        await self._sessions.queue.run(lambda: self.sessions.expire(now_s), is_internal=True)
 
-    def lane(self, name: str) -> WorkQueue:
+    def queue(self, name: str) -> WorkQueue:
         """Return a queue by name."""
-        return next(each.lane for each in self._all if each.lane.name == name)
+        return next(service.queue for service in self._all if service.queue.name == name)
 
-    def waiting(self) -> dict[str, int]:
+    def in_flight(self) -> dict[str, int]:
         """Return the number of queued and running requests per queue."""
-        return {each.lane.name: each.lane.under_way for each in self._all}
+        return {service.queue.name: service.queue.in_flight for service in self._all}
 
-    def end(self) -> None:
+    def shutdown(self) -> None:
         """Shut down all queues."""
-        for each in self._all:
-            each.lane.end()
+        for service in self._all:
+            service.queue.shutdown()
 
     @property
     def _all(self) -> tuple[_QueuedService, ...]:

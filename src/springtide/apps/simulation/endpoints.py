@@ -35,7 +35,7 @@ ABOUT: Final = ApiInfo(
 
 
 def _problem(description: str) -> Content:
-    return Content(holds=Problem, media_type=PROBLEM_JSON, description=description)
+    return Content(body_type=Problem, media_type=PROBLEM_JSON, description=description)
 
 
 _INVALID: Final = {400: _problem("The request is malformed.")}
@@ -66,22 +66,22 @@ _MUTATION_ERRORS: Final = {
 TIMEOUT: Final = "x-request-timeout"
 _TIMEOUT: Final = Parameter(
     name="X-Request-Timeout",
-    place="header",
+    location="header",
     description="Client timeout, such as 500ms or 3s. The server's own limit also applies.",
     pattern=r"^([0-9]+|([0-9]+(\.[0-9]+)?(ms|s|m|h))+)?$",
 )
-_ID: Final = Parameter(name="id", place="path", description="The session ID.")
+_ID: Final = Parameter(name="id", location="path", description="The session ID.")
 
 FILTER: Final = Endpoint(
     method="POST",
     path="/filter-simulation",
     summary="Filter nodes for a pod",
     description="Nodes that fit are returned unchanged; the others get a rejection reason.",
-    body=Content(holds=SimulationArgs),
-    replies={
-        200: Content(holds=SimulationResult),
+    body=Content(body_type=SimulationArgs),
+    responses={
+        200: Content(body_type=SimulationResult),
         **{
-            status: Content(holds=SimulationResult, description=content.description)
+            status: Content(body_type=SimulationResult, description=content.description)
             for status, content in _AUTH_ERRORS.items()
         },
     },
@@ -99,9 +99,9 @@ ESTIMATE: Final = Endpoint(
     method="POST",
     path="/v1/estimate",
     summary="Estimate how many nodes of each template the pods need",
-    body=Content(holds=requests.Estimate),
-    replies={
-        200: Content(holds=EstimateAnswer),
+    body=Content(body_type=requests.Estimate),
+    responses={
+        200: Content(body_type=EstimateAnswer),
         422: _MUTATION_ERRORS[422],
         **_INVALID, **_ACCESS, **_BODY, **_TIMEOUT_ERRORS,
     },
@@ -111,52 +111,54 @@ OPEN: Final = Endpoint(
     method="POST",
     path="/v1/sessions",
     summary="Open a session on nodes",
-    body=Content(holds=requests.OpenSession),
-    replies={
-        201: Content(holds=SessionAnswer),
+    body=Content(body_type=requests.OpenSession),
+    responses={
+        201: Content(body_type=SessionAnswer),
         **_INVALID, **_ACCESS, **_BODY, **_TIMEOUT_ERRORS, **_MUTATION_ERRORS,
     },
     parameters=(_TIMEOUT,),
 )  # fmt: skip
 
 
-def _call(verb: str, summary: str, holds: Any, result: Any, *, changes: bool = True) -> Endpoint:
+def _session_endpoint(
+    verb: str, summary: str, body_type: Any, result_type: Any, *, is_mutating: bool = True
+) -> Endpoint:
     return Endpoint(
         method="POST",
         path=f"/v1/sessions/{{id}}:{verb}",
         summary=summary,
-        body=Content(holds=holds),
-        replies={
-            200: Content(holds=result),
+        body=Content(body_type=body_type),
+        responses={
+            200: Content(body_type=result_type),
             **_INVALID, **_ACCESS, **_BODY, **_TIMEOUT_ERRORS, **_SESSION,
-            **(_MUTATION_ERRORS if changes else {422: _MUTATION_ERRORS[422]}),
+            **(_MUTATION_ERRORS if is_mutating else {422: _MUTATION_ERRORS[422]}),
         },
         parameters=(_ID, _TIMEOUT),
     )  # fmt: skip
 
 
-EVALUATE: Final = _call(
+EVALUATE: Final = _session_endpoint(
     "evaluate",
     "Find the nodes that fit each pod",
     requests.Evaluate,
     EvaluationAnswer,
-    changes=False,
+    is_mutating=False,
 )
 CHANGES: Final = {
-    "place": _call("place", "Place pods on nodes", requests.Place, PlaceAnswer),
-    "remove": _call("remove", "Remove placed pods", requests.Remove, RemoveAnswer),
-    "addNodes": _call("addNodes", "Add nodes", requests.AddNodes, SessionAnswer),
-    "removeNodes": _call("removeNodes", "Remove nodes", requests.RemoveNodes, RemoveAnswer),
-    "fork": _call("fork", "Start changes that can be rolled back", requests.Change, SessionAnswer),
-    "revert": _call("revert", "Roll back the changes since the last fork", requests.Change, SessionAnswer),
-    "commit": _call("commit", "Keep the changes since the last fork", requests.Change, SessionAnswer),
+    "place": _session_endpoint("place", "Place pods on nodes", requests.Place, PlaceAnswer),
+    "remove": _session_endpoint("remove", "Remove placed pods", requests.Remove, RemoveAnswer),
+    "addNodes": _session_endpoint("addNodes", "Add nodes", requests.AddNodes, SessionAnswer),
+    "removeNodes": _session_endpoint("removeNodes", "Remove nodes", requests.RemoveNodes, RemoveAnswer),
+    "fork": _session_endpoint("fork", "Start changes that can be rolled back", requests.Change, SessionAnswer),
+    "revert": _session_endpoint("revert", "Roll back the changes since the last fork", requests.Change, SessionAnswer),
+    "commit": _session_endpoint("commit", "Keep the changes since the last fork", requests.Change, SessionAnswer),
 }  # fmt: skip
 GET: Final = Endpoint(
     method="GET",
     path="/v1/sessions/{id}",
     summary="List the pods on each node",
-    replies={
-        200: Content(holds=SessionContent), **_INVALID, **_ACCESS, **_TIMEOUT_ERRORS, **_SESSION,
+    responses={
+        200: Content(body_type=SessionContent), **_INVALID, **_ACCESS, **_TIMEOUT_ERRORS, **_SESSION,
     },
     parameters=(_ID, _TIMEOUT),
 )  # fmt: skip
@@ -164,7 +166,7 @@ CLOSE: Final = Endpoint(
     method="DELETE",
     path="/v1/sessions/{id}",
     summary="Close a session",
-    replies={204: None, **_INVALID, **_ACCESS, **_TIMEOUT_ERRORS, **_SESSION},
+    responses={204: None, **_INVALID, **_ACCESS, **_TIMEOUT_ERRORS, **_SESSION},
     parameters=(_ID, _TIMEOUT),
 )
 
@@ -179,7 +181,7 @@ def _get_endpoint(
         method="GET",
         path=path,
         summary=summary,
-        replies={200: content, **({} if is_public else _ACCESS), **({503: _FAILING} if is_probe else {})},
+        responses={200: content, **({} if is_public else _ACCESS), **({503: _FAILING} if is_probe else {})},
         parameters=(_VERBOSE,) if is_probe else (),
         is_public=is_public,
     )  # fmt: skip
@@ -190,12 +192,12 @@ _PLAIN_TEXT: Final = Content(media_type=TEXT)
 HEALTHZ: Final = _get_endpoint("/healthz", "Liveness probe", _PLAIN_TEXT, is_probe=True, is_public=True)  # fmt: skip
 LIVEZ: Final = _get_endpoint("/livez", "Liveness probe", _PLAIN_TEXT, is_probe=True)
 READYZ: Final = _get_endpoint("/readyz", "Readiness probe", _PLAIN_TEXT, is_probe=True)
-VERSION: Final = _get_endpoint("/version", "Get the version", Content(holds=Version))
+VERSION: Final = _get_endpoint("/version", "Get the version", Content(body_type=Version))
 METRICS: Final = _get_endpoint(
     "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE)
 )
 OPENAPI: Final = _get_endpoint(
-    "/openapi.json", "Get this OpenAPI document", Content(holds=dict[str, Any])
+    "/openapi.json", "Get this OpenAPI document", Content(body_type=dict[str, Any])
 )
 
 STATUS_ENDPOINTS: Final = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)

@@ -19,8 +19,12 @@ from springtide.apps.simulation.middleware import (
     SimulationReadiness,
     as_filter_result,
 )
-from springtide.apps.simulation.sessions import RequestTime, SimulationService, filter_failure
-from springtide.apps.simulation.sessions import ServiceResponse as Answer
+from springtide.apps.simulation.sessions import (
+    RequestTime,
+    ServiceResponse,
+    SimulationService,
+    filter_failure,
+)
 from springtide.apps.simulation.settings import SimulationServerLimits
 from springtide.edge.json_log import Log
 from springtide.edge.serving import HttpRequest, HttpResponse, Route
@@ -37,102 +41,104 @@ DYNAMIC: Final = "dynamicFields"
 class SimulationHandlers:
     def __init__(
         self,
-        lanes: SimulationQueues,
+        queues: SimulationQueues,
         *,
         limits: SimulationServerLimits,
-        times: SimulationClocks,
-        make_name: SessionIdFactory,
+        clocks: SimulationClocks,
+        new_session_id: SessionIdFactory,
         readiness: SimulationReadiness,
         registry: CollectorRegistry,
         log: Log,
     ) -> None:
-        self._lanes = lanes
-        self._times = times
-        self._make_name = make_name
+        self._queues = queues
+        self._clocks = clocks
+        self._new_session_id = new_session_id
         self._registry = registry
         self._readiness = readiness
-        self._answering = RequestMiddleware(
-            limits, times.clock, readiness=readiness, figures=SimulationMetrics(registry), log=log
+        self._middleware = RequestMiddleware(
+            limits, clocks.clock, readiness=readiness, metrics=SimulationMetrics(registry), log=log
         )
 
-    def calls(self) -> tuple[Route, ...]:
+    def routes(self) -> tuple[Route, ...]:
         """Return the routes of the main listener, including probes and metrics."""
-        named = {"fork", "revert", "commit"}
+        small_verbs = {"fork", "revert", "commit"}
         return (
-            self._answering.route(endpoints.FILTER, self._filter, as_filter_result),
-            self._answering.route(
-                endpoints.ESTIMATE, lambda request: self._lanes.estimate(request.body)
+            self._middleware.route(endpoints.FILTER, self._filter, as_filter_result),
+            self._middleware.route(
+                endpoints.ESTIMATE, lambda request: self._queues.estimate(request.body)
             ),
-            self._answering.route(endpoints.OPEN, self._open),
-            self._answering.route(endpoints.GET, self._content),
-            self._answering.route(endpoints.CLOSE, self._close),
-            self._answering.route(endpoints.EVALUATE, self._calling("evaluate")),
+            self._middleware.route(endpoints.OPEN, self._open),
+            self._middleware.route(endpoints.GET, self._content),
+            self._middleware.route(endpoints.CLOSE, self._close),
+            self._middleware.route(endpoints.EVALUATE, self._verb_handler("evaluate")),
             *(
-                self._answering.route(endpoint, self._calling(verb), is_small=verb in named)
+                self._middleware.route(
+                    endpoint, self._verb_handler(verb), is_small=verb in small_verbs
+                )
                 for verb, endpoint in endpoints.CHANGES.items()
             ),
-            self._answering.page(endpoints.OPENAPI, _openapi),
-            *self.pages(),
+            self._middleware.status_route(endpoints.OPENAPI, _openapi),
+            *self.status_routes(),
         )
 
-    def pages(self) -> tuple[Route, ...]:
+    def status_routes(self) -> tuple[Route, ...]:
         """Return the routes of probes and metrics."""
         probes = probe_routes(
             self._readiness.checks, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ)
         )
         return (
-            *(self._answering.page(route.endpoint, route.answer) for route in probes),
-            self._answering.page(endpoints.VERSION, _version),
-            self._answering.page(endpoints.METRICS, self._metrics),
+            *(self._middleware.status_route(route.endpoint, route.answer) for route in probes),
+            self._middleware.status_route(endpoints.VERSION, _version),
+            self._middleware.status_route(endpoints.METRICS, self._metrics),
         )
 
-    async def _filter(self, request: HttpRequest) -> Answer:
+    async def _filter(self, request: HttpRequest) -> ServiceResponse:
         value = request.query.get(DYNAMIC, [DynamicFields.RESET])[-1]
         if value not in [*DynamicFields]:
-            known = ", ".join(DynamicFields)
-            why = f'{DYNAMIC} is "{value}"; expected one of {known}'
-            return Answer(
-                body=b"".join(filter_failure(ErrorClass.INVALID, why).pieces), outcome="Invalid"
+            choices = ", ".join(DynamicFields)
+            message = f'{DYNAMIC} is "{value}"; expected one of {choices}'
+            return ServiceResponse(
+                body=b"".join(filter_failure(ErrorClass.INVALID, message).pieces), outcome="Invalid"
             )
-        keeps = value == DynamicFields.KEEP
-        return await self._lanes.filter(request.body, keeps_dynamic=keeps)
+        keeps_dynamic = value == DynamicFields.KEEP
+        return await self._queues.filter(request.body, keeps_dynamic=keeps_dynamic)
 
-    async def _open(self, request: HttpRequest) -> Answer:
-        name, at = self._make_name(), self._at()
-        return await self._lanes.session(
-            lambda service: service.open(request.client, name, request.body, at)
+    async def _open(self, request: HttpRequest) -> ServiceResponse:
+        name, now = self._new_session_id(), self._now()
+        return await self._queues.session(
+            lambda service: service.open(request.client, name, request.body, now)
         )
 
-    def _calling(self, verb: str) -> ServiceHandler:
-        async def called(request: HttpRequest) -> Answer:
-            at = self._at()
-            return await self._lanes.session(
+    def _verb_handler(self, verb: str) -> ServiceHandler:
+        async def handle(request: HttpRequest) -> ServiceResponse:
+            now = self._now()
+            return await self._queues.session(
                 lambda service: service.call(
-                    request.client, request.values["id"], verb, request.body, at
+                    request.client, request.values["id"], verb, request.body, now
                 )
             )
 
-        return called
+        return handle
 
-    async def _content(self, request: HttpRequest) -> Answer:
-        at = self._at()
+    async def _content(self, request: HttpRequest) -> ServiceResponse:
+        now = self._now()
 
-        def content(service: SimulationService) -> Answer:
-            return service.content(request.client, request.values["id"], at)
+        def content(service: SimulationService) -> ServiceResponse:
+            return service.content(request.client, request.values["id"], now)
 
-        return await self._lanes.session(content)
+        return await self._queues.session(content)
 
-    async def _close(self, request: HttpRequest) -> Answer:
-        at = self._at()
+    async def _close(self, request: HttpRequest) -> ServiceResponse:
+        now = self._now()
 
-        def close(service: SimulationService) -> Answer:
-            return service.close(request.client, request.values["id"], at)
+        def close(service: SimulationService) -> ServiceResponse:
+            return service.close(request.client, request.values["id"], now)
 
-        return await self._lanes.session(close)
+        return await self._queues.session(close)
 
-    def _at(self) -> RequestTime:
+    def _now(self) -> RequestTime:
         return RequestTime(
-            elapsed_s=self._times.clock.monotonic_s(), unix_s=self._times.calendar.unix_s()
+            elapsed_s=self._clocks.clock.monotonic_s(), unix_s=self._clocks.calendar.unix_s()
         )
 
     async def _metrics(self, _request: HttpRequest) -> HttpResponse:

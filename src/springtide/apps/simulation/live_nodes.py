@@ -52,12 +52,12 @@ class LiveNodeCache:
     """Updated on the event loop and read by the thread that serves filter requests."""
 
     def __init__(
-        self, live: DeviceScheduler, watcher: Watcher, *, calendar: WallClock, log: Log
+        self, scheduler: DeviceScheduler, watcher: Watcher, *, wall_clock: WallClock, log: Log
     ) -> None:
-        live.is_leading = False
-        self._live = live
+        scheduler.is_leading = False
+        self._scheduler = scheduler
         self._watcher = watcher
-        self._now_s = calendar.unix_s
+        self._now_s = wall_clock.unix_s
         self._log = log
         self._lock = threading.Lock()
         self._unsynced = dict.fromkeys((NODES.plural, PODS.plural), "the list is not complete yet")
@@ -66,28 +66,30 @@ class LiveNodeCache:
     def checks(self) -> tuple[HealthCheck, ...]:
         kinds = (NODES.plural, PODS.plural)
         return tuple(
-            HealthCheck(name=f"{each}-synced", why=self._unsynced.get(each, "")) for each in kinds
+            HealthCheck(name=f"{kind}-synced", why=self._unsynced.get(kind, "")) for kind in kinds
         )
 
     def usage(self, pod: Pod, names: Iterable[str]) -> dict[str, NodeDeviceState]:
         """Return the devices of the named nodes that exist, without the pod's own allocation."""
-        live = self._live
+        scheduler = self._scheduler
         with self._lock:
-            own = live.holders.release(pod.uid)
+            holding = scheduler.allocations.release(pod.uid)
             try:
                 return {
                     name: NodeDeviceState(
-                        tuple((each, self._devices(name, each)) for each in live.families)
+                        tuple(
+                            (family, self._devices(name, family)) for family in scheduler.families
+                        )
                     )
                     for name in names
-                    if name in live.stock
+                    if name in scheduler.nodes
                 }
             finally:
-                if own is not None:
-                    live.holders.hold(own)
+                if holding is not None:
+                    scheduler.allocations.hold(holding)
 
     def _devices(self, node: str, family: str) -> DeviceView | Rejection:
-        ledger = self._live.ledger
+        ledger = self._scheduler.ledger
         row, columns = ledger.rows.get(node), ledger.devices.get(family)
         if row is None or columns is None:
             return unregistered(family)
@@ -97,35 +99,35 @@ class LiveNodeCache:
 
     async def run(self) -> None:
         """Watch nodes and pods until cancelled."""
-        parts = DecodeCache()
-        nodes = TypedResource(NODES, lambda raw: decode_node(raw, parts))
-        pods = TypedResource(PODS, lambda raw: decode_pod(raw, parts))
+        cache = DecodeCache()
+        nodes = TypedResource(NODES, lambda raw: decode_node(raw, cache))
+        pods = TypedResource(PODS, lambda raw: decode_pod(raw, cache))
         async with asyncio.TaskGroup() as group:
             group.create_task(self._watch(nodes, self._apply_node))
             group.create_task(self._watch(pods, self._apply_pod))
             while True:
                 await asyncio.sleep(TICK_S)
                 with self._lock:
-                    self._live.tick(now_s=self._now_s())
+                    self._scheduler.tick(now_s=self._now_s())
 
     def _apply_node(self, change: InformerEvent[Node]) -> None:
         if isinstance(change, Added | Updated):
-            self._live.node_seen(change.record, now_s=self._now_s(), version=change.version)
+            self._scheduler.update_node(change.record, now_s=self._now_s(), version=change.version)
         elif isinstance(change, Deleted):
-            self._live.node_gone(change.key, now_s=self._now_s())
+            self._scheduler.delete_node(change.key, now_s=self._now_s())
 
     def _apply_pod(self, change: InformerEvent[Pod]) -> None:
         if isinstance(change, Added | Updated):
-            self._live.pod_seen(change.record, now_s=self._now_s())
+            self._scheduler.update_pod(change.record, now_s=self._now_s())
         elif isinstance(change, Deleted):
-            self._live.pod_gone(change.uid, now_s=self._now_s())
+            self._scheduler.delete_pod(change.uid, now_s=self._now_s())
 
     async def _watch(
         self, kind: TypedResource[T], apply: Callable[[InformerEvent[T]], None]
     ) -> Never:
         name = kind.resource.plural
 
-        async def deliver(change: InformerEvent[T]) -> None:
+        async def on_event(change: InformerEvent[T]) -> None:
             self._track_status(name, change)
             try:
                 with self._lock:
@@ -133,7 +135,7 @@ class LiveNodeCache:
             except Exception as error:  # noqa: BLE001 - one object must not stop the watch
                 log_exception(self._log, name, error)
 
-        await self._watcher.follow(kind, deliver)
+        await self._watcher.follow(kind, on_event)
 
     def _track_status(self, kind: str, change: InformerEvent[T]) -> None:
         match change:

@@ -49,7 +49,7 @@ class SimulationMetrics:
         self._requests = counter(
             "requests", "Requests by endpoint and outcome.", ("endpoint", "outcome")
         )
-        self._took_s = Histogram(
+        self._duration_s = Histogram(
             f"{PREFIX}_request_seconds",
             "Request latency, including queueing.",
             ("endpoint",),
@@ -59,28 +59,34 @@ class SimulationMetrics:
         self._pods = counter("pods_evaluated", "Pods evaluated.")
         self._nodes = counter("nodes_evaluated", "Pod and node pairs evaluated.")
         self._replays = counter("replays", "Nodes whose pods were placed again.")
-        self._memo = counter(
+        self._cache_lookups = counter(
             "memo_lookups", "Node cache lookups of stateless calls, by result.", ("result",)
         )
         self._reasons = counter("refusals", "Rejected nodes by reason class.", ("class",))
 
-    def refused(self, endpoint: str, outcome: str) -> None:
+    def record_rejection(self, endpoint: str, outcome: str) -> None:
         """Count a request that was rejected before processing."""
         self._requests.labels(endpoint, outcome).inc()
 
-    def answered(
-        self, endpoint: str, outcome: str, *, took_s: float, tally: RequestStats, is_stateless: bool
+    def record_request(
+        self,
+        endpoint: str,
+        outcome: str,
+        *,
+        duration_s: float,
+        stats: RequestStats,
+        is_stateless: bool,
     ) -> None:
         """Count a processed request."""
         self._requests.labels(endpoint, outcome).inc()
-        self._took_s.labels(endpoint).observe(took_s)
-        self._pods.inc(tally.pods)
-        self._nodes.inc(tally.nodes * tally.pods)
-        self._replays.inc(tally.replays)
+        self._duration_s.labels(endpoint).observe(duration_s)
+        self._pods.inc(stats.pods)
+        self._nodes.inc(stats.nodes * stats.pods)
+        self._replays.inc(stats.replays)
         if is_stateless:
-            self._memo.labels("miss").inc(tally.anew)
-            self._memo.labels("hit").inc(tally.nodes - tally.anew)
-        for text, count in tally.reasons.items():
+            self._cache_lookups.labels("miss").inc(stats.anew)
+            self._cache_lookups.labels("hit").inc(stats.nodes - stats.anew)
+        for text, count in stats.reasons.items():
             self._reasons.labels(reason_class(text)).inc(count)
 
 
@@ -91,11 +97,11 @@ class SimulationStatusCollector(Collector):
         self,
         sessions: SessionStore,
         *,
-        waiting: Callable[[], Mapping[str, int]],
+        in_flight: Callable[[], Mapping[str, int]],
         profiles: Callable[[], int],
     ) -> None:
         self._sessions = sessions
-        self._waiting = waiting
+        self._in_flight = in_flight
         self._profiles = profiles
 
     def collect(self) -> Iterable[Metric]:
@@ -105,15 +111,15 @@ class SimulationStatusCollector(Collector):
             ("opened", "Sessions opened.", counts.opened),
             ("expired", "Sessions whose lease expired.", counts.expired),
             ("closed", "Sessions closed by their clients.", counts.closed),
-            ("refused", "Requests rejected by a session or node limit.", counts.refused),
+            ("refused", "Requests rejected by a session or node limit.", counts.rejected),
         ):
             yield CounterMetricFamily(f"{PREFIX}_sessions_{name}", text, value)
-        waiting = GaugeMetricFamily(
+        in_flight = GaugeMetricFamily(
             f"{PREFIX}_calls_under_way",
             "Queued and running requests, by work queue.",
             labels=("lane",),
         )
-        for lane, count in self._waiting().items():
-            waiting.add_metric([lane], count)
-        yield waiting
+        for queue, count in self._in_flight().items():
+            in_flight.add_metric([queue], count)
+        yield in_flight
         yield GaugeMetricFamily(f"{PREFIX}_profiles", "Device profiles in use.", self._profiles())

@@ -27,10 +27,10 @@ from springtide.apps.simulation.sessions import (
     UNAUTHENTICATED,
     ProblemType,
     RequestStats,
+    ServiceResponse,
     filter_failure,
     problem_response,
 )
-from springtide.apps.simulation.sessions import ServiceResponse as Answer
 from springtide.apps.simulation.settings import SimulationServerLimits
 from springtide.apps.simulation.work_queues import RETRY_S, QueueFullError
 from springtide.base.clock import Clock
@@ -67,7 +67,7 @@ AUTH_STATUSES: Final = (401, 403, 503)
 
 RecordOutcome = Callable[[str], None]
 
-ServiceHandler = Callable[[HttpRequest], Awaitable[Answer]]
+ServiceHandler = Callable[[HttpRequest], Awaitable[ServiceResponse]]
 ErrorFormatter = Callable[[str, int, RecordOutcome], HttpResponse]
 """Builds an error response from a message and a status, and records the outcome."""
 
@@ -76,25 +76,27 @@ SMALL_BODY_BYTES: Final = 1 << 16
 """Body limit for requests without objects, such as fork and commit."""
 
 
-def as_problem(why: str, status: int, count: RecordOutcome) -> HttpResponse:
+def as_problem(message: str, status: int, record: RecordOutcome) -> HttpResponse:
     """Return an error as problem details."""
     kind: ProblemType = PROBLEM_TYPES.get(status, INTERNAL)
-    count(kind.name)
-    return to_http_response(problem_response(kind, why))
+    record(kind.name)
+    return to_http_response(problem_response(kind, message))
 
 
-def as_filter_result(why: str, status: int, count: RecordOutcome) -> HttpResponse:
+def as_filter_result(message: str, status: int, record: RecordOutcome) -> HttpResponse:
     """Return an error inside a filter result."""
     kind = ERROR_CLASSES.get(status)
     if kind is None:
-        return as_problem(why, status, count)
-    count(kind)
+        return as_problem(message, status, record)
+    record(kind)
     code = status if status in AUTH_STATUSES else 200
-    return HttpResponse(body=b"".join(filter_failure(kind, why).pieces), status=code)
+    return HttpResponse(body=b"".join(filter_failure(kind, message).pieces), status=code)
 
 
-def to_http_response(answer: Answer) -> HttpResponse:
-    return HttpResponse(body=answer.body, status=answer.status, content_type=answer.content_type)
+def to_http_response(response: ServiceResponse) -> HttpResponse:
+    return HttpResponse(
+        body=response.body, status=response.status, content_type=response.content_type
+    )
 
 
 class InvalidHeaderError(SpringtideError):
@@ -102,9 +104,9 @@ class InvalidHeaderError(SpringtideError):
 
 
 class SimulationReadiness(msgspec.Struct, frozen=True, kw_only=True):
-    """Requests wait for `whole`, which is set after cache sync; probes run `checks`."""
+    """Requests wait until the caches have `synced`; probes run `checks`."""
 
-    whole: asyncio.Event
+    synced: asyncio.Event
     checks: Callable[[], tuple[HealthCheck, ...]]
 
 
@@ -117,67 +119,73 @@ class RequestMiddleware:
         clock: Clock,
         *,
         readiness: SimulationReadiness,
-        figures: SimulationMetrics,
+        metrics: SimulationMetrics,
         log: Log,
     ) -> None:
         self._limits = limits
         self._clock = clock
         self._readiness = readiness
-        self._metrics = figures
+        self._metrics = metrics
         self._log = log
 
     def route(
         self,
         endpoint: Endpoint,
-        work: ServiceHandler,
-        word: ErrorFormatter = as_problem,
+        handler: ServiceHandler,
+        format_error: ErrorFormatter = as_problem,
         *,
         is_small: bool = False,
     ) -> Route:
         """Return a route with a timeout, body limits, metrics and logging."""
 
-        async def answer(request: HttpRequest) -> HttpResponse:
-            return await self._answered(endpoint, request, work, word)
+        async def handle(request: HttpRequest) -> HttpResponse:
+            return await self._handle(endpoint, request, handler, format_error)
 
-        def refuse(why: str, status: int) -> HttpResponse:
-            return word(why, status, lambda outcome: self._record_rejection(endpoint, outcome, why))
+        def reject(message: str, status: int) -> HttpResponse:
+            return format_error(
+                message, status, lambda outcome: self._record_rejection(endpoint, outcome, message)
+            )
 
         size = SMALL_BODY_BYTES if is_small else self._limits.body_bytes
         limits = BodyLimits(size_max=size, time_s_max=self._limits.body_s)
         return Route(
             endpoint=endpoint,
-            answer=answer,
+            answer=handle,
             limits=None if endpoint.body is None else limits,
-            refuse=refuse,
-            crowded=lambda why, _: _with_retry_after(refuse(why, 429)),
+            refuse=reject,
+            crowded=lambda message, _: _with_retry_after(reject(message, 429)),
         )
 
-    async def _answered(
-        self, endpoint: Endpoint, request: HttpRequest, work: ServiceHandler, word: ErrorFormatter
+    async def _handle(
+        self,
+        endpoint: Endpoint,
+        request: HttpRequest,
+        handler: ServiceHandler,
+        format_error: ErrorFormatter,
     ) -> HttpResponse:
         started_s = self._clock.monotonic_s()
 
-        def tell(outcome: str, tally: RequestStats = NO_STATS) -> None:
-            took_s = self._clock.monotonic_s() - started_s
-            self._log_request(endpoint, request, outcome, tally, took_s)
+        def record(outcome: str, stats: RequestStats = NO_STATS) -> None:
+            duration_s = self._clock.monotonic_s() - started_s
+            self._log_request(endpoint, request, outcome, stats, duration_s)
 
         try:
             timeout_s = self._timeout_s(request)
         except InvalidHeaderError as error:
-            return word(str(error), 400, tell)
+            return format_error(str(error), 400, record)
         try:
             async with asyncio.timeout(timeout_s):
-                await self._readiness.whole.wait()
-                response = await work(request)
+                await self._readiness.synced.wait()
+                response = await handler(request)
         except QueueFullError as error:
-            return _with_retry_after(word(str(error), 429, tell))
+            return _with_retry_after(format_error(str(error), 429, record))
         except TimeoutError:
-            why = (
+            message = (
                 f"the request timed out after {timeout_s:g} s; send a smaller request, or raise "
                 "the timeout."
             )
-            return word(why, 504, tell)
-        tell(response.outcome, response.tally)
+            return format_error(message, 504, record)
+        record(response.outcome, response.tally)
         return to_http_response(response)
 
     def _timeout_s(self, request: HttpRequest) -> float:
@@ -186,28 +194,28 @@ class RequestMiddleware:
         if not text:
             return self._limits.request_s
         try:
-            wanted_s = float(text) if text.isdecimal() else parse_duration_ns(text) / SECOND_NS
+            requested_s = float(text) if text.isdecimal() else parse_duration_ns(text) / SECOND_NS
         except MalformedDurationError as error:
             raise InvalidHeaderError(
                 f"X-Request-Timeout: {error}; use a value such as 500ms or 3s."
             ) from error
-        if wanted_s <= 0:
+        if requested_s <= 0:
             raise InvalidHeaderError(
                 f"X-Request-Timeout must be positive, for example 500ms; got {text}."
             )
-        return min(wanted_s, self._limits.request_s)
+        return min(requested_s, self._limits.request_s)
 
     def _log_request(
         self,
         endpoint: Endpoint,
         request: HttpRequest,
         outcome: str,
-        tally: RequestStats,
-        took_s: float,
+        stats: RequestStats,
+        duration_s: float,
     ) -> None:
         is_stateless = endpoint is endpoints.FILTER
-        self._metrics.answered(
-            endpoint.path, outcome, took_s=took_s, tally=tally, is_stateless=is_stateless
+        self._metrics.record_request(
+            endpoint.path, outcome, duration_s=duration_s, stats=stats, is_stateless=is_stateless
         )
         self._log(
             "simulated",
@@ -215,31 +223,35 @@ class RequestMiddleware:
             method=endpoint.method,
             endpoint=endpoint.path,
             session=request.values.get("id", ""),
-            pod=tally.pod,
-            pods=tally.pods,
-            nodes=tally.nodes,
+            pod=stats.pod,
+            pods=stats.pods,
+            nodes=stats.nodes,
             outcome=outcome,
-            took_ms=round(took_s * 1e3, 3),
+            took_ms=round(duration_s * 1e3, 3),
         )
 
-    def _record_rejection(self, endpoint: Endpoint, outcome: str, why: str) -> None:
-        self._metrics.refused(endpoint.path, outcome)
+    def _record_rejection(self, endpoint: Endpoint, outcome: str, message: str) -> None:
+        self._metrics.record_rejection(endpoint.path, outcome)
         self._log(
-            "refused", method=endpoint.method, endpoint=endpoint.path, outcome=outcome, message=why
+            "refused",
+            method=endpoint.method,
+            endpoint=endpoint.path,
+            outcome=outcome,
+            message=message,
         )
 
-    def page(
-        self, endpoint: Endpoint, answer: Callable[[HttpRequest], Awaitable[HttpResponse]]
+    def status_route(
+        self, endpoint: Endpoint, handler: Callable[[HttpRequest], Awaitable[HttpResponse]]
     ) -> Route:
         """Return a route without a timeout or request log, for probes and metrics."""
 
-        def refuse(why: str, status: int) -> HttpResponse:
+        def reject(message: str, status: int) -> HttpResponse:
             return as_problem(
-                why, status, lambda outcome: self._record_rejection(endpoint, outcome, why)
+                message, status, lambda outcome: self._record_rejection(endpoint, outcome, message)
             )
 
-        return Route(endpoint=endpoint, answer=answer, refuse=refuse)
+        return Route(endpoint=endpoint, answer=handler, refuse=reject)
 
 
-def _with_retry_after(reply: HttpResponse) -> HttpResponse:
-    return replace(reply, headers=(*reply.headers, retry_after(RETRY_S)))
+def _with_retry_after(response: HttpResponse) -> HttpResponse:
+    return replace(response, headers=(*response.headers, retry_after(RETRY_S)))

@@ -5,7 +5,7 @@ import msgspec
 
 class _Bucket(msgspec.Struct):
     tokens: float
-    filled_s: float
+    refilled_s: float
 
 
 class RateLimiter:
@@ -19,9 +19,9 @@ class RateLimiter:
     def wait_s(self, client: str, now_s: float) -> float:
         """Take a token and return 0.0, or return the time until one is available."""
         bucket = self._buckets.setdefault(client, _Bucket(self._burst, now_s))
-        gained = (now_s - bucket.filled_s) * self._per_s
-        bucket.tokens = min(self._burst, bucket.tokens + gained)
-        bucket.filled_s = now_s
+        refill = (now_s - bucket.refilled_s) * self._per_s
+        bucket.tokens = min(self._burst, bucket.tokens + refill)
+        bucket.refilled_s = now_s
         if bucket.tokens < 1.0:
             return (1.0 - bucket.tokens) / self._per_s
         bucket.tokens -= 1.0

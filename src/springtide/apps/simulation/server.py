@@ -10,6 +10,7 @@ from typing import Final, Never
 
 from prometheus_client import CollectorRegistry
 
+from springtide._compat.members import deprecated_aliases
 from springtide.apps.simulation.access import AccessControl, ReviewToken, SimulationClocks
 from springtide.apps.simulation.dispatch import ContextFactory, SimulationQueues
 from springtide.apps.simulation.handlers import SessionIdFactory, SimulationHandlers
@@ -28,6 +29,7 @@ EXPIRY_S: Final = 10.0
 """Interval at which expired sessions are removed."""
 
 
+@deprecated_aliases(lanes="queues", learning="profile_informer", surface="handlers")
 class SimulationServer:
     def __init__(
         self,
@@ -42,33 +44,33 @@ class SimulationServer:
     ) -> None:
         self._live_nodes = live_nodes
         self._settings = settings
-        self._times = times
+        self._clocks = times
         self._log = log
         self.registry = CollectorRegistry()
         self.ready = asyncio.Event()
         self._readiness = ReadinessChecks(self._checks)
         self._has_profiles = False
-        self.lanes = SimulationQueues(
+        self.queues = SimulationQueues(
             make,
             times.clock,
-            waiting_max=settings.limits.waiting,
+            queued_max=settings.limits.waiting,
             live=None if live_nodes is None else live_nodes.usage,
         )
-        self.learning = ProfileInformer(self._learn, log=log)
-        self.surface = SimulationHandlers(
-            self.lanes,
+        self.profile_informer = ProfileInformer(self._set_profiles, log=log)
+        self.handlers = SimulationHandlers(
+            self.queues,
             limits=settings.limits,
-            times=times,
-            make_name=make_name,
-            readiness=SimulationReadiness(whole=self.ready, checks=self._readiness),
+            clocks=times,
+            new_session_id=make_name,
+            readiness=SimulationReadiness(synced=self.ready, checks=self._readiness),
             registry=self.registry,
             log=log,
         )
         self.registry.register(
             SimulationStatusCollector(
-                self.lanes.sessions,
-                waiting=self.lanes.waiting,
-                profiles=lambda: len(self.lanes.profiles),
+                self.queues.sessions,
+                in_flight=self.queues.in_flight,
+                profiles=lambda: len(self.queues.profiles),
             )
         )
         self._guard = AccessControl(settings.access, times, review=review)
@@ -82,16 +84,18 @@ class SimulationServer:
         follow: WatchProfiles | None = None,
     ) -> None:
         """Serve until `stop` is set, with fixed `profiles` or those watched by `follow`."""
-        learn = (
-            partial(self._learn, profiles) if follow is None else partial(self.learning.run, follow)
+        load_profiles = (
+            partial(self._set_profiles, profiles)
+            if follow is None
+            else partial(self.profile_informer.run, follow)
         )
-        tasks: list[AsyncCallback] = [learn, self._expire]
+        tasks: list[AsyncCallback] = [load_profiles, self._expire]
         if self._live_nodes is not None:
             tasks.append(self._live_nodes.run)
         limits = self._settings.limits
         service = Service(
-            routes=self.surface.calls(),
-            metrics_routes=self.surface.pages(),
+            routes=self.handlers.routes(),
+            metrics_routes=self.handlers.status_routes(),
             guard=self._guard,
             bodies_bytes_max=limits.bodies_bytes,
             tasks=tasks,
@@ -103,12 +107,12 @@ class SimulationServer:
         try:
             await serve(service, where, stop, log=self._log)
         finally:
-            self.lanes.end()
+            self.queues.shutdown()
 
-    async def _learn(self, profiles: tuple[DeviceProfile, ...]) -> None:
-        await self.lanes.learn(profiles)
-        used = self.lanes.profiles
-        omitted = sorted(each.name for each in profiles if each not in used)
+    async def _set_profiles(self, profiles: tuple[DeviceProfile, ...]) -> None:
+        await self.queues.set_profiles(profiles)
+        used = self.queues.profiles
+        omitted = sorted(profile.name for profile in profiles if profile not in used)
         self._log("profiles", count=len(used), left_out=omitted)
         self._has_profiles = True
         if self._live_nodes is not None:
@@ -116,13 +120,13 @@ class SimulationServer:
         self.ready.set()
 
     def _checks(self) -> tuple[HealthCheck, ...]:
-        unknown = self.learning.fault or "the device profiles have not been read yet"
+        reason = self.profile_informer.error or "the device profiles have not been read yet"
         return (
-            HealthCheck(name="profiles", why="" if self._has_profiles else unknown),
+            HealthCheck(name="profiles", why="" if self._has_profiles else reason),
             *(() if self._live_nodes is None else self._live_nodes.checks()),
         )
 
     async def _expire(self) -> Never:
         while True:
             await asyncio.sleep(EXPIRY_S)
-            await self.lanes.expire(self._times.clock.monotonic_s())
+            await self.queues.expire(self._clocks.clock.monotonic_s())

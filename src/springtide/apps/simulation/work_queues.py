@@ -25,35 +25,35 @@ class QueueFullError(SpringtideError):
 class WorkQueue:
     """A worker thread with a bounded queue."""
 
-    def __init__(self, name: str, *, waiting_max: int) -> None:
-        self._waiting_max = waiting_max
+    def __init__(self, name: str, *, queued_max: int) -> None:
+        self._queued_max = queued_max
         self._executor = ThreadPoolExecutor(max_workers=1, thread_name_prefix=name)
         self.name = name
-        self.under_way = 0
+        self.in_flight = 0
 
-    async def run(self, work: Callable[[], T], *, is_own: bool = False) -> T:
-        """Run `work` on the thread. Raises `QueueFullError`, unless `is_own` (internal work).
+    async def run(self, work: Callable[[], T], *, is_internal: bool = False) -> T:
+        """Run `work` on the thread. Raises `QueueFullError`, unless `is_internal`.
 
         Work that is cancelled while queued never starts. Work that has started runs to completion
         and keeps its slot until then.
         """
-        if self.under_way > self._waiting_max and not is_own:
+        if self.in_flight > self._queued_max and not is_internal:
             raise QueueFullError(
-                f"The queue is full ({self._waiting_max} requests). Retry, or use another replica."
+                f"The queue is full ({self._queued_max} requests). Retry, or use another replica."
             )
         loop = asyncio.get_running_loop()
-        self.under_way += 1
+        self.in_flight += 1
         future = self._executor.submit(work)
-        future.add_done_callback(lambda done: self._done(loop, done))
+        future.add_done_callback(lambda done: self._on_done(loop, done))
         return await asyncio.wrap_future(future)
 
-    def end(self) -> None:
+    def shutdown(self) -> None:
         """Cancel queued work and accept no more."""
         self._executor.shutdown(wait=False, cancel_futures=True)
 
-    def _done(self, loop: asyncio.AbstractEventLoop, _done: Future[Any]) -> None:
+    def _on_done(self, loop: asyncio.AbstractEventLoop, _future: Future[Any]) -> None:
         if not loop.is_closed():
-            loop.call_soon_threadsafe(self._leave)
+            loop.call_soon_threadsafe(self._release_slot)
 
-    def _leave(self) -> None:
-        self.under_way -= 1
+    def _release_slot(self) -> None:
+        self.in_flight -= 1

@@ -60,24 +60,27 @@ class _Evaluation:
     def __init__(self, sources: Sequence[InputSource]) -> None:
         decoded = decode(sources)
         state = build_cluster_state(decoded)
-        snapshot = state.picture
+        snapshot = state.snapshot
         self.pods = [pod for pod in (*decoded.pods, *decoded.manifests) if not pod.is_finished]
         self.devices = decoded.device_objects
         self.marked = {key for _, losses in read_markers(decoded) for key in losses.pods}
         problems = (*state.problems, *snapshot_problems(decoded, ()))
         self.input_problems = sum(problem.is_blocking for problem in problems)
-        held = queue_holds(decoded, state)
+        queued = queue_holds(decoded, state)
         blocked = (
-            *(pod for each in unevaluated_pods(decoded, state, self.pods) for pod in each.pods),
-            *(pod for pod, _ in (*snapshot.apart, *snapshot.denied)),
-            *(pod for pod, _ in contradictions(decoded, state, snapshot.waiting)),
-            *(pod for pod, _ in scheduler_rejections(state, snapshot.waiting)),
+            *(pod for entry in unevaluated_pods(decoded, state, self.pods) for pod in entry.pods),
+            *(pod for pod, _ in (*snapshot.blocked, *snapshot.denied)),
+            *(pod for pod, _ in contradictions(decoded, state, snapshot.pending)),
+            *(pod for pod, _ in scheduler_rejections(state, snapshot.pending)),
             *(pod for pod, _ in stalled_binds(decoded, state)),
-            *(pod for pod in snapshot.waiting if pod.uid in held),
+            *(pod for pod in snapshot.pending if pod.uid in queued),
         )
         self.obstacles = Counter(pod.key for pod in blocked)
-        classes = {pod.key: state.classifier.classify(pod) for pod in snapshot.waiting}
-        rows = {each: state.tables.candidates(each).tobytes() for each in set(classes.values())}
+        classes = {pod.key: state.classifier.classify(pod) for pod in snapshot.pending}
+        rows = {
+            pod_class: state.tables.candidates(pod_class).tobytes()
+            for pod_class in set(classes.values())
+        }
         self.rows = {key: rows[pod_class] for key, pod_class in classes.items()}
 
 

@@ -61,33 +61,33 @@ class SnapshotResult(msgspec.Struct, frozen=True, kw_only=True):
 
 def run(sources: Sequence[InputSource], choices: SnapshotOptions) -> SnapshotResult:
     """Build the snapshot. Raises a document error for malformed input."""
-    read = select_objects(sources)
+    selection = select_objects(sources)
     objects = [
-        redact_object(each, keeps_arguments=choices.keeps_arguments)
-        for each in read.objects
-        if each.get("kind") != snapshot_marker.KIND
+        redact_object(obj, keeps_arguments=choices.keeps_arguments)
+        for obj in selection.objects
+        if obj.get("kind") != snapshot_marker.KIND
     ]
-    notes = read.notes
+    notes = selection.notes
     if choices.key is not None:
         objects, assumptions = replace_pool_definitions(objects)
         notes += assumptions
         objects = anonymize_objects(
             objects, Pseudonyms(choices.key, keeps_order=choices.keeps_order)
         )
-    data = _document([*objects, *read.empty_lists])
+    data = _document([*objects, *selection.empty_lists])
     losses = (
         snapshot_marker.EVERYTHING
         if choices.is_partial
         else find_losses(sources, data, is_anonymized=choices.key is not None)
     )
     if losses is not None:
-        data = _document([*objects, *read.empty_lists, snapshot_marker.to_object(losses)])
+        data = _document([*objects, *selection.empty_lists, snapshot_marker.to_object(losses)])
         notes += (_LOSSES,)
-    return SnapshotResult(data=data, objects=len(objects), left_out=read.left_out, notes=notes)
+    return SnapshotResult(data=data, objects=len(objects), left_out=selection.left_out, notes=notes)
 
 
 def _document(objects: Iterable[Mapping[str, object]]) -> bytes:
-    return _BEGIN + _BETWEEN.join(_ENCODER.encode(each) for each in objects) + _END
+    return _BEGIN + _BETWEEN.join(_ENCODER.encode(obj) for obj in objects) + _END
 
 
 def replace_pool_definitions(objects: Sequence[Object]) -> tuple[list[Object], tuple[str, ...]]:
@@ -95,23 +95,25 @@ def replace_pool_definitions(objects: Sequence[Object]) -> tuple[list[Object], t
 
     Cloud providers link pools to nodes by the structure of names, which anonymisation destroys.
     """
-    kept = [each for each in objects if not _defines_pools(each)]
-    kept += filter(None, map(_zero_budgets, objects))
+    retained = [obj for obj in objects if not _defines_pools(obj)]
+    retained += filter(None, map(_zero_budgets, objects))
     if not any(map(_depends_on_names, objects)):
-        return kept, ()
+        return retained, ()
     decoded = decode([InputSource("input", msgspec.json.encode(objects))])
-    if texts(kept, "groups", "name"):
+    if texts(retained, "groups", "name"):
         blocked = {
             group.name: group.scale_up_blocked_by for group in resolve_groups(decoded).groups
         }
-        return [_with_blockers(each, blocked) for each in kept], ()
+        return [_with_blockers(obj, blocked) for obj in retained], ()
     # Imported late: it loads the planner.
     from springtide.apps.groups.discovery import discover  # noqa: PLC0415
 
     discovery = discover(decoded)
-    for each in discovery.problems:
-        raise InvalidDocumentError(each.object, line=0, field=each.field, reason=each.message)
-    return [*kept, discovery.document], discovery.notes
+    for problem in discovery.problems:
+        raise InvalidDocumentError(
+            problem.object, line=0, field=problem.field, reason=problem.message
+        )
+    return [*retained, discovery.document], discovery.notes
 
 
 def _with_blockers(value: Object, reasons: Mapping[str, str]) -> Object:

@@ -27,7 +27,9 @@ from springtide.wire.documents import DecodedInput
 
 PLAIN_DEVICES_MAX: Final = 256
 """A node that advertises more units of one resource is drawn as a single shared device."""
-_VNPU_CORES: Final = {each.name: each.cores for chip in MODELS.values() for each in chip.templates}
+_VNPU_CORES: Final = {
+    template.name: template.cores for chip in MODELS.values() for template in chip.templates
+}
 _NODE_RESOURCES: Final = {CPU: "CPU", MEMORY: "memory", PODS: "pod capacity"}
 
 Holdings = Mapping[str, Holding]
@@ -70,38 +72,40 @@ class NodeCells(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     devices: Sequence[DeviceCell]
 
 
-def list_nodes(found: DecodedInput, state: ClusterState, gangs: GangInput) -> Iterator[NodeCells]:
+def list_nodes(decoded: DecodedInput, state: ClusterState, gangs: GangInput) -> Iterator[NodeCells]:
     """Yield every node, also those without devices."""
-    ledger, residents = state.picture.ledger, state.picture.evictable.residents
-    pools = assign_pools(ledger, found.groups, by=GROUP)
-    claimable, smallest = _dra_devices(found), _smallest_requests(found, state)
+    ledger, residents = state.snapshot.ledger, state.snapshot.evictable.residents
+    pools = assign_pools(ledger, decoded.groups, by=GROUP)
+    claimable, smallest = _dra_devices(decoded), _smallest_requests(decoded, state)
     for row, node in enumerate(ledger.nodes):
-        held = {pod.key: ledger.holdings[pod.uid] for pod in residents.on(row)}
+        holdings = {pod.key: ledger.holdings[pod.uid] for pod in residents.on(row)}
         npu = gangs.npu_nodes.get(node.name)
-        devices = [*_hami_devices(ledger, row, held), *claimable.get(node.name, ())]
+        devices = [*_hami_devices(ledger, row, holdings), *claimable.get(node.name, ())]
         if npu and npu.chips and not devices:
-            devices += _npu_chips(npu, held, gangs.grants)
+            devices += _npu_chips(npu, holdings, gangs.grants)
             blocker = f"The node takes no NPU pods: {npu.error}." if npu.error else ""
         else:
-            devices += _plain_devices(ledger, node, held)
+            devices += _plain_devices(ledger, node, holdings)
             blocker = ""
-        blocker = blocker or _node_blocker(node, held, smallest)
+        blocker = blocker or _node_blocker(node, holdings, smallest)
         yield NodeCells(
             name=node.name,
             group=pools.names[pools.of_row[row]],
             zone=node.labels.get(ZONE, ""),
             super_pod=f"Super pod {npu.super_pod}" if npu and npu.super_pod >= 0 else "",
-            devices=[replace(each, stranded=_stranded(each, blocker)) for each in devices],
+            devices=[replace(device, stranded=_stranded(device, blocker)) for device in devices],
         )
 
 
-def _hami_devices(ledger: Ledger, row: int, held: Holdings) -> Iterator[DeviceCell]:
+def _hami_devices(ledger: Ledger, row: int, holdings: Holdings) -> Iterator[DeviceCell]:
     shares = defaultdict(list)
-    for pod, holding in held.items():
-        for family, own in holding.shares:
-            for each in own:
-                share = PodShare(pod, each.memory_mib, each.cores, each.slots)
-                shares[family, each.position].append(share)
+    for pod, holding in holdings.items():
+        for family, family_shares in holding.shares:
+            for device_share in family_shares:
+                share = PodShare(
+                    pod, device_share.memory_mib, device_share.cores, device_share.slots
+                )
+                shares[family, device_share.position].append(share)
     for family, inventory in ledger.inventories_at(row).items():
         for position, device in enumerate(inventory.devices):
             yield DeviceCell(
@@ -116,10 +120,12 @@ def _hami_devices(ledger: Ledger, row: int, held: Holdings) -> Iterator[DeviceCe
 
 
 def _npu_chips(
-    npu: NpuNode, held: Holdings, grants: Mapping[str, ChipGrant]
+    npu: NpuNode, holdings: Holdings, grants: Mapping[str, ChipGrant]
 ) -> Iterator[DeviceCell]:
     cores = npu.cores_per_chip or 100
-    own = {pod: grants[each.uid] for pod, each in held.items() if each.uid in grants}
+    pod_grants = {
+        pod: grants[holding.uid] for pod, holding in holdings.items() if holding.uid in grants
+    }
     for chip in chip_ids(npu.chips):
         yield DeviceCell(
             id=str(chip),
@@ -132,13 +138,13 @@ def _npu_chips(
                 PodShare(pod, grant.quota.memory_mib, grant.quota.cores_pct)
                 if grant.quota
                 else PodShare(pod, npu.shared_memory_mib, _VNPU_CORES.get(grant.template, cores))
-                for pod, grant in own.items()
+                for pod, grant in pod_grants.items()
                 if chip in grant.chips
             ],
         )
 
 
-def _plain_devices(ledger: Ledger, node: Node, held: Holdings) -> Iterator[DeviceCell]:
+def _plain_devices(ledger: Ledger, node: Node, holdings: Holdings) -> Iterator[DeviceCell]:
     """Fill the devices in order. The kubelet leaves unhealthy ones out of `allocatable`."""
     hami = [family for family, names in ledger.hami_nodes.items() if node.name in names]
     capacity = tuple(dict((*node.allocatable, *node.capacity)).items())
@@ -146,7 +152,7 @@ def _plain_devices(ledger: Ledger, node: Node, held: Holdings) -> Iterator[Devic
         slots = kind.replicas if kind.devices(units) <= PLAIN_DEVICES_MAX else units
         healthy = amounts(node.allocatable).get(kind.resource, 0)
         spans, end = [], 0
-        for pod, holding in held.items():
+        for pod, holding in holdings.items():
             if count := dict(holding.amounts).get(kind.resource, 0):
                 spans.append((pod, end, end + count))
                 end += count
@@ -165,39 +171,40 @@ def _plain_devices(ledger: Ledger, node: Node, held: Holdings) -> Iterator[Devic
             )
 
 
-def _dra_devices(found: DecodedInput) -> dict[str, list[DeviceCell]]:
+def _dra_devices(decoded: DecodedInput) -> dict[str, list[DeviceCell]]:
     """Return the node-local accelerators by node name. A claimed device counts as full."""
-    objects, keys = found.device_objects, {pod.uid: pod.key for pod in found.pods}
+    objects, keys = decoded.device_objects, {pod.uid: pod.key for pod in decoded.pods}
     shares = defaultdict[tuple[str, str, str], list[PodShare]](list)
     for claim in objects.claims.values():
         pods = [keys[uid] for uid in claim.reserved_for if uid in keys] or [f"claim {claim.key}"]
-        for each in claim.allocation.devices if claim.allocation else ():
-            if not each.admin_access:
-                shares[each.driver, each.pool, each.device] += map(PodShare, pods)
+        for result in claim.allocation.devices if claim.allocation else ():
+            if not result.admin_access:
+                shares[result.driver, result.pool, result.device] += map(PodShare, pods)
     return {
         node: [
             DeviceCell(
                 id=device.name,
-                type=str(dict(device.attributes).get("productName", each.driver)),
+                type=str(dict(device.attributes).get("productName", resource_slice.driver)),
                 is_unhealthy=any(taint.effect != "None" for taint in device.taints),
-                shares=shares[each.driver, each.pool, device.name],
+                shares=shares[resource_slice.driver, resource_slice.pool, device.name],
             )
-            for each in slices
-            if is_accelerator_driver(each.driver)
+            for resource_slice in slices
+            if is_accelerator_driver(resource_slice.driver)
             and not any(
-                other.pool_name == each.pool_name and other.generation > each.generation
+                other.pool_name == resource_slice.pool_name
+                and other.generation > resource_slice.generation
                 for other in slices
             )
-            for device in each.devices
+            for device in resource_slice.devices
         ]
         for node, slices in slices_by_node(objects.slices.values()).items()
     }
 
 
-def _smallest_requests(found: DecodedInput, state: ClusterState) -> dict[str, int]:
+def _smallest_requests(decoded: DecodedInput, state: ClusterState) -> dict[str, int]:
     """Return the least of each node resource that any device pod requests."""
     managed = {name for family in state.families.values() for name in family.resource_names()}
-    specs = {pod.spec for pod in chain(found.pods, state.picture.waiting) if not pod.is_finished}
+    specs = {pod.spec for pod in chain(decoded.pods, state.snapshot.pending) if not pod.is_finished}
     requests = [
         pod_requests(spec)
         for spec in specs
@@ -206,31 +213,32 @@ def _smallest_requests(found: DecodedInput, state: ClusterState) -> dict[str, in
         or not managed.isdisjoint(pod_requests(spec))
     ]
     return {PODS: 1} | {
-        name: min((each.get(name, 0) for each in requests), default=0) for name in (CPU, MEMORY)
+        name: min((request.get(name, 0) for request in requests), default=0)
+        for name in (CPU, MEMORY)
     }
 
 
-def _node_blocker(node: Node, held: Holdings, smallest: Mapping[str, int]) -> str:
+def _node_blocker(node: Node, holdings: Holdings, smallest: Mapping[str, int]) -> str:
     """Return why no device pod can start on the node, or an empty string."""
     if node.is_unschedulable:
         return "The node is cordoned."
     free = defaultdict(int, amounts(node.allocatable))
-    for holding in held.values():
+    for holding in holdings.values():
         for name, amount in holding.amounts:
             free[name] -= amount
-    for name, word in _NODE_RESOURCES.items():
+    for name, label in _NODE_RESOURCES.items():
         if max(free[name], 0) < smallest[name]:
-            return f"The node has too little {word} left for any of the cluster's device pods."
+            return f"The node has too little {label} left for any of the cluster's device pods."
     return ""
 
 
 def _stranded(device: DeviceCell, node_blocker: str) -> str:
     shares = device.shares
-    if device.is_unhealthy or 0 < device.memory_mib <= sum(each.memory_mib for each in shares):
+    if device.is_unhealthy or 0 < device.memory_mib <= sum(share.memory_mib for share in shares):
         return ""
-    if 0 < device.cores <= sum(each.cores for each in shares):
+    if 0 < device.cores <= sum(share.cores for share in shares):
         exhausted = "cores"
-    elif 0 < device.slots <= sum(each.slots for each in shares):
+    elif 0 < device.slots <= sum(share.slots for share in shares):
         exhausted = "slots"
     else:
         return node_blocker

@@ -27,7 +27,7 @@ class ReportFeed:
 
     def __init__(self, builder: ReportBuilder, status: PageStatus, sections: Sections) -> None:
         self._builder = builder
-        self._building = asyncio.Lock()
+        self._build_lock = asyncio.Lock()
         self._status = status
         self._sections = sections | encode_sections(status=status)
         self._changed = asyncio.Event()
@@ -38,7 +38,11 @@ class ReportFeed:
         sent: Sections = {}
         while not self._is_closed:
             changed = self._changed
-            update = {name: each for name, each in self._sections.items() if sent.get(name) != each}
+            update = {
+                name: section
+                for name, section in self._sections.items()
+                if sent.get(name) != section
+            }
             sent |= update
             yield b"data: %b\n\n" % msgspec.json.encode(update)
             with suppress(TimeoutError):
@@ -52,21 +56,21 @@ class ReportFeed:
 
     async def what_if(self, size: str, count: int) -> PlanReport:
         """Run `ReportBuilder.what_if` between updates."""
-        async with self._building:
+        async with self._build_lock:
             return await asyncio.to_thread(self._builder.what_if, size, count)
 
     async def watch(self, informers: ClusterInformers, files: DecodedInput, log: Log) -> Never:
         """Rebuild the reports after changes, for at most half of the time."""
-        now_s, built = asyncio.get_running_loop().time, None
+        now_s, built_version = asyncio.get_running_loop().time, None
         while True:
             await informers.changed.wait()
             started_s, read_s = now_s(), MachineWallClock().unix_s()
             version = informers.flush().version, dict(informers.unreadable)
             stale = informers.stale_reason
-            if informers.synced.is_set() and version != built:
+            if informers.synced.is_set() and version != built_version:
                 try:
                     await self._rebuild(_live_input(informers, files))
-                    built, self._status = version, replace(self._status, read_s=read_s)
+                    built_version, self._status = version, replace(self._status, read_s=read_s)
                 except Exception as error:  # noqa: BLE001 - the next change may repair the cause
                     log_exception(log, "reports", error)
                     stale = f"The reports could not be updated: {error}"
@@ -75,24 +79,24 @@ class ReportFeed:
             self._changed = asyncio.Event()
             await asyncio.sleep(max(PAUSE_S_MIN, now_s() - started_s))
 
-    async def _rebuild(self, found: DecodedInput) -> None:
-        async with self._building:
-            self._sections.update(await asyncio.to_thread(self._builder.build, found))
+    async def _rebuild(self, decoded: DecodedInput) -> None:
+        async with self._build_lock:
+            self._sections.update(await asyncio.to_thread(self._builder.build, decoded))
 
 
 def _live_input(informers: ClusterInformers, files: DecodedInput) -> DecodedInput:
     """Add what informers do not take from files, and sort as the other commands do."""
-    found = informers.cache.input()
+    decoded = informers.cache.input()
     unreadable = (
         InputProblem(source="the cluster", object=name, message=message, is_blocking=True)
         for name, message in informers.unreadable.items()
     )
     return replace(
-        found,
-        nodes=tuple(sorted((*files.nodes, *found.nodes), key=attrgetter("name"))),
-        pods=tuple(sorted((*files.pods, *found.pods), key=attrgetter("namespace", "name"))),
+        decoded,
+        nodes=tuple(sorted((*files.nodes, *decoded.nodes), key=attrgetter("name"))),
+        pods=tuple(sorted((*files.pods, *decoded.pods), key=attrgetter("namespace", "name"))),
         manifests=files.manifests,
         notes=files.notes,
-        problems=(*found.problems, *unreadable),
+        problems=(*decoded.problems, *unreadable),
         has_all_kinds=False,
     )

@@ -52,11 +52,11 @@ class GangTracker:
         state = build_cluster_state(previous, policies=policies)
         self._observe(_gangs(build_gang_input(previous, state)))
 
-    def report(self, found: DecodedInput, gang_input: GangInput) -> GangsReport:
+    def report(self, decoded: DecodedInput, gang_input: GangInput) -> GangsReport:
         """Record the current state and report on it."""
         jobs, plan = _gangs(gang_input), None
         if any(job.pending for job in jobs):
-            plan = plan_gangs(found, previous=self._history(), policies=self._policies)
+            plan = plan_gangs(decoded, previous=self._history(), policies=self._policies)
         return GangsReport(self._observe(jobs), plan)
 
     def _observe(self, jobs: Sequence[Job]) -> dict[str, list[RunningRank]]:
@@ -91,12 +91,12 @@ class GangTracker:
 
     def _history(self) -> DecodedInput:
         previous, runs = self._previous, self._runs.values()
-        pods = (*previous.pods, *(each.pod for each in runs))
-        groups = (*previous.pod_groups, *(each.group for each in runs if each.group))
+        pods = (*previous.pods, *(run.pod for run in runs))
+        groups = (*previous.pod_groups, *(run.group for run in runs if run.group))
         return replace(
             previous,
-            pods=tuple({each.key: each for each in pods}.values()),
-            pod_groups=tuple({(each.namespace, each.name): each for each in groups}.values()),
+            pods=tuple({pod.key: pod for pod in pods}.values()),
+            pod_groups=tuple({(group.namespace, group.name): group for group in groups}.values()),
         )
 
 

@@ -16,9 +16,9 @@ from springtide.apps.ui.reports import Sections
 def render_page(sections: Sections | None = None) -> str:
     """Return the page. Without `sections`, it requests them from the server."""
     static = {
-        each.name: each.read_text("utf-8")
-        for each in (files("springtide.apps.ui") / "static").iterdir()
-        if not each.name.startswith(".")
+        path.name: path.read_text("utf-8")
+        for path in (files("springtide.apps.ui") / "static").iterdir()
+        if not path.name.startswith(".")
     }
     modules = {
         f"ui/{name}": _module_url(name, text)

@@ -40,7 +40,7 @@ class PageStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def encode_sections(**reports: object) -> Sections:
-    return {name: msgspec.Raw(msgspec.json.encode(each)) for name, each in reports.items()}
+    return {name: msgspec.Raw(msgspec.json.encode(report)) for name, report in reports.items()}
 
 
 class ReportBuilder:
@@ -53,24 +53,26 @@ class ReportBuilder:
         self._label = group_by_label
         self._gangs = GangTracker(previous, policies)
         self._clock = MachineClock()
-        self._found = DecodedInput()
+        self._decoded = DecodedInput()
 
-    def build(self, found: DecodedInput) -> Sections:
+    def build(self, decoded: DecodedInput) -> Sections:
         """Return all reports, and keep the input for `what_if`."""
-        found = resolve_groups(found, label=self._label)
+        decoded = resolve_groups(decoded, label=self._label)
         policies, clock, now_s = self.policies, self._clock, MachineWallClock().unix_s()
-        state = build_cluster_state(found, policies=policies)
-        gang_input = build_gang_input(found, state)
-        self._found = found
+        state = build_cluster_state(decoded, policies=policies)
+        gang_input = build_gang_input(decoded, state)
+        self._decoded = decoded
         return encode_sections(
-            nodes=list(list_nodes(found, state, gang_input)),
-            why=self._why(found),
-            plan=self._plan(found),
-            headroom=headroom.run(found, headroom.HeadroomRequest(policies=policies), clock=clock),
-            consolidation=consolidate(
-                found, ScaleDownOptions(), policies, now_s=now_s, clock=clock
+            nodes=list(list_nodes(decoded, state, gang_input)),
+            why=self._why(decoded),
+            plan=self._plan(decoded),
+            headroom=headroom.run(
+                decoded, headroom.HeadroomRequest(policies=policies), clock=clock
             ),
-            gangs=self._gangs.report(found, gang_input),
+            consolidation=consolidate(
+                decoded, ScaleDownOptions(), policies, now_s=now_s, clock=clock
+            ),
+            gangs=self._gangs.report(decoded, gang_input),
         )
 
     def what_if(self, size: str, count: int) -> plan.PlanReport:
@@ -80,37 +82,37 @@ class ReportBuilder:
             replace(pod, namespace=_WHAT_IF, name=f"pod-{index}", uid=f"{_WHAT_IF} {index}")
             for index in range(count)
         )
-        return self._plan(replace(self._found, manifests=(*self._found.manifests, *pods)))
+        return self._plan(replace(self._decoded, manifests=(*self._decoded.manifests, *pods)))
 
-    def _why(self, found: DecodedInput) -> why.WhyReport:
-        names = PodSelection()
-        if found.manifests:
+    def _why(self, decoded: DecodedInput) -> why.WhyReport:
+        selection = PodSelection()
+        if decoded.manifests:
             # By default, `why` would explain only the manifests.
-            pending = (pod for pod in found.pods if not pod.node_name and not pod.is_finished)
-            names = PodSelection(pods=tuple(pod.key for pod in (*pending, *found.manifests)))
+            pending = (pod for pod in decoded.pods if not pod.node_name and not pod.is_finished)
+            selection = PodSelection(pods=tuple(pod.key for pod in (*pending, *decoded.manifests)))
         return why.run(
-            found, why.WhyRequest(names=names, policies=self.policies), clock=self._clock
+            decoded, why.WhyRequest(names=selection, policies=self.policies), clock=self._clock
         )
 
-    def _plan(self, found: DecodedInput) -> plan.PlanReport:
+    def _plan(self, decoded: DecodedInput) -> plan.PlanReport:
         request = plan.PlanRequest(policies=self.policies)
-        return plan.run(found, request, clock=self._clock, rng=SeededRng(0))
+        return plan.run(decoded, request, clock=self._clock, rng=SeededRng(0))
 
     def _pod_of_size(self, size: str) -> Pod:
-        state = build_cluster_state(self._found, policies=self.policies)
-        ledger = state.picture.ledger
+        state = build_cluster_state(self._decoded, policies=self.policies)
+        ledger = state.snapshot.ledger
         # The pod may name the devices of an empty group, and has to tolerate its taints.
-        for group in state.picture.groups:
+        for group in state.snapshot.groups:
             if isinstance(template := group.template, NodeTemplate):
                 ledger.add_node(template.node, dict(template.inventories))
         sources = QuerySources(
-            picture=state.picture,
-            pods=self._found.pods,
+            snapshot=state.snapshot,
+            pods=self._decoded.pods,
             device_models=state.device_models,
-            plain=plain_devices(ledger, self._found.device_objects),
+            plain=plain_devices(ledger, self._decoded.device_objects),
         )
         request = headroom.HeadroomRequest(asks=(size,))
-        (query,) = select_queries(request, sources, state.families, state.classifier).asks
+        (query,) = select_queries(request, sources, state.families, state.classifier).queries
         if query.denied:
             raise InvalidAskError(f"{size}: {query.denied}")
         if query.rows is not None:

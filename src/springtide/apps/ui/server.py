@@ -66,7 +66,9 @@ def build_application(feed: ReportFeed, token: str) -> Starlette:
 
     endpoints: dict[str, Endpoint] = {"/": page, "/events": events, "/what-if": what_if}
     return Starlette(
-        routes=[Route(path, _require_token(each, token)) for path, each in endpoints.items()],
+        routes=[
+            Route(path, _require_token(endpoint, token)) for path, endpoint in endpoints.items()
+        ],
         middleware=[Middleware(TrustedHostMiddleware, allowed_hosts=[LOOPBACK, "localhost"])],
     )
 

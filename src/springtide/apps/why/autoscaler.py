@@ -6,9 +6,9 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import DocumentError
 
 
-def autoscaler_notes(found: DecodedInput) -> Iterator[str]:
+def autoscaler_notes(decoded: DecodedInput) -> Iterator[str]:
     """Yield a note for each backoff and each scale-up in progress."""
-    for kind, value, origin in found.pool_objects:
+    for kind, value, origin in decoded.pool_objects:
         data = value.get("data")
         if kind != "ConfigMap" or not isinstance(data, dict):
             continue

@@ -23,13 +23,13 @@ class Competition(msgspec.Struct, frozen=True):
 
 
 def find_competition(
-    decoded: DecodedInput, state: ClusterState, new: Sequence[tuple[Pod, PodWhy]]
+    decoded: DecodedInput, state: ClusterState, new_pods: Sequence[tuple[Pod, PodWhy]]
 ) -> Competition:
     """Replay the scheduling of the new pods, given the entry of each on its own."""
     # A pod with affinity may fit only beside another new pod. A gang was evaluated as a whole.
     pods = [
         pod
-        for pod, entry in new
+        for pod, entry in new_pods
         if entry.gang is None and (entry.fits or pod.spec.neighbours.affinity)
     ]
     if len(pods) < 2:  # noqa: PLR2004
@@ -50,23 +50,23 @@ def find_competition(
         return Competition(
             problems=(InputProblem(source="", object=name, message=message, is_blocking=True),)
         )
-    alone = {pod.key: entry for pod, entry in new}
-    crowded = f"It does not fit beside the other new pods: only {len(outcome.placed)} of these {len(pods)} fit together."
+    individual = {pod.key: entry for pod, entry in new_pods}
+    headline = f"It does not fit beside the other new pods: only {len(outcome.placed)} of these {len(pods)} fit together."
     entries = {
         pod.key: replace(
             entry,
             fits=False,
-            answer=crowded,
-            chain=f"{crowded} {_REMEDY}",
+            answer=headline,
+            chain=f"{headline} {_REMEDY}",
             remedy=_REMEDY,
         )
         for pod in outcome.pending
-        if (entry := alone[pod.key]).fits
+        if (entry := individual[pod.key]).fits
     }
     for pod, _ in outcome.placed:
-        if not alone[pod.key].fits:
+        if not individual[pod.key].fits:
             text = "It fits once the new pods that it must be near are scheduled."
             entries[pod.key] = PodWhy(
-                pods=(pod.key,), state=alone[pod.key].state, fits=True, answer=text, chain=text
+                pods=(pod.key,), state=individual[pod.key].state, fits=True, answer=text, chain=text
             )
     return Competition(entries)

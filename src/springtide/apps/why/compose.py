@@ -25,7 +25,7 @@ from springtide.engine.explain.units import format_counted, join_truncated
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.pod import Pod
-from springtide.state.gang_fit import describe_gang as sentence_of
+from springtide.state.gang_fit import describe_gang
 from springtide.state.report import GangPlaces, GroupVerdict
 
 NO_CHANGE: Final = "No single change was found that lets it fit."
@@ -55,20 +55,24 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     message: str
     remedy: str
 
-    def about(self, who: SelectedPod, gang: GangPlaces | None) -> PodWhy:
+    def entry_for(self, selected: SelectedPod, gang: GangPlaces | None) -> PodWhy:
         """Return the entry for one pod, with its gang if it has one."""
-        of_gang = [] if gang is None else [sentence_of(gang)]
-        result = " ".join([*_state(who), self._answer(who.state, gang), *of_gang])
-        is_held = who.state not in _SCHEDULABLE_STATES or (gang is not None and gang.short_by > 0)
+        gang_sentences = [] if gang is None else [describe_gang(gang)]
+        headline = " ".join(
+            [*_state_sentences(selected), self._headline(selected.state, gang), *gang_sentences]
+        )
+        is_blocked = selected.state not in _SCHEDULABLE_STATES or (
+            gang is not None and gang.short_by > 0
+        )
         return PodWhy(
-            pods=(who.pod.key,),
-            state=who.state,
-            fits=self.fits and not is_held,
-            node=who.node,
-            answer=result,
-            chain=" ".join([result, *self._because(), *self._helps()]),
+            pods=(selected.pod.key,),
+            state=selected.state,
+            fits=self.fits and not is_blocked,
+            node=selected.node,
+            answer=headline,
+            chain=" ".join([headline, *self._reason_sentences(), *self._remedy_sentences()]),
             message=self.message,
-            last_message=who.pod.scheduled_message,
+            last_message=selected.pod.scheduled_message,
             verdicts=self.verdicts,
             changes=self.changes,
             groups=self.groups,
@@ -76,30 +80,28 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
             gang=gang,
         )
 
-    def _answer(self, state: State, gang: GangPlaces | None) -> str:
+    def _headline(self, state: State, gang: GangPlaces | None) -> str:
         if not self.fits:
             return _NOWHERE.get(self.nodes, f"It fits on none of the {self.nodes} nodes.")
         fits = "It passes the Kubernetes filters" if gang and gang.constraint else "It fits"
-        would = _WOULD_FIT.get(state, fits)
-        which = join_truncated(list(self.names[:NODES_MAX]), most=NODES_MAX)
+        prefix = _WOULD_FIT.get(state, fits)
+        listed = join_truncated(list(self.names[:NODES_MAX]), limit=NODES_MAX)
         more = len(self.names) - NODES_MAX
-        rest = f" and {more} more" if more > 0 else ""
-        return (
-            f"{would} on {len(self.names)} of {format_counted(self.nodes, 'node')}: {which}{rest}."
-        )
+        suffix = f" and {more} more" if more > 0 else ""
+        return f"{prefix} on {len(self.names)} of {format_counted(self.nodes, 'node')}: {listed}{suffix}."
 
-    def _because(self) -> Iterator[str]:
+    def _reason_sentences(self) -> Iterator[str]:
         if self.fits:
             return
         shown = self.verdicts[:REASONS_MAX]
-        for each in shown:
-            where = _where(each.nodes, self.nodes)
-            yield f"On {where}: {each.sentence or each.reason}."
-        left = len(self.verdicts) - len(shown)
-        if left > 0:
-            yield f"There {'is 1 other reason' if left == 1 else f'are {left} other reasons'}."
+        for verdict in shown:
+            where = _nodes_phrase(verdict.nodes, self.nodes)
+            yield f"On {where}: {verdict.sentence or verdict.reason}."
+        omitted = len(self.verdicts) - len(shown)
+        if omitted > 0:
+            yield f"There {'is 1 other reason' if omitted == 1 else f'are {omitted} other reasons'}."
 
-    def _helps(self) -> Iterator[str]:
+    def _remedy_sentences(self) -> Iterator[str]:
         if self.remedy:
             yield self.remedy
         elif self.changes:
@@ -109,84 +111,89 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
             yield NO_CHANGE
 
 
-def _where(nodes: Sequence[str], total: int) -> str:
+def _nodes_phrase(nodes: Sequence[str], total: int) -> str:
     if len(nodes) == 1:
         return f"node {nodes[0]}"
     return f"all {total} nodes" if len(nodes) == total else f"{len(nodes)} nodes"
 
 
-def _state(who: SelectedPod) -> Iterator[str]:
-    if who.reason:
-        yield f"It {who.reason}."
+def _state_sentences(selected: SelectedPod) -> Iterator[str]:
+    if selected.reason:
+        yield f"It {selected.reason}."
 
 
 def compose_explanation(
     pod: Pod,
-    found: PodExplanation,
+    explanation: PodExplanation,
     *,
     tables: ClassTables,
     message: str,
     remedy: str,
-    tells_all_nodes: bool,
+    shows_all_nodes: bool,
 ) -> ClassExplanation:
     """Convert the engine's explanation to report records, without pod names."""
     names = tables.ledger.names
-    fitting = next((each.rows for each in found.verdicts if each.refusal is None), ())
-    shown = found.verdicts
-    if tells_all_nodes:
-        shown = tuple(_by_node(pod, found, tables))
+    fitting = next(
+        (verdict.rows for verdict in explanation.verdicts if verdict.rejection is None), ()
+    )
+    shown = explanation.verdicts
+    if shows_all_nodes:
+        shown = tuple(_by_node(pod, explanation, tables))
     return ClassExplanation(
-        fits=found.fits,
+        fits=explanation.fits,
         nodes=tables.ledger.count,
         names=tuple(names[row] for row in fitting),
         verdicts=tuple(
-            _verdict(each, found.pod_class, tables, has_devices=tells_all_nodes) for each in shown
+            _verdict(verdict, explanation.pod_class, tables, has_devices=shows_all_nodes)
+            for verdict in shown
         ),
-        changes=tuple(map(_change, found.changes)),
+        changes=tuple(map(_change, explanation.changes)),
         groups=tuple(
             GroupVerdict(
-                group=each.group.group.name,
-                reason=each.refusal.text,
-                detail=each.refusal.detail,
+                group=verdict.group.group.name,
+                reason=verdict.rejection.text,
+                detail=verdict.rejection.detail,
             )
-            for each in found.groups
-            if each.refusal is not None
+            for verdict in explanation.groups
+            if verdict.rejection is not None
         ),
         message=message,
         remedy=remedy,
     )
 
 
-def _by_node(pod: Pod, found: PodExplanation, tables: ClassTables) -> Iterator[RowsVerdict]:
-    """Yield a separate result for every node, with its own figures, in input order."""
-    rejections = {row: each.refusal for each in found.verdicts for row in each.rows}
+def _by_node(pod: Pod, explanation: PodExplanation, tables: ClassTables) -> Iterator[RowsVerdict]:
+    """Yield a separate result for every node, with its own amounts, in input order."""
+    rejections = {
+        row: verdict.rejection for verdict in explanation.verdicts for row in verdict.rows
+    }
     for row in sorted(rejections):
         rejection = rejections[row]
         if rejection is None:
-            yield RowsVerdict(rows=(row,), refusal=None)
+            yield RowsVerdict(rows=(row,), rejection=None)
         else:
-            own = describe_rejection(
+            sentence = describe_rejection(
                 pod,
-                found.pod_class,
+                explanation.pod_class,
                 rejection,
                 [row],
                 tables=tables,
-                residents=found.residents,
-                causes=found.device_causes,
+                residents=explanation.residents,
+                causes=explanation.device_causes,
             )
-            yield RowsVerdict(rows=(row,), refusal=rejection, sentence=own)
+            yield RowsVerdict(rows=(row,), rejection=rejection, description=sentence)
 
 
 def _verdict(
-    alike: RowsVerdict, pod_class: PodClass, tables: ClassTables, *, has_devices: bool
+    verdict: RowsVerdict, pod_class: PodClass, tables: ClassTables, *, has_devices: bool
 ) -> NodesVerdict:
-    names, rows, rejection = tables.ledger.names, alike.rows, alike.refusal
+    names, rows, rejection = tables.ledger.names, verdict.rows, verdict.rejection
     return NodesVerdict(
         nodes=tuple(names[row] for row in rows),
         fits=rejection is None,
         rule="" if rejection is None else rejection.rule,
         reason="" if rejection is None else rejection.text,
-        sentence=alike.sentence,
+        sentence=verdict.description,
         devices=tuple(_devices(rows, pod_class, tables)) if has_devices else (),
     )
 
@@ -195,9 +202,9 @@ def _devices(
     rows: Sequence[int], pod_class: PodClass, tables: ClassTables
 ) -> Iterator[NodeDevices]:
     for row in rows:
-        found = tuple(map(_device, devices_on(tables, pod_class, row)))
-        if found:
-            yield NodeDevices(node=tables.ledger.names[row], devices=found)
+        devices = tuple(map(_device, devices_on(tables, pod_class, row)))
+        if devices:
+            yield NodeDevices(node=tables.ledger.names[row], devices=devices)
 
 
 def _device(verdict: DeviceResult) -> DeviceReport:

@@ -30,59 +30,63 @@ class PodExplainer:
     def __init__(
         self,
         decoded: DecodedInput,
-        stage: ClusterState,
+        state: ClusterState,
         gangs: GangFitCache,
         *,
         clock: Clock,
-        tells_all_nodes: bool,
+        shows_all_nodes: bool,
     ) -> None:
-        self._state = stage
+        self._state = state
         self._decoded = decoded
-        self._tells_all_nodes = tells_all_nodes
-        self._overlay = Overlay(stage.picture.ledger)
-        self._scene = ExplainInput(
-            tables=stage.tables,
-            classifier=stage.classifier,
+        self._shows_all_nodes = shows_all_nodes
+        self._overlay = Overlay(state.snapshot.ledger)
+        self._explain_input = ExplainInput(
+            tables=state.tables,
+            classifier=state.classifier,
             overlay=self._overlay,
-            evictable=stage.picture.evictable,
-            groups=stage.picture.groups,
+            evictable=state.snapshot.evictable,
+            groups=state.snapshot.groups,
             clock=clock,
             move_search=cache(self._move_search),
         )
         self._gangs = gangs
-        self._known: dict[tuple[PodClass, State], ClassExplanation] = {}
+        self._cache: dict[tuple[PodClass, State], ClassExplanation] = {}
 
     def explain(self, selected: SelectedPod) -> PodWhy:
         """Evaluate an unscheduled pod against the nodes."""
-        return self._explain_selected(selected).about(selected, self._gangs.of(selected.pod))
+        return self._explain_selected(selected).entry_for(
+            selected, self._gangs.for_pod(selected.pod)
+        )
 
-    def _explain_selected(self, who: SelectedPod) -> ClassExplanation:
-        if who.pod.uid in self._overlay.ledger.holdings:
+    def _explain_selected(self, selected: SelectedPod) -> ClassExplanation:
+        if selected.pod.uid in self._overlay.ledger.holdings:
             # A nominated pod must not compete with its own reservation.
             with self._overlay.trial():
-                self._overlay.release(who.pod.uid)
-                return self._explained(who)
-        key = (self._state.classifier.classify(who.pod), who.state)
-        if key not in self._known:
-            self._known[key] = self._explained(who)
-        return self._known[key]
+                self._overlay.release(selected.pod.uid)
+                return self._explain_uncached(selected)
+        key = (self._state.classifier.classify(selected.pod), selected.state)
+        if key not in self._cache:
+            self._cache[key] = self._explain_uncached(selected)
+        return self._cache[key]
 
-    def _explained(self, who: SelectedPod) -> ClassExplanation:
-        found = explain(who.pod, self._scene)
-        stage = self._state
-        if not found.fits:
+    def _explain_uncached(self, selected: SelectedPod) -> ClassExplanation:
+        explanation = explain(selected.pod, self._explain_input)
+        state = self._state
+        if not explanation.fits:
             # The dry runs have discarded the rejections that only exact placement finds.
-            confirmed_rows(stage.tables, found.pod_class)
+            confirmed_rows(state.tables, explanation.pod_class)
         return compose_explanation(
-            who.pod,
-            found,
-            tables=stage.tables,
-            message="" if found.fits else self._message(who.pod, found),
-            remedy=_invalid_request_remedy(found.pod_class)
-            or webhook_remedy(who.pod, stage.device_models)
-            or config_remedy(found.pod_class, stage.judges, stage.families, stage.picture)
-            or self._missing_node_remedy(found),
-            tells_all_nodes=self._tells_all_nodes,
+            selected.pod,
+            explanation,
+            tables=state.tables,
+            message="" if explanation.fits else self._message(selected.pod, explanation),
+            remedy=_invalid_request_remedy(explanation.pod_class)
+            or webhook_remedy(selected.pod, state.device_models)
+            or config_remedy(
+                explanation.pod_class, state.frameworks, state.families, state.snapshot
+            )
+            or self._missing_node_remedy(explanation),
+            shows_all_nodes=self._shows_all_nodes,
         )
 
     def _move_search(self) -> MoveSearch:
@@ -99,28 +103,28 @@ class PodExplainer:
         """Name the kind of node that is missing, if no change to the known ones helps."""
         if explanation.fits or explanation.changes:
             return ""
-        snapshot, pod_class = self._state.picture, explanation.pod_class
+        snapshot, pod_class = self._state.snapshot, explanation.pod_class
         storage = self._state.tables.framework.storage
-        return volume_advice(pod_class.framework, storage, snapshot.ledger) or accelerator_remedy(
-            (verdict.refusal for verdict in explanation.verdicts if verdict.refusal),
+        return volume_advice(pod_class.info, storage, snapshot.ledger) or accelerator_remedy(
+            (verdict.rejection for verdict in explanation.verdicts if verdict.rejection),
             snapshot,
-            self._scene.device_causes,
+            self._explain_input.device_causes,
         )
 
-    def _message(self, pod: Pod, found: PodExplanation) -> str:
-        there = ExistingRows(
+    def _message(self, pod: Pod, explanation: PodExplanation) -> str:
+        existing = ExistingRows(
             overlay=self._overlay,
             below=self._overlay.ledger.count,
-            evictable=self._state.picture.evictable,
+            evictable=self._state.snapshot.evictable,
         )
         return failed_scheduling_message(
-            pod, found.pod_class, tables=self._state.tables, there=there
+            pod, explanation.pod_class, tables=self._state.tables, existing=existing
         )
 
 
 def _invalid_request_remedy(pod_class: PodClass) -> str:
     """Describe an invalid device request, or return an empty string."""
-    rejection = pod_class.refusal
+    rejection = pod_class.rejection
     if rejection is None:
         return ""
     detail = f" ({rejection.detail})" if rejection.detail else ""

@@ -40,38 +40,38 @@ class SelectedPod(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def select_pods(
-    found: DecodedInput, picture: ClusterSnapshot, names: PodSelection
+    decoded: DecodedInput, snapshot: ClusterSnapshot, selection: PodSelection
 ) -> list[SelectedPod]:
     """Return the selected pods; by default those of manifests, or else all unscheduled."""
-    known = _index_pods(found, picture)
-    if names.pods:
-        named = (_find_by_name(name, names.namespace, known) for name in names.pods)
-        return list({each.pod.key: each for each in named}.values())
-    own = [
-        each
-        for each in known.values()
-        if not names.namespace or each.pod.namespace == names.namespace
+    by_key = _index_pods(decoded, snapshot)
+    if selection.pods:
+        named = (_find_by_name(name, selection.namespace, by_key) for name in selection.pods)
+        return list({selected.pod.key: selected for selected in named}.values())
+    in_namespace = [
+        selected
+        for selected in by_key.values()
+        if not selection.namespace or selected.pod.namespace == selection.namespace
     ]
-    if names.selector:
-        return _find_by_selector(own, names)
-    manifests = {pod.key for pod in found.manifests}
-    return [each for each in own if each.pod.key in manifests] or [
-        each for each in own if each.state not in _SETTLED
+    if selection.selector:
+        return _find_by_selector(in_namespace, selection)
+    manifests = {pod.key for pod in decoded.manifests}
+    return [selected for selected in in_namespace if selected.pod.key in manifests] or [
+        selected for selected in in_namespace if selected.state not in _SETTLED
     ]
 
 
-def _index_pods(found: DecodedInput, picture: ClusterSnapshot) -> Mapping[str, SelectedPod]:
+def _index_pods(decoded: DecodedInput, snapshot: ClusterSnapshot) -> Mapping[str, SelectedPod]:
     """Return all pods by `namespace/name`, in the order of the input."""
-    waiting = {pod.key: SelectedPod(pod=pod, state=State.WAITING) for pod in picture.waiting}
-    apart = {pod.key: _deferred(pod, reason) for pod, reason in picture.apart}
+    pending = {pod.key: SelectedPod(pod=pod, state=State.WAITING) for pod in snapshot.pending}
+    deferred = {pod.key: _deferred(pod, reason) for pod, reason in snapshot.blocked}
     denied = {
         pod.key: SelectedPod(pod=pod, state=State.DENIED, reason=reason)
-        for pod, reason in picture.denied
+        for pod, reason in snapshot.denied
     }
-    special = {**waiting, **apart, **denied}
+    unscheduled = {**pending, **deferred, **denied}
     return {
-        pod.key: special.get(pod.key) or _placed(pod, picture)
-        for pod in (*found.pods, *found.manifests)
+        pod.key: unscheduled.get(pod.key) or _placed(pod, snapshot)
+        for pod in (*decoded.pods, *decoded.manifests)
     }
 
 
@@ -85,12 +85,12 @@ def _deferred(pod: Pod, reason: str) -> SelectedPod:
     return SelectedPod(pod=pod, state=State.NOMINATED, node=pod.nominated_node, reason=reason)
 
 
-def _placed(pod: Pod, picture: ClusterSnapshot) -> SelectedPod:
+def _placed(pod: Pod, snapshot: ClusterSnapshot) -> SelectedPod:
     if pod.is_finished:
         state = State.REJECTED if is_rejected_by_kubelet(pod) else State.FINISHED
         return SelectedPod(pod=pod, state=state, node=pod.node_name)
-    holding = picture.ledger.holdings.get(pod.uid)
-    node = picture.ledger.names[holding.row] if holding is not None else pod.node_name
+    holding = snapshot.ledger.holdings.get(pod.uid)
+    node = snapshot.ledger.names[holding.row] if holding is not None else pod.node_name
     # A hand-written pod has no phase either, but no kubelet or API server has reported on it.
     is_starting = pod.phase == "Pending" and (pod.created or pod.ready or pod.status_reason)
     state = State.STARTING if is_starting else State.RUNNING
@@ -107,12 +107,12 @@ def key_of(name: str, namespace: str) -> str:
     return "/".join(parts)
 
 
-def _find_by_name(name: str, namespace: str, known: Mapping[str, SelectedPod]) -> SelectedPod:
+def _find_by_name(name: str, namespace: str, by_key: Mapping[str, SelectedPod]) -> SelectedPod:
     keys = list(candidate_keys(name, namespace))
-    key = next((each for each in keys if each in known), None)
+    key = next((candidate for candidate in keys if candidate in by_key), None)
     if key is None:
-        raise UnknownPodError(_not_found_message(keys[-1], known))
-    return known[key]
+        raise UnknownPodError(_not_found_message(keys[-1], by_key))
+    return by_key[key]
 
 
 def candidate_keys(name: str, namespace: str) -> Iterator[str]:
@@ -123,31 +123,31 @@ def candidate_keys(name: str, namespace: str) -> Iterator[str]:
         yield key_of(rest, namespace)
 
 
-def _not_found_message(key: str, known: Mapping[str, SelectedPod]) -> str:
+def _not_found_message(key: str, by_key: Mapping[str, SelectedPod]) -> str:
     text = f"There is no pod {key} in the input."
     name = key.rpartition("/")[2]
-    elsewhere = [each for each in known if each.rpartition("/")[2] == name]
-    near = elsewhere[0] if elsewhere else closest_match(key, list(known))
-    if near is not None:
-        return f"{text} Did you mean {near}?"
-    return f"{text} Use NAMESPACE/NAME; the input has {_sample_names(known)}."
+    elsewhere = [other for other in by_key if other.rpartition("/")[2] == name]
+    suggestion = elsewhere[0] if elsewhere else closest_match(key, list(by_key))
+    if suggestion is not None:
+        return f"{text} Did you mean {suggestion}?"
+    return f"{text} Use NAMESPACE/NAME; the input has {_sample_names(by_key)}."
 
 
-def _sample_names(known: Iterable[str], most: int = 3) -> str:
-    names = list(known)
+def _sample_names(keys: Iterable[str], limit: int = 3) -> str:
+    names = list(keys)
     if not names:
         return "no pods"
-    more = f" and {len(names) - most} more" if len(names) > most else ""
-    return f"{', '.join(names[:most])}{more}"
+    more = f" and {len(names) - limit} more" if len(names) > limit else ""
+    return f"{', '.join(names[:limit])}{more}"
 
 
-def _find_by_selector(pods: Sequence[SelectedPod], names: PodSelection) -> list[SelectedPod]:
+def _find_by_selector(pods: Sequence[SelectedPod], selection: PodSelection) -> list[SelectedPod]:
     try:
-        selector = parse_selector(names.selector)
+        selector = parse_selector(selection.selector)
     except MalformedSelectorError as error:
-        raise UnknownPodError(f"-l {names.selector}: {error}") from error
-    found = [each for each in pods if selector.matches(each.pod.labels)]
-    if not found:
-        where = f" in namespace {names.namespace}" if names.namespace else ""
-        raise UnknownPodError(f"No pod{where} has labels that match {names.selector!r}.")
-    return found
+        raise UnknownPodError(f"-l {selection.selector}: {error}") from error
+    matches = [selected for selected in pods if selector.matches(selected.pod.labels)]
+    if not matches:
+        where = f" in namespace {selection.namespace}" if selection.namespace else ""
+        raise UnknownPodError(f"No pod{where} has labels that match {selection.selector!r}.")
+    return matches

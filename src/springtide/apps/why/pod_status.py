@@ -44,24 +44,24 @@ def with_hold(entry: PodWhy, hold: QueueHold) -> PodWhy:
 
 def with_caveat(entry: PodWhy, text: str) -> PodWhy:
     """Add a sentence to the headline."""
-    answer = f"{entry.answer} {text}"
-    return replace(entry, answer=answer, chain=entry.chain.replace(entry.answer, answer, 1))
+    headline = f"{entry.answer} {text}"
+    return replace(entry, answer=headline, chain=entry.chain.replace(entry.answer, headline, 1))
 
 
 def _sentences(selected: SelectedPod, state: ClusterState) -> str:
     pod, node, status = selected.pod, selected.node, selected.pod.status_reason
     cause = quote(status.reason, status.message) if status else ""
-    waiting = f" Container {status.container} is waiting: {cause}." if status else ""
+    detail = f" Container {status.container} is waiting: {cause}." if status else ""
     if status and not status.container:
-        waiting = f" Its status is {cause}."
+        detail = f" Its status is {cause}."
     match selected.state:
         case State.RUNNING:
-            return f"It is on node {node}{_describe_devices(pod, state)}.{waiting}"
+            return f"It is on node {node}{_describe_devices(pod, state)}.{detail}"
         case State.STARTING:
-            silent = " The kubelet gives no reason; `kubectl describe pod` shows its events."
-            return f"It is bound to node {node}, but has not started.{waiting or silent}"
+            fallback = " The kubelet gives no reason; `kubectl describe pod` shows its events."
+            return f"It is bound to node {node}, but has not started.{detail or fallback}"
         case State.RESERVED:
-            ledger = state.picture.ledger
+            ledger = state.snapshot.ledger
             row = ledger.rows.get(node)
             details = describe_reservation(pod, None if row is None else ledger.nodes[row])
             devices = _describe_devices(pod, state)
@@ -76,15 +76,15 @@ def _sentences(selected: SelectedPod, state: ClusterState) -> str:
             return f"It {selected.reason}."
 
 
-def _describe_devices(pod: Pod, stage: ClusterState) -> str:
+def _describe_devices(pod: Pod, state: ClusterState) -> str:
     """Describe the devices in a pod's allocation annotations."""
     parts = [
         part
-        for family in stage.families.values()
+        for family in state.families.values()
         if isinstance(result := family.decode(pod), Allocation)
         for part in _grants(result)
     ]
-    return f", with {join_truncated(parts, most=8)}" if parts else ""
+    return f", with {join_truncated(parts, limit=8)}" if parts else ""
 
 
 def _grants(allocation: Allocation) -> Iterator[str]:

@@ -58,22 +58,22 @@ def run(
 
     Raises `UnknownPodError` and the errors of `open_cluster_state`.
     """
-    policies, names = request.policies, request.names
+    policies, selection = request.policies, request.names
     with open_cluster_state(
-        found, policies=policies, calls=None, clock=clock, onlooker=onlooker
-    ) as stage:
-        pods = select_pods(found, with_quoted_denials(found, stage.picture), names)
-        jobs = find_policy_jobs(found, stage)
-        ground = ExistingNodes(stage.tables, Overlay(stage.picture.ledger), stage.classifier)
-        gangs = GangFitCache(stage.picture.gangs, ground, jobs)
+        found, policies=policies, calls=None, clock=clock, reporter=onlooker
+    ) as state:
+        pods = select_pods(found, with_quoted_denials(found, state.snapshot), selection)
+        jobs = find_policy_jobs(found, state)
+        existing = ExistingNodes(state.tables, Overlay(state.snapshot.ledger), state.classifier)
+        gangs = GangFitCache(state.snapshot.gangs, existing, jobs)
         explainer = PodExplainer(
-            found, stage, gangs, clock=clock, tells_all_nodes=request.tells_all_nodes
+            found, state, gangs, clock=clock, shows_all_nodes=request.tells_all_nodes
         )
-        holds, owners = queue_holds(found, stage), PodOwners(found)
+        holds, owners = queue_holds(found, state), PodOwners(found)
 
         def describe(selected: SelectedPod) -> PodWhy:
             if selected.state not in _EVALUATED_STATES:
-                return describe_status(selected, stage)
+                return describe_status(selected, state)
             pod, entry = selected.pod, explainer.explain(selected)
             if pod.uid in holds:
                 return with_hold(entry, holds[pod.uid])
@@ -84,40 +84,44 @@ def run(
                 return with_caveat(entry, f'Its scheduler "{name}" has not reported on it yet.')
             return entry
 
-        alone = [describe(each) for each in _with_progress(pods, onlooker.progress)]
-        new = [
-            (each.pod, entry)
-            for each, entry in zip(pods, alone, strict=True)
-            if each.state is State.WAITING and each.pod.uid not in holds
-            if owners.is_manifest(each.pod)
+        individual = [describe(selected) for selected in _with_progress(pods, onlooker.progress)]
+        new_pods = [
+            (selected.pod, entry)
+            for selected, entry in zip(pods, individual, strict=True)
+            if selected.state is State.WAITING and selected.pod.uid not in holds
+            if owners.is_manifest(selected.pod)
         ]
-        competition = find_competition(found, stage, new)
-        entries = _merge_equal(competition.entries.get(each.pods[0], each) for each in alone)
+        competition = find_competition(found, state, new_pods)
+        entries = _merge_equal(
+            competition.entries.get(entry.pods[0], entry) for entry in individual
+        )
         problems = (
             *scope_problems(
-                found, stage.problems, lambda each: not names.pods and names.namespace in {"", each}
+                found,
+                state.problems,
+                lambda namespace: not selection.pods and selection.namespace in {"", namespace},
             ),
             *(jobs.problems if jobs else ()),
-            *_problems(found, stage, pods, entries, holds),
+            *_problems(found, state, pods, entries, holds),
             *competition.problems,
         )
     _log_results(entries, onlooker.tell)
-    account = stage.heard.account()
-    evaluated = [each.pod for each in pods if each.state in _EVALUATED_STATES]
+    extender_summary = state.extenders.summarize()
+    evaluated = [selected.pod for selected in pods if selected.state in _EVALUATED_STATES]
     notes = (
-        *stage.notes,
-        *stage.picture.device_notes,
-        *scheduler_notes(stage.judges, evaluated, found.selecting),
+        *state.notes,
+        *state.snapshot.device_notes,
+        *scheduler_notes(state.frameworks, evaluated, found.pod_selectors),
         *(autoscaler_notes(found) if evaluated else ()),
-        *_contention_notes(entries, others=len(stage.picture.waiting) - max(len(new), 1)),
+        *_contention_notes(entries, others=len(state.snapshot.pending) - max(len(new_pods), 1)),
     )
     return WhyReport(
-        fits=is_complete(problems) and all(each.fits for each in entries),
+        fits=is_complete(problems) and all(entry.fits for entry in entries),
         pods=entries,
         not_evaluated=not_evaluated(evaluated),
-        extenders=account.reports,
+        extenders=extender_summary.reports,
         problems=problem_reports(problems),
-        input=input_report(found, (*notes, *account.notes)),
+        input=input_report(found, (*notes, *extender_summary.notes)),
     )
 
 
@@ -126,18 +130,18 @@ def _problems(
     state: ClusterState,
     selected: Sequence[SelectedPod],
     entries: Sequence[PodWhy],
-    held: Container[str],
+    queued: Container[str],
 ) -> Iterator[InputProblem]:
-    evaluated = [each.pod for each in selected if each.state in _EVALUATED_STATES]
-    pods = [pod for pod in evaluated if pod.uid not in held]
+    evaluated = [item.pod for item in selected if item.state in _EVALUATED_STATES]
+    pods = [pod for pod in evaluated if pod.uid not in queued]
     by_key = {key: entry for entry in entries for key in entry.pods}
     fitting = [pod for pod in pods if by_key[pod.key].fits]
     yield from pending_problems(decoded, state, pods, fitting=fitting)
-    yield from queued_problems(decoded, state, (pod for pod in evaluated if pod.uid in held))
+    yield from queued_problems(decoded, state, (pod for pod in evaluated if pod.uid in queued))
     changes = (change for entry in entries for change in entry.changes)
     yield from pool_problems(
         decoded,
-        state.picture,
+        state.snapshot,
         unplaced=[pod for pod in pods if has_hidden_request(pod) or _is_unplaced(by_key[pod.key])],
         scaled_up={change.subject for change in changes if change.kind is ChangeKind.ADD_NODE},
     )
@@ -151,45 +155,45 @@ def _is_unplaced(entry: PodWhy) -> bool:
 
 
 def _log_results(entries: Iterable[PodWhy], log: VerboseLogger) -> None:
-    for each in entries:
+    for entry in entries:
         log(
             LogLevel.DECISION,
             "pods_explained",
-            pods=len(each.pods),
-            first=each.pods[0],
-            fits=str(each.fits).lower(),
-            why=each.answer,
+            pods=len(entry.pods),
+            first=entry.pods[0],
+            fits=str(entry.fits).lower(),
+            why=entry.answer,
         )
-        for change in each.changes:
-            log(LogLevel.DEBUG, "change_found", first=each.pods[0], change=change.text)
+        for change in entry.changes:
+            log(LogLevel.DEBUG, "change_found", first=entry.pods[0], change=change.text)
 
 
 def _with_progress(
     pods: Sequence[SelectedPod], progress: ProgressReporter
 ) -> Iterator[SelectedPod]:
-    for number, each in enumerate(pods, start=1):
+    for number, selected in enumerate(pods, start=1):
         progress.begin(f"Explaining pod {number:,} of {len(pods):,}")
-        yield each
+        yield selected
 
 
 def _contention_notes(entries: Iterable[PodWhy], *, others: int) -> Iterator[str]:
     """Note that other pending pods may take the capacity that a pod fits into."""
-    if others > 0 and any(each.fits and each.state is State.WAITING for each in entries):
-        who = "1 other pod is" if others == 1 else f"{others} other pods are"
+    if others > 0 and any(entry.fits and entry.state is State.WAITING for entry in entries):
+        subject = "1 other pod is" if others == 1 else f"{others} other pods are"
         yield (
-            f"Each pod is evaluated on its own, but {who} also pending and may take the capacity; "
+            f"Each pod is evaluated on its own, but {subject} also pending and may take the capacity; "
             "'springtide plan' places them all."
         )
 
 
 def _merge_equal(entries: Iterable[PodWhy]) -> tuple[PodWhy, ...]:
     """Merge entries that differ only in their pods; unschedulable pods come first."""
-    found: dict[PodWhy, list[str]] = {}
-    for each in entries:
-        found.setdefault(replace(each, pods=()), []).extend(each.pods)
-    merged = [_with_pods(each, pods) for each, pods in found.items()]
-    return tuple(sorted(merged, key=lambda each: each.fits))
+    pods_by_entry: dict[PodWhy, list[str]] = {}
+    for entry in entries:
+        pods_by_entry.setdefault(replace(entry, pods=()), []).extend(entry.pods)
+    merged = [_with_pods(entry, pods) for entry, pods in pods_by_entry.items()]
+    return tuple(sorted(merged, key=lambda entry: entry.fits))
 
 
-def _with_pods(result: PodWhy, pods: list[str]) -> PodWhy:
-    return replace(result, pods=tuple(pods))
+def _with_pods(entry: PodWhy, pods: list[str]) -> PodWhy:
+    return replace(entry, pods=tuple(pods))

@@ -30,29 +30,27 @@ NOTE: Final = (
 
 def handle_request(source: BinaryIO) -> WhyWorkerResult:
     reader = ChunkReader(source)
-    question = reader.question()
+    args = reader.request()
     nodes, pods = tuple(reader.nodes()), tuple(reader.pods())
     request = WhyRequest(
-        names=question.names,
-        policies=question.policies,
-        tells_all_nodes=question.tells_all_nodes,
+        names=args.names,
+        policies=args.policies,
+        tells_all_nodes=args.shows_all_nodes,
     )
     try:
-        report = run(resolve_groups(_input(question, nodes, pods)), request, clock=MachineClock())
+        report = run(resolve_groups(_input(args, nodes, pods)), request, clock=MachineClock())
     except (UnknownPodError, InvalidInputError) as error:
         return WhyWorkerResult(unknown=str(error))
     return WhyWorkerResult(report=msgspec.Raw(msgspec.json.encode(report)))
 
 
-def _input(
-    question: WhyWorkerRequest, nodes: tuple[Node, ...], pods: tuple[Pod, ...]
-) -> DecodedInput:
+def _input(args: WhyWorkerRequest, nodes: tuple[Node, ...], pods: tuple[Pod, ...]) -> DecodedInput:
     return DecodedInput(
         nodes=nodes,
         pods=pods,
-        quotas=question.quotas,
-        device_config=question.device_config,
-        counts={"Node": len(nodes), "Pod": len(pods), "ResourceQuota": len(question.quotas)},
+        quotas=args.quotas,
+        device_config=args.device_config,
+        counts={"Node": len(nodes), "Pod": len(pods), "ResourceQuota": len(args.quotas)},
         notes=(NOTE,),
     )
 

@@ -25,7 +25,7 @@ class WhyWorkerRequest(msgspec.Struct, frozen=True, kw_only=True):
     """The first chunk: the pods to explain and the placement settings."""
 
     names: PodSelection
-    tells_all_nodes: bool = False
+    shows_all_nodes: bool = False
     policies: PlacementPolicies = PlacementPolicies()
     device_config: Mapping[str, object] | None = None
     quotas: tuple[NamespaceQuota, ...] = ()
@@ -50,11 +50,11 @@ class ChunkReader:
         self._source = source
         self._specs: dict[PodSpec, PodSpec] = {}
 
-    def question(self) -> WhyWorkerRequest:
+    def request(self) -> WhyWorkerRequest:
         """Read the request, which comes first."""
-        found = pickle.load(self._source)  # noqa: S301 - written by the parent process
-        assert isinstance(found, WhyWorkerRequest), type(found)
-        return found
+        request = pickle.load(self._source)  # noqa: S301 - written by the parent process
+        assert isinstance(request, WhyWorkerRequest), type(request)
+        return request
 
     def nodes(self) -> Iterator[Node]:
         """Yield the nodes, which come next."""

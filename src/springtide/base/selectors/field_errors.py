@@ -16,13 +16,13 @@ _ESCAPES: Final = {
 _HTML_ESCAPES: Final = str.maketrans({"<": "\\u003c", ">": "\\u003e", "&": "\\u0026"})
 
 
-def invalid(path: str, value: str, why: str) -> str:
-    return f"{path}: Invalid value: {go_quote(value)}: {why}"
+def invalid(path: str, value: str, detail: str) -> str:
+    return f"{path}: Invalid value: {go_quote(value)}: {detail}"
 
 
-def invalid_list(path: str, values: Sequence[str], why: str) -> str:
-    shown = msgspec.json.encode(list(values)).decode()
-    return f"{path}: Invalid value: {shown.translate(_HTML_ESCAPES)}: {why}"
+def invalid_list(path: str, values: Sequence[str], detail: str) -> str:
+    encoded = msgspec.json.encode(list(values)).decode()
+    return f"{path}: Invalid value: {encoded.translate(_HTML_ESCAPES)}: {detail}"
 
 
 def unsupported(path: str, value: str, supported: Sequence[str]) -> str:
@@ -30,9 +30,9 @@ def unsupported(path: str, value: str, supported: Sequence[str]) -> str:
     return f"{path}: Unsupported value: {go_quote(value)}: supported values: {names}"
 
 
-def join_errors(faults: Sequence[str]) -> str:
+def join_errors(errors: Sequence[str]) -> str:
     """Aggregate errors, removing duplicates and bracketing several."""
-    distinct = tuple(dict.fromkeys(faults))
+    distinct = tuple(dict.fromkeys(errors))
     return distinct[0] if len(distinct) == 1 else f"[{', '.join(distinct)}]"
 
 

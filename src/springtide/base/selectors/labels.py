@@ -65,8 +65,8 @@ def compile_selector(selector: LabelSelector | None) -> Selector:
         Requirement(key=key, operator=Operator.EQUALS, values=(value,))
         for key, value in selector.match_labels
     ]
-    requirements = [_validate(each) for each in from_labels]
-    requirements += [_validate(_requirement(each)) for each in selector.match_expressions]
+    requirements = [_validate(requirement) for requirement in from_labels]
+    requirements += [_validate(_requirement(expr)) for expr in selector.match_expressions]
     return sorted_selector(requirements)
 
 
@@ -89,7 +89,7 @@ def _requirement(expression: LabelSelectorRequirement) -> Requirement:
 
 def _validate(requirement: Requirement) -> Requirement:
     # The API copies the values first, and an empty copy prints as null.
-    found = requirement_errors(requirement, empty_list="null")
-    if found:
-        raise MalformedSelectorError(field_errors.join_errors(found))
+    errors = requirement_errors(requirement, empty_list="null")
+    if errors:
+        raise MalformedSelectorError(field_errors.join_errors(errors))
     return requirement

@@ -55,33 +55,33 @@ def term_matches(term: NodeSelectorTerm, labels: Mapping[str, str], *, name: str
     requirements = _compile(term)
     if requirements is None:
         return False
-    if not all(each.matches(labels) for each in requirements):
+    if not all(requirement.matches(labels) for requirement in requirements):
         return False
     # kube-scheduler checks fields only on nodes that have a name.
-    return not name or all(_field_matches(each, name=name) for each in term.fields)
+    return not name or all(_field_matches(field, name=name) for field in term.fields)
 
 
 def node_selector_error(terms: Sequence[NodeSelectorTerm]) -> str | None:
     """Return the aggregated errors of all terms, or None if they are valid."""
-    found = [
+    errors = [
         error
         for index, term in enumerate(terms)
         for error in term_errors(term, path=f"nodeSelectorTerms[{index}]")
     ]
-    return field_errors.join_errors(found) if found else None
+    return field_errors.join_errors(errors) if errors else None
 
 
 def term_errors(term: NodeSelectorTerm, *, path: str) -> tuple[str, ...]:
     return (
         *(
             error
-            for index, each in enumerate(term.expressions)
-            for error in _expression_errors(each, path=f"{path}.matchExpressions[{index}].")
+            for index, expression in enumerate(term.expressions)
+            for error in _expression_errors(expression, path=f"{path}.matchExpressions[{index}].")
         ),
         *(
             error
-            for index, each in enumerate(term.fields)
-            for error in _field_errors(each, path=f"{path}.matchFields[{index}].")
+            for index, field in enumerate(term.fields)
+            for error in _field_errors(field, path=f"{path}.matchFields[{index}].")
         ),
     )
 
@@ -91,29 +91,29 @@ def _compile(term: NodeSelectorTerm) -> tuple[Requirement, ...] | None:
     """Return the label requirements of a term, or None if it can never match."""
     if not (term.expressions or term.fields) or term_errors(term, path=""):
         return None
-    return tuple(_requirement(each, _OPERATORS[each.operator]) for each in term.expressions)
+    return tuple(_requirement(expr, _OPERATORS[expr.operator]) for expr in term.expressions)
 
 
-def _requirement(each: NodeSelectorRequirement, operator: Operator) -> Requirement:
-    return Requirement(key=each.key, operator=operator, values=each.values)
+def _requirement(expr: NodeSelectorRequirement, operator: Operator) -> Requirement:
+    return Requirement(key=expr.key, operator=operator, values=expr.values)
 
 
-def _field_matches(each: NodeSelectorRequirement, *, name: str) -> bool:
+def _field_matches(field: NodeSelectorRequirement, *, name: str) -> bool:
     # Nodes expose only one field; kube-scheduler treats any other as an empty string.
-    actual = name if each.key == NAME_FIELD else ""
-    return (actual == each.values[0]) == (each.operator == "In")
+    actual = name if field.key == NAME_FIELD else ""
+    return (actual == field.values[0]) == (field.operator == "In")
 
 
-def _expression_errors(each: NodeSelectorRequirement, *, path: str) -> tuple[str, ...]:
-    operator = _OPERATORS.get(each.operator)
+def _expression_errors(expr: NodeSelectorRequirement, *, path: str) -> tuple[str, ...]:
+    operator = _OPERATORS.get(expr.operator)
     if operator is None:
-        return (field_errors.unsupported(f"{path}operator", each.operator, tuple(_OPERATORS)),)
-    return requirement_errors(_requirement(each, operator), path=path)
+        return (field_errors.unsupported(f"{path}operator", expr.operator, tuple(_OPERATORS)),)
+    return requirement_errors(_requirement(expr, operator), path=path)
 
 
-def _field_errors(each: NodeSelectorRequirement, *, path: str) -> tuple[str, ...]:
-    if each.operator not in _FIELD_OPERATORS:
-        return (field_errors.unsupported(f"{path}operator", each.operator, _FIELD_OPERATORS),)
-    if len(each.values) != 1:
-        return (field_errors.invalid_list(f"{path}values", each.values, "must have one element"),)
+def _field_errors(field: NodeSelectorRequirement, *, path: str) -> tuple[str, ...]:
+    if field.operator not in _FIELD_OPERATORS:
+        return (field_errors.unsupported(f"{path}operator", field.operator, _FIELD_OPERATORS),)
+    if len(field.values) != 1:
+        return (field_errors.invalid_list(f"{path}values", field.values, "must have one element"),)
     return ()

@@ -63,9 +63,9 @@ def parse_selector(text: str) -> Selector:
 def _tokenize(text: str) -> list[_Token]:
     tokens, position = [], 0
     while (matched := _TOKEN.match(text, position)) is not None:
-        word = matched["symbol"] or matched["word"]
-        is_plain = matched["word"] is not None and word not in _KEYWORDS
-        tokens.append(_Token(_WORD if is_plain else word, word))
+        lexeme = matched["symbol"] or matched["word"]
+        is_plain = matched["word"] is not None and lexeme not in _KEYWORDS
+        tokens.append(_Token(_WORD if is_plain else lexeme, lexeme))
         position = matched.end()
     tokens.append(_Token(_END, ""))
     return tokens
@@ -81,22 +81,22 @@ class _SelectorParser:
         self._position = 0
 
     def requirements(self) -> list[Requirement]:
-        found: list[Requirement] = []
+        requirements: list[Requirement] = []
         if self._peek().kind == _END:
-            return found
+            return requirements
         if not self._starts_requirement():
             raise MalformedSelectorError(
                 f"found '{self._peek().text}', expected: !, identifier, or 'end of string'"
             )
         while True:
             try:
-                found.append(self._requirement())
+                requirements.append(self._requirement())
             except MalformedSelectorError as error:
                 reason = f"unable to parse requirement: {error.reason}"
                 raise MalformedSelectorError(reason) from error
             token = self._take()
             if token.kind == _END:
-                return found
+                return requirements
             if token.kind != ",":
                 raise MalformedSelectorError(
                     f"found '{token.text}', expected: ',' or 'end of string'"
@@ -182,6 +182,6 @@ def _unexpected(token: _Token, expected: str) -> MalformedSelectorError:
     return MalformedSelectorError(f"found '{token.text}', expected: {expected}")
 
 
-def _raise_errors(found: tuple[str, ...]) -> None:
-    if found:
-        raise MalformedSelectorError(field_errors.join_errors(found))
+def _raise_errors(errors: tuple[str, ...]) -> None:
+    if errors:
+        raise MalformedSelectorError(field_errors.join_errors(errors))

@@ -94,10 +94,10 @@ class Selector(Struct, frozen=True, kw_only=True):
         return not self.requirements and not self.is_nothing
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        return not self.is_nothing and all(each.matches(labels) for each in self.requirements)
+        return not self.is_nothing and all(req.matches(labels) for req in self.requirements)
 
     def __str__(self) -> str:
-        return ",".join(str(each) for each in self.requirements)
+        return ",".join(str(req) for req in self.requirements)
 
 
 EVERYTHING: Final = Selector()
@@ -106,7 +106,7 @@ NOTHING: Final = Selector(is_nothing=True)
 
 def sorted_selector(requirements: list[Requirement]) -> Selector:
     """Return a selector with the requirements sorted by key."""
-    return Selector(requirements=tuple(sorted(requirements, key=lambda each: each.key)))
+    return Selector(requirements=tuple(sorted(requirements, key=lambda req: req.key)))
 
 
 def requirement_errors(
@@ -125,8 +125,8 @@ def requirement_errors(
 
 def key_errors(key: str, *, path: str) -> tuple[str, ...]:
     """Return the errors of a label key as one field error."""
-    found = labels.label_key_errors(key)
-    return (field_errors.invalid(path, key, "; ".join(found)),) if found else ()
+    errors = labels.label_key_errors(key)
+    return (field_errors.invalid(path, key, "; ".join(errors)),) if errors else ()
 
 
 _INTEGER: Final = re.compile(r"([+-]?)0*([0-9]{1,19})")
@@ -160,12 +160,12 @@ def _values_errors(requirement: Requirement, *, path: str, empty_list: str) -> t
 
 
 def _number_errors(values: tuple[str, ...], *, path: str) -> tuple[str, ...]:
-    one = "for 'Gt', 'Lt' operators, exactly one value is required"
-    integer = "for 'Gt', 'Lt' operators, the value must be an integer"
+    count_error = "for 'Gt', 'Lt' operators, exactly one value is required"
+    integer_error = "for 'Gt', 'Lt' operators, the value must be an integer"
     return (
-        *(() if len(values) == 1 else (field_errors.invalid_list(path, values, one),)),
+        *(() if len(values) == 1 else (field_errors.invalid_list(path, values, count_error),)),
         *(
-            field_errors.invalid(f"{path}[{index}]", value, integer)
+            field_errors.invalid(f"{path}[{index}]", value, integer_error)
             for index, value in enumerate(values)
             if parse_int64(value) is None
         ),
@@ -174,7 +174,7 @@ def _number_errors(values: tuple[str, ...], *, path: str) -> tuple[str, ...]:
 
 def _value_syntax_errors(requirement: Requirement, *, path: str) -> tuple[str, ...]:
     return tuple(
-        field_errors.invalid(f"{path}[{index}][{requirement.key}]", value, "; ".join(found))
+        field_errors.invalid(f"{path}[{index}][{requirement.key}]", value, "; ".join(errors))
         for index, value in enumerate(requirement.values)
-        if (found := labels.label_value_errors(value))
+        if (errors := labels.label_value_errors(value))
     )

@@ -32,9 +32,9 @@ is rejected. Boolean flags take a value, as in --leader-elect=false.
 _Decorator = Callable[[Callable[..., Any]], Callable[..., Any]]
 
 
-def _option(name: str, default: object, text: str, kind: Any = str, **more: Any) -> _Decorator:
+def _option(name: str, default: object, text: str, kind: Any = str, **kwargs: Any) -> _Decorator:
     return click.option(
-        name, type=kind, default=default, show_default=default != "", help=text, **more
+        name, type=kind, default=default, show_default=default != "", help=text, **kwargs
     )
 
 
@@ -42,8 +42,8 @@ def _duration(name: str, default: str, text: str) -> _Decorator:
     return _option(name, default, text, DurationParam())
 
 
-def _count(name: str, default: int, text: str, least: int = 0) -> _Decorator:
-    return _option(name, default, text, click.IntRange(min=least), metavar="N")
+def _count(name: str, default: int, text: str, minimum: int = 0) -> _Decorator:
+    return _option(name, default, text, click.IntRange(min=minimum), metavar="N")
 
 
 def _ratio(name: str, text: str) -> _Decorator:
@@ -84,12 +84,12 @@ def _connection(command: Callable[..., Any]) -> Callable[..., Any]:
 class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Name all unsupported flags at once, since they often come from a copied Deployment."""
-        given = [each.partition("=")[0] for each in args if each.startswith("--")]
+        passed = [arg.partition("=")[0] for arg in args if arg.startswith("--")]
         try:
             return super().parse_args(ctx, args)
         except click.NoSuchOption as error:
-            known = [name for each in self.get_params(ctx) for name in each.opts]
-            unknown = [each for each in given if each not in known] or [error.option_name]
+            known = [name for param in self.get_params(ctx) for name in param.opts]
+            unknown = [flag for flag in passed if flag not in known] or [error.option_name]
             hint = did_you_mean(unknown[0], known) if len(unknown) == 1 else ""
             ctx.fail(f"Remove the flags that are not implemented: {', '.join(unknown)}.{hint}")
 
@@ -229,7 +229,7 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
 def autoscaler(ctx: click.Context, /, **flags: Any) -> None:
     """Run the autoscaler, unless a subcommand is given."""
     if ctx.invoked_subcommand is not None:
-        if any(ctx.get_parameter_source(each) is ParameterSource.COMMANDLINE for each in flags):
+        if any(ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in flags):
             ctx.fail(f"Put the flags after {ctx.invoked_subcommand!r}.")
         return
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")

@@ -64,7 +64,7 @@ def execute(flags: Flags) -> None:
         raise CommandError(f"--{name.replace('_', '-')} {problem}.", USAGE)
     settings = _settings(flags)
     build_expanders(settings.expanders, prices=PriceModel(cluster_size=0), rng=SeededRng(0))
-    found = _read_files(flags, settings)
+    decoded = _read_files(flags, settings)
     provider = ProviderSettings(
         name=flags["cloud_provider"],
         cloud_config=flags["cloud_config"],
@@ -73,19 +73,19 @@ def execute(flags: Flags) -> None:
         namespace=settings.namespace,
         is_dry_run=settings.is_dry_run,
     )
-    check_provider(provider, found)
-    run_server(partial(_serve, flags, settings, provider, found))
+    check_provider(provider, decoded)
+    run_server(partial(_serve, flags, settings, provider, decoded))
 
 
 async def _serve(
     flags: Flags,
     settings: AutoscalerSettings,
     provider: ProviderSettings,
-    found: DecodedInput,
+    decoded: DecodedInput,
     log: Log,
 ) -> None:
     clock, rng = MachineClock(), SeededRng(random_seed())
-    access = kube.ConnectionOptions(
+    options = kube.ConnectionOptions(
         kubeconfig=flags["kubeconfig"], context=flags["context"], timeout_s=REQUEST_TIMEOUT_S
     )
     election = None
@@ -97,26 +97,26 @@ async def _serve(
             is_beside=False,
         )
     with open_listeners(flags["address"]) as listeners:
-        async with await kube.connect(access) as connection:
+        async with await kube.connect(options) as connection:
             timing = kube.InformerTiming(clock=clock, rng=rng)
             cluster = kube.KubeCluster(connection, waiting=timing)
             context = AutoscalerContext(
                 cluster=cluster,
                 informers=ClusterInformers(
                     cluster,
-                    found,
+                    decoded,
                     policies=_policies(flags),
                     resources=_resources(settings),
                     log=log,
                 ),
                 settings=settings,
                 clock=clock,
-                calendar=MachineWallClock(),
+                wall_clock=MachineWallClock(),
                 rng=rng,
                 log=log,
             )
             server = AutoscalerServer(
-                context, partial(open_provider, provider, cluster, found, log), election
+                context, partial(open_provider, provider, cluster, decoded, log), election
             )
             await serve(server.service(), listeners, shutdown_event(), log=log)
 
@@ -147,26 +147,32 @@ def _invalid_flags(flags: Flags) -> Iterator[tuple[str, str]]:
 def _read_files(flags: Flags, settings: AutoscalerSettings) -> DecodedInput:
     scheduler_file = flags["scheduler_config_file"]
     paths = [*flags["filename"], *filter(None, [scheduler_file])]
-    found = decode(files.read(paths, sys.stdin.buffer))
-    if scheduler_file and found.scheduler is None:
+    decoded = decode(files.read(paths, sys.stdin.buffer))
+    if scheduler_file and decoded.scheduler is None:
         raise CommandError(
             f"--scheduler-config-file: {scheduler_file} must hold a KubeSchedulerConfiguration.",
             USAGE,
         )
-    if found.nodes or found.pods or found.manifests:
+    if decoded.nodes or decoded.pods or decoded.manifests:
         raise CommandError(
             "--filename: nodes and workloads are read from the cluster. Pass only configuration, such as NodeGroups and DeviceProfiles.",
             USAGE,
         )
-    state = build_cluster_state(found, policies=_policies(flags))
-    for each in (*(each for each in found.problems if each.is_blocking), *state.picture.problems):
+    state = build_cluster_state(decoded, policies=_policies(flags))
+    for problem in (
+        *(problem for problem in decoded.problems if problem.is_blocking),
+        *state.snapshot.problems,
+    ):
         raise CommandError(
-            ": ".join(filter(None, (each.source, each.object, each.field, each.message))), USAGE
+            ": ".join(
+                filter(None, (problem.source, problem.object, problem.field, problem.message))
+            ),
+            USAGE,
         )
-    if found.scheduler is not None:
-        for index, extender in classify_extenders(found.scheduler, state.families).others:
-            http_target(index, extender, found.scheduler, allowed=settings.extender_calls)
-    return found
+    if decoded.scheduler is not None:
+        for index, extender in classify_extenders(decoded.scheduler, state.families).external:
+            http_target(index, extender, decoded.scheduler, options=settings.extender_calls)
+    return decoded
 
 
 def _policies(flags: Flags) -> PlacementPolicies:
@@ -180,23 +186,23 @@ def _policies(flags: Flags) -> PlacementPolicies:
 
 def _capacity_ranges(flags: Flags) -> Iterator[tuple[str, int, int]]:
     """Yield each limited resource with its minimum and maximum."""
-    given = [("--gpu-total", *text.partition(":")[::2]) for text in flags["gpu_total"]]
-    for word, name in (("cores", CPU), ("memory", MEMORY)):
-        if text := flags[f"{word}_total"]:
-            given.append((f"--{word}-total", name, text))
-    for flag, name, text in given:
-        found = re.fullmatch(r"([0-9]{1,9}):([0-9]{1,9})", text)
-        if not name or found is None or int(found[1]) > int(found[2]):
+    ranges = [("--gpu-total", *text.partition(":")[::2]) for text in flags["gpu_total"]]
+    for prefix, name in (("cores", CPU), ("memory", MEMORY)):
+        if text := flags[f"{prefix}_total"]:
+            ranges.append((f"--{prefix}-total", name, text))
+    for flag, name, text in ranges:
+        match = re.fullmatch(r"([0-9]{1,9}):([0-9]{1,9})", text)
+        if not name or match is None or int(match[1]) > int(match[2]):
             form = "TYPE:MIN:MAX" if flag == "--gpu-total" else "MIN:MAX"
             raise CommandError(f"{flag} must have the form {form}, with MIN at most MAX.", USAGE)
         unit = 1 << 30 if name == MEMORY else 1
-        yield name, int(found[1]) * unit, int(found[2]) * unit
+        yield name, int(match[1]) * unit, int(match[2]) * unit
 
 
 def _settings(flags: Flags) -> AutoscalerSettings:
     similarity = GroupSimilarity(ignored_labels=frozenset(flags["balancing_ignore_label"]))
     ranges = list(_capacity_ranges(flags))
-    quotas = tuple(CapacityQuota(limits=((name, most),)) for name, _, most in ranges)
+    quotas = tuple(CapacityQuota(limits=((name, maximum),)) for name, _, maximum in ranges)
     return AutoscalerSettings(
         namespace=flags["namespace"],
         status_config_map=flags["status_config_map_name"],
@@ -238,7 +244,7 @@ def _settings(flags: Flags) -> AutoscalerSettings:
             ignores_daemon_sets=flags["ignore_daemonsets_utilization"],
             ignores_mirror_pods=flags["ignore_mirror_pods_utilization"],
             removes_unready=flags["scale_down_unready_enabled"],
-            capacity_min=tuple((name, least) for name, least, _ in ranges if least),
+            capacity_min=tuple((name, minimum) for name, minimum, _ in ranges if minimum),
             unneeded_s=flags["scale_down_unneeded_time"],
             unready_s=flags["scale_down_unready_time"],
             recheck_s=flags["unremovable_node_recheck_timeout"],

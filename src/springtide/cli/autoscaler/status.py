@@ -23,8 +23,8 @@ def show_status(
     """Print the status, and return whether the autoscaler is working."""
     names = (status_config_map_name,) if status_config_map_name else STATUS_CONFIG_MAPS
     remedy = "Start the autoscaler without --dry-run, or pass its --namespace and --status-config-map-name."
-    found = status_reader.read_config_map(kubeconfig, context, namespace, names, remedy=remedy)
-    status = decode_status(found.data.get(KEY, ""), f"ConfigMap {namespace}/{found.name}")
+    config_map = status_reader.read_config_map(kubeconfig, context, namespace, names, remedy=remedy)
+    status = decode_status(config_map.data.get(KEY, ""), f"ConfigMap {namespace}/{config_map.name}")
     is_stale = status_reader.is_stale(status.cluster_wide.health.last_probe_time or "")
     terminal = standard_output()
     if output == "table":
@@ -36,16 +36,18 @@ def show_status(
 
 def _render(status: AutoscalerStatus, width: int | None, *, is_stale: bool) -> str:
     notes = list(describe_activity(status))
-    for each in status.pending_pods:
-        others = f" and {each.count - 1} more" if each.count > 1 else ""
-        notes.append(f"{each.example}{others}: {each.message}")
-    if kept := status.cluster_wide.scale_down.unremovable:
-        notes.append(f"Nodes that stay: {', '.join(f'{kept[why]} {why}' for why in sorted(kept))}.")
+    for pods in status.pending_pods:
+        others = f" and {pods.count - 1} more" if pods.count > 1 else ""
+        notes.append(f"{pods.example}{others}: {pods.message}")
+    if counts := status.cluster_wide.scale_down.unremovable:
+        notes.append(
+            f"Nodes that stay: {', '.join(f'{counts[reason]} {reason}' for reason in sorted(counts))}."
+        )
     warning = " Check that the autoscaler is running." if is_stale else ""
     notes.append(f"Last updated {status.time}.{warning}")
     table = layout.table(_HEADERS, list(map(_row, status.node_groups)), width=width)
     return "\n".join(
-        [*table, "", *(line for each in notes for line in layout.paragraph(each, width=width))]
+        [*table, "", *(line for note in notes for line in layout.paragraph(note, width=width))]
     )
 
 
@@ -59,4 +61,4 @@ def _row(group: ScopeStatus) -> list[str]:
         group.scale_up.upcoming,
         group.scale_down.candidates,
     )
-    return [group.name, *(str(each or 0) for each in counts), group.scale_up.status]
+    return [group.name, *(str(count or 0) for count in counts), group.scale_up.status]

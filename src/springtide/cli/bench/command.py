@@ -198,9 +198,9 @@ def openb(
         (tune is not None, "--tune", replay is not None, "--replay"),
         (workers is not None, "--workers", dask is not None, "--dask"),
     )
-    for is_one, one, is_other, other in exclusive:
-        if is_one and is_other:
-            ctx.fail(f"{one} and {other} are mutually exclusive.")
+    for has_first, first, has_second, second in exclusive:
+        if has_first and has_second:
+            ctx.fail(f"{first} and {second} are mutually exclusive.")
     orders = SEEDS if seeds is None else seeds
     is_single = replay is not None or len(orders) == 1
     if placements and not (is_single and len(pods or traces or DEFAULT_TRACES) == 1):

@@ -38,15 +38,15 @@ _SEEDS: Final = re.compile(r"(?P<first>\d{1,19})(?:-(?P<last>\d{1,19}))?", re.AS
 class SubsetParam(ChoiceListParam):
     """A comma-separated subset of choices, or `all`. Duplicates are dropped."""
 
-    def __init__(self, words: Sequence[str]) -> None:
-        super().__init__((*words, ALL))
-        self._every = tuple(words)
+    def __init__(self, choices: Sequence[str]) -> None:
+        super().__init__((*choices, ALL))
+        self._all_choices = tuple(choices)
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> tuple[str, ...]:
-        given = super().convert(value, param, ctx)
-        return self._every if ALL in given else tuple(dict.fromkeys(given))
+        selected = super().convert(value, param, ctx)
+        return self._all_choices if ALL in selected else tuple(dict.fromkeys(selected))
 
 
 class SeedRangeParam(click.ParamType[range]):
@@ -62,10 +62,10 @@ class SeedRangeParam(click.ParamType[range]):
     ) -> range:
         if isinstance(value, range):
             return value
-        hit = _SEEDS.fullmatch(str(value).strip())
-        if hit is None:
+        match = _SEEDS.fullmatch(str(value).strip())
+        if match is None:
             self.fail(f"{value!r} is not a seed or a range; use 42 or 42-51.", param, ctx)
-        first, last = int(hit["first"]), int(hit["last"] or hit["first"])
+        first, last = int(match["first"]), int(match["last"] or match["first"])
         if last < first:
             self.fail(f"{value!r} is a descending range; use {last}-{first}.", param, ctx)
         if last > SEED_MAX:
@@ -88,8 +88,8 @@ class ImagePathParam(click.ParamType[str]):
     ) -> str:
         path = str(value)
         if not path.lower().endswith(IMAGE_SUFFIXES):
-            known = " or ".join(IMAGE_SUFFIXES)
-            self.fail(f"{path!r} has an unsupported format; use the suffix {known}.", param, ctx)
+            suffixes = " or ".join(IMAGE_SUFFIXES)
+            self.fail(f"{path!r} has an unsupported format; use the suffix {suffixes}.", param, ctx)
         return path
 
     def shell_complete(

@@ -61,34 +61,34 @@ def require_matplotlib() -> None:
         raise PlotUnavailableError(INSTALL) from error
 
 
-def render(bands: Sequence[PolicyBands], *, form: str) -> bytes:
+def render(bands: Sequence[PolicyBands], *, image_format: str) -> bytes:
     """Render the plot as `svg` or `png`, reproducibly."""
     import matplotlib as mpl  # noqa: PLC0415 - optional
 
     file = io.BytesIO()
     with mpl.rc_context(STYLE):
-        metadata = {"Date": None, "Title": TITLE} if form == "svg" else {"Title": TITLE}
-        _figure(bands).savefig(file, format=form, dpi=DPI, metadata=metadata)
+        metadata = {"Date": None, "Title": TITLE} if image_format == "svg" else {"Title": TITLE}
+        _figure(bands).savefig(file, format=image_format, dpi=DPI, metadata=metadata)
     # Two decimals look the same and halve the length of coordinates.
-    return _EXCESS_DIGITS.sub(rb"\1", file.getvalue()) if form == "svg" else file.getvalue()
+    return _EXCESS_DIGITS.sub(rb"\1", file.getvalue()) if image_format == "svg" else file.getvalue()
 
 
 def _figure(bands: Sequence[PolicyBands]) -> "Figure":
     # Avoid pyplot, which probes for a GUI backend.
     from matplotlib.figure import Figure  # noqa: PLC0415 - optional
 
-    traces = list(dict.fromkeys(each.trace for each in bands))
+    traces = list(dict.fromkeys(band.trace for band in bands))
     height_in = ROW_IN * len(traces) + LEGEND_IN
     figure = Figure(figsize=(WIDTH_IN, height_in), layout="constrained")
     axes = figure.subplots(len(traces), 2, squeeze=False)
-    policies = list(dict.fromkeys(each.policy for each in bands))
+    policies = list(dict.fromkeys(band.policy for band in bands))
     for trace, (allocation, fragment) in zip(traces, axes, strict=True):
-        shown = [each for each in bands if each.trace == trace]
+        shown = [band for band in bands if band.trace == trace]
         first = _first(shown)
-        for each in shown:
-            style = {"label": each.policy, **_line_style(policies.index(each.policy))}
-            _curve(allocation, each.alloc_pct, style, first=first)
-            _curve(fragment, each.frag_pct, style)
+        for band in shown:
+            style = {"label": band.policy, **_line_style(policies.index(band.policy))}
+            _curve(allocation, band.alloc_pct, style, first=first)
+            _curve(fragment, band.frag_pct, style)
         _label_axes(allocation, f"{trace}: allocated GPUs", "allocated, % of all GPUs")
         _label_axes(fragment, f"{trace}: idle GPUs that typical pods cannot use", "% of all GPUs")
         fragment.set_ylim(bottom=0)
@@ -99,7 +99,7 @@ def _figure(bands: Sequence[PolicyBands]) -> "Figure":
 
 def _first(bands: Sequence[PolicyBands]) -> int:
     """Return the first arrival level to plot."""
-    last = max(len(each.alloc_pct.mean) for each in bands) - 1
+    last = max(len(band.alloc_pct.mean) for band in bands) - 1
     return FROM_PCT if last > FROM_PCT else 0
 
 
@@ -112,12 +112,14 @@ def _line_style(number: int) -> dict[str, Any]:
 
 def _curve(axes: "Axes", band: Band, style: dict[str, Any], *, first: int = 0) -> None:
     # Interpolate across arrival levels without a sample.
-    at = np.flatnonzero(np.isfinite(band.mean))
-    at = at[at >= first]
-    mean, sd = band.mean[at], band.sd[at]
-    axes.plot(at, mean, linewidth=1.6, **style)
+    levels = np.flatnonzero(np.isfinite(band.mean))
+    levels = levels[levels >= first]
+    mean, sd = band.mean[levels], band.sd[levels]
+    axes.plot(levels, mean, linewidth=1.6, **style)
     if sd.any():
-        axes.fill_between(at, mean - sd, mean + sd, color=style["color"], alpha=0.15, linewidth=0)
+        axes.fill_between(
+            levels, mean - sd, mean + sd, color=style["color"], alpha=0.15, linewidth=0
+        )
 
 
 def _label_axes(axes: "Axes", title: str, unit: str) -> None:

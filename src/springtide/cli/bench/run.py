@@ -51,91 +51,91 @@ class BenchOutput(msgspec.Struct, frozen=True, kw_only=True):
         return (*(path for path in named if path is not None), *self.plots)
 
 
-def execute(question: BenchArgs, view: BenchOutput) -> int:
+def execute(args: BenchArgs, output: BenchOutput) -> int:
     """Run the benchmark, write its output and return the exit code."""
     # Fail before the benchmark runs rather than after it.
-    for path in view.files:
+    for path in output.files:
         check_writable(path)
-    if view.plots:
+    if output.plots:
         plot.require_matplotlib()
     clock = MachineClock()
     started_s = clock.monotonic_s()
-    with open_reporter(view.verbosity) as reporter:
-        request, runner = _request(question, view)
+    with open_reporter(output.verbosity) as reporter:
+        request, runner = _request(args, output)
         try:
-            outcome = run(request, runner, onlooker=reporter)
+            outcome = run(request, runner, reporter=reporter)
         except (sweep.DaskUnreachableError, sweep.WorkerDiedError) as error:
             raise CommandError(str(error), UNREACHABLE) from error
         reporter.progress.begin("Writing")
-        _write(outcome, view)
-    _print(outcome, view, took_s=clock.monotonic_s() - started_s)
+        _write(outcome, output)
+    _print(outcome, output, elapsed_s=clock.monotonic_s() - started_s)
     return FAILED if outcome.report.fails else 0
 
 
-def _request(question: BenchArgs, view: BenchOutput) -> tuple[BenchRequest, sweep.Sweep]:
-    traces = bench_trace.load_traces(question.traces, question.pods)
+def _request(args: BenchArgs, output: BenchOutput) -> tuple[BenchRequest, sweep.Sweep]:
+    traces = bench_trace.load_traces(args.traces, args.pods)
     recording = None
-    if question.replay is not None:
-        recording = bench_trace.load_recording(question.replay)
-        if question.is_checked:
-            traces = [_with_placements(each, question.replay) for each in traces]
-    job_count = len(traces) * len(question.policies) * (1 if recording else len(question.seeds))
-    runner, done_by = _sweep(question, job_count)
-    wanted = JobOutputs(
-        has_steps=view.curve is not None,
-        has_cells=view.placements is not None or recording is not None,
-        is_checked=question.is_checked,
+    if args.replay is not None:
+        recording = bench_trace.load_recording(args.replay)
+        if args.is_checked:
+            traces = [_with_placements(trace, args.replay) for trace in traces]
+    job_count = len(traces) * len(args.policies) * (1 if recording else len(args.seeds))
+    runner, done_by = _sweep(args, job_count)
+    outputs = JobOutputs(
+        has_steps=output.curve is not None,
+        has_cells=output.placements is not None or recording is not None,
+        is_checked=args.is_checked,
     )
     request = BenchRequest(
-        nodes=bench_trace.load_nodes(question.nodes),
+        nodes=bench_trace.load_nodes(args.nodes),
         traces=tuple(traces),
-        policies=question.policies,
-        tune=question.tune,
-        seeds=question.seeds,
+        policies=args.policies,
+        tune=args.tune,
+        seeds=args.seeds,
         recording=recording,
-        repeat=question.repeat,
-        wanted=wanted,
+        repeat=args.repeat,
+        outputs=outputs,
         done_by=done_by,
     )
     return request, runner
 
 
 def _with_placements(trace: BenchTrace, prefix: str) -> BenchTrace:
-    found = bench_trace.load_placements(prefix, trace.name)
-    return msgspec.structs.replace(trace, placements=found)
+    placements = bench_trace.load_placements(prefix, trace.name)
+    return msgspec.structs.replace(trace, placements=placements)
 
 
-def _sweep(question: BenchArgs, jobs: int) -> tuple[sweep.Sweep, str]:
-    if question.dask is not None:
-        return sweep.DaskSweep(question.dask), f"the Dask cluster at {question.dask}"
-    workers = min(question.workers or cores(), jobs)
+def _sweep(args: BenchArgs, jobs: int) -> tuple[sweep.Sweep, str]:
+    if args.dask is not None:
+        return sweep.DaskSweep(args.dask), f"the Dask cluster at {args.dask}"
+    workers = min(args.workers or cores(), jobs)
     if workers == 1:
         return sweep.InProcessSweep(), "one process"
     return sweep.ProcessSweep(workers), f"{workers} processes"
 
 
-def _print(outcome: BenchResult, view: BenchOutput, *, took_s: float) -> None:
+def _print(outcome: BenchResult, output: BenchOutput, *, elapsed_s: float) -> None:
     terminal = standard_output()
-    if view.is_json:
+    if output.is_json:
         terminal.write(formats.as_json(outcome.report))
     else:
         style = table.BenchStyle(width=terminal.width)
-        terminal.write(table.render(outcome.report, took_s, style))
+        terminal.write(table.render(outcome.report, elapsed_s, style))
 
 
-def _write(outcome: BenchResult, view: BenchOutput) -> None:
-    if view.json_file is not None:
-        write(view.json_file, f"{formats.as_json(outcome.report)}\n".encode())
-    if view.curve is not None:
-        write_parts(view.curve, _encode(csv_export.step_lines(outcome.answers)))
-    if view.placements is not None:
-        cells = {each.report.policy: each.cells or () for each in outcome.answers}
-        write_parts(view.placements, _encode(csv_export.placement_lines(cells)))
-    if view.plots:
-        found = bands.bands(outcome.answers)
-        for path in view.plots:
-            form = path.lower().rpartition(".")[2]
-            write(path, plot.render(found, form=form))
+def _write(outcome: BenchResult, output: BenchOutput) -> None:
+    if output.json_file is not None:
+        write(output.json_file, f"{formats.as_json(outcome.report)}\n".encode())
+    if output.curve is not None:
+        write_parts(output.curve, _encode(csv_export.step_lines(outcome.results)))
+    if output.placements is not None:
+        cells = {result.report.policy: result.cells or () for result in outcome.results}
+        write_parts(output.placements, _encode(csv_export.placement_lines(cells)))
+    if output.plots:
+        policy_bands = bands.bands(outcome.results)
+        for path in output.plots:
+            image_format = path.lower().rpartition(".")[2]
+            write(path, plot.render(policy_bands, image_format=image_format))
 
 
 def _encode(lines: Iterable[str]) -> Iterator[bytes]:

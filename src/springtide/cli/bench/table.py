@@ -9,30 +9,28 @@ import msgspec
 from springtide.apps.bench.report import BenchReport, CheckReport, RunReport, Spread, SpreadReport
 from springtide.cli.output.layout import paragraph, table
 
-AT: Final = ("100", "130")
-TIMES: Final = "P50/P99 µS"
-RATIOS: Final = "× REF."
+ARRIVAL_PCTS: Final = ("100", "130")
+LATENCY_HEADER: Final = "P50/P99 µS"
+RATIOS_HEADER: Final = "× REF."
 HEADERS: Final = (
     "POLICY",
-    *(f"AT {at}%" for at in AT),
+    *(f"AT {pct}%" for pct in ARRIVAL_PCTS),
     "FINAL",
     "FRAGMENT",
     "FAILED",
     "PODS/S",
-    TIMES,
-    RATIOS,
+    LATENCY_HEADER,
+    RATIOS_HEADER,
 )
-NARROW: Final = 110
-DELAY_MIN: Final = 1.2
+NARROW_WIDTH: Final = 110
+CONTENTION_MIN: Final = 1.2
 """The ratio of wall time to CPU time above which contention is reported."""
 AT_LEGEND: Final = "AT 100%: GPUs allocated when cumulative demand reaches 100% of capacity."
 FRAGMENT_LEGEND: Final = (
     "FRAGMENT: idle GPUs that typical pods cannot use, at the end. Both in % of all GPUs."
 )
 END_LEGEND: Final = "FINAL: GPUs allocated after the last arrival."
-REFERENCE: Final = (
-    f"{RATIOS}: throughput relative to the published simulator, with / without its per-pod report."
-)
+REFERENCE: Final = f"{RATIOS_HEADER}: throughput relative to the published simulator, with / without its per-pod report."
 COLOURS: Final = {"passed": "green", "failed": "red", "skipped": "yellow"}
 
 
@@ -44,31 +42,31 @@ class BenchStyle(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_narrow(self) -> bool:
         """Return whether optional columns should be dropped."""
-        return self.width is not None and self.width < NARROW
+        return self.width is not None and self.width < NARROW_WIDTH
 
 
-def render(report: BenchReport, took_s: float, style: BenchStyle) -> str:
-    traces = dict.fromkeys(each.trace for each in report.spreads)
+def render(report: BenchReport, elapsed_s: float, style: BenchStyle) -> str:
+    traces = dict.fromkeys(spread.trace for spread in report.spreads)
     sections: tuple[Sequence[str], ...] = (
         [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
         *(_trace(report, trace, style) for trace in traces),
         _legend(report, style),
         _contention_note(report, style),
         _checks(report.checks, style),
-        paragraph(_footer(report, took_s), width=style.width),
+        paragraph(_footer(report, elapsed_s), width=style.width),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
 def _trace(report: BenchReport, trace: str, style: BenchStyle) -> list[str]:
-    run = next(each for each in report.runs if each.trace == trace)
-    spreads = [each for each in report.spreads if each.trace == trace]
-    rows = [_row(each) for each in spreads]
+    run = next(run for run in report.runs if run.trace == trace)
+    spreads = [spread for spread in report.spreads if spread.trace == trace]
+    rows = [_row(spread) for spread in spreads]
     shown = [
         index
         for index, cells in enumerate(zip(*rows, strict=True))
         # Drop empty columns, and the latency column on narrow terminals.
-        if any(cells) and not (style.is_narrow and HEADERS[index] == TIMES)
+        if any(cells) and not (style.is_narrow and HEADERS[index] == LATENCY_HEADER)
     ]
     lines = table(
         [HEADERS[index] for index in shown],
@@ -76,8 +74,8 @@ def _trace(report: BenchReport, trace: str, style: BenchStyle) -> list[str]:
         width=style.width,
         first_colour="cyan",
     )
-    setting = _caption(run, pods=spreads[0].pods.mean, runs=spreads[0].runs)
-    return [*paragraph(setting, width=style.width), *lines]
+    caption = _caption(run, pods=spreads[0].pods.mean, runs=spreads[0].runs)
+    return [*paragraph(caption, width=style.width), *lines]
 
 
 def _caption(run: RunReport, *, pods: float, runs: int) -> str:
@@ -90,52 +88,54 @@ def _caption(run: RunReport, *, pods: float, runs: int) -> str:
     return f"{run.trace}: {pods:,.0f} pods on {run.nodes:,} nodes with {run.gpus:,} GPUs, {order}"
 
 
-def _row(each: SpreadReport) -> list[str]:
-    at = [_spread(each.alloc_pct[name], 2) for name in AT]
+def _row(spread: SpreadReport) -> list[str]:
+    allocated = [_spread(spread.alloc_pct[name], 2) for name in ARRIVAL_PCTS]
     return [
-        each.policy,
-        *at,
-        "" if at[-1] else _spread(each.gpu_pct, 2),
-        _spread(each.frag_pct_of_capacity, 2),
-        _spread(each.failed, 0),
-        f"{each.pods_per_s.mean:,.0f}",
-        f"{each.decision_us_p50.mean:,.0f}/{each.decision_us_p99.mean:,.0f}",
-        _ratios(each),
+        spread.policy,
+        *allocated,
+        "" if allocated[-1] else _spread(spread.gpu_pct, 2),
+        _spread(spread.frag_pct_of_capacity, 2),
+        _spread(spread.failed, 0),
+        f"{spread.pods_per_s.mean:,.0f}",
+        f"{spread.decision_us_p50.mean:,.0f}/{spread.decision_us_p99.mean:,.0f}",
+        _ratios(spread),
     ]
 
 
 def _spread(spread: Spread | None, digits: int) -> str:
     if spread is None:
         return ""
-    told = f"{spread.mean:,.{digits}f}"
-    return told if spread.sd is None else f"{told}±{spread.sd:,.{digits}f}"
+    mean = f"{spread.mean:,.{digits}f}"
+    return mean if spread.sd is None else f"{mean}±{spread.sd:,.{digits}f}"
 
 
-def _ratios(each: SpreadReport) -> str:
-    if each.times_as_shipped is None or each.times_report_off is None:
+def _ratios(spread: SpreadReport) -> str:
+    if spread.times_as_shipped is None or spread.times_report_off is None:
         return ""
-    return f"{each.times_as_shipped:,.0f}/{each.times_report_off:,.0f}"
+    return f"{spread.times_as_shipped:,.0f}/{spread.times_report_off:,.0f}"
 
 
 def _legend(report: BenchReport, style: BenchStyle) -> list[str]:
-    is_at = any(each.alloc_pct[name] is not None for each in report.spreads for name in AT)
-    told = [f"{AT_LEGEND if is_at else END_LEGEND} {FRAGMENT_LEGEND}"]
+    has_levels = any(
+        spread.alloc_pct[name] is not None for spread in report.spreads for name in ARRIVAL_PCTS
+    )
+    legends = [f"{AT_LEGEND if has_levels else END_LEGEND} {FRAGMENT_LEGEND}"]
     if any(map(_ratios, report.spreads)):
-        told.append(f"{REFERENCE} {report.reference}")
-    return [line for text in told for line in paragraph(text, width=style.width)]
+        legends.append(f"{REFERENCE} {report.reference}")
+    return [line for text in legends for line in paragraph(text, width=style.width)]
 
 
 def _contention_note(report: BenchReport, style: BenchStyle) -> list[str]:
     """Return a note if CPU contention slowed the runs."""
-    clock_s = sum(each.schedule_s for each in report.runs)
-    processor_s = sum(each.cpu_s for each in report.runs)
-    if clock_s < DELAY_MIN * processor_s:
+    wall_s = sum(run.schedule_s for run in report.runs)
+    cpu_s = sum(run.cpu_s for run in report.runs)
+    if wall_s < CONTENTION_MIN * cpu_s:
         return []
-    told = (
-        f"The CPU was contended: wall time was {clock_s / processor_s:.1f} times CPU time, so "
+    note = (
+        f"The CPU was contended: wall time was {wall_s / cpu_s:.1f} times CPU time, so "
         "PODS/S would be higher on an idle machine."
     )
-    return paragraph(told, width=style.width)
+    return paragraph(note, width=style.width)
 
 
 def _checks(checks: Sequence[CheckReport], style: BenchStyle) -> list[str]:
@@ -152,11 +152,11 @@ def _coloured(line: str) -> str:
     return line if colour is None else f"{click.style(state, fg=colour)}{''.join(rest[1:])}"
 
 
-def _footer(report: BenchReport, took_s: float) -> str:
+def _footer(report: BenchReport, elapsed_s: float) -> str:
     run = report.runs[0]
     runs = "1 run" if len(report.runs) == 1 else f"{len(report.runs):,} runs"
-    engines = " and ".join(dict.fromkeys(each.engine for each in report.runs))
+    engines = " and ".join(dict.fromkeys(run.engine for run in report.runs))
     return (
         f"{runs} by {report.done_by} on {run.cores} cores, engine {engines}, Python {run.python}, "
-        f"numpy {run.numpy}, in {took_s:.2f} s."
+        f"numpy {run.numpy}, in {elapsed_s:.2f} s."
     )

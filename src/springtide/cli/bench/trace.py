@@ -51,11 +51,11 @@ def load_traces(names: Sequence[str], paths: Sequence[str]) -> list[BenchTrace]:
 
 def load_recording(prefix: str) -> RecordedOrder:
     """Load the arrival order and node ranks recorded under a prefix."""
-    found = _prefix(prefix)
+    base = _prefix(prefix)
     return RecordedOrder(
-        name=found.name,
-        arrivals=_file(f"{found}{ARRIVALS}"),
-        ranks=_file(f"{found}{RANKS}"),
+        name=base.name,
+        arrivals=_file(f"{base}{ARRIVALS}"),
+        ranks=_file(f"{base}{RANKS}"),
     )
 
 
@@ -65,13 +65,13 @@ def load_placements(prefix: str, trace: str) -> InputSource | None:
     The prefix starts with the order's own trace name and `_`. Files for other traces replace that
     part.
     """
-    found = _prefix(prefix)
-    owner, _, rest = found.name.partition("_")
+    base = _prefix(prefix)
+    owner, _, rest = base.name.partition("_")
     names = [f"{trace}_{rest}"] if rest else []
     if trace == owner or owner not in TRACES:
-        names.append(found.name)
+        names.append(base.name)
     for name in names:
-        path = found.with_name(f"{name}{PLACEMENTS}")
+        path = base.with_name(f"{name}{PLACEMENTS}")
         if path.exists():
             return _file(str(path))
     return None
@@ -79,9 +79,9 @@ def load_placements(prefix: str, trace: str) -> InputSource | None:
 
 def _prefix(prefix: str) -> Path:
     """Resolve a prefix to local files, or else to a bundled recording."""
-    given = Path(prefix)
-    if Path(f"{prefix}{ARRIVALS}").exists() or given.name != prefix:
-        return given
+    path = Path(prefix)
+    if Path(f"{prefix}{ARRIVALS}").exists() or path.name != prefix:
+        return path
     return _bundled() / GOLDEN / prefix
 
 

@@ -72,18 +72,18 @@ def candidates(command: click.Command, words: Sequence[str]) -> str:
     Each line is a candidate with a tab-separated description; the last is the directive.
     """
     *before, incomplete = [*words] or [""]
-    found = ShellComplete(command, {}, PLUGIN, VARIABLE).get_completions(before, incomplete)
-    plain = [item for item in found if item.type == "plain"]
-    return "\n".join([*map(_line, plain), f":{_directive(found)}", ""])
+    items = ShellComplete(command, {}, PLUGIN, VARIABLE).get_completions(before, incomplete)
+    plain = [item for item in items if item.type == "plain"]
+    return "\n".join([*map(_line, plain), f":{_directive(items)}", ""])
 
 
 def _line(item: CompletionItem[str]) -> str:
-    described = " ".join((item.help or "").split())
-    return f"{item.value}\t{described}" if described else item.value
+    description = " ".join((item.help or "").split())
+    return f"{item.value}\t{description}" if description else item.value
 
 
-def _directive(found: Sequence[CompletionItem[str]]) -> int:
-    kinds = {item.type for item in found}
+def _directive(items: Sequence[CompletionItem[str]]) -> int:
+    kinds = {item.type for item in items}
     if "file" in kinds:
         return FILES
     return FOLDERS if "dir" in kinds else NO_FILES

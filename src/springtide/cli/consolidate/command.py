@@ -55,7 +55,7 @@ _AUTOSCALER_FLAGS: Final = (
     "consolidate",
     cls=SectionedCommand,
     sections={"Scale-down": "--scale-down-* --ignore-* --skip-* --optimize*"},
-    params=[each for each in autoscaler.params if each.name in _AUTOSCALER_FLAGS],
+    params=[param for param in autoscaler.params if param.name in _AUTOSCALER_FLAGS],
     help=HELP,
     short_help="Find the nodes that can be removed.",
 )
@@ -94,5 +94,5 @@ def consolidate(
 
     to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
     report = run.execute((*to_read, *groups), live, run.ConsolidateFlags(**flags))
-    if not flags["allow_incomplete"] and any(each.is_blocking for each in report.problems):
+    if not flags["allow_incomplete"] and any(problem.is_blocking for problem in report.problems):
         ctx.exit(INCOMPLETE)

@@ -65,28 +65,28 @@ def execute(
     clock = MachineClock()
     started_s = clock.monotonic_s()
     with open_reporter(flags.verbosity) as reporter:
-        found = read_input(paths, cluster, clock=clock, onlooker=reporter)
-        found = resolve_groups(found, label=flags.group_by_label)
+        decoded = read_input(paths, cluster, clock=clock, reporter=reporter)
+        decoded = resolve_groups(decoded, label=flags.group_by_label)
         read_s = clock.monotonic_s()
         reporter.progress.begin("Simulating removals")
         report = run(
-            found,
+            decoded,
             options,
             policies,
             now_s=MachineWallClock().unix_s(),
             clock=clock,
             optimize_s=flags.optimize_s,
         )
-    times = CommandTimings(reading_s=read_s - started_s, planning_s=clock.monotonic_s() - read_s)
+    timings = CommandTimings(reading_s=read_s - started_s, planning_s=clock.monotonic_s() - read_s)
     print_problems(report.problems, output=flags.output, has_warnings=flags.warnings)
     terminal = standard_output()
-    if text := _format(report, times, flags, terminal.width):
+    if text := _format(report, timings, flags, terminal.width):
         terminal.write(text)
     return report
 
 
 def _format(
-    report: ConsolidationReport, times: CommandTimings, flags: ConsolidateFlags, width: int | None
+    report: ConsolidationReport, timings: CommandTimings, flags: ConsolidateFlags, width: int | None
 ) -> str:
     if flags.output == "json":
         return formats.as_json(report)
@@ -94,13 +94,13 @@ def _format(
         return formats.as_yaml(report)
     if flags.output == "name":
         # These names may be piped to `kubectl drain`, which does not see the exit code.
-        is_incomplete = any(each.is_blocking for each in report.problems)
+        is_incomplete = any(problem.is_blocking for problem in report.problems)
         nodes = () if is_incomplete and not flags.allow_incomplete else report.removable
-        return "\n".join(f"node/{escape_controls(each.name)}" for each in nodes)
+        return "\n".join(f"node/{escape_controls(node.name)}" for node in nodes)
     style = TableStyle(
         is_wide=flags.output == "wide",
         has_headers=not flags.no_headers,
         has_warnings=flags.warnings,
         width=width,
     )
-    return render(report, times, style)
+    return render(report, timings, style)

@@ -8,17 +8,17 @@ from springtide.cli.plan.table import CommandTimings, TableStyle, footer, remark
 from springtide.state.text import format_price
 
 
-def render(report: ConsolidationReport, times: CommandTimings, style: TableStyle) -> str:
-    added = [(each.name, each.group, format_price(each.price)) for each in report.added]
+def render(report: ConsolidationReport, timings: CommandTimings, style: TableStyle) -> str:
+    added = [(node.name, node.group, format_price(node.price)) for node in report.added]
     removable = [
-        (*_cells(each), "-" if each.price is None else format_price(each.price))
-        for each in report.removable
+        (*_cells(node), "-" if node.price is None else format_price(node.price))
+        for node in report.removable
     ]
-    moves = [(move.pod, each.name, move.node) for each in report.removable for move in each.moves]
+    moves = [(move.pod, node.name, move.node) for node in report.removable for move in node.moves]
     # Nodes that a single pod blocks are the easiest to act on.
-    kept = [
-        (*_cells(each), each.message)
-        for each in sorted(report.kept, key=lambda each: not each.blocking_pod)
+    retained = [
+        (*_cells(node), node.message)
+        for node in sorted(report.kept, key=lambda node: not node.blocking_pod)
     ]
     notes = remarks(report.not_evaluated, report.input.notes, style)
     sections = (
@@ -26,9 +26,9 @@ def render(report: ConsolidationReport, times: CommandTimings, style: TableStyle
         rows_table(("ADD", "GROUP", "PRICE"), added, style, colour="green"),
         rows_table(("REMOVE", "GROUP", "UTILIZATION", "PRICE"), removable, style, colour="green"),
         rows_table(("MOVE", "FROM", "TO"), moves, style),
-        rows_table(("KEEP", "GROUP", "UTILIZATION", "WHY"), kept, style),
+        rows_table(("KEEP", "GROUP", "UTILIZATION", "WHY"), retained, style),
         [line for text in notes for line in paragraph(text, width=style.width)],
-        footer(report.input.objects, report.problems, times, style, did="Planned"),
+        footer(report.input.objects, report.problems, timings, style, verb="Planned"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 

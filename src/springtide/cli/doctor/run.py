@@ -32,10 +32,10 @@ def print_report(cluster: ClusterOptions, output: str) -> DoctorReport:
 
 
 async def _diagnose(cluster: ClusterOptions) -> DoctorReport:
-    access = kube.ConnectionOptions(
+    options = kube.ConnectionOptions(
         kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
     )
-    async with await kube.connect(access) as connection:
+    async with await kube.connect(options) as connection:
         probes = ClusterProbes(connection, kube.ApiBackoff(rng=SeededRng(random_seed())))
         now_s = MachineWallClock().unix_s()
         return await diagnose(probes, namespace=cluster.namespace, now_s=now_s)
@@ -48,12 +48,12 @@ def _lines(report: DoctorReport, width: int | None) -> Iterator[str]:
         f"Components found: {', '.join(report.components) or 'none'}.",
         width=width,
     )
-    for check, group in groupby(report.findings, lambda each: each.check):
+    for check, group in groupby(report.findings, lambda finding: finding.check):
         findings = list(group)
         yield f"\n{check.upper()}"
-        for each in findings[:SHOWN_PER_CHECK]:
-            yield from paragraph(f"{each.object}: {each.message}", width=width, indent="  ")
-            yield from paragraph(f"Remedy: {each.remedy}", width=width, indent="    ")
+        for finding in findings[:SHOWN_PER_CHECK]:
+            yield from paragraph(f"{finding.object}: {finding.message}", width=width, indent="  ")
+            yield from paragraph(f"Remedy: {finding.remedy}", width=width, indent="    ")
         if hidden := findings[SHOWN_PER_CHECK:]:
             yield f"  -o json lists {len(hidden)} more."
     for note in report.notes:

@@ -72,7 +72,7 @@ def _ignored(name: str, *, is_switch: bool = False) -> Callable[..., Any]:
     return click.option(name, default=None, hidden=True)
 
 
-OURS: Final = (
+SPRINGTIDE_OPTIONS: Final = (
     click.option(
         "--config",
         "config",
@@ -99,7 +99,7 @@ OURS: Final = (
         "and authorizes /v1/why. Default: open.",
     ),
 )
-SIMULATION: Final = (
+SIMULATION_OPTIONS: Final = (
     click.option(
         "--simulation-only",
         is_flag=True,
@@ -141,7 +141,7 @@ SIMULATION: Final = (
         help="Internal: exit when the process with this ID exits.",
     ),
 )
-HAMI: Final = (
+HAMI_OPTIONS: Final = (
     _text("--http_bind", "Listen address. Default: 127.0.0.1:8080.", metavar="ADDRESS"),
     _text(
         "--cert_file",
@@ -208,7 +208,9 @@ IGNORED_SWITCHES: Final = (
 def extender_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     accepted = [_ignored(name) for name in IGNORED_FLAGS]
     switches = [_ignored(name, is_switch=True) for name in IGNORED_SWITCHES]
-    for option in reversed((*OURS, *HAMI, *SIMULATION, *accepted, *switches)):
+    for option in reversed(
+        (*SPRINGTIDE_OPTIONS, *HAMI_OPTIONS, *SIMULATION_OPTIONS, *accepted, *switches)
+    ):
         command = option(command)
     return command
 
@@ -233,5 +235,5 @@ def extender(*, config: str, verbosity: int, **options: Any) -> None:
     # Imported late to keep --help fast.
     from springtide.cli.extender import run  # noqa: PLC0415
 
-    given = {name: value for name, value in options.items() if value not in (None, ())}
-    run.serve(config, given, verbosity=verbosity)
+    flags = {name: value for name, value in options.items() if value not in (None, ())}
+    run.serve(config, flags, verbosity=verbosity)

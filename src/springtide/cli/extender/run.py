@@ -66,10 +66,10 @@ _FIELDS: Final = {
 
 
 class ExtenderSetup(NamedTuple):
-    live: DeviceScheduler
+    scheduler: DeviceScheduler
     settings: ExtenderSettings
-    candidacy: LeaderElectionConfig | None
-    access: kube.ConnectionOptions
+    election: LeaderElectionConfig | None
+    connection_options: kube.ConnectionOptions
 
 
 def serve(path: str, options: Mapping[str, Any], *, verbosity: int) -> None:
@@ -79,9 +79,11 @@ def serve(path: str, options: Mapping[str, Any], *, verbosity: int) -> None:
     if document.simulation is not None:
         # Validate the section here even if a subprocess serves it.
         config = _device_config(document, origin, options)
-        plan = simulation_server.prepare(document, origin=origin, config=config, options=options)
+        simulation_setup = simulation_server.prepare(
+            document, origin=origin, config=config, options=options
+        )
         if options.get("simulation_only"):
-            simulation_server.serve(plan, parent=options.get("simulation_parent"))
+            simulation_server.serve(simulation_setup, parent=options.get("simulation_parent"))
             return
     run_server(
         partial(_serve, document, _prepare(document, origin, options), options),
@@ -90,41 +92,41 @@ def serve(path: str, options: Mapping[str, Any], *, verbosity: int) -> None:
 
 
 async def _serve(
-    document: ExtenderDocument, plan: ExtenderSetup, options: Mapping[str, Any], log: Log
+    document: ExtenderDocument, prepared: ExtenderSetup, options: Mapping[str, Any], log: Log
 ) -> None:
-    calendar = MachineWallClock()
+    wall_clock = MachineWallClock()
     clock = MachineClock()
-    waiting = kube.InformerTiming(clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep)
+    timing = kube.InformerTiming(clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep)
     with open_listeners(
         document.bind_address, document.metrics_bind_address, _certificates(document.tls)
     ) as listeners:
         async with (
-            await kube.connect(plan.access) as connection,
+            await kube.connect(prepared.connection_options) as connection,
             simulation_server.run_subprocess(document, options, log),
         ):
             for field, message in startup_warnings(
-                document, plan.settings, host=listeners.calls.host
+                document, prepared.settings, host=listeners.calls.host
             ):
                 log("configuration", level="warning", field=field, message=message)
             guard = None
             if document.access.mode == "restricted":
                 review = kube.TokenReviews(connection, audiences=(WHY_ACCOUNT,)).user
                 guard = RestrictedAccess(
-                    document.access, simulation.SimulationClocks(clock, calendar), review=review
+                    document.access, simulation.SimulationClocks(clock, wall_clock), review=review
                 )
-            process = ExtenderServer(
-                kube.KubeCluster(connection, waiting=waiting),
-                plan.live,
-                settings=plan.settings,
-                times=ExtenderClocks(clock, calendar),
+            server = ExtenderServer(
+                kube.KubeCluster(connection, waiting=timing),
+                prepared.scheduler,
+                settings=prepared.settings,
+                times=ExtenderClocks(clock, wall_clock),
                 log=log,
-                candidacy=plan.candidacy,
+                candidacy=prepared.election,
                 guard=guard,
-                watchdog=kube.LeaseWatchdog(connection, waiting=waiting, log=log),
+                watchdog=kube.LeaseWatchdog(connection, timing=timing, log=log),
             )
-            freezing = asyncio.create_task(freeze_heap_after(process.scheduling.ready))
-            await process.run(listeners, shutdown_event())
-            freezing.cancel()
+            freeze_task = asyncio.create_task(freeze_heap_after(server.driver.ready))
+            await server.run(listeners, shutdown_event())
+            freeze_task.cancel()
 
 
 def _document(config: str, options: Mapping[str, Any]) -> tuple[Origin, ExtenderDocument]:
@@ -150,7 +152,7 @@ def _document(config: str, options: Mapping[str, Any]) -> tuple[Origin, Extender
         tls=_tls(document.tls, options),
         access=_override(document.access, options, {"access_mode": "mode"}),
         simulation=simulation_server.merge_options(
-            document.simulation, options, is_alone=bool(options.get("simulation_only"))
+            document.simulation, options, is_standalone=bool(options.get("simulation_only"))
         ),
         leader_election=_override(
             document.leader_election,
@@ -183,7 +185,7 @@ def _override(part: PartT, options: Mapping[str, Any], names: Mapping[str, str])
 
 def _labels(text: str) -> dict[str, str]:
     labels = {}
-    for pair in filter(None, (each.strip() for each in text.split(","))):
+    for pair in filter(None, (item.strip() for item in text.split(","))):
         key, equals, value = pair.partition("=")
         if not equals or not key:
             raise CommandError(f'--node-label-selector: expected key=value, got "{pair}".', USAGE)
@@ -203,23 +205,23 @@ def _prepare(
     )
     config, config_source = _device_config(document, origin, options)
     try:
-        settings = setup.build_settings(document, config, origin=origin, whereabouts=environment)
-        live = setup.build_scheduler(
+        settings = setup.build_settings(document, config, origin=origin, environment=environment)
+        scheduler = setup.build_scheduler(
             document,
             config,
             origin=origin,
             config_source=config_source,
-            whereabouts=environment,
+            environment=environment,
         )
-        candidacy = setup.leader_election_config(document, origin=origin, whereabouts=environment)
+        election = setup.leader_election_config(document, origin=origin, environment=environment)
     except (InvalidDocumentError, setup.InvalidSetupError) as error:
         raise CommandError(str(error), USAGE) from error
-    access = kube.ConnectionOptions(
+    connection_options = kube.ConnectionOptions(
         kubeconfig=options.get("kubeconfig", ""),
         context=options.get("context", ""),
         timeout_s=settings.deadlines.request_s,
     )
-    return ExtenderSetup(live, settings, candidacy, access)
+    return ExtenderSetup(scheduler, settings, election, connection_options)
 
 
 def _device_config(

@@ -41,7 +41,7 @@ from springtide.wire.config.simulation import SimulationEntry, check_simulation
 from springtide.wire.errors import DocumentError, InvalidDocumentError
 from springtide.wire.origin import Origin
 
-NAME_BYTES: Final = 16
+SESSION_ID_BYTES: Final = 16
 PARENT_CHECK_S: Final = 1.0
 NICENESS: Final = 10
 
@@ -64,20 +64,20 @@ class SimulationSetup(NamedTuple):
 
     entry: SimulationEntry
     settings: simulation.SimulationSettings
-    make: ContextFactory
+    new_context: ContextFactory
     profiles: tuple[DeviceProfile, ...]
     certificates: ServerCertificates
-    access: kube.ConnectionOptions | None
-    live: DeviceScheduler | None = None
+    connection_options: kube.ConnectionOptions | None
+    scheduler: DeviceScheduler | None = None
 
 
 def merge_options(
-    entry: SimulationEntry | None, options: Mapping[str, Any], *, is_alone: bool
+    entry: SimulationEntry | None, options: Mapping[str, Any], *, is_standalone: bool
 ) -> SimulationEntry | None:
     """Apply command-line overrides to the section; return None if simulation is off."""
     tls = {field: options[name] for name, field in _TLS.items() if name in options}
     overrides = {field: options[name] for name, field in _FIELDS.items() if name in options}
-    if entry is None and not (tls or overrides or is_alone):
+    if entry is None and not (tls or overrides or is_standalone):
         return None
     entry = entry or SimulationEntry()
     return replace(entry, **overrides, tls=replace(entry.tls, **tls))
@@ -95,46 +95,48 @@ def prepare(
     assert entry is not None
     try:
         check_simulation(entry, origin=origin)
-        times = parse_timeouts(document, origin=origin)
+        timeouts = parse_timeouts(document, origin=origin)
         # The parent has already waited out the shutdown delay for both processes.
-        leave_s = 0.0 if "simulation_parent" in options else times.leave_s
-        settings = simulation.build_settings(entry, origin=origin, leave_s=leave_s)
+        shutdown_delay_s = 0.0 if "simulation_parent" in options else timeouts.shutdown_delay_s
+        settings = simulation.build_settings(entry, origin=origin, leave_s=shutdown_delay_s)
         policies = setup.parse_policies(document, origin=origin)
     except InvalidDocumentError as error:
         raise CommandError(str(error), USAGE) from error
     profiles = _profiles(entry)
-    make = simulation.context_factory(
+    new_context = simulation.context_factory(
         config[0], policies, node_selector=document.node_selector, bounds=settings.bounds
     )
-    _validate_profiles(make, profiles, config[1])
-    access = None
-    if _watches(entry) or entry.token_review.enabled or entry.live_nodes:
-        access = kube.ConnectionOptions(
+    _validate_profiles(new_context, profiles, config[1])
+    connection_options = None
+    if _watches_profiles(entry) or entry.token_review.enabled or entry.live_nodes:
+        connection_options = kube.ConnectionOptions(
             kubeconfig=options.get("kubeconfig", ""),
             context=options.get("context", ""),
-            timeout_s=times.request_s,
+            timeout_s=timeouts.request_s,
         )
-    live = None
+    scheduler = None
     if entry.live_nodes:
-        here = setup.HostEnvironment(utc_offset_s=utc_offset_s())
-        live = setup.build_scheduler(
-            document, config[0], origin=origin, config_source=config[1], whereabouts=here
+        environment = setup.HostEnvironment(utc_offset_s=utc_offset_s())
+        scheduler = setup.build_scheduler(
+            document, config[0], origin=origin, config_source=config[1], environment=environment
         )
     tls = entry.tls
     certificates = load_certificates(tls.cert_file, tls.key_file, tls.client_ca_file)
-    return SimulationSetup(entry, settings, make, profiles, certificates, access, live)
+    return SimulationSetup(
+        entry, settings, new_context, profiles, certificates, connection_options, scheduler
+    )
 
 
 def _validate_profiles(
-    make: ContextFactory, profiles: tuple[DeviceProfile, ...], config_source: str
+    new_context: ContextFactory, profiles: tuple[DeviceProfile, ...], config_source: str
 ) -> None:
     """Fail on an invalid device configuration or a profile with an unknown vendor."""
     try:
-        context = make(profiles)
+        context = new_context(profiles)
     except DeviceConfigError as error:
         raise CommandError(f"{config_source}: {error}", USAGE) from error
     if context.left_out:
-        names = ", ".join(each.name for each in context.left_out)
+        names = ", ".join(profile.name for profile in context.left_out)
         raise CommandError(
             f"The device profiles {names} use a vendor that is not in the device configuration. "
             "Correct spec.devices[].vendor, or configure the vendor.",
@@ -142,46 +144,50 @@ def _validate_profiles(
         )
 
 
-def serve(plan: SimulationSetup, *, parent: int | None) -> None:
+def serve(prepared: SimulationSetup, *, parent: int | None) -> None:
     """Serve until SIGTERM or SIGINT, or until the `parent` process exits."""
     if parent is not None:
         os.nice(NICENESS)
-    run_server(partial(_serve, plan, parent))
+    run_server(partial(_serve, prepared, parent))
 
 
-async def _serve(plan: SimulationSetup, parent: int | None, log: Log) -> None:
+async def _serve(prepared: SimulationSetup, parent: int | None, log: Log) -> None:
     stop = shutdown_event()
-    clock, calendar = MachineClock(), MachineWallClock()
+    clock, wall_clock = MachineClock(), MachineWallClock()
     async with AsyncExitStack() as stack:
         listeners = stack.enter_context(
             open_listeners(
-                plan.entry.bind_address, plan.entry.metrics_bind_address, plan.certificates
+                prepared.entry.bind_address,
+                prepared.entry.metrics_bind_address,
+                prepared.certificates,
             )
         )
-        connection = follow = live_nodes = None
-        if plan.access is not None:
-            connection = await stack.enter_async_context(await kube.connect(plan.access))
-            waiting = kube.InformerTiming(
+        connection = watch = live_nodes = None
+        if prepared.connection_options is not None:
+            connection = await stack.enter_async_context(
+                await kube.connect(prepared.connection_options)
+            )
+            timing = kube.InformerTiming(
                 clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep
             )
-            watcher = kube.ReadOnlyWatcher(connection, waiting=waiting)
-            follow = watcher.follow if _watches(plan.entry) else None
-            if plan.live is not None:
+            watcher = kube.ReadOnlyWatcher(connection, waiting=timing)
+            watch = watcher.follow if _watches_profiles(prepared.entry) else None
+            if prepared.scheduler is not None:
                 live_nodes = simulation.LiveNodeCache(
-                    plan.live, watcher, calendar=calendar, log=log
+                    prepared.scheduler, watcher, wall_clock=wall_clock, log=log
                 )
-        process = simulation.SimulationServer(
-            plan.make,
-            settings=plan.settings,
-            times=simulation.SimulationClocks(clock, calendar),
-            make_name=lambda: random_bytes(NAME_BYTES).hex(),
+        server = simulation.SimulationServer(
+            prepared.new_context,
+            settings=prepared.settings,
+            times=simulation.SimulationClocks(clock, wall_clock),
+            make_name=lambda: random_bytes(SESSION_ID_BYTES).hex(),
             log=log,
-            review=_review(plan.entry, connection),
+            review=_review(prepared.entry, connection),
             live_nodes=live_nodes,
         )
-        watching = asyncio.create_task(_watch_parent(parent, stop))
-        await process.run(listeners, stop, profiles=plan.profiles, follow=follow)
-        watching.cancel()
+        parent_watch = asyncio.create_task(_watch_parent(parent, stop))
+        await server.run(listeners, stop, profiles=prepared.profiles, follow=watch)
+        parent_watch.cancel()
 
 
 @asynccontextmanager
@@ -192,18 +198,18 @@ async def run_subprocess(
     if document.simulation is None:
         yield
         return
-    named = {"--kubeconfig": "kubeconfig", "--context": "context"}
-    cluster = [f"{option}={options[name]}" for option, name in named.items() if name in options]
+    flags = {"--kubeconfig": "kubeconfig", "--context": "context"}
+    cluster = [f"{option}={options[name]}" for option, name in flags.items() if name in options]
     command = [
         sys.executable, "-P", "-m", "springtide", "extender", "--simulation-only", "--config=-",
         f"--simulation-parent={os.getpid()}", *cluster,
     ]  # fmt: skip
 
-    def ended(code: int, wait_s: float) -> None:
+    def on_exit(code: int, wait_s: float) -> None:
         log("simulation_ended", is_fault=True, code=code, again_s=wait_s)
 
     supervision = asyncio.create_task(
-        supervisor.supervise(command, msgspec.json.encode(document), ended=ended)
+        supervisor.supervise(command, msgspec.json.encode(document), on_exit=on_exit)
     )
     try:
         yield
@@ -229,20 +235,20 @@ def _review(
     return kube.TokenReviews(connection, audiences=entry.token_review.audiences).user
 
 
-def _watches(entry: SimulationEntry) -> bool:
+def _watches_profiles(entry: SimulationEntry) -> bool:
     return entry.watch_profiles and not entry.profile_files
 
 
 def _profiles(entry: SimulationEntry) -> tuple[DeviceProfile, ...]:
     """Load the profile files. Raises `CommandError`."""
     try:
-        found = documents.decode(files.read(entry.profile_files, sys.stdin.buffer))
+        decoded = documents.decode(files.read(entry.profile_files, sys.stdin.buffer))
     except DocumentError as error:
         raise CommandError(str(error), USAGE) from error
-    if entry.profile_files and not found.profiles:
+    if entry.profile_files and not decoded.profiles:
         raise CommandError(
             f"{', '.join(entry.profile_files)}: no DeviceProfile was found; add one, or remove "
             "profileFiles.",
             USAGE,
         )
-    return found.profiles
+    return decoded.profiles

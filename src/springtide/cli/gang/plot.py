@@ -11,14 +11,14 @@ _COLOURS: Final = {"preferred": "#0969da", "baseline": "#bc4c00"}
 
 
 class Metric(NamedTuple):
-    """A figure of a run, and its format."""
+    """A metric of a run, and its format."""
 
     name: str
     value: Callable[[RunTotals], float]
     template: str
 
     def text(self, totals: RunTotals) -> str:
-        """Return the formatted figure."""
+        """Return the formatted value."""
         return self.template.format(self.value(totals))
 
 
@@ -40,9 +40,9 @@ def bar_rows(total: RunComparison) -> Iterator[tuple[str, ...]]:
 
 def timeline_svg(report: GangSimulationReport) -> str:
     """Return one line chart per metric, of its total up to each hour."""
-    across, down = _PANEL_WIDTH + _MARGIN, _PANEL_HEIGHT + _MARGIN
+    step_x, step_y = _PANEL_WIDTH + _MARGIN, _PANEL_HEIGHT + _MARGIN
     lines = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {2 * across + 30} {2 * down + 50}"',
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {2 * step_x + 30} {2 * step_y + 50}"',
         ' role="img" font-family="system-ui, sans-serif" font-size="13">',
         "<title>Return to previous nodes</title>",
         '<rect width="100%" height="100%" fill="white"/>',
@@ -51,13 +51,15 @@ def timeline_svg(report: GangSimulationReport) -> str:
         f'<tspan fill="{_COLOURS["baseline"]}">without it (dashed)</tspan></text>',
     ]
     for index, metric in enumerate(METRICS):
-        x, y = _MARGIN + index % 2 * across, _MARGIN + index // 2 * down
+        x, y = _MARGIN + index % 2 * step_x, _MARGIN + index // 2 * step_y
         lines += [f'<g transform="translate({x} {y})">', *_panel(metric, report.timeline), "</g>"]
     return "\n".join([*lines, "</svg>", ""])
 
 
 def _maximum(metric: Metric, points: Sequence[RunComparison]) -> float:
-    return max(metric.value(run) for each in points for run in (each.preferred, each.baseline)) or 1
+    return (
+        max(metric.value(run) for point in points for run in (point.preferred, point.baseline)) or 1
+    )
 
 
 def _panel(metric: Metric, timeline: Sequence[RunComparison]) -> Iterator[str]:
@@ -69,7 +71,7 @@ def _panel(metric: Metric, timeline: Sequence[RunComparison]) -> Iterator[str]:
         yield f'<text x="-6" y="{y + 4}" text-anchor="end">{metric.template.format(top * part)}</text>'
         yield f'<text x="{x}" y="{_PANEL_HEIGHT + 20}" text-anchor="middle">{hours * part:g} h</text>'
     for run, colour in _COLOURS.items():
-        heights = (1 - metric.value(getattr(each, run)) / top for each in timeline)
+        heights = (1 - metric.value(getattr(point, run)) / top for point in timeline)
         points = " ".join(
             f"{_PANEL_WIDTH * hour / hours:.1f},{_PANEL_HEIGHT * height:.1f}"
             for hour, height in enumerate(heights, 1)

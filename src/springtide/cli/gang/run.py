@@ -27,8 +27,8 @@ def print_plan(
 ) -> GangPlanReport:
     """Print and return the plan."""
     with open_reporter(0) as reporter:
-        found, earlier = _read(paths, cluster, reporter), _read(previous, None, reporter)
-        report = plan_gangs(found, previous=earlier, policies=policies)
+        decoded, earlier = _read(paths, cluster, reporter), _read(previous, None, reporter)
+        report = plan_gangs(decoded, previous=earlier, policies=policies)
     _print(report, output)
     return report
 
@@ -54,7 +54,7 @@ def _read(
     paths: tuple[str, ...], cluster: ClusterOptions | None, reporter: Reporter
 ) -> DecodedInput:
     return read_input(
-        paths, cluster, clock=MachineClock(), onlooker=reporter, with_preferences=True
+        paths, cluster, clock=MachineClock(), reporter=reporter, with_preferences=True
     )
 
 

@@ -50,7 +50,7 @@ def run_standalone(flags: Flags) -> None:
 
 
 def run_volcano(flags: Flags) -> None:
-    """Answer Volcano until SIGTERM or SIGINT."""
+    """Serve Volcano's requests until SIGTERM or SIGINT."""
     run_server(partial(_serve, flags, _settings(flags), volcano_service))
 
 
@@ -83,18 +83,18 @@ async def _serve(
     flags: Flags, settings: GangSettings, service: Callable[[GangContext], Service], log: Log
 ) -> None:
     timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(random_seed()))
-    access = kube.ConnectionOptions(
+    options = kube.ConnectionOptions(
         kubeconfig=flags["kubeconfig"], context=flags["context"], timeout_s=REQUEST_TIMEOUT_S
     )
     with open_listeners(flags["address"], flags.get("metrics_address", "")) as listeners:
-        async with await kube.connect(access) as connection:
+        async with await kube.connect(options) as connection:
             cluster = kube.KubeCluster(connection, waiting=timing)
             context = GangContext(
                 cluster=cluster,
                 informers=ClusterInformers(cluster, log=log, with_preferences=True),
                 settings=settings,
                 clock=timing.clock,
-                calendar=MachineWallClock(),
+                wall_clock=MachineWallClock(),
                 log=log,
             )
             await serve(service(context), listeners, shutdown_event(), log=log)

@@ -21,9 +21,9 @@ def show_status(
     """Print the status, and return whether it is recent."""
     name = config_map_name(scheduler_name, STATUS_KEY)
     remedy = "Start the gang scheduler, or pass its --namespace and --scheduler-name."
-    found = read_config_map(kubeconfig, context, namespace, (name,), remedy=remedy)
+    config_map = read_config_map(kubeconfig, context, namespace, (name,), remedy=remedy)
     try:
-        status = msgspec.json.decode(found.data.get(STATUS_KEY, ""), type=GangStatus)
+        status = msgspec.json.decode(config_map.data.get(STATUS_KEY, ""), type=GangStatus)
     except (msgspec.DecodeError, RecursionError) as error:
         message = f"ConfigMap {namespace}/{name} holds no valid status ({error}). {remedy}"
         raise CommandError(message, INCOMPLETE) from error
@@ -31,7 +31,7 @@ def show_status(
     if output == "table":
         width, rows = terminal.width, list(map(_queue_row, status.queues))
         table = [*layout.table(_QUEUE_HEADERS, rows, width=width), ""] if rows else []
-        notes = [line for each in _notes(status) for line in layout.paragraph(each, width=width)]
+        notes = [line for note in _notes(status) for line in layout.paragraph(note, width=width)]
         terminal.write("\n".join(table + notes))
     else:
         terminal.write((formats.as_json if output == "json" else formats.as_yaml)(status))
@@ -41,7 +41,7 @@ def show_status(
 def _queue_row(queue: QueueStatus) -> list[str]:
     amounts = (queue.used, queue.demand, queue.fair_share, queue.limit)
     unit = 1000 if queue.resource == CPU else 1
-    cells = ("-" if each is None else f"{each / unit:.15g}" for each in amounts)
+    cells = ("-" if amount is None else f"{amount / unit:.15g}" for amount in amounts)
     return [queue.name, queue.resource, *cells]
 
 

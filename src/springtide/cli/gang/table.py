@@ -36,7 +36,7 @@ def _plan(report: GangPlanReport, width: int | None) -> Iterator[list[str]]:
         lines = paragraph(f"{title}: {job.message}" if job.message else title, width=width)
         headers = ("RANK", "POD", "NODE", "CHIPS", "RETURNS")
         yield lines + (table(headers, [*map(_row, job.ranks)], width=width) if job.ranks else [])
-    if rows := [(each.pod, each.node, each.message) for each in report.evictions]:
+    if rows := [(eviction.pod, eviction.node, eviction.message) for eviction in report.evictions]:
         yield table(("EVICTED POD", "NODE", "WHY"), rows, width=width)
 
 
@@ -44,9 +44,9 @@ def _summary(report: GangPlanReport) -> str:
     ranks = [rank for job in report.jobs for rank in job.ranks]
     pending = pluralize(sum(job.pending for job in report.jobs), "pending pod")
     text = f"{len(ranks)} of {pending} can be placed." if report.jobs else "No pods are pending."
-    if known := [rank for rank in ranks if rank.previous_node]:
-        returned = sum(rank.miss is None for rank in known)
-        text += f" Of {pluralize(len(known), 'rank')} that ran before, {returned} can return."
+    if rescheduled := [rank for rank in ranks if rank.previous_node]:
+        returned = sum(rank.miss is None for rank in rescheduled)
+        text += f" Of {pluralize(len(rescheduled), 'rank')} that ran before, {returned} can return."
     if report.evictions:
         text += f" {pluralize(len(report.evictions), 'pod')} would be evicted."
     return text
@@ -77,8 +77,8 @@ def _simulation(report: GangSimulationReport, width: int | None) -> Iterator[lis
         width=width,
     )
     rows = [
-        [name, *(f"{m.text(each.preferred)} ({m.text(each.baseline)})" for m in METRICS)]
-        for name, each in report.policies.items()
+        [name, *(f"{m.text(runs.preferred)} ({m.text(runs.baseline)})" for m in METRICS)]
+        for name, runs in report.policies.items()
     ]
     yield table(["POLICY", *(metric.name.upper() for metric in METRICS)], rows, width=width)
     yield table(("TOTAL", "PREFERENCE", "", ""), list(bar_rows(report.total)), width=width)

@@ -31,9 +31,9 @@ def print_groups(
 ) -> None:
     """Print the document. Raises `CommandError` without groups or for an invalid pool."""
     with open_reporter(verbosity) as reporter:
-        found = read_input(paths, cluster, clock=MachineClock(), onlooker=reporter)
-        discovery = discover(found, label=label)
-    warn(problem_reports((*found.problems, *discovery.problems)))
+        decoded = read_input(paths, cluster, clock=MachineClock(), reporter=reporter)
+        discovery = discover(decoded, label=label)
+    warn(problem_reports((*decoded.problems, *discovery.problems)))
     if discovery.problems:
         raise CommandError(
             "A pool definition is invalid. Correct it or remove it from the input.", USAGE
@@ -44,7 +44,7 @@ def print_groups(
         # YAML is Unicode, even in its comments.
         terminal = replace(terminal, encoding="ascii")
     write_comment = write_error if output == "json" or not has_groups else terminal.write
-    for note in (*found.notes, *discovery.notes):
+    for note in (*decoded.notes, *discovery.notes):
         for line in textwrap.wrap(escape_controls(note), _COMMENT_WIDTH, break_on_hyphens=False):
             write_comment(f"# {line}")
     if not has_groups:

@@ -34,15 +34,15 @@ def _block(pool: PoolReport, devices: DevicesReport, size: int) -> list[str]:
     return [escape_controls(title), *lines, *_histogram(devices, size)]
 
 
-def _used(name: str, used: int, total: int, of: str, *, size: int) -> str:
+def _used(name: str, used: int, total: int, suffix: str, *, size: int) -> str:
     filled = min(size, max(0, round(used * size / total)))
     bar = FULL * filled + EMPTY * (size - filled)
-    return f"  {name:<10}  {bar}  {used * 100 // total}% in use {of}".rstrip()
+    return f"  {name:<10}  {bar}  {used * 100 // total}% in use {suffix}".rstrip()
 
 
 def _histogram(devices: DevicesReport, size: int) -> Iterator[str]:
-    most = max(devices.free_memory, default=0)
+    max_count = max(devices.free_memory, default=0)
     for name, count in zip(BINS, devices.free_memory, strict=True):
         # Keep small nonzero counts visible.
-        length = max(round(count * size / most), 1) if count else 0
+        length = max(round(count * size / max_count), 1) if count else 0
         yield f"  {name:<10}  {FULL * length}{' ' if length else ''}{count}"

@@ -21,23 +21,23 @@ def as_csv(report: HeadroomReport, *, has_headers: bool) -> str:
     writer = csv.writer(buffer, lineterminator="\n")
     if has_headers:
         writer.writerow(COLUMNS)
-    for ask in report.asks:
-        writer.writerows(map(escape_csv_row, _rows(ask)))
+    for query in report.asks:
+        writer.writerows(map(escape_csv_row, _rows(query)))
     return buffer.getvalue().rstrip("\n")
 
 
 def as_names(report: HeadroomReport) -> str:
     """Return the queries with headroom as resource names, one per line."""
     return "\n".join(
-        f"ask.springtide.io/{escape_controls(ask.name)}" for ask in report.asks if ask.more
+        f"ask.springtide.io/{escape_controls(query.name)}" for query in report.asks if query.more
     )
 
 
-def _rows(ask: AskReport) -> Iterator[tuple[str | int, ...]]:
-    own = (ask.name, ask.source, ask.text, ask.running, ask.waiting)
-    yield (*own, ALL, ask.more, ask.on_one_node, ask.nodes, *_first(ask.limits))
-    for pool in ask.pools:
-        yield (*own, pool.pool, pool.more, pool.on_one_node, pool.nodes, *_first(pool.limits))
+def _rows(query: AskReport) -> Iterator[tuple[str | int, ...]]:
+    common = (query.name, query.source, query.text, query.running, query.waiting)
+    yield (*common, ALL, query.more, query.on_one_node, query.nodes, *_first(query.limits))
+    for pool in query.pools:
+        yield (*common, pool.pool, pool.more, pool.on_one_node, pool.nodes, *_first(pool.limits))
 
 
 def _first(limits: tuple[LimitReport, ...]) -> tuple[str, int, int]:

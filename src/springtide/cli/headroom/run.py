@@ -28,10 +28,10 @@ __all__ = ["HeadroomArgs", "HeadroomOutput", "QueryKind", "build_report", "execu
 
 class HeadroomArgs(msgspec.Struct, frozen=True, kw_only=True):
     paths: tuple[str, ...]
-    asks: tuple[str, ...] = ()
+    requests: tuple[str, ...] = ()
     manifests: tuple[str, ...] = ()
     about: tuple[QueryKind, ...] = ()
-    asks_max: int
+    shapes_max: int
     by: str = ""
     node_policy: str
     device_policy: str
@@ -50,60 +50,64 @@ class HeadroomOutput(msgspec.Struct, frozen=True, kw_only=True):
     verbosity: int = 0
 
 
-def execute(question: HeadroomArgs, view: HeadroomOutput) -> HeadroomReport:
+def execute(args: HeadroomArgs, options: HeadroomOutput) -> HeadroomReport:
     """Print and return the report."""
-    with open_reporter(view.verbosity) as onlooker:
-        report, times = build_report(question, onlooker)
-    print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
-    if view.svg is not None:
-        write(view.svg, svg.render(report).encode())
+    with open_reporter(options.verbosity) as reporter:
+        report, timings = build_report(args, reporter)
+    print_problems(report.problems, output=options.output, has_warnings=options.has_warnings)
+    if options.svg is not None:
+        write(options.svg, svg.render(report).encode())
     terminal = standard_output()
-    text = _render(report, times, view, terminal)
+    text = _render(report, timings, options, terminal)
     if text:
         terminal.write(text)
     return report
 
 
 def build_report(
-    question: HeadroomArgs, onlooker: Reporter = NULL_REPORTER
+    args: HeadroomArgs, reporter: Reporter = NULL_REPORTER
 ) -> tuple[HeadroomReport, table.HeadroomTimings]:
     """Return the report and its timings."""
     clock = MachineClock()
     started_s = clock.monotonic_s()
-    given = decode(read(question.manifests, sys.stdin.buffer))
-    found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
-    if question.manifests:
-        given = admit_to(given, found, question.cluster, reporter=onlooker)
-        found = _with_admission(found, given)
+    probes = decode(read(args.manifests, sys.stdin.buffer))
+    decoded = read_input(args.paths, args.cluster, clock=clock, reporter=reporter)
+    if args.manifests:
+        probes = admit_to(probes, decoded, args.cluster, reporter=reporter)
+        decoded = _with_admission(decoded, probes)
     # Headroom counts existing nodes only, so assumptions about new ones do not apply.
-    found = msgspec.structs.replace(
-        resolve_groups(found, label=question.group_by_label), notes=found.notes
+    decoded = msgspec.structs.replace(
+        resolve_groups(decoded, label=args.group_by_label), notes=decoded.notes
     )
     read_s = clock.monotonic_s()
     request = HeadroomRequest(
-        asks=question.asks,
-        about=question.about,
-        asks_max=question.asks_max,
-        by=question.by,
+        asks=args.requests,
+        about=args.about,
+        asks_max=args.shapes_max,
+        by=args.by,
         policies=PlacementPolicies(
-            node=question.node_policy,
-            device=question.device_policy,
-            is_strict=question.is_strict,
-            device_model=question.device_model,
+            node=args.node_policy,
+            device=args.device_policy,
+            is_strict=args.is_strict,
+            device_model=args.device_model,
         ),
     )
     report = run(
-        found, request, clock=clock, manifests=(*_distinct(given), *given.pods), onlooker=onlooker
+        decoded,
+        request,
+        clock=clock,
+        manifests=(*_distinct(probes), *probes.pods),
+        onlooker=reporter,
     )
-    times = table.HeadroomTimings(
-        reading_s=read_s - started_s, answering_s=clock.monotonic_s() - read_s
+    timings = table.HeadroomTimings(
+        reading_s=read_s - started_s, evaluating_s=clock.monotonic_s() - read_s
     )
-    return report, times
+    return report, timings
 
 
-def _with_admission(cluster: DecodedInput, given: DecodedInput) -> DecodedInput:
+def _with_admission(cluster: DecodedInput, probes: DecodedInput) -> DecodedInput:
     """Add what admission found out about the manifests, which are evaluated as probes."""
-    old, new = cluster.admission, given.admission
+    old, new = cluster.admission, probes.admission
     # Denials go by name, and a probe may have the name of a pod in the cluster.
     ambiguous = new.templates.keys() & {*old.denials, *new.denials}
     denials = {key: reason for key, reason in old.denials.items() if key not in ambiguous}
@@ -118,42 +122,45 @@ def _with_admission(cluster: DecodedInput, given: DecodedInput) -> DecodedInput:
         cluster,
         manifests=tuple(pod for pod in cluster.manifests if pod.key not in ambiguous),
         admission=admission,
-        storage=given.storage,
-        problems=(*given.problems, *cluster.problems),
+        storage=probes.storage,
+        problems=(*probes.problems, *cluster.problems),
     )
 
 
-def _distinct(given: DecodedInput) -> list[Pod]:
+def _distinct(probes: DecodedInput) -> list[Pod]:
     """Return the manifests' pods; of replicas that are denied or have claims, only the first."""
     seen, pods = set(), []
-    for pod in given.manifests:
-        key = pod.owner or pod.key, given.admission.templates[pod.key]
-        if key not in seen or not (pod.spec.volumes or pod.key in given.admission.denials):
+    for pod in probes.manifests:
+        key = pod.owner or pod.key, probes.admission.templates[pod.key]
+        if key not in seen or not (pod.spec.volumes or pod.key in probes.admission.denials):
             pods.append(pod)
         seen.add(key)
     return pods
 
 
 def _render(
-    report: HeadroomReport, times: table.HeadroomTimings, view: HeadroomOutput, terminal: Terminal
+    report: HeadroomReport,
+    timings: table.HeadroomTimings,
+    options: HeadroomOutput,
+    terminal: Terminal,
 ) -> str:
-    match view.output:
+    match options.output:
         case "json":
             return formats.as_json(report)
         case "yaml":
             return formats.as_yaml(report)
         case "csv":
-            return rows.as_csv(report, has_headers=view.has_headers)
+            return rows.as_csv(report, has_headers=options.has_headers)
         case "name":
             return rows.as_names(report)
         case "table" | "wide":
             style = table.HeadroomStyle(
-                is_wide=view.output == "wide",
-                has_headers=view.has_headers,
-                has_warnings=view.has_warnings,
+                is_wide=options.output == "wide",
+                has_headers=options.has_headers,
+                has_warnings=options.has_warnings,
                 width=terminal.width,
             )
-            chart = headroom_chart.render(report, width=terminal.width) if view.has_chart else ()
-            return table.render(report, times, style, chart=chart)
+            chart = headroom_chart.render(report, width=terminal.width) if options.has_chart else ()
+            return table.render(report, timings, style, chart=chart)
         case _:
-            assert_never(view.output)
+            assert_never(options.output)

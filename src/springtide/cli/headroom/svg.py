@@ -68,16 +68,16 @@ def _block(pool: PoolReport, devices: DevicesReport, top: int) -> Iterator[str]:
     yield from _bar("memory", devices.memory_used_mib, devices.memory_mib, memory, top=top + 36)
     yield from _bar("cores", devices.cores_used, devices.cores, "", top=top + 64)
     for part in (0, 25, 50, 75, 100):
-        at = BAR_LEFT + BAR_WIDTH * part // 100
-        yield _line(at, top + 84, at, top + 89)
-        yield _text(at, top + 102, f"{part}%", "axis", anchor="middle")
+        x = BAR_LEFT + BAR_WIDTH * part // 100
+        yield _line(x, top + 84, x, top + 89)
+        yield _text(x, top + 102, f"{part}%", "axis", anchor="middle")
     yield _text(BAR_LEFT + BAR_WIDTH // 2, top + 120, "in use", "axis", anchor="middle")
     yield from _histogram(devices, top + 22)
 
 
-def _bar(name: str, used: int, total: int, of: str, *, top: int) -> Iterator[str]:
+def _bar(name: str, used: int, total: int, capacity: str, *, top: int) -> Iterator[str]:
     share = min(used / total, 1.0) if total else 0.0
-    text = f"{used * 100 // total}%{f' of {of}' if of else ''}" if total else "none"
+    text = f"{used * 100 // total}%{f' of {capacity}' if capacity else ''}" if total else "none"
     filled = _Box(BAR_LEFT, top, round(BAR_WIDTH * share), BAR_HEIGHT)
     yield _text(24, top + 14, name)
     yield _rect(_Box(BAR_LEFT, top, BAR_WIDTH, BAR_HEIGHT), "rest")
@@ -87,10 +87,10 @@ def _bar(name: str, used: int, total: int, of: str, *, top: int) -> Iterator[str
 
 def _histogram(devices: DevicesReport, top: int) -> Iterator[str]:
     base = top + BIN_HEIGHT + 12
-    most = max(devices.free_memory, default=0)
+    max_count = max(devices.free_memory, default=0)
     for index, (name, count) in enumerate(zip(BINS, devices.free_memory, strict=True)):
         left = BIN_LEFT + index * BIN_WIDTH
-        height = max(round(BIN_HEIGHT * count / most), 2) if count else 0
+        height = max(round(BIN_HEIGHT * count / max_count), 2) if count else 0
         middle = left + BIN_WIDTH // 2
         box = _Box(left + 6, base - height, BIN_WIDTH - 12, height)
         yield _rect(box, "free", title=f"{count} {name}")
@@ -116,15 +116,15 @@ def _escape(text: str) -> str:
 
 
 def _text(x: int, y: int, text: str, class_name: str = "", *, anchor: str = "") -> str:
-    named = f' class="{class_name}"' if class_name else ""
-    anchored = f' text-anchor="{anchor}"' if anchor else ""
-    return f'<text x="{x}" y="{y}"{named}{anchored}>{_escape(text)}</text>'
+    class_attr = f' class="{class_name}"' if class_name else ""
+    anchor_attr = f' text-anchor="{anchor}"' if anchor else ""
+    return f'<text x="{x}" y="{y}"{class_attr}{anchor_attr}>{_escape(text)}</text>'
 
 
 def _rect(box: _Box, class_name: str, *, title: str = "") -> str:
     size = f'width="{box.width}" height="{box.height}"'
-    place = f'<rect class="{class_name}" x="{box.x}" y="{box.y}" {size}'
-    return f"{place}><title>{_escape(title)}</title></rect>" if title else f"{place}/>"
+    tag = f'<rect class="{class_name}" x="{box.x}" y="{box.y}" {size}'
+    return f"{tag}><title>{_escape(title)}</title></rect>" if title else f"{tag}/>"
 
 
 def _line(x1: int, y1: int, x2: int, y2: int) -> str:

@@ -20,13 +20,13 @@ from springtide.cli.plan import table as plan_table
 ROWS_MAX: Final = 20
 POOLS_MAX: Final = 3
 LIMITS_MAX: Final = 2
-NARROW: Final = 100
+NARROW_WIDTH: Final = 100
 MIB_PER_GIB: Final = 1024
 
 
 class HeadroomTimings(msgspec.Struct, frozen=True, kw_only=True):
     reading_s: float
-    answering_s: float
+    evaluating_s: float
 
 
 class HeadroomStyle(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,16 +40,16 @@ class HeadroomStyle(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_narrow(self) -> bool:
         """Return whether optional columns should be dropped."""
-        return self.width is not None and self.width < NARROW
+        return self.width is not None and self.width < NARROW_WIDTH
 
-    def most(self, count: int) -> int | None:
+    def max_items(self, count: int) -> int | None:
         """Return the item limit of a list, or None for no limit."""
         return None if self.is_wide else count
 
 
 def render(
     report: HeadroomReport,
-    times: HeadroomTimings,
+    timings: HeadroomTimings,
     style: HeadroomStyle,
     *,
     chart: Sequence[str] = (),
@@ -65,21 +65,21 @@ def render(
         _gangs(report, style),
         _ladder(report, style),
         [line for note in report.input.notes for line in paragraph(note, width=style.width)],
-        _footer(report, times, style),
+        _footer(report, timings, style),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
 def _gangs(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
-    shown = report.gangs[: style.most(ROWS_MAX)]
+    shown = report.gangs[: style.max_items(ROWS_MAX)]
     rows = [
         (
-            each.name,
-            str(each.minimum),
-            str(each.running),
-            each.constraint or (f"short by {each.short_by}" if each.short_by else "schedulable"),
+            gang.name,
+            str(gang.minimum),
+            str(gang.running),
+            gang.constraint or (f"short by {gang.short_by}" if gang.short_by else "schedulable"),
         )
-        for each in shown
+        for gang in shown
     ]
     more = len(report.gangs) - len(shown)
     if not rows:
@@ -104,12 +104,14 @@ def _pool_rows(pool: PoolReport) -> list[tuple[str, ...]]:
         (
             pool.name if index == 0 else "",
             str(pool.nodes) if index == 0 else "",
-            f"{each.devices} × {model(each)}",
-            _unused(each),
-            _percentage(each.memory_used_mib, each.memory_mib, f"{gib(each.memory_mib)} GiB"),
-            _percentage(each.cores_used, each.cores, ""),
+            f"{devices.devices} × {model(devices)}",
+            _unused(devices),
+            _percentage(
+                devices.memory_used_mib, devices.memory_mib, f"{gib(devices.memory_mib)} GiB"
+            ),
+            _percentage(devices.cores_used, devices.cores, ""),
         )
-        for index, each in enumerate(pool.devices)
+        for index, devices in enumerate(pool.devices)
     ]
 
 
@@ -128,67 +130,67 @@ def _unused(devices: DevicesReport) -> str:
     return f"{devices.unused}{unhealthy}"
 
 
-def _percentage(used: int, total: int, of: str) -> str:
+def _percentage(used: int, total: int, capacity: str) -> str:
     if not total:
         return "-"
-    return f"{used * 100 // total}%" + (f" of {of}" if of else "")
+    return f"{used * 100 // total}%" + (f" of {capacity}" if capacity else "")
 
 
 _TITLES: Final = {"Given": "REQUESTS", "Pods": "WORKLOAD", "Ladder": "POD SIZE"}
 
 
 def _queries(report: HeadroomReport, source: Source, style: HeadroomStyle) -> list[str]:
-    asks = [ask for ask in report.asks if ask.source == source]
-    is_of_pods, has_pools = source == "Pods", len(report.pools) > 1
-    counts_pods = is_of_pods and not style.is_narrow
+    queries = [query for query in report.asks if query.source == source]
+    is_workloads, has_pools = source == "Pods", len(report.pools) > 1
+    shows_pod_counts = is_workloads and not style.is_narrow
     columns = [
-        (_TITLES[source], [_title(ask) for ask in asks]),
-        *([("PODS", [_pod_counts(ask) for ask in asks])] if counts_pods else ()),
-        *([("REQUESTS", [ask.text for ask in asks])] if is_of_pods else ()),
-        ("MORE", [_more(ask) for ask in asks]),
-        ("MAX/NODE", [_on_one_node(ask, style) for ask in asks]),
-        *([("POOLS", [_where(ask, style) for ask in asks])] if has_pools else ()),
-        ("LIMITED BY", [_limits(ask, style) for ask in asks]),
+        (_TITLES[source], [_title(query) for query in queries]),
+        *([("PODS", [_pod_counts(query) for query in queries])] if shows_pod_counts else ()),
+        *([("REQUESTS", [query.text for query in queries])] if is_workloads else ()),
+        ("MORE", [_more(query) for query in queries]),
+        ("MAX/NODE", [_on_one_node(query, style) for query in queries]),
+        *([("POOLS", [_pool_counts(query, style) for query in queries])] if has_pools else ()),
+        ("LIMITED BY", [_limits(query, style) for query in queries]),
     ]
     headers = [header for header, _ in columns]
     rows = list(zip(*(cells for _, cells in columns), strict=True))
     return _table(headers, rows, style, colour="green")
 
 
-def _title(ask: AskReport) -> str:
-    if ask.source != "Pods":
-        return ask.text
-    others = len(ask.workloads) - 1
-    return f"{ask.name} and {others} more" if others else ask.name
+def _title(query: AskReport) -> str:
+    if query.source != "Pods":
+        return query.text
+    others = len(query.workloads) - 1
+    return f"{query.name} and {others} more" if others else query.name
 
 
-def _pod_counts(ask: AskReport) -> str:
-    counts = ((ask.running, "running"), (ask.waiting, "pending"))
-    return ", ".join(f"{count} {word}" for count, word in counts if count)
+def _pod_counts(query: AskReport) -> str:
+    counts = ((query.running, "running"), (query.waiting, "pending"))
+    return ", ".join(f"{count} {label}" for count, label in counts if count)
 
 
-def _more(ask: AskReport) -> str:
-    return f"{ask.more} or more" if ask.is_at_least else str(ask.more)
+def _more(query: AskReport) -> str:
+    return f"{query.more} or more" if query.is_at_least else str(query.more)
 
 
-def _on_one_node(ask: AskReport, style: HeadroomStyle) -> str:
-    return f"{ask.on_one_node} {ask.node}".rstrip() if style.is_wide else str(ask.on_one_node)
+def _on_one_node(query: AskReport, style: HeadroomStyle) -> str:
+    return f"{query.on_one_node} {query.node}".rstrip() if style.is_wide else str(query.on_one_node)
 
 
-def _where(ask: AskReport, style: HeadroomStyle) -> str:
-    found = sorted((pool for pool in ask.pools if pool.more), key=lambda pool: -pool.more)
-    shown = found[: style.most(POOLS_MAX)]
+def _pool_counts(query: AskReport, style: HeadroomStyle) -> str:
+    pools = sorted((pool for pool in query.pools if pool.more), key=lambda pool: -pool.more)
+    shown = pools[: style.max_items(POOLS_MAX)]
     parts = [f"{pool.pool} {pool.more}" for pool in shown]
-    omitted = len(found) - len(shown)
+    omitted = len(pools) - len(shown)
     return ", ".join([*parts, f"and {omitted} more"] if omitted else parts)
 
 
-def _limits(ask: AskReport, style: HeadroomStyle) -> str:
-    if ask.denied:
-        return f"denied: {ask.denied}"
+def _limits(query: AskReport, style: HeadroomStyle) -> str:
+    if query.denied:
+        return f"denied: {query.denied}"
     # Nodes that could never fit the pod are shown only if there is no other limit.
-    full = [_limit(each) for each in ask.limits if not each.is_lasting]
-    never = [_limit(each) for each in ask.limits if each.is_lasting]
+    full = [_limit(limit) for limit in query.limits if not limit.is_lasting]
+    never = [_limit(limit) for limit in query.limits if limit.is_lasting]
     if not style.is_wide:
         return ", ".join((full or never)[:LIMITS_MAX])
     parts = (", ".join(full), f"never: {', '.join(never)}" if never else "")
@@ -201,25 +203,28 @@ def _limit(limit: LimitReport) -> str:
 
 def _ladder(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
     """Return a matrix of device types by size; `-o wide` gives each size a row."""
-    steps = [ask for ask in report.asks if ask.source == "Ladder"]
-    if style.is_wide or not all(ask.device for ask in steps):
+    steps = [query for query in report.asks if query.source == "Ladder"]
+    if style.is_wide or not all(query.device for query in steps):
         return _queries(report, "Ladder", style)
-    portions = list(dict.fromkeys(ask.portion for ask in steps))
-    more = {(ask.device, ask.portion): _more(ask) for ask in steps}
+    portions = list(dict.fromkeys(query.portion for query in steps))
+    more = {(query.device, query.portion): _more(query) for query in steps}
     rows = [
         (device, *(more.get((device, portion), "") for portion in portions))
-        for device in dict.fromkeys(ask.device for ask in steps)
+        for device in dict.fromkeys(query.device for query in steps)
     ]
-    headers = ["MORE PODS WITH", *(f"{each} DEVICE" if "/" in each else each for each in portions)]
+    headers = [
+        "MORE PODS WITH",
+        *(f"{portion} DEVICE" if "/" in portion else portion for portion in portions),
+    ]
     whole = "1"
-    headers = [f"{whole} WHOLE" if each == whole else each for each in headers]
+    headers = [f"{whole} WHOLE" if header == whole else header for header in headers]
     return _table(headers, rows, style, colour="green")
 
 
 def _omitted(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
     if not report.asks_left_out:
         return []
-    shown = sum(ask.source == "Pods" for ask in report.asks)
+    shown = sum(query.source == "Pods" for query in report.asks)
     text = (
         f"{report.asks_left_out} more pod shapes are omitted; --max-asks "
         f"{shown + report.asks_left_out} shows them."
@@ -227,22 +232,26 @@ def _omitted(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
     return paragraph(text, width=style.width)
 
 
-def _footer(report: HeadroomReport, times: HeadroomTimings, style: HeadroomStyle) -> list[str]:
-    spent = plan_table.CommandTimings(reading_s=times.reading_s, planning_s=times.answering_s)
-    plain = plan_table.TableStyle(has_warnings=style.has_warnings, width=style.width)
-    return plan_table.footer(report.input.objects, report.problems, spent, plain, did="Evaluated")
+def _footer(report: HeadroomReport, timings: HeadroomTimings, style: HeadroomStyle) -> list[str]:
+    plan_timings = plan_table.CommandTimings(
+        reading_s=timings.reading_s, planning_s=timings.evaluating_s
+    )
+    plan_style = plan_table.TableStyle(has_warnings=style.has_warnings, width=style.width)
+    return plan_table.footer(
+        report.input.objects, report.problems, plan_timings, plan_style, verb="Evaluated"
+    )
 
 
 def _table(
     headers: Sequence[str], rows: Iterable[Sequence[str]], style: HeadroomStyle, *, colour: str
 ) -> list[str]:
     """Render a table, or nothing if it has no rows."""
-    given = list(rows)
-    if not given:
+    all_rows = list(rows)
+    if not all_rows:
         return []
-    shown = given[: style.most(ROWS_MAX)]
+    shown = all_rows[: style.max_items(ROWS_MAX)]
     lines = table(
         headers, shown, width=style.width, first_colour=colour, has_headers=style.has_headers
     )
-    omitted = len(given) - len(shown)
+    omitted = len(all_rows) - len(shown)
     return [*lines, f"... and {omitted} more; -o wide lists them."] if omitted else lines

@@ -61,16 +61,16 @@ def as_documents(
 
         is_ascii = not standard_output().is_utf8
         dumped = (
-            dump(each, width=LINE_MAX, is_compact=is_compact, is_ascii=is_ascii)
-            for each in documents
+            dump(document, width=LINE_MAX, is_compact=is_compact, is_ascii=is_ascii)
+            for document in documents
         )
         return "---\n".join(dumped).rstrip("\n")
-    whole: Mapping[str, Any] = (
+    payload: Mapping[str, Any] = (
         documents[0]
         if len(documents) == 1
         else {"apiVersion": "v1", "kind": "List", "items": documents}
     )
-    return format_json(msgspec.json.encode(whole))
+    return format_json(msgspec.json.encode(payload))
 
 
 def as_names(report: PlanReport) -> str:

@@ -77,10 +77,12 @@ def _widths(rows: Sequence[Sequence[str]], width: int | None) -> list[int]:
     widths = [max(map(len, column)) for column in columns]
     if width is None:
         return widths
-    least = [max(map(_widest, column)) for column in columns]
+    minimums = [max(map(_widest, column)) for column in columns]
     available = width - len(GAP) * (len(widths) - 1)
-    whole = _shrink(widths, least, available)
-    halves = _shrink(whole, [max(min(size, WORD_MIN), -(-size // 2)) for size in least], available)
+    whole = _shrink(widths, minimums, available)
+    halves = _shrink(
+        whole, [max(min(size, WORD_MIN), -(-size // 2)) for size in minimums], available
+    )
     return halves if sum(halves) <= available else whole
 
 
@@ -91,15 +93,15 @@ def _widest(cell: str) -> int:
     return max([indent + len(first), *map(len, others)])
 
 
-def _shrink(widths: Sequence[int], least: Sequence[int], available: int) -> list[int]:
+def _shrink(widths: Sequence[int], minimums: Sequence[int], available: int) -> list[int]:
     """Shrink the widest columns until they fit or reach their minimum."""
-    cut = list(widths)
+    shrunk = list(widths)
     for _ in range(sum(widths) - available):
-        loose = [index for index, size in enumerate(cut) if size > least[index]]
-        if not loose:
+        shrinkable = [index for index, size in enumerate(shrunk) if size > minimums[index]]
+        if not shrinkable:
             break
-        cut[max(loose, key=lambda index: (cut[index], index))] -= 1
-    return cut
+        shrunk[max(shrinkable, key=lambda index: (shrunk[index], index))] -= 1
+    return shrunk
 
 
 def _wrap(cell: str, size: int) -> list[str]:

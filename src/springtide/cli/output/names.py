@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-TERMS_MAX: Final = 3
+PATTERNS_MAX: Final = 3
 COLLAPSED_MIN: Final = 3
 RANGES_MAX: Final = 6
 # The alphabet of Kubernetes' generated name suffixes.
@@ -24,7 +24,7 @@ class _Name(msgspec.Struct, frozen=True, kw_only=True):
 
     stem: str
     digits: str = ""
-    has_made_up_end: bool = False
+    has_generated_suffix: bool = False
 
 
 class NamePattern(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,33 +45,33 @@ def workloads(names: Iterable[str]) -> str:
     return ", ".join(f"{count} of {name}" for name, count in counts.items())
 
 
-def abbreviate(names: Sequence[str], *, terms_max: int | None = TERMS_MAX) -> str:
+def abbreviate(names: Sequence[str], *, patterns_max: int | None = PATTERNS_MAX) -> str:
     """Format names as patterns, truncating with `and N more`."""
-    terms = collapse_names(names)
-    if terms_max is None or len(terms) <= terms_max + 1:
-        return " ".join(term.text for term in terms)
-    omitted = sum(term.count for term in terms[terms_max:])
-    return " ".join([*(term.text for term in terms[:terms_max]), f"and {omitted} more"])
+    patterns = collapse_names(names)
+    if patterns_max is None or len(patterns) <= patterns_max + 1:
+        return " ".join(pattern.text for pattern in patterns)
+    omitted = sum(pattern.count for pattern in patterns[patterns_max:])
+    return " ".join([*(pattern.text for pattern in patterns[:patterns_max]), f"and {omitted} more"])
 
 
 def collapse_names(names: Sequence[str]) -> list[NamePattern]:
     """Return the patterns that cover these names, in order of first appearance."""
-    alike: dict[tuple[str, bool, bool], list[str]] = {}
+    groups: dict[tuple[str, bool, bool], list[str]] = {}
     for name in names:
         parsed = _parse(name)
-        key = (parsed.stem, bool(parsed.digits), parsed.has_made_up_end)
-        alike.setdefault(key, []).append(name)
-    return [term for group in alike.values() for term in _terms(group)]
+        key = (parsed.stem, bool(parsed.digits), parsed.has_generated_suffix)
+        groups.setdefault(key, []).append(name)
+    return [pattern for group in groups.values() for pattern in _patterns(group)]
 
 
-def _terms(names: Sequence[str]) -> list[NamePattern]:
+def _patterns(names: Sequence[str]) -> list[NamePattern]:
     first = _parse(names[0])
-    if len(names) < COLLAPSED_MIN or not (first.digits or first.has_made_up_end):
+    if len(names) < COLLAPSED_MIN or not (first.digits or first.has_generated_suffix):
         return [NamePattern(text=name, count=1) for name in names]
     ranges = _ranges([_parse(name).digits for name in names]) if first.digits else []
     if 0 < len(ranges) <= RANGES_MAX:
-        end = "-*" if first.has_made_up_end else ""
-        text = f"{first.stem}-[{','.join(ranges)}]{end}"
+        suffix = "-*" if first.has_generated_suffix else ""
+        text = f"{first.stem}-[{','.join(ranges)}]{suffix}"
     else:
         text = f"{first.stem}-* ({len(names)})"
     return [NamePattern(text=text, count=len(names))]
@@ -101,5 +101,5 @@ def _parse(name: str) -> _Name:
         return _Name(stem=name)
     inner = _NUMBERED.fullmatch(generated["stem"])
     if inner is not None:
-        return _Name(stem=inner["stem"], digits=inner["digits"], has_made_up_end=True)
-    return _Name(stem=generated["stem"], has_made_up_end=True)
+        return _Name(stem=inner["stem"], digits=inner["digits"], has_generated_suffix=True)
+    return _Name(stem=generated["stem"], has_generated_suffix=True)

@@ -31,13 +31,13 @@ class ProgressState:
     """The current activity and its pod counts."""
 
     def __init__(self) -> None:
-        self._doing = ""
+        self._activity = ""
         self._done = 0
         self._total = 0
 
-    def begin(self, doing: str) -> None:
+    def begin(self, phase: str) -> None:
         """Start a new activity."""
-        self._doing, self._done, self._total = doing, 0, 0
+        self._activity, self._done, self._total = phase, 0, 0
 
     def placed(self, done: int, total: int) -> None:
         """Record how many pods have been placed."""
@@ -45,9 +45,9 @@ class ProgressState:
 
     def text(self, width: int) -> str:
         """Return the line, truncated below `width`, or an empty string if idle."""
-        if not self._doing:
+        if not self._activity:
             return ""
-        text = escape_controls(self._doing)
+        text = escape_controls(self._activity)
         if self._total:
             text += f", {self._done:,} of {self._total:,} pods placed"
         # A full line would wrap the cursor.
@@ -61,7 +61,7 @@ class ProgressLine(ProgressState):
         super().__init__()
         self._stream = stream
         self._is_shown = is_shown
-        self._is_over = threading.Event()
+        self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._show, name="progress", daemon=True)
 
     def __enter__(self) -> Self:
@@ -71,18 +71,18 @@ class ProgressLine(ProgressState):
 
     def __exit__(
         self,
-        kind: type[BaseException] | None,
-        fault: BaseException | None,
-        trace: TracebackType | None,
+        exc_type: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
-        self._is_over.set()
+        self._stopped.set()
         if self._is_shown:
             self._thread.join()
 
     def _show(self) -> None:
         shown = ""
         try:
-            while not self._is_over.wait(INTERVAL_S if shown else QUIET_S):
+            while not self._stopped.wait(INTERVAL_S if shown else QUIET_S):
                 text = self.text(columns(self._stream))
                 if text != shown:
                     self._write(f"{ERASE}{text}")
@@ -99,28 +99,28 @@ class ProgressLine(ProgressState):
         self._stream.flush()
 
 
-def terminal_progress(*, is_wanted: bool) -> ProgressLine:
+def terminal_progress(*, is_enabled: bool) -> ProgressLine:
     """Return a progress line that is shown only if standard error is a terminal."""
-    is_seen = sys.stderr is not None and sys.stderr.isatty()
-    return ProgressLine(sys.stderr, is_shown=is_wanted and is_seen)
+    is_terminal = sys.stderr is not None and sys.stderr.isatty()
+    return ProgressLine(sys.stderr, is_shown=is_enabled and is_terminal)
 
 
 def reading_message(sources: Sequence[InputSource]) -> str:
-    size_mb = sum(len(each.data) for each in sources) / _MEGA
+    size_mb = sum(len(source.data) for source in sources) / _MEGA
     return f"Reading {size_mb:,.0f} MB" if size_mb >= 1 else READING
 
 
 def columns(stream: TextIO) -> int:
     """Return the current terminal width, which can change during a run."""
     try:
-        found = os.get_terminal_size(stream.fileno()).columns
+        width = os.get_terminal_size(stream.fileno()).columns
     except (OSError, ValueError):
-        found = 0
-    return max(WIDTH_MIN, found or WIDTH_UNKNOWN)
+        width = 0
+    return max(WIDTH_MIN, width or WIDTH_UNKNOWN)
 
 
 @contextmanager
 def open_reporter(verbosity: int = 0) -> Iterator[Reporter]:
     """Yield a command's reporter. Verbose logs replace the progress line."""
-    with terminal_progress(is_wanted=not verbosity) as progress:
+    with terminal_progress(is_enabled=not verbosity) as progress:
         yield Reporter(progress, verbose_logger(verbosity))

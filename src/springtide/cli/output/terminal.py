@@ -15,8 +15,7 @@ WIDTH_MIN: Final = 40
 WIDTH_UNKNOWN: Final = 80
 _STYLE: Final = re.compile(r"(\x1b\[(?:0|1|3[1-6])m)")
 _CLEAR: Final = "\x1b[H\x1b[2J\x1b[3J"
-# ASCII fallbacks.
-_PLAIN: Final = {"→": "->", "×": "x", "–": "-", "’": "'", "█": "#", "░": "."}
+_ASCII_FALLBACKS: Final = {"→": "->", "×": "x", "–": "-", "’": "'", "█": "#", "░": "."}
 
 
 class Terminal(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,7 +43,7 @@ class Terminal(msgspec.Struct, frozen=True, kw_only=True):
         try:
             text.encode(self.encoding)
         except UnicodeEncodeError:
-            for sign, plain in _PLAIN.items():
+            for sign, plain in _ASCII_FALLBACKS.items():
                 text = text.replace(sign, plain)
             return text.encode(self.encoding, "backslashreplace").decode(self.encoding)
         return text
@@ -62,9 +61,9 @@ def standard_output() -> Terminal:
 
 def _columns() -> int:
     """Return the width that COLUMNS gives or the terminal has; 0 of either means unknown."""
-    given = os.environ.get("COLUMNS", "")
-    if given.isdecimal() and int(given):
-        return int(given)
+    columns = os.environ.get("COLUMNS", "")
+    if columns.isdecimal() and int(columns):
+        return int(columns)
     try:
         return os.get_terminal_size(sys.stdout.fileno()).columns or WIDTH_UNKNOWN
     except OSError:

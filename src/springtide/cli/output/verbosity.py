@@ -56,9 +56,9 @@ class StderrLogger:
     def __init__(self, verbosity: int) -> None:
         self._verbosity = verbosity
 
-    def __call__(self, level: LogLevel, event: str, **facts: str | float) -> None:
+    def __call__(self, level: LogLevel, event: str, **fields: str | float) -> None:
         if self.hears(level):
-            write_error(format_event(event, facts))
+            write_error(format_event(event, fields))
 
     def hears(self, level: LogLevel) -> bool:
         """Return whether events of the level are printed."""
@@ -69,8 +69,8 @@ def verbose_logger(verbosity: int) -> VerboseLogger:
     return StderrLogger(verbosity) if verbosity >= LogLevel.DECISION else NullLogger()
 
 
-def format_event(event: str, facts: dict[str, str | float]) -> str:
-    return " ".join([event, *(f"{name}={_value(value)}" for name, value in facts.items())])
+def format_event(event: str, fields: dict[str, str | float]) -> str:
+    return " ".join([event, *(f"{name}={_value(value)}" for name, value in fields.items())])
 
 
 def _value(value: str | float) -> str:

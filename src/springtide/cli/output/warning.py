@@ -21,7 +21,7 @@ def print_problems(problems: Sequence[ProblemReport], *, output: str, has_warnin
     """
     if has_warnings:
         warn(problems)
-    texts = [f"Incomplete: {problem_text(each)}" for each in problems if each.is_blocking]
+    texts = [f"Incomplete: {problem_text(problem)}" for problem in problems if problem.is_blocking]
     if not texts:
         return
     # The command that supplies missing objects comes first: it may settle the other problems too.
@@ -45,5 +45,5 @@ def warn(problems: Iterable[ProblemReport]) -> None:
 
 def problem_text(problem: ProblemReport) -> str:
     """Return a problem of the input as one line."""
-    where = f"{problem.object}, {problem.field}" if problem.field else problem.object
-    return ": ".join(part for part in (problem.source, where, problem.message) if part)
+    location = f"{problem.object}, {problem.field}" if problem.field else problem.object
+    return ": ".join(part for part in (problem.source, location, problem.message) if part)

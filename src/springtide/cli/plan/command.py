@@ -259,7 +259,7 @@ def plan(
             verbosity=verbosity,
         ),
     )
-    if any(each.is_missing for each in report.extenders):
+    if any(extender.is_missing for extender in report.extenders):
         ctx.exit(EXTENDER_FAILED)
     is_blocked = (
         report.stuck

@@ -60,14 +60,14 @@ class OutputOptions(msgspec.Struct, frozen=True, kw_only=True):
     verbosity: int = 0
 
 
-def execute(question: PlanArgs, view: OutputOptions) -> PlanReport:
+def execute(args: PlanArgs, options: OutputOptions) -> PlanReport:
     """Print and return the report."""
     clock = MachineClock()
-    with open_reporter(view.verbosity) as reporter:
-        report, times = _build_report(question, clock, reporter)
-    print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
+    with open_reporter(options.verbosity) as reporter:
+        report, timings = _build_report(args, clock, reporter)
+    print_problems(report.problems, output=options.output, has_warnings=options.has_warnings)
     terminal = standard_output()
-    text = _render(report, times, view, terminal)
+    text = _render(report, timings, options, terminal)
     if text:
         terminal.write(text)
     for extender in report.extenders:
@@ -77,52 +77,52 @@ def execute(question: PlanArgs, view: OutputOptions) -> PlanReport:
 
 
 def _build_report(
-    question: PlanArgs, clock: Clock, onlooker: Reporter
+    args: PlanArgs, clock: Clock, reporter: Reporter
 ) -> tuple[PlanReport, table.CommandTimings]:
     started_s = clock.monotonic_s()
-    found = read_input(
-        question.paths,
-        question.cluster,
+    decoded = read_input(
+        args.paths,
+        args.cluster,
         clock=clock,
-        onlooker=onlooker,
-        keeps_raws=question.calls_extenders,
+        reporter=reporter,
+        keeps_raws=args.calls_extenders,
     )
-    found = resolve_groups(found, label=question.group_by_label)
+    decoded = resolve_groups(decoded, label=args.group_by_label)
     read_s = clock.monotonic_s()
-    rng = SeededRng(question.seed)
-    report = run(found, _request(question), clock=clock, rng=rng, onlooker=onlooker)
+    rng = SeededRng(args.seed)
+    report = run(decoded, _request(args), clock=clock, rng=rng, onlooker=reporter)
     planned_s = clock.monotonic_s()
     return report, table.CommandTimings(reading_s=read_s - started_s, planning_s=planned_s - read_s)
 
 
-def _request(question: PlanArgs) -> PlanRequest:
+def _request(args: PlanArgs) -> PlanRequest:
     return PlanRequest(
-        namespace=question.namespace,
-        expanders=question.expanders,
-        optimize_s=question.optimize_s,
+        namespace=args.namespace,
+        expanders=args.expanders,
+        optimize_s=args.optimize_s,
         policies=PlacementPolicies(
-            node=question.node_policy,
-            device=question.device_policy,
-            is_strict=question.is_strict,
-            device_model=question.device_model,
+            node=args.node_policy,
+            device=args.device_policy,
+            is_strict=args.is_strict,
+            device_model=args.device_model,
         ),
         bounds=ScaleUpLimits(
-            nodes_total_max=question.nodes_total_max,
-            nodes_per_step_max=question.nodes_per_step_max,
-            quotas=_quotas(question),
+            nodes_total_max=args.nodes_total_max,
+            nodes_per_step_max=args.nodes_per_step_max,
+            quotas=_quotas(args),
         ),
         manner=ScaleUpOptions(
-            raises_to_minimum=question.raises_to_minimum,
-            similarity=GroupSimilarity(ignored_labels=frozenset(question.ignored_labels))
-            if question.balances
+            raises_to_minimum=args.raises_to_minimum,
+            similarity=GroupSimilarity(ignored_labels=frozenset(args.ignored_labels))
+            if args.balances
             else None,
         ),
         calls=ExtenderCallOptions(
-            budget_s=question.extender_budget_s,
-            calls_max=question.extender_calls_max,
-            is_strict_tls=question.is_strict_tls,
+            budget_s=args.extender_budget_s,
+            calls_max=args.extender_calls_max,
+            is_strict_tls=args.is_strict_tls,
         )
-        if question.calls_extenders
+        if args.calls_extenders
         else None,
     )
 
@@ -135,19 +135,19 @@ def _extender_error(extender: ExtenderReport) -> str:
     )
 
 
-def _quotas(question: PlanArgs) -> tuple[CapacityQuota, ...]:
-    limits = {CPU: question.cores_total_max, MEMORY: question.memory_total_max_gib << 30}
-    given = {name: limit for name, limit in limits.items() if limit}
-    for name, limit in question.others_total_max:
+def _quotas(args: PlanArgs) -> tuple[CapacityQuota, ...]:
+    limits = {CPU: args.cores_total_max, MEMORY: args.memory_total_max_gib << 30}
+    maximums = {name: limit for name, limit in limits.items() if limit}
+    for name, limit in args.others_total_max:
         # The lowest limit for a resource wins.
-        given[name] = min(limit, given.get(name, limit))
-    return (CapacityQuota(limits=tuple(given.items())),) if given else ()
+        maximums[name] = min(limit, maximums.get(name, limit))
+    return (CapacityQuota(limits=tuple(maximums.items())),) if maximums else ()
 
 
 def _render(
-    report: PlanReport, times: table.CommandTimings, view: OutputOptions, terminal: Terminal
+    report: PlanReport, timings: table.CommandTimings, options: OutputOptions, terminal: Terminal
 ) -> str:
-    match view.output:
+    match options.output:
         case "json":
             return formats.as_json(report)
         case "yaml":
@@ -156,11 +156,11 @@ def _render(
             return formats.as_names(report)
         case "table" | "wide":
             style = table.TableStyle(
-                is_wide=view.output == "wide",
-                has_headers=view.has_headers,
-                has_warnings=view.has_warnings,
+                is_wide=options.output == "wide",
+                has_headers=options.has_headers,
+                has_warnings=options.has_warnings,
                 width=terminal.width,
             )
-            return table.render(report, times, style)
+            return table.render(report, timings, style)
         case _:
-            assert_never(view.output)
+            assert_never(options.output)

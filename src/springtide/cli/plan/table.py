@@ -39,7 +39,7 @@ class TableStyle(msgspec.Struct, frozen=True, kw_only=True):
         return None if self.is_wide else ROWS_MAX
 
 
-def render(report: PlanReport, times: CommandTimings, style: TableStyle) -> str:
+def render(report: PlanReport, timings: CommandTimings, style: TableStyle) -> str:
     sections = (
         _summary(report, style),
         _scale_ups(report, style),
@@ -52,7 +52,7 @@ def render(report: PlanReport, times: CommandTimings, style: TableStyle) -> str:
         *_stuck(report, style),
         _skipped(report, style),
         _remarks(report, style),
-        _footer(report, times, style),
+        _footer(report, timings, style),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
@@ -79,25 +79,28 @@ def _scale_ups(report: PlanReport, style: TableStyle) -> list[str]:
 def _price(report: PlanReport, style: TableStyle) -> Iterator[str]:
     if report.price is msgspec.UNSET:
         return
-    price, found = f"The new nodes cost {format_price(report.price)} per hour", report.optimization
-    if found is msgspec.UNSET:
+    price, optimization = (
+        f"The new nodes cost {format_price(report.price)} per hour",
+        report.optimization,
+    )
+    if optimization is msgspec.UNSET:
         yield f"{price}."
         return
-    if report.price < found.greedy_price:
-        saving = 1 - report.price / found.greedy_price
-        yield f"{price}, {saving:.1%} less than the greedy plan's {format_price(found.greedy_price)}."
-    elif report.price > found.greedy_price:
-        greedy = format_price(found.greedy_price)
+    if report.price < optimization.greedy_price:
+        saving = 1 - report.price / optimization.greedy_price
+        yield f"{price}, {saving:.1%} less than the greedy plan's {format_price(optimization.greedy_price)}."
+    elif report.price > optimization.greedy_price:
+        greedy = format_price(optimization.greedy_price)
         yield f"{price}. The greedy plan costs {greedy}, but may leave pods pending."
     else:
         yield f"{price}, the same as the greedy plan."
-    yield f"The lower bound is {format_price(found.lower_bound)} (gap {found.gap:.1%})."
-    if found.is_timed_out:
+    yield f"The lower bound is {format_price(optimization.lower_bound)} (gap {optimization.gap:.1%})."
+    if optimization.is_timed_out:
         yield "The search reached its time limit; a longer --optimize-timeout may narrow the gap."
-    if found.greedy_pods:
-        pods = _pods(found.greedy_pods, style)
+    if optimization.greedy_pods:
+        pods = _pods(optimization.greedy_pods, style)
         yield f"Placed greedily, because the optimizer cannot express their constraints: {pods}."
-    yield from _hints(report, found.pending_without_hints)
+    yield from _hints(report, optimization.pending_without_hints)
 
 
 def _hints(report: PlanReport, pending: int) -> Iterator[str]:
@@ -140,9 +143,9 @@ def _node_rows(nodes: Sequence[NodeReport], style: TableStyle) -> Iterator[tuple
     if style.is_wide:
         yield from ((node.name, _pods(node.pods, style)) for node in nodes)
         return
-    for each, alike in groupby(nodes, key=lambda node: workloads(node.pods)):
-        run = list(alike)
-        pods = _pods(run[0].pods, style) if len(run) == 1 else each
+    for summary, group in groupby(nodes, key=lambda node: workloads(node.pods)):
+        run = list(group)
+        pods = _pods(run[0].pods, style) if len(run) == 1 else summary
         yield abbreviate([node.name for node in run]), pods
 
 
@@ -151,10 +154,10 @@ def _not_chosen(report: PlanReport, style: TableStyle) -> list[str]:
         (group.name, group.why) for group in report.groups if group.size_after <= group.size_before
     ]
     if not style.is_wide:
-        alike: dict[str, list[str]] = {}
+        by_reason: dict[str, list[str]] = {}
         for name, why in why_not:
-            alike.setdefault(why, []).append(name)
-        why_not = [(abbreviate(names), why) for why, names in alike.items()]
+            by_reason.setdefault(why, []).append(name)
+        why_not = [(abbreviate(names), why) for why, names in by_reason.items()]
     return rows_table(("NOT CHOSEN", "WHY NOT"), why_not, style)
 
 
@@ -206,8 +209,8 @@ def _stuck_verdicts(item: StuckReport, report: PlanReport, style: TableStyle) ->
     lines = []
     if report.input.nodes:
         text = f"Existing nodes: {item.message}"
-        for each in (text, *item.causes[: style.rows_max]):
-            lines += paragraph(each, width=style.width, indent=INDENT)
+        for sentence in (text, *item.causes[: style.rows_max]):
+            lines += paragraph(sentence, width=style.width, indent=INDENT)
     if style.is_wide:
         rows = [
             (verdict.group, _with_detail(verdict.reason, verdict.detail)) for verdict in item.groups
@@ -261,31 +264,31 @@ def _not_evaluated(item: NotEvaluated) -> str:
         else "it only affects node scores"
     )
     field = item.field.removesuffix(".preferred")
-    wish = "" if item.is_required else "preferences in "
+    prefix = "" if item.is_required else "preferences in "
     rule = item.rule or "the corresponding plugin"
     why = (
         f"The input lacks claims that {rule} needs"
         if item.field in {CLAIMS, "resourceClaims"}
         else f"This version does not apply {rule}"
     )
-    return f"Not evaluated: {wish}{field} of {pods}. {why}; {effect}."
+    return f"Not evaluated: {prefix}{field} of {pods}. {why}; {effect}."
 
 
-def _footer(report: PlanReport, times: CommandTimings, style: TableStyle) -> list[str]:
-    return footer(report.input.objects, report.problems, times, style, did="Planned")
+def _footer(report: PlanReport, timings: CommandTimings, style: TableStyle) -> list[str]:
+    return footer(report.input.objects, report.problems, timings, style, verb="Planned")
 
 
 def footer(
     objects: int,
     problems: Sequence[ProblemReport],
-    times: CommandTimings,
+    timings: CommandTimings,
     style: TableStyle,
     *,
-    did: str,
+    verb: str,
 ) -> list[str]:
     """Return the object count, problem count and timings."""
-    read = f"Read {objects} {'object' if objects == 1 else 'objects'} in {times.reading_s:.2f} s"
-    text = f"{read}{_problem_count(problems, style)}. {did} in {times.planning_s:.2f} s."
+    read = f"Read {objects} {'object' if objects == 1 else 'objects'} in {timings.reading_s:.2f} s"
+    text = f"{read}{_problem_count(problems, style)}. {verb} in {timings.planning_s:.2f} s."
     return paragraph(text, width=style.width)
 
 
@@ -293,8 +296,8 @@ def _problem_count(problems: Sequence[ProblemReport], style: TableStyle) -> str:
     if not problems:
         return ""
     first = f"1 problem: {problems[0].object}".removesuffix(": ")
-    what = first if len(problems) == 1 else f"{len(problems)} problems"
-    return f" ({what})" if style.has_warnings else f" ({what}; see --warnings)"
+    count = first if len(problems) == 1 else f"{len(problems)} problems"
+    return f" ({count})" if style.has_warnings else f" ({count}; see --warnings)"
 
 
 def _pods(names: Sequence[str], style: TableStyle) -> str:
@@ -309,12 +312,12 @@ def rows_table(
     colour: str | None = None,
 ) -> list[str]:
     """Render a table truncated to the style's limit, or nothing if it has no rows."""
-    given = list(rows)
-    if not given:
+    all_rows = list(rows)
+    if not all_rows:
         return []
-    shown = given[: style.rows_max]
+    shown = all_rows[: style.rows_max]
     lines = table(
         headers, shown, width=style.width, first_colour=colour, has_headers=style.has_headers
     )
-    omitted = len(given) - len(shown)
+    omitted = len(all_rows) - len(shown)
     return [*lines, f"... and {omitted} more; -o wide lists them."] if omitted else lines

@@ -25,7 +25,7 @@ FORMATS: Final = ("table", "wide", "json", "yaml", "name")
 DOCUMENT_FORMATS: Final = ("yaml", "json")
 HOMOGENEITIES: Final = ("Strict", "Minimum", "Majority")
 MISMATCH_ACTIONS: Final = ("Quarantine", "Report", "Adopt")
-AGREES, DIFFERS = 0, 1
+MATCHES, DIFFERS = 0, 1
 
 CAPTURE: Final = """Generate DeviceProfiles from existing nodes, to predict the devices of new ones.
 
@@ -79,14 +79,14 @@ def _input_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     return paths(filename_option(groups_option(command)))
 
 
-def _output_option(name_means: str) -> Callable[..., Any]:
+def _output_option(subject: str) -> Callable[..., Any]:
     return click.option(
         "-o",
         "--output",
         type=SuggestingChoice(FORMATS),
         default="table",
         show_default=True,
-        help=f"Output format; 'name' prints only the {name_means}.",
+        help=f"Output format; 'name' prints only the {subject}.",
     )
 
 
@@ -148,15 +148,15 @@ def capture(
     cluster: ClusterOptions,
     output: Literal["yaml", "json"],
     verbosity: int,
-    **wanted: str,
+    **flags: str,
 ) -> None:
     to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
     # Imported late to keep --help fast.
     from springtide.cli.profile import run  # noqa: PLC0415
 
     source = run.ProfileInput(paths=to_read, cluster=live)
-    is_whole = run.capture(source, wanted, output=output, verbosity=verbosity)
-    ctx.exit(AGREES if is_whole else DIFFERS)
+    is_complete = run.capture(source, flags, output=output, verbosity=verbosity)
+    ctx.exit(MATCHES if is_complete else DIFFERS)
 
 
 @profile.command(
@@ -179,15 +179,15 @@ def check(
     filenames: tuple[str, ...],
     groups: tuple[str, ...],
     cluster: ClusterOptions,
-    **view: Any,
+    **flags: Any,
 ) -> None:
     to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
     # Imported late to keep --help fast.
     from springtide.cli.profile import run  # noqa: PLC0415
 
     source = run.ProfileInput(paths=to_read, cluster=live)
-    report = run.check(source, run.ProfileOutput(**view))
-    ctx.exit(AGREES if report.agrees else DIFFERS)
+    report = run.check(source, run.ProfileOutput(**flags))
+    ctx.exit(MATCHES if report.agrees else DIFFERS)
 
 
 @profile.command(
@@ -199,7 +199,7 @@ def check(
 @display_options
 @verbose_option
 @click.pass_context
-def listed(
+def list_profiles(
     ctx: click.Context,
     /,
     *,
@@ -207,21 +207,21 @@ def listed(
     filenames: tuple[str, ...],
     groups: tuple[str, ...],
     cluster: ClusterOptions,
-    **view: Any,
+    **flags: Any,
 ) -> None:
     to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
     # Imported late to keep --help fast.
     from springtide.cli.profile import run  # noqa: PLC0415
 
     source = run.ProfileInput(paths=to_read, cluster=live)
-    run.list_all(source, run.ProfileOutput(**view))
+    run.list_all(source, run.ProfileOutput(**flags))
 
 
 def _read(
-    ctx: click.Context, named: tuple[str, ...], groups: tuple[str, ...], cluster: ClusterOptions
+    ctx: click.Context, paths: tuple[str, ...], groups: tuple[str, ...], cluster: ClusterOptions
 ) -> tuple[tuple[str, ...], ClusterOptions | None]:
     """Return the paths to read, and the cluster if it is selected."""
     # BLAS is unused, and its thread pool is slow to start.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    to_read, live = resolve_inputs(ctx, named, cluster)
+    to_read, live = resolve_inputs(ctx, paths, cluster)
     return (*to_read, *groups), live

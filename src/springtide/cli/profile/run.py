@@ -42,81 +42,81 @@ class ProfileOutput(msgspec.Struct, frozen=True, kw_only=True):
 
 def capture(
     source: ProfileInput,
-    wanted: Mapping[str, str],
+    flags: Mapping[str, str],
     *,
     output: Literal["yaml", "json"],
     verbosity: int = 0,
 ) -> bool:
     """Print the captured profiles; return whether every node set produced one."""
     clock = MachineClock()
-    with open_reporter(verbosity) as onlooker:
-        found = read_input(source.paths, source.cluster, clock=clock, onlooker=onlooker)
-        if wanted["group"]:
-            found = resolve_groups(found)
+    with open_reporter(verbosity) as reporter:
+        decoded = read_input(source.paths, source.cluster, clock=clock, reporter=reporter)
+        if flags["group"]:
+            decoded = resolve_groups(decoded)
         request = capturing.CaptureRequest(
-            selector=wanted["selector"],
-            group=wanted["group"],
-            by=wanted["by"],
-            name=wanted["name"],
-            homogeneity=Homogeneity(wanted["homogeneity"]),
-            on_mismatch=OnMismatch(wanted["on_mismatch"]),
+            selector=flags["selector"],
+            group=flags["group"],
+            by=flags["by"],
+            name=flags["name"],
+            homogeneity=Homogeneity(flags["homogeneity"]),
+            on_mismatch=OnMismatch(flags["on_mismatch"]),
         )
-        captured = capturing.run(found, request)
+        captured = capturing.run(decoded, request)
     for note in captured.notes:
         write_error(f"Warning: {note}")
-    for reason in captured.refused:
+    for reason in captured.errors:
         write_error(f"Error: {reason}")
     if captured.documents:
         standard_output().write(formats.as_documents(captured.documents, output, is_compact=True))
-    return not captured.refused
+    return not captured.errors
 
 
-def check(source: ProfileInput, view: ProfileOutput) -> ProfilesReport:
+def check(source: ProfileInput, options: ProfileOutput) -> ProfilesReport:
     """Print and return the comparison of profiles with their nodes."""
-    report, times = _report_with_warnings(source, view)
+    report, timings = _report_with_warnings(source, options)
     if not report.profiles:
         raise CommandError(
             "There is no device profile in the input. Pass a profile file, or read a cluster.",
             USAGE,
         )
-    _print(report, times, view, is_check=True)
+    _print(report, timings, options, is_check=True)
     return report
 
 
-def list_all(source: ProfileInput, view: ProfileOutput) -> ProfilesReport:
+def list_all(source: ProfileInput, options: ProfileOutput) -> ProfilesReport:
     """Print and return the list of profiles."""
-    report, times = _report_with_warnings(source, view)
-    _print(report, times, view, is_check=False)
+    report, timings = _report_with_warnings(source, options)
+    _print(report, timings, options, is_check=False)
     return report
 
 
 def _report_with_warnings(
-    source: ProfileInput, view: ProfileOutput
+    source: ProfileInput, options: ProfileOutput
 ) -> tuple[ProfilesReport, CommandTimings]:
-    with open_reporter(view.verbosity) as onlooker:
-        report, times = build_report(source, onlooker)
-    if view.warnings:
+    with open_reporter(options.verbosity) as reporter:
+        report, timings = build_report(source, reporter)
+    if options.warnings:
         warn(report.problems)
-    return report, times
+    return report, timings
 
 
-def build_report(source: ProfileInput, onlooker: Reporter) -> tuple[ProfilesReport, CommandTimings]:
+def build_report(source: ProfileInput, reporter: Reporter) -> tuple[ProfilesReport, CommandTimings]:
     """Return the report and its timings."""
     clock = MachineClock()
     started_s = clock.monotonic_s()
-    found = read_input(source.paths, source.cluster, clock=clock, onlooker=onlooker)
+    decoded = read_input(source.paths, source.cluster, clock=clock, reporter=reporter)
     read_s = clock.monotonic_s()
-    report = comparison.run(found)
+    report = comparison.run(decoded)
     return report, CommandTimings(
         reading_s=read_s - started_s, planning_s=clock.monotonic_s() - read_s
     )
 
 
 def _print(
-    report: ProfilesReport, times: CommandTimings, view: ProfileOutput, *, is_check: bool
+    report: ProfilesReport, timings: CommandTimings, options: ProfileOutput, *, is_check: bool
 ) -> None:
     terminal = standard_output()
-    match view.output:
+    match options.output:
         case "json":
             text = formats.as_json(report)
         case "yaml":
@@ -125,15 +125,15 @@ def _print(
             text = _names(report, is_check=is_check)
         case "table" | "wide":
             style = TableStyle(
-                is_wide=view.output == "wide",
-                has_headers=not view.no_headers,
-                has_warnings=view.warnings,
+                is_wide=options.output == "wide",
+                has_headers=not options.no_headers,
+                has_warnings=options.warnings,
                 width=terminal.width,
             )
             render = table.render_check if is_check else table.render_list
-            text = render(report, times, style)
+            text = render(report, timings, style)
         case _:
-            assert_never(view.output)
+            assert_never(options.output)
     if text:
         terminal.write(text)
 
@@ -141,7 +141,7 @@ def _print(
 def _names(report: ProfilesReport, *, is_check: bool) -> str:
     """Return one resource name per line; for a check, only the failing profiles."""
     return "\n".join(
-        f"{RESOURCE}/{each.name}"
-        for each in report.profiles
-        if not is_check or each.verdict in comparison.FAILING_VERDICTS
+        f"{RESOURCE}/{profile.name}"
+        for profile in report.profiles
+        if not is_check or profile.verdict in comparison.FAILING_VERDICTS
     )

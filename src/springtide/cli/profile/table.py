@@ -11,35 +11,41 @@ from springtide.cli.output.layout import paragraph
 from springtide.cli.plan.table import CommandTimings, TableStyle, footer, rows_table
 
 _GOOD: Final = frozenset({Verdict.VERIFIED})
-_LISTED: Final = ("NAME", "DEVICES", "NODES", "STATUS", "ON MISMATCH")
-_MORE: Final = ("SELECTOR", "HOMOGENEITY", "TIMEOUT", "WHY")
-_CHECKED: Final = ("PROFILE", "DEVICES", "NODES", "STATUS", "WHY")
-_NODES: Final = ("NODE", "PROFILE", "STATUS", "WHY")
+_LIST_HEADERS: Final = ("NAME", "DEVICES", "NODES", "STATUS", "ON MISMATCH")
+_WIDE_HEADERS: Final = ("SELECTOR", "HOMOGENEITY", "TIMEOUT", "WHY")
+_CHECK_HEADERS: Final = ("PROFILE", "DEVICES", "NODES", "STATUS", "WHY")
+_NODE_HEADERS: Final = ("NODE", "PROFILE", "STATUS", "WHY")
 
 
-def render_list(report: ProfilesReport, times: CommandTimings, style: TableStyle) -> str:
+def render_list(report: ProfilesReport, timings: CommandTimings, style: TableStyle) -> str:
     """Render one row per profile."""
-    headers = (*_LISTED, *_MORE) if style.is_wide else _LISTED
+    headers = (*_LIST_HEADERS, *_WIDE_HEADERS) if style.is_wide else _LIST_HEADERS
     sections = (
         [] if report.profiles else paragraph(report.summary, width=style.width),
-        rows_table(headers, (_row(each, style) for each in report.profiles), style),
-        footer(report.input.objects, report.problems, times, style, did="Compared"),
+        rows_table(headers, (_row(profile, style) for profile in report.profiles), style),
+        footer(report.input.objects, report.problems, timings, style, verb="Compared"),
     )
     return _join(sections)
 
 
-def render_check(report: ProfilesReport, times: CommandTimings, style: TableStyle) -> str:
+def render_check(report: ProfilesReport, timings: CommandTimings, style: TableStyle) -> str:
     """Render the profiles and the nodes that differ from them."""
     summary = paragraph(report.summary, width=style.width)
     rows = (
-        (each.name, each.devices, _count(each), each.verdict.value, _capitalize(each.why))
-        for each in report.profiles
+        (
+            profile.name,
+            profile.devices,
+            _count(profile),
+            profile.verdict.value,
+            _capitalize(profile.why),
+        )
+        for profile in report.profiles
     )
     sections = (
         [click.style(line, bold=True) for line in summary],
-        rows_table(_CHECKED, rows, style),
-        rows_table(_NODES, _nodes(report, style), style),
-        footer(report.input.objects, report.problems, times, style, did="Compared"),
+        rows_table(_CHECK_HEADERS, rows, style),
+        rows_table(_NODE_HEADERS, _nodes(report, style), style),
+        footer(report.input.objects, report.problems, timings, style, verb="Compared"),
     )
     return _join(sections)
 
@@ -48,19 +54,19 @@ def _join(sections: tuple[list[str], ...]) -> str:
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
-def _row(each: ProfileReport, style: TableStyle) -> tuple[str, ...]:
-    status = f"{each.verdict.value}, degraded" if each.degraded else each.verdict.value
-    row = (each.name, each.devices, _count(each), status, each.on_mismatch)
+def _row(profile: ProfileReport, style: TableStyle) -> tuple[str, ...]:
+    status = f"{profile.verdict.value}, degraded" if profile.degraded else profile.verdict.value
+    row = (profile.name, profile.devices, _count(profile), status, profile.on_mismatch)
     if not style.is_wide:
         return row
-    timeout_ns = round(each.registration_timeout_s * SECOND_NS)
+    timeout_ns = round(profile.registration_timeout_s * SECOND_NS)
     timeout = format_duration(timeout_ns) if timeout_ns else ""
-    why = _capitalize(each.why or each.degraded)
-    return (*row, each.node_selector, each.homogeneity, timeout, why)
+    why = _capitalize(profile.why or profile.degraded)
+    return (*row, profile.node_selector, profile.homogeneity, timeout, why)
 
 
-def _count(each: ProfileReport) -> str:
-    return "" if each.verdict is Verdict.INVALID else str(len(each.nodes))
+def _count(profile: ProfileReport) -> str:
+    return "" if profile.verdict is Verdict.INVALID else str(len(profile.nodes))
 
 
 def _nodes(report: ProfilesReport, style: TableStyle) -> Iterator[tuple[str, ...]]:

@@ -69,8 +69,10 @@ class PolicyPairParam(click.ParamType[str]):
     ) -> str:
         if value not in POLICIES:
             # A single word is equally close to every pair that contains it.
-            close = did_you_mean(str(value), POLICIES if "/" in str(value) else (RECORDED,))
-            self.fail(f"{value!r} is not a valid policy.{close or f' {POLICY_HINT}'}", param, ctx)
+            suggestion = did_you_mean(str(value), POLICIES if "/" in str(value) else (RECORDED,))
+            self.fail(
+                f"{value!r} is not a valid policy.{suggestion or f' {POLICY_HINT}'}", param, ctx
+            )
         return str(value)
 
     def shell_complete(
@@ -162,9 +164,9 @@ def replay(
     no_headers: bool,
     verbosity: int,
 ) -> int:
-    named = (*paths, *filenames)
+    all_paths = (*paths, *filenames)
     is_live = bool(cluster.kubeconfig or cluster.context or cluster.has_all_namespaces)
-    files = _trace(ctx, trace, pods, is_other=bool(named) or is_live)
+    files = _trace(ctx, trace, pods, has_other_input=bool(all_paths) or is_live)
     if with_departures and files is None:
         ctx.fail("--with-departures requires --trace: only a trace has deletion times.")
     # BLAS is unused, and its thread pool is slow to start.
@@ -172,7 +174,7 @@ def replay(
     # Imported late to keep --help fast.
     from springtide.cli.replay import run  # noqa: PLC0415
 
-    to_read, live = (named, None) if files else resolve_inputs(ctx, named, cluster)
+    to_read, live = (all_paths, None) if files else resolve_inputs(ctx, all_paths, cluster)
     report = run.execute(
         run.ReplayArgs(
             paths=to_read,
@@ -195,14 +197,14 @@ def replay(
 
 
 def _trace(
-    ctx: click.Context, nodes: str | None, pods: str | None, *, is_other: bool
+    ctx: click.Context, nodes: str | None, pods: str | None, *, has_other_input: bool
 ) -> tuple[str, str] | None:
     """Validate `--trace` and `--pods`; return both paths, or None if neither is set."""
     if nodes is None and pods is None:
         return None
     if nodes is None or pods is None:
-        given, lacking = ("--trace", "--pods") if pods is None else ("--pods", "--trace")
-        ctx.fail(f"{given} requires {lacking}: a trace has one file for nodes and one for pods.")
-    if is_other:
+        present, missing = ("--trace", "--pods") if pods is None else ("--pods", "--trace")
+        ctx.fail(f"{present} requires {missing}: a trace has one file for nodes and one for pods.")
+    if has_other_input:
         ctx.fail("--trace and other input are mutually exclusive.")
     return nodes, pods

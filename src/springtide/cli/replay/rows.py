@@ -17,29 +17,29 @@ def as_csv(report: ReplayReport, *, has_headers: bool) -> str:
     writer = csv.writer(buffer, lineterminator="\n")
     if has_headers:
         writer.writerow(COLUMNS)
-    for each in report.differences:
-        writer.writerows(map(escape_csv_row, _rows(each)))
+    for difference in report.differences:
+        writer.writerows(map(escape_csv_row, _rows(difference)))
     return buffer.getvalue().rstrip("\n")
 
 
 def as_names(report: ReplayReport) -> str:
     """Return the differing pods, one per line, in the form that `why` accepts."""
-    return "\n".join(f"pod/{escape_controls(each.pod)}" for each in report.differences)
+    return "\n".join(f"pod/{escape_controls(difference.pod)}" for difference in report.differences)
 
 
-def devices(given: Sequence[DevicesOn]) -> str:
+def devices(by_family: Sequence[DevicesOn]) -> str:
     """Return the positions of devices, with their families where there are several."""
-    if len(given) == 1:
-        return _positions(given[0])
-    return " ".join(f"{each.family}:{_positions(each)}" for each in given)
+    if len(by_family) == 1:
+        return _positions(by_family[0])
+    return " ".join(f"{entry.family}:{_positions(entry)}" for entry in by_family)
 
 
-def _positions(given: DevicesOn) -> str:
-    return ",".join(map(str, given.positions))
+def _positions(entry: DevicesOn) -> str:
+    return ",".join(map(str, entry.positions))
 
 
-def _rows(each: DifferenceReport) -> Iterator[tuple[str | int, ...]]:
-    own = (each.order, each.pod, each.created, each.change)
-    for decision in each.decisions:
-        place = (decision.node, devices(decision.devices))
-        yield (*own, decision.policy, *place, decision.reason)
+def _rows(difference: DifferenceReport) -> Iterator[tuple[str | int, ...]]:
+    common = (difference.order, difference.pod, difference.created, difference.change)
+    for decision in difference.decisions:
+        placement = (decision.node, devices(decision.devices))
+        yield (*common, decision.policy, *placement, decision.reason)

@@ -42,77 +42,75 @@ class ReplayOutput(msgspec.Struct, frozen=True, kw_only=True):
     verbosity: int = 0
 
 
-def execute(question: ReplayArgs, view: ReplayOutput) -> ReplayReport:
+def execute(args: ReplayArgs, options: ReplayOutput) -> ReplayReport:
     """Print and return the report."""
-    with open_reporter(view.verbosity) as onlooker:
-        report, times = build_report(question, onlooker)
-    if view.has_warnings:
+    with open_reporter(options.verbosity) as reporter:
+        report, timings = build_report(args, reporter)
+    if options.has_warnings:
         warn(report.problems)
     terminal = standard_output()
-    text = _render(report, times, view, terminal)
+    text = _render(report, timings, options, terminal)
     if text:
         terminal.write(text)
     return report
 
 
 def build_report(
-    question: ReplayArgs, onlooker: Reporter = NULL_REPORTER
+    args: ReplayArgs, reporter: Reporter = NULL_REPORTER
 ) -> tuple[ReplayReport, table.ReplayTimings]:
     """Return the report and its timings."""
     clock = MachineClock()
     started_s = clock.monotonic_s()
-    found, lifetimes = _read(question, clock, onlooker)
+    decoded, lifetimes = _read(args, clock, reporter)
     read_s = clock.monotonic_s()
     request = ReplayRequest(
-        policy=question.policy,
-        against=question.against,
-        is_devices_only=question.is_devices_only,
+        policy=args.policy,
+        against=args.against,
+        is_devices_only=args.is_devices_only,
         stays=lifetimes,
     )
-    report = run(found, request, clock=clock, onlooker=onlooker)
-    times = table.ReplayTimings(
+    report = run(decoded, request, clock=clock, onlooker=reporter)
+    timings = table.ReplayTimings(
         reading_s=read_s - started_s, replaying_s=clock.monotonic_s() - read_s
     )
-    return report, times
+    return report, timings
 
 
 def _read(
-    question: ReplayArgs, clock: Clock, onlooker: Reporter
+    args: ReplayArgs, clock: Clock, reporter: Reporter
 ) -> tuple[DecodedInput, Mapping[str, PodLifetime]]:
-    if question.trace is None:
-        found = read_input(
-            question.paths, question.cluster, clock=clock, onlooker=onlooker, keeps_order=True
+    if args.trace is None:
+        decoded = read_input(
+            args.paths, args.cluster, clock=clock, reporter=reporter, keeps_order=True
         )
-        return found, {}
-    onlooker.progress.begin(READING)
-    nodes, pods = (read((path,), sys.stdin.buffer)[0] for path in question.trace)
+        return decoded, {}
+    reporter.progress.begin(READING)
+    nodes, pods = (read((path,), sys.stdin.buffer)[0] for path in args.trace)
     trace_pods = read_pods(pods.data, source=pods.name)
-    found = trace.as_input(read_nodes(nodes.data, source=nodes.name), trace_pods)
-    return found, trace.pod_lifetimes(
-        trace_pods, source=pods.name
-    ) if question.has_departures else {}
+    decoded = trace.as_input(read_nodes(nodes.data, source=nodes.name), trace_pods)
+    return decoded, trace.pod_lifetimes(trace_pods, source=pods.name) if args.has_departures else {}
 
 
 def _render(
-    report: ReplayReport, times: table.ReplayTimings, view: ReplayOutput, terminal: Terminal
+    report: ReplayReport, timings: table.ReplayTimings, options: ReplayOutput, terminal: Terminal
 ) -> str:
-    match view.output:
+    match options.output:
         case "json":
             return formats.as_json(report)
         case "yaml":
             return formats.as_yaml(report)
         case "csv":
-            return rows.as_csv(report, has_headers=view.has_headers)
+            return rows.as_csv(report, has_headers=options.has_headers)
         case "name":
             return rows.as_names(report)
         case "table" | "wide":
             style = table.ReplayStyle(
-                is_wide=view.output == "wide",
-                limit=view.limit,
-                has_headers=view.has_headers,
-                has_warnings=view.has_warnings,
+                is_wide=options.output == "wide",
+                limit=options.limit,
+                has_headers=options.has_headers,
+                has_warnings=options.has_warnings,
                 width=terminal.width,
             )
-            return table.render(report, times, style)
+            return table.render(report, timings, style)
         case _:
-            assert_never(view.output)
+            assert_never(options.output)

@@ -16,16 +16,14 @@ from springtide.apps.replay.report import (
 )
 from springtide.cli.headroom.table import gib
 from springtide.cli.output.layout import paragraph, table
-from springtide.cli.plan.table import CommandTimings as PlanTimes
-from springtide.cli.plan.table import TableStyle as PlanStyle
-from springtide.cli.plan.table import footer, remarks
+from springtide.cli.plan.table import CommandTimings, TableStyle, footer, remarks
 from springtide.cli.replay.rows import devices
 
 LIMIT: Final = 20
 REASONS_MAX: Final = 5
 NODES_MAX: Final = 5
 REJECTIONS_MAX: Final = 1
-NARROW: Final = 100
+NARROW_WIDTH: Final = 100
 NAME_MAX: Final = 16
 """On narrow terminals, longer policy names wrap at the slash."""
 
@@ -46,21 +44,21 @@ class ReplayStyle(msgspec.Struct, frozen=True, kw_only=True):
     has_warnings: bool = False
     width: int | None = None
 
-    def most(self, count: int) -> int | None:
+    def max_items(self, count: int) -> int | None:
         """Return the item limit of a list, or None for no limit."""
         return None if self.is_wide else count
 
     @property
     def is_narrow(self) -> bool:
-        return self.width is not None and self.width < NARROW
+        return self.width is not None and self.width < NARROW_WIDTH
 
     @property
     def rows_max(self) -> int | None:
         """Return how many pods to list, None for all."""
-        return self.most(LIMIT) if self.limit is None else self.limit
+        return self.max_items(LIMIT) if self.limit is None else self.limit
 
 
-def render(report: ReplayReport, times: ReplayTimings, style: ReplayStyle) -> str:
+def render(report: ReplayReport, timings: ReplayTimings, style: ReplayStyle) -> str:
     sections: tuple[Sequence[str], ...] = (
         [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
         _runs(report, style),
@@ -68,7 +66,7 @@ def render(report: ReplayReport, times: ReplayTimings, style: ReplayStyle) -> st
         _differences(report, style),
         _skipped(report, style),
         _remarks(report, style),
-        _footer(report, times, style),
+        _footer(report, timings, style),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
@@ -105,28 +103,31 @@ def _row(title: str, runs: Sequence[RunReport], cell: Callable[[RunReport], str]
 
 def _reasons(runs: Sequence[RunReport], style: ReplayStyle) -> list[Row]:
     """Return one row per rejection reason, the most frequent first."""
-    counts = [{each.reason: each.pods for each in run.reasons} for run in runs]
+    counts = [{entry.reason: entry.pods for entry in run.reasons} for run in runs]
     reasons = sorted(
-        {reason for each in counts for reason in each},
-        key=lambda reason: (-max(each.get(reason, 0) for each in counts), reason),
+        {reason for by_reason in counts for reason in by_reason},
+        key=lambda reason: (-max(by_reason.get(reason, 0) for by_reason in counts), reason),
     )
-    shown = reasons[: style.most(REASONS_MAX)]
-    rows = [(f"  {reason}", *(str(each.get(reason, 0)) for each in counts)) for reason in shown]
+    shown = reasons[: style.max_items(REASONS_MAX)]
+    rows = [
+        (f"  {reason}", *(str(by_reason.get(reason, 0)) for by_reason in counts))
+        for reason in shown
+    ]
     omitted = reasons[len(shown) :]
     if omitted:
-        sums = (sum(each.get(reason, 0) for reason in omitted) for each in counts)
+        sums = (sum(by_reason.get(reason, 0) for reason in omitted) for by_reason in counts)
         rows.append((f"  {len(omitted)} other reasons", *map(str, sums)))
     return rows
 
 
 def _family_rows(name: str, families: Sequence[FamilyReport]) -> list[Row]:
     rows = [
-        (f"{name}devices in use", *(f"{each.in_use} of {each.devices}" for each in families)),
+        (f"{name}devices in use", *(f"{family.in_use} of {family.devices}" for family in families)),
         (f"{name}device memory in use", *map(_memory, families)),
     ]
-    if any(each.cores_used for each in families):
+    if any(family.cores_used for family in families):
         rows.append((f"{name}device cores in use", *map(_cores, families)))
-    if any(each.unusable_mib for each in families):
+    if any(family.unusable_mib for family in families):
         rows.append((f"{name}fragmentation", *map(_fragmentation, families)))
     return rows
 
@@ -147,9 +148,9 @@ def _fragmentation(family: FamilyReport) -> str:
     return f"{gib(family.unusable_mib)} of {gib(family.free_mib)} GiB"
 
 
-def _percentage(part: int, whole: int, of: str) -> str:
+def _percentage(part: int, whole: int, suffix: str) -> str:
     """Format a percentage with one decimal, since policies often differ by that little."""
-    return f"{part * 100 / whole:.1f}%{of}" if whole else "none"
+    return f"{part * 100 / whole:.1f}%{suffix}" if whole else "none"
 
 
 def _emptied(report: ReplayReport, style: ReplayStyle) -> list[str]:
@@ -163,7 +164,7 @@ def _emptied(report: ReplayReport, style: ReplayStyle) -> list[str]:
 
 
 def _nodes(names: Sequence[str], style: ReplayStyle) -> str:
-    shown = names[: style.most(NODES_MAX)]
+    shown = names[: style.max_items(NODES_MAX)]
     omitted = len(names) - len(shown)
     return " ".join([*shown, f"and {omitted} more"] if omitted else shown)
 
@@ -176,7 +177,7 @@ def _differences(report: ReplayReport, style: ReplayStyle) -> list[str]:
     if shown:
         lines = table(
             ["DIFFERING POD", *_headers(runs, style)],
-            [_difference(each, len(runs), style) for each in shown],
+            [_difference(difference, len(runs), style) for difference in shown],
             width=style.width,
             first_colour="cyan",
             has_headers=style.has_headers,
@@ -186,15 +187,18 @@ def _differences(report: ReplayReport, style: ReplayStyle) -> list[str]:
     return lines
 
 
-def _difference(each: DifferenceReport, runs: int, style: ReplayStyle) -> Row:
-    return (each.pod, *(_decision(decision, style) for decision in each.decisions[:runs]))
+def _difference(difference: DifferenceReport, runs: int, style: ReplayStyle) -> Row:
+    return (
+        difference.pod,
+        *(_decision(decision, style) for decision in difference.decisions[:runs]),
+    )
 
 
 def _decision(decision: DecisionReport, style: ReplayStyle) -> str:
     if decision.node:
-        given = devices(decision.devices)
-        return f"{decision.node} [{given}]" if given else decision.node
-    rejections = decision.refusals[: style.most(REJECTIONS_MAX)]
+        positions = devices(decision.devices)
+        return f"{decision.node} [{positions}]" if positions else decision.node
+    rejections = decision.refusals[: style.max_items(REJECTIONS_MAX)]
     if not rejections[0].nodes:
         return rejections[0].reason
     return f"rejected: {', '.join(map(_rejection, rejections))}"
@@ -206,8 +210,8 @@ def _rejection(limit: LimitReport) -> str:
 
 def _skipped(report: ReplayReport, style: ReplayStyle) -> list[str]:
     reasons: dict[str, list[str]] = {}
-    for each in report.apart:
-        reasons.setdefault(each.reason, []).append(each.pod)
+    for item in report.apart:
+        reasons.setdefault(item.reason, []).append(item.pod)
     rows = [(_nodes(pods, style), reason) for reason, pods in reasons.items()]
     if not rows:
         return []
@@ -222,14 +226,16 @@ def _remarks(report: ReplayReport, style: ReplayStyle) -> list[str]:
     return [line for text in sentences for line in paragraph(text, width=style.width)]
 
 
-def _footer(report: ReplayReport, times: ReplayTimings, style: ReplayStyle) -> list[str]:
-    spent = PlanTimes(reading_s=times.reading_s, planning_s=times.replaying_s)
-    return footer(report.input.objects, report.problems, spent, _table_style(style), did="Replayed")
+def _footer(report: ReplayReport, timings: ReplayTimings, style: ReplayStyle) -> list[str]:
+    plan_timings = CommandTimings(reading_s=timings.reading_s, planning_s=timings.replaying_s)
+    return footer(
+        report.input.objects, report.problems, plan_timings, _table_style(style), verb="Replayed"
+    )
 
 
-def _table_style(style: ReplayStyle) -> PlanStyle:
+def _table_style(style: ReplayStyle) -> TableStyle:
     """Convert the style for the sections shared with `plan`."""
-    return PlanStyle(
+    return TableStyle(
         is_wide=style.is_wide,
         has_headers=style.has_headers,
         has_warnings=style.has_warnings,

@@ -28,25 +28,36 @@ from springtide.wire.origin import Origin
 def serve(config: str, *, kubeconfig: str, context: str) -> None:
     origin, document = _document(config)
     try:
-        chosen = adapter_settings(document, origin=origin)
-        access = prometheus_config(document.prometheus, origin=origin)
-        other = None if document.upstream is None else _upstream_config(document.upstream, origin)
+        settings = adapter_settings(document, origin=origin)
+        prometheus = prometheus_config(document.prometheus, origin=origin)
+        upstream_config = (
+            None if document.upstream is None else _upstream_config(document.upstream, origin)
+        )
     except InvalidDocumentError as error:
         raise CommandError(str(error), USAGE) from error
     cluster = kube.ConnectionOptions(
-        kubeconfig=kubeconfig, context=context, timeout_s=chosen.deadlines.request_s
+        kubeconfig=kubeconfig, context=context, timeout_s=settings.deadlines.request_s
     )
-    run_server(partial(_serve, document, chosen, cluster=cluster, access=access, other=other))
+    run_server(
+        partial(
+            _serve,
+            document,
+            settings,
+            cluster=cluster,
+            prometheus=prometheus,
+            upstream_config=upstream_config,
+        )
+    )
 
 
 async def _serve(
     document: AdapterDocument,
-    chosen: AdapterSettings,
+    settings: AdapterSettings,
     log: Log,
     *,
     cluster: kube.ConnectionOptions,
-    access: PrometheusConfig,
-    other: UpstreamConfig | None,
+    prometheus: PrometheusConfig,
+    upstream_config: UpstreamConfig | None,
 ) -> None:
     certificates = load_certificates(document.tls.cert_file, document.tls.key_file)
     async with AsyncExitStack() as stack:
@@ -55,17 +66,17 @@ async def _serve(
         )
         connection = await stack.enter_async_context(await kube.connect(cluster))
         upstream = None
-        if other is not None:
-            upstream = await stack.enter_async_context(UpstreamClient(other))
-        process = AdapterServer(
+        if upstream_config is not None:
+            upstream = await stack.enter_async_context(UpstreamClient(upstream_config))
+        server = AdapterServer(
             connection,
-            await stack.enter_async_context(PrometheusClient(access)),
-            settings=chosen,
+            await stack.enter_async_context(PrometheusClient(prometheus)),
+            settings=settings,
             times=AdapterClocks(MachineClock(), MachineWallClock()),
             log=log,
             upstream=upstream,
         )
-        await process.run(listeners, shutdown_event())
+        await server.run(listeners, shutdown_event())
 
 
 def _document(config: str) -> tuple[Origin, AdapterDocument]:

@@ -71,8 +71,8 @@ def adapter(*, config: str, kubeconfig: str, context: str) -> None:
 
 
 replicas.add_command(manifest)
-for _each in MEMBER_COMMANDS:
-    replicas.add_command(_each)
+for _command in MEMBER_COMMANDS:
+    replicas.add_command(_command)
 
 
 @replicas.command(

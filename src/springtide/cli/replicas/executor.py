@@ -66,9 +66,9 @@ def serve(config: str) -> None:
     try:
         document = read_executor(value, origin=origin)
         settings = executor_settings(document, origin=origin)
-        chosen = _executor_config(document, settings, origin)
+        executor_config = _executor_config(document, settings, origin)
         # Members would inherit a raised open file limit.
-        run_server(partial(_serve, document, origin, settings, chosen), open_files=0)
+        run_server(partial(_serve, document, origin, settings, executor_config), open_files=0)
     except InvalidDocumentError as error:
         raise CommandError(str(error), USAGE) from error
     except (StateDirectoryError, GenerationFileError, ListenError) as error:
@@ -79,24 +79,24 @@ async def _serve(
     document: ExecutorDocument,
     origin: Origin,
     settings: ExecutorSettings,
-    chosen: ExecutorConfig,
+    config: ExecutorConfig,
     log: Log,
 ) -> None:
-    calendar, clock = MachineWallClock(), MachineClock()
+    wall_clock, clock = MachineWallClock(), MachineClock()
     folder = Path(document.state_directory)
     async with AsyncExitStack() as stack:
         stack.enter_context(lock_state_directory(folder))
         listeners = stack.enter_context(open_listeners(document.bind_address))
-        wishes = await _open_source(document, stack, origin, clock=clock, calendar=calendar)
-        process = ExecutorServer(
-            await _open_executor(chosen, stack, settings),
-            wishes,
+        source = await _open_source(document, stack, origin, clock=clock, wall_clock=wall_clock)
+        server = ExecutorServer(
+            await _open_executor(config, stack, settings),
+            source,
             settings=settings,
             applied=GenerationFile(folder),
             clock=clock,
             log=log,
         )
-        await process.run(listeners.calls, shutdown_event())
+        await server.run(listeners.calls, shutdown_event())
 
 
 async def _open_source(
@@ -105,14 +105,14 @@ async def _open_source(
     origin: Origin,
     *,
     clock: MachineClock,
-    calendar: MachineWallClock,
+    wall_clock: MachineWallClock,
 ) -> DesiredStateSource:
     source = document.source
     if source.prometheus is not None:
-        access = prometheus_config(source.prometheus, origin=origin, path=SOURCE)
-        prometheus = await stack.enter_async_context(PrometheusClient(access))
-        wanted = series_selection(document, source.prometheus, origin=origin)
-        return PrometheusSource(prometheus, wanted, clock=clock, calendar=calendar)
+        config = prometheus_config(source.prometheus, origin=origin, path=SOURCE)
+        prometheus = await stack.enter_async_context(PrometheusClient(config))
+        selection = series_selection(document, source.prometheus, origin=origin)
+        return PrometheusSource(prometheus, selection, clock=clock, wall_clock=wall_clock)
     assert source.etcd is not None, "the document was checked"
     path = ("source", "etcd")
     workload = WorkloadIdentity(
@@ -124,75 +124,75 @@ async def _open_source(
     store = etcd_store(
         source.etcd, workload, origin=origin, rng=SeededRng(random_seed()), path=path
     )
-    wishes = StoreSource(
+    store_source = StoreSource(
         await stack.enter_async_context(store),
         document.workload,
         clock=clock,
-        calendar=calendar,
+        wall_clock=wall_clock,
         age_s_max=seconds(source.etcd.max_age, (*path, "maxAge"), origin=origin),
     )
-    watch_task = asyncio.create_task(_watch_store(wishes, JsonLogger(calendar)))
+    watch_task = asyncio.create_task(_watch_store(store_source, JsonLogger(wall_clock)))
     stack.callback(watch_task.cancel)
-    return wishes
+    return store_source
 
 
-async def _watch_store(wishes: StoreSource, log: Log) -> None:
+async def _watch_store(source: StoreSource, log: Log) -> None:
     """Watch the store until cancelled, restarting the watch after an unexpected exception."""
     while True:
         try:
-            await wishes.follow()
+            await source.watch()
         except Exception as error:  # noqa: BLE001 - without the watch the executor would hold forever
             log_exception(log, "store", error)
         await asyncio.sleep(1)
 
 
 async def _open_executor(
-    chosen: ExecutorConfig, stack: AsyncExitStack, settings: ExecutorSettings
+    config: ExecutorConfig, stack: AsyncExitStack, settings: ExecutorSettings
 ) -> Executor:
-    match chosen:
+    match config:
         case ProcessExecutorConfig():
-            return ProcessExecutor(chosen)
+            return ProcessExecutor(config)
         case SystemdExecutorConfig():
-            return SystemdExecutor(chosen)
+            return SystemdExecutor(config)
         case CommandExecutorConfig():
-            return CommandExecutor(chosen)
+            return CommandExecutor(config)
         case WebhookExecutorConfig():
-            return await stack.enter_async_context(WebhookExecutor(chosen))
+            return await stack.enter_async_context(WebhookExecutor(config))
         case KubeScaleEntry():
-            access = kube.ConnectionOptions(
-                kubeconfig=chosen.kubeconfig, context=chosen.context, timeout_s=settings.timeout_s
+            options = kube.ConnectionOptions(
+                kubeconfig=config.kubeconfig, context=config.context, timeout_s=settings.timeout_s
             )
-            connection = await stack.enter_async_context(await kube.connect(access))
+            connection = await stack.enter_async_context(await kube.connect(options))
             return KubeScaleExecutor(
-                connection, ScaleTargetRef(namespace=chosen.namespace, name=chosen.name)
+                connection, ScaleTargetRef(namespace=config.namespace, name=config.name)
             )
         case _:
-            assert_never(chosen)
+            assert_never(config)
 
 
 def _executor_config(
     document: ExecutorDocument, settings: ExecutorSettings, origin: Origin
 ) -> ExecutorConfig:
-    given, timeout_s = document.executor, settings.timeout_s
-    if given.process is not None:
+    entry, timeout_s = document.executor, settings.timeout_s
+    if entry.process is not None:
         folder = Path(document.state_directory) / "members"
-        return _process_config(given.process, folder, timeout_s)
-    if given.systemd is not None:
-        unit = given.systemd
+        return _process_config(entry.process, folder, timeout_s)
+    if entry.systemd is not None:
+        unit = entry.systemd
         return SystemdExecutorConfig(
             template=unit.template, is_of_user=unit.user, timeout_s=timeout_s
         )
-    if given.exec is not None:
+    if entry.exec is not None:
         return CommandExecutorConfig(
             workload=document.workload,
-            command=given.exec.command,
-            observe=given.exec.observe,
+            command=entry.exec.command,
+            observe=entry.exec.observe,
             timeout_s=timeout_s,
         )
-    if given.webhook is not None:
-        return _webhook_config(given.webhook, document.workload, timeout_s, origin)
-    assert given.k8s_scale is not None
-    return given.k8s_scale
+    if entry.webhook is not None:
+        return _webhook_config(entry.webhook, document.workload, timeout_s, origin)
+    assert entry.k8s_scale is not None
+    return entry.k8s_scale
 
 
 def _process_config(
@@ -214,7 +214,7 @@ def _webhook_config(
 ) -> WebhookExecutorConfig:
     path = ("executor", "webhook", "tls")
     urls = (entry.url, entry.observe_url)
-    url = next((each for each in urls if each.startswith("https")), entry.url)
+    url = next((candidate for candidate in urls if candidate.startswith("https")), entry.url)
     return WebhookExecutorConfig(
         workload=workload,
         url=entry.url,

@@ -21,34 +21,34 @@ def serve(config: str, *, kubeconfig: str, context: str) -> None:
     origin, value = read_config_document(config)
     try:
         document = read_guard(value, origin=origin)
-        chosen = guard_settings(document, origin=origin)
-        access = prometheus_config(document.prometheus, origin=origin)
+        settings = guard_settings(document, origin=origin)
+        prometheus = prometheus_config(document.prometheus, origin=origin)
     except InvalidDocumentError as error:
         raise CommandError(str(error), USAGE) from error
     cluster = kube.ConnectionOptions(
-        kubeconfig=kubeconfig, context=context, timeout_s=chosen.deadlines.request_s
+        kubeconfig=kubeconfig, context=context, timeout_s=settings.deadlines.request_s
     )
-    run_server(partial(_serve, document, chosen, cluster=cluster, access=access))
+    run_server(partial(_serve, document, settings, cluster=cluster, prometheus=prometheus))
 
 
 async def _serve(
     document: GuardDocument,
-    chosen: GuardSettings,
+    settings: GuardSettings,
     log: Log,
     *,
     cluster: kube.ConnectionOptions,
-    access: PrometheusConfig,
+    prometheus: PrometheusConfig,
 ) -> None:
     certificates = load_certificates(document.tls.cert_file, document.tls.key_file)
     async with AsyncExitStack() as stack:
         listeners = stack.enter_context(
             open_listeners(document.bind_address, document.metrics_bind_address, certificates)
         )
-        process = GuardServer(
+        server = GuardServer(
             await stack.enter_async_context(await kube.connect(cluster)),
-            await stack.enter_async_context(PrometheusClient(access)),
-            settings=chosen,
+            await stack.enter_async_context(PrometheusClient(prometheus)),
+            settings=settings,
             times=AdapterClocks(MachineClock(), MachineWallClock()),
             log=log,
         )
-        await process.run(listeners, shutdown_event())
+        await server.run(listeners, shutdown_event())

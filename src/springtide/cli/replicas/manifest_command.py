@@ -200,10 +200,10 @@ REPLICAS_MAX: Final = 2**31 - 1
     metavar="DIR",
     help="Write one file per object to DIR, and the workload patch to DIR/patch.",
 )
-def manifest(**wanted: Any) -> None:
-    if wanted["patch"] and wanted["check"]:
+def manifest(**flags: Any) -> None:
+    if flags["patch"] and flags["check"]:
         raise click.UsageError("--patch and --check are mutually exclusive.")
-    if wanted["output_dir"] and (wanted["patch"] or wanted["check"]):
+    if flags["output_dir"] and (flags["patch"] or flags["check"]):
         raise click.UsageError(
             "--output-dir cannot be combined with --patch or --check; it already includes the "
             "patch."
@@ -211,4 +211,4 @@ def manifest(**wanted: Any) -> None:
     # Imported lazily to keep --help fast.
     from springtide.cli.replicas import manifest_run  # noqa: PLC0415
 
-    manifest_run.run(wanted)
+    manifest_run.run(flags)

@@ -52,36 +52,38 @@ class ManifestInput(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[replica_lint.ConfigLintWarning, ...]
 
 
-def run(wanted: Mapping[str, Any]) -> None:
+def run(flags: Mapping[str, Any]) -> None:
     """Write the requested output, and print findings to standard error."""
-    given = _configuration(wanted["config"])
-    settings, origin = given.settings, given.origin
-    named = [wanted[each] for each in ("workload", "hpa") if wanted[each]]
-    scaled = read_scaling_objects(files.read(list(dict.fromkeys(named)), sys.stdin.buffer))
-    target = find_workload(scaled, settings, wanted["namespace"]) if wanted["workload"] else None
-    choices = resolve_options(_choices(wanted, given), settings, target)
-    validate_settings(settings, choices, origin=origin)
-    _print_warnings(given)
-    found = lint(scaled, settings, choices, target=target, origin=origin)
-    _report_findings(found, _output_kind(wanted))
-    if not wanted["check"]:
-        _write(settings, choices, wanted)
+    config = _configuration(flags["config"])
+    settings, origin = config.settings, config.origin
+    paths = [flags[flag] for flag in ("workload", "hpa") if flags[flag]]
+    objects = read_scaling_objects(files.read(list(dict.fromkeys(paths)), sys.stdin.buffer))
+    target = find_workload(objects, settings, flags["namespace"]) if flags["workload"] else None
+    options = resolve_options(_manifest_options(flags, config), settings, target)
+    validate_settings(settings, options, origin=origin)
+    _print_warnings(config)
+    findings = lint(objects, settings, options, target=target, origin=origin)
+    _report_findings(findings, _output_kind(flags))
+    if not flags["check"]:
+        _write(settings, options, flags)
 
 
-def _output_kind(options: Mapping[str, Any]) -> ManifestOutput:
-    if options["check"]:
+def _output_kind(flags: Mapping[str, Any]) -> ManifestOutput:
+    if flags["check"]:
         return ManifestOutput.NOTHING
-    return ManifestOutput.PATCH if options["patch"] else ManifestOutput.OBJECTS
+    return ManifestOutput.PATCH if flags["patch"] else ManifestOutput.OBJECTS
 
 
 def _configuration(path: str) -> ManifestInput:
     (source,) = _read_one(path)
-    found = yaml.load_documents(source.data, source.name)
-    if len(found) != 1:
-        raise CommandError(f"{path} contains {len(found)} documents; expected exactly one.", USAGE)
-    origin = Origin(source=source.name, document=found[0])
-    document = read_document(found[0].value, origin=origin)
-    settings = read_replicas(found[0].value, origin=origin)
+    documents = yaml.load_documents(source.data, source.name)
+    if len(documents) != 1:
+        raise CommandError(
+            f"{path} contains {len(documents)} documents; expected exactly one.", USAGE
+        )
+    origin = Origin(source=source.name, document=documents[0])
+    document = read_document(documents[0].value, origin=origin)
+    settings = read_replicas(documents[0].value, origin=origin)
     grace = document.controller.stop_grace or "0s"
     grace_ms = parse_ms(grace, origin, ("controller", "stopGrace"))
     return ManifestInput(
@@ -94,48 +96,48 @@ def _configuration(path: str) -> ManifestInput:
 
 
 def _read_one(path: str) -> Sequence[InputSource]:
-    found = files.read((path,), sys.stdin.buffer)
-    if len(found) != 1:
-        raise CommandError(f"{path} contains {len(found)} files; pass a single file.", USAGE)
-    return found
+    sources = files.read((path,), sys.stdin.buffer)
+    if len(sources) != 1:
+        raise CommandError(f"{path} contains {len(sources)} files; pass a single file.", USAGE)
+    return sources
 
 
-def _choices(options: Mapping[str, Any], given: ManifestInput) -> ManifestOptions:
-    fallback = options["tolerance_fallback"]
-    store, process = given.document.store, given.document.process
+def _manifest_options(flags: Mapping[str, Any], config: ManifestInput) -> ManifestOptions:
+    fallback = flags["tolerance_fallback"]
+    store, process = config.document.store, config.document.process
     cluster = None if store is None else store.kubernetes
-    is_elsewhere = store is not None and cluster is None
-    application = given.document.application
-    port = "" if options["prestop_port"] else process.metrics_bind_address.rpartition(":")[2]
+    uses_etcd = store is not None and cluster is None
+    application = config.document.application
+    port = "" if flags["prestop_port"] else process.metrics_bind_address.rpartition(":")[2]
     return ManifestOptions(
-        namespace=options["namespace"],
-        selector=_selector(options["selector"], "--selector"),
+        namespace=flags["namespace"],
+        selector=_selector(flags["selector"], "--selector"),
         met_by=_selector("" if cluster is None else cluster.selector, "store.kubernetes.selector"),
-        in_cluster=given.settings.is_coordinated or not is_elsewhere,
-        uses_etcd=is_elsewhere,
-        reaches=store is None or process.prestop_on_metrics or bool(options["prestop_port"]),
-        service_account=options["service_account"],
-        container=options["container"],
+        in_cluster=config.settings.is_coordinated or not uses_etcd,
+        uses_etcd=uses_etcd,
+        reaches=store is None or process.prestop_on_metrics or bool(flags["prestop_port"]),
+        service_account=flags["service_account"],
+        container=flags["container"],
         is_sidecar=bool(application.ready or application.stateful or application.events),
-        app_containers=tuple(dict.fromkeys(options["app_container"])),
+        app_containers=tuple(dict.fromkeys(flags["app_container"])),
         prestop_number=int(port) if port.isdecimal() else 0,
-        uses_custom_metrics=options["metrics_api"] == "custom",
-        ordinals_start=options["ordinals_start"],
-        kubernetes=_version(options["kubernetes_version"]),
+        uses_custom_metrics=flags["metrics_api"] == "custom",
+        ordinals_start=flags["ordinals_start"],
+        kubernetes=_version(flags["kubernetes_version"]),
         fallback=None if fallback is None else ToleranceFallback(fallback),
-        floor=options["floor"],
+        floor=flags["floor"],
         scale_down=ScaleDownBehavior(
-            is_allowed=options["allow_scale_down"],
-            window_s=options["scale_down_window"],
-            pods=options["scale_down_pods"],
-            period_s=options["scale_down_period"],
+            is_allowed=flags["allow_scale_down"],
+            window_s=flags["scale_down_window"],
+            pods=flags["scale_down_pods"],
+            period_s=flags["scale_down_period"],
         ),
-        metrics_port=options["metrics_port"],
-        prestop_port=options["prestop_port"],
-        stop_s=options["stop_time"],
-        grace_s_min=given.grace_s_min,
-        monitor_labels=dict(map(_label, options["monitor_label"])),
-        ca_bundle=_read_ca_bundle(options["ca_bundle"]),
+        metrics_port=flags["metrics_port"],
+        prestop_port=flags["prestop_port"],
+        stop_s=flags["stop_time"],
+        grace_s_min=config.grace_s_min,
+        monitor_labels=dict(map(_label, flags["monitor_label"])),
+        ca_bundle=_read_ca_bundle(flags["ca_bundle"]),
     )
 
 
@@ -149,23 +151,23 @@ def _selector(text: str, name: str) -> Document:
 
 
 def _version(text: str) -> KubernetesVersion:
-    matched = _VERSION.fullmatch(text)
-    if matched is None:
+    match = _VERSION.fullmatch(text)
+    if match is None:
         raise CommandError(
             f"--kubernetes-version: {text!r} is not a version; use the form 1.35 (see `kubectl "
             "version`).",
             USAGE,
         )
-    return 1, int(matched["minor"])
+    return 1, int(match["minor"])
 
 
 def _label(text: str) -> tuple[str, str]:
     key, equals, value = text.partition("=")
-    found = (
+    errors = (
         (*label_key_errors(key), *label_value_errors(value)) if equals else ("expected KEY=VALUE",)
     )
-    if found:
-        raise CommandError(f"--monitor-label: {text!r} is not a valid label: {found[0]}.", USAGE)
+    if errors:
+        raise CommandError(f"--monitor-label: {text!r} is not a valid label: {errors[0]}.", USAGE)
     return key, value
 
 
@@ -180,35 +182,35 @@ def _read_ca_bundle(path: str) -> bytes:
     return source.data
 
 
-def _print_warnings(given: ManifestInput) -> None:
-    for each in given.warnings:
-        write_error(f"Warning: {given.origin.source}: {each.field}: {each.words}")
+def _print_warnings(config: ManifestInput) -> None:
+    for warning in config.warnings:
+        write_error(f"Warning: {config.origin.source}: {warning.field}: {warning.message}")
 
 
-def _report_findings(found: Iterable[LintFinding], printed: ManifestOutput) -> None:
+def _report_findings(findings: Iterable[LintFinding], output: ManifestOutput) -> None:
     """Print the findings, and fail if any of them blocks the output."""
     errors = 0
-    for each in found:
-        is_error = each.stops(printed)
+    for finding in findings:
+        is_error = finding.blocks(output)
         errors += is_error
-        write_error(f"{'Error' if is_error else 'Warning'}: {each}")
+        write_error(f"{'Error' if is_error else 'Warning'}: {finding}")
     if errors:
-        what = "the error" if errors == 1 else f"the {errors} errors"
-        raise CommandError(f"Validation failed; fix {what} above.", USAGE)
+        subject = "the error" if errors == 1 else f"the {errors} errors"
+        raise CommandError(f"Validation failed; fix {subject} above.", USAGE)
 
 
-def _write(settings: ReplicaSettings, choices: ManifestOptions, options: Mapping[str, Any]) -> None:
-    output: Literal["yaml", "json"] = options["output"]
-    if options["patch"]:
-        standard_output().write(formats.as_documents((build_patch(settings, choices),), output))
+def _write(settings: ReplicaSettings, options: ManifestOptions, flags: Mapping[str, Any]) -> None:
+    output: Literal["yaml", "json"] = flags["output"]
+    if flags["patch"]:
+        standard_output().write(formats.as_documents((build_patch(settings, options),), output))
         return
-    documents = compose(settings, choices, without=options["without"])
-    folder = options["output_dir"]
+    documents = compose(settings, options, without=flags["without"])
+    folder = flags["output_dir"]
     if not folder:
         standard_output().write(formats.as_documents(documents, output))
         return
     # kubectl does not recurse by default, so it will not apply the patch as an object.
-    _write_files(f"{folder}/{PATCHES}", (build_patch(settings, choices),), output)
+    _write_files(f"{folder}/{PATCHES}", (build_patch(settings, options),), output)
     _write_files(folder, documents, output)
     write_error(f"Wrote {len(documents)} objects and a patch to {folder}.")
 
@@ -217,6 +219,6 @@ def _write_files(
     folder: str, documents: Iterable[Document], output: Literal["yaml", "json"]
 ) -> None:
     files.make_folder(folder)
-    for each in documents:
-        text = formats.as_documents((each,), output)
-        files.write(f"{folder}/{each['kind'].lower()}.{output}", f"{text}\n".encode())
+    for document in documents:
+        text = formats.as_documents((document,), output)
+        files.write(f"{folder}/{document['kind'].lower()}.{output}", f"{text}\n".encode())

@@ -41,61 +41,63 @@ _EXIT_CODES: Final = {
 }
 
 
-def show_status(asked: MemberConnection, *, output: str, is_watched: bool) -> None:
+def show_status(connection: MemberConnection, *, output: str, watch: bool) -> None:
     try:
-        asyncio.run(_show(asked, output, is_watched=is_watched))
+        asyncio.run(_show(connection, output, watch=watch))
     except KeyboardInterrupt:
-        if not is_watched:
+        if not watch:
             raise
 
 
-def show_members(asked: MemberConnection, *, output: str, service: str, mode: str) -> None:
+def show_members(connection: MemberConnection, *, output: str, service: str, mode: str) -> None:
     query = urlencode({"mode": mode, "service": service})
-    body = _call(asked, "GET", f"/v1/members?{query}")
-    found = msgspec.json.decode(body, type=list[MemberPage])
+    body = _call(connection, "GET", f"/v1/members?{query}")
+    members = msgspec.json.decode(body, type=list[MemberPage])
     if output == "json":
         _print([format_json(body)])
     else:
-        _print(members_table(found, width=standard_output().width))
+        _print(members_table(members, width=standard_output().width))
 
 
-def show_configuration(asked: MemberConnection) -> None:
-    _print([format_json(_call(asked, "GET", "/v1/configuration"))])
+def show_configuration(connection: MemberConnection) -> None:
+    _print([format_json(_call(connection, "GET", "/v1/configuration"))])
 
 
-def order(asked: MemberConnection, replicas: int | None, *, is_forced: bool) -> None:
+def order(connection: MemberConnection, replicas: int | None, *, is_forced: bool) -> None:
     """Set a replica override, or clear it with None."""
-    _post(asked, "/v1/replicas", OrderAsked(replicas=replicas, force=is_forced))
+    _post(connection, "/v1/replicas", OrderAsked(replicas=replicas, force=is_forced))
 
 
-def schedule(asked: MemberConnection, *, start_s: float, end_s: float, scaling_s: float) -> None:
+def schedule(
+    connection: MemberConnection, *, start_s: float, end_s: float, scaling_s: float
+) -> None:
     """Postpone the current round."""
-    wanted = ScheduleAsked(start_seconds=start_s, end_seconds=end_s, scaling_seconds=scaling_s)
-    _post(asked, "/v1/schedule", wanted)
+    request = ScheduleAsked(start_seconds=start_s, end_seconds=end_s, scaling_seconds=scaling_s)
+    _post(connection, "/v1/schedule", request)
 
 
-def shutdown(asked: MemberConnection, *, in_s: float) -> None:
-    _post(asked, "/v1/shutdown", ShutdownAsked(in_seconds=in_s))
+def shutdown(connection: MemberConnection, *, in_s: float) -> None:
+    _post(connection, "/v1/shutdown", ShutdownAsked(in_seconds=in_s))
 
 
-def release(asked: MemberConnection, index: int, *, operator: str) -> None:
+def release(connection: MemberConnection, index: int, *, operator: str) -> None:
     """Remove scale-down protection from a member index."""
     name = operator or getpass.getuser()
-    _post(asked, "/v1/release-protection", ReleaseAsked(index=index, operator=name))
+    _post(connection, "/v1/release-protection", ReleaseAsked(index=index, operator=name))
 
 
-def thaw(asked: MemberConnection, *, operator: str) -> None:
+def thaw(connection: MemberConnection, *, operator: str) -> None:
     """Resume scale-down after a serving pod was deleted."""
-    _post(asked, "/v1/thaw", ThawAsked(operator=operator or getpass.getuser()))
+    _post(connection, "/v1/thaw", ThawAsked(operator=operator or getpass.getuser()))
 
 
-def recovered(asked: MemberConnection, *, holds_state: bool) -> None:
-    _post(asked, "/v1/recovered", RecoveredAsked(holds_state=holds_state))
+def recovered(connection: MemberConnection, *, holds_state: bool) -> None:
+    _post(connection, "/v1/recovered", RecoveredAsked(holds_state=holds_state))
 
 
-def prestop(asked: MemberConnection, *, timeout_s: float) -> None:
+def prestop(connection: MemberConnection, *, timeout_s: float) -> None:
     """Drain the member and wait; exit with 1 on timeout."""
-    extended = asked._replace(timeout_s=timeout_s + WAIT_S)
+    extended = connection._replace(timeout_s=timeout_s + WAIT_S)
     status, body = _request(extended, "GET", f"/hpa/prestop?timeout={timeout_s:g}")
     text = body.decode("utf-8", "replace").strip()
     if status == 504:  # noqa: PLR2004
@@ -104,23 +106,23 @@ def prestop(asked: MemberConnection, *, timeout_s: float) -> None:
     _print([text])
 
 
-async def _show(connection: MemberConnection, output: str, *, is_watched: bool) -> None:
+async def _show(connection: MemberConnection, output: str, *, watch: bool) -> None:
     terminal = standard_output()
-    before: list[str] = []
+    previous: list[str] = []
     async with CallbackClient(
         timeout_s=connection.timeout_s, token_file=connection.token_file
     ) as client:
         while True:
             lines = await _status(client, connection, output, width=terminal.width)
-            if not is_watched:
+            if not watch:
                 terminal.write("\n".join(lines))
                 return
             if terminal.width is not None:
                 terminal.clear()
                 terminal.write("\n".join([*lines, "", "Press Ctrl-C to exit."]))
-            elif lines != before:
+            elif lines != previous:
                 terminal.write("\n".join([*lines, ""]))
-            before = lines
+            previous = lines
             await asyncio.sleep(WATCH_S)
 
 
@@ -128,16 +130,16 @@ async def _status(
     client: CallbackClient, connection: MemberConnection, output: str, *, width: int | None
 ) -> list[str]:
     try:
-        status, body = await client.answered("GET", f"{connection.url.rstrip('/')}/v1/status")
+        status, body = await client.request("GET", f"{connection.url.rstrip('/')}/v1/status")
     except HttpError as error:
         raise CommandError(_unreachable(connection, error), UNREACHABLE) from error
     _raise_for_status(status, body.decode("utf-8", "replace").strip())
-    page = _decode_status(body, connection)
+    member_status = _decode_status(body, connection)
     if output == "json":
-        return [as_json(page)]
+        return [as_json(member_status)]
     if output == "yaml":
-        return [as_yaml(page)]
-    return status_lines(page, now_s=time.time_ns() / 1e9, width=width)
+        return [as_yaml(member_status)]
+    return status_lines(member_status, now_s=time.time_ns() / 1e9, width=width)
 
 
 def _decode_status(body: bytes, connection: MemberConnection) -> StatusPage:
@@ -151,27 +153,27 @@ def _decode_status(body: bytes, connection: MemberConnection) -> StatusPage:
 
 
 def _post(connection: MemberConnection, path: str, body: msgspec.Struct) -> None:
-    found = _call(connection, "POST", path, msgspec.json.encode(body))
-    _print([msgspec.json.decode(found, type=Said).message])
+    response = _call(connection, "POST", path, msgspec.json.encode(body))
+    _print([msgspec.json.decode(response, type=Said).message])
 
 
 def _call(connection: MemberConnection, method: str, path: str, body: bytes = b"") -> bytes:
-    status, found = _request(connection, method, path, body)
-    _raise_for_status(status, found.decode("utf-8", "replace").strip())
-    return found
+    status, response = _request(connection, method, path, body)
+    _raise_for_status(status, response.decode("utf-8", "replace").strip())
+    return response
 
 
 def _request(
     connection: MemberConnection, method: str, path: str, body: bytes = b""
 ) -> tuple[int, bytes]:
-    async def answered() -> tuple[int, bytes]:
+    async def send() -> tuple[int, bytes]:
         async with CallbackClient(
             timeout_s=connection.timeout_s, token_file=connection.token_file
         ) as client:
-            return await client.answered(method, connection.url.rstrip("/") + path, body)
+            return await client.request(method, connection.url.rstrip("/") + path, body)
 
     try:
-        return asyncio.run(answered())
+        return asyncio.run(send())
     except HttpError as error:
         raise CommandError(_unreachable(connection, error), UNREACHABLE) from error
 

@@ -95,7 +95,7 @@ def run(
     from springtide.cli.replicas import sidecar  # noqa: PLC0415
     from springtide.replicas.member.factory import PodEnvironment  # noqa: PLC0415
 
-    here = PodEnvironment(
+    environment = PodEnvironment(
         name=name,
         namespace=namespace,
         pod_index=pod_index,
@@ -103,7 +103,7 @@ def run(
         pod_ip=pod_ip,
         id=number,
     )
-    sidecar.run(config, here)
+    sidecar.run(config, environment)
 
 
 @click.command("status", help=STATUS_HELP, short_help="Show labels, round and inputs.")
@@ -114,7 +114,7 @@ def status(*, url: str, token_file: str, request_timeout: float, watch: bool, ou
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     connection = MemberConnection(url, token_file, request_timeout)
-    member_client.show_status(connection, output=output, is_watched=watch)
+    member_client.show_status(connection, output=output, watch=watch)
 
 
 @click.command("members", help=MEMBERS_HELP, short_help="List members.")
@@ -163,8 +163,10 @@ def order(*, number: str, url: str, token_file: str, request_timeout: float, for
         raise click.UsageError(f'Invalid replica count "{number}"; pass a number or none.')
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
-    wanted = None if number == "none" else int(number)
-    member_client.order(MemberConnection(url, token_file, request_timeout), wanted, is_forced=force)
+    replicas = None if number == "none" else int(number)
+    member_client.order(
+        MemberConnection(url, token_file, request_timeout), replicas, is_forced=force
+    )
 
 
 _SECONDS: Final = click.FloatRange(min=0)

@@ -31,17 +31,14 @@ from springtide.wire.errors import InvalidDocumentError
 NOT_DRAINED: Final = 1
 """Exit code of a member that stopped before it finished draining."""
 
-Configured = MemberConfiguration
-configured = read_configuration
 
-
-def run(config: str, here: PodEnvironment) -> None:
+def run(config: str, environment: PodEnvironment) -> None:
     try:
-        loaded = configured(config)
+        loaded = read_configuration(config)
     except InvalidDocumentError as error:
         raise CommandError(str(error), USAGE) from error
     try:
-        was_drained = run_server(partial(_run, config, loaded, here))
+        was_drained = run_server(partial(_run, config, loaded, environment))
     except (InvalidDocumentError, ListenError, http.HttpConfigError) as error:
         raise CommandError(str(error), USAGE) from error
     except store.StoreDeniedError as error:
@@ -55,8 +52,10 @@ def run(config: str, here: PodEnvironment) -> None:
         )
 
 
-async def _run(config: str, loaded: Configured, here: PodEnvironment, log: Log) -> bool:
-    machine = SystemServices(
+async def _run(
+    config: str, loaded: MemberConfiguration, environment: PodEnvironment, log: Log
+) -> bool:
+    system = SystemServices(
         clock=MachineClock(), calendar=MachineWallClock(), rng=SeededRng(random_seed()), log=log
     )
     loaded.log_warnings(log)
@@ -70,29 +69,31 @@ async def _run(config: str, loaded: Configured, here: PodEnvironment, log: Log) 
             client = CallbackClient(timeout_s=timeout_s, token_file=entry.token_file)
             application = ApplicationClient(entry, await stack.enter_async_context(client), log=log)
             controller = await stack.enter_async_context(
-                open_controller(document, loaded.settings, here, machine=machine, origin=origin)
+                open_controller(
+                    document, loaded.settings, environment, machine=system, origin=origin
+                )
             )
-            application.join(controller, timeout_s=timeout_s)
-            handlers = _handlers(controller, loaded, machine)
-            process = SidecarServer(
+            application.register(controller, timeout_s=timeout_s)
+            handlers = _handlers(controller, loaded, system)
+            server = SidecarServer(
                 controller, application, handlers, grace_s=loaded.grace_s, log=log
             )
 
-            def show(running: Configured) -> None:
-                handlers.configuration = running.value
-                handlers.registry = _registry(controller, running.settings)
+            def on_reload(reloaded: MemberConfiguration) -> None:
+                handlers.configuration = reloaded.value
+                handlers.registry = _registry(controller, reloaded.settings)
 
-            reloading = asyncio.create_task(
-                watch_configuration(config, loaded, controller, on_reload=show, log=log)
+            reload_task = asyncio.create_task(
+                watch_configuration(config, loaded, controller, on_reload=on_reload, log=log)
             )
             try:
-                return await process.run(listeners)
+                return await server.run(listeners)
             finally:
-                reloading.cancel()
+                reload_task.cancel()
 
 
 def _handlers(
-    controller: ReplicaController, loaded: Configured, machine: SystemServices
+    controller: ReplicaController, loaded: MemberConfiguration, system: SystemServices
 ) -> SidecarHandlers:
     entry = loaded.document.process
     return SidecarHandlers(
@@ -101,7 +102,7 @@ def _handlers(
         registry=_registry(controller, loaded.settings),
         token_file=entry.token_file,
         prestop_on_metrics=entry.prestop_on_metrics,
-        log=machine.log,
+        log=system.log,
     )
 
 

@@ -14,24 +14,24 @@ HOUR_S: Final = 3600
 _LABEL_WIDTH: Final = 10
 
 
-def status_lines(page: StatusPage, *, now_s: float, width: int | None) -> list[str]:
+def status_lines(status: StatusPage, *, now_s: float, width: int | None) -> list[str]:
     """Render the status, with times relative to `now_s`."""
     lines = [
-        *_head(page),
+        *_header(status),
         "",
-        *_round(page, now_s),
-        *_numbers(page),
-        *_labeled_paragraph("Store", page.store_fault, width, is_fault=True),
-        *_reason(page, width),
+        *_round(status, now_s),
+        *_numbers(status),
+        *_labeled_paragraph("Store", status.store_fault, width, is_error=True),
+        *_reason(status, width),
     ]
-    if page.inputs:
-        lines += ["", *_inputs(page.inputs, now_s, width)]
-    if page.members:
-        lines += ["", *members_table(page.members, width=width)]
-    if page.complaints:
+    if status.inputs:
+        lines += ["", *_inputs(status.inputs, now_s, width)]
+    if status.members:
+        lines += ["", *members_table(status.members, width=width)]
+    if status.complaints:
         lines += ["", click.style("Problems (oldest first):", bold=True)]
-        for each in page.complaints:
-            rendered = f"{_ago(each.at, now_s)} ago: {each.message}"
+        for problem in status.complaints:
+            rendered = f"{_ago(problem.at, now_s)} ago: {problem.message}"
             lines += paragraph(rendered, width=width, indent="  ")
     return lines
 
@@ -39,81 +39,93 @@ def status_lines(page: StatusPage, *, now_s: float, width: int | None) -> list[s
 def members_table(members: Sequence[MemberPage], *, width: int | None) -> list[str]:
     rows = [
         [
-            each.name,
-            "-" if each.index is None else str(each.index),
-            _yes(is_so=each.is_target),
-            _yes(is_so=each.is_ready),
-            _state(each),
-            each.address or "-",
+            member.name,
+            "-" if member.index is None else str(member.index),
+            _yes_no(value=member.is_target),
+            _yes_no(value=member.is_ready),
+            _state(member),
+            member.address or "-",
         ]
-        for each in members
+        for member in members
     ]
     return table(["MEMBER", "INDEX", "TARGET", "READY", "STATE", "ADDRESS"], rows, width=width)
 
 
-def _head(page: StatusPage) -> list[str]:
+def _header(status: StatusPage) -> list[str]:
     role = (
-        "leader" if page.is_leader else f"follower of {page.leader}" if page.leader else "no leader"
+        "leader"
+        if status.is_leader
+        else f"follower of {status.leader}"
+        if status.leader
+        else "no leader"
     )
-    index = "no index" if page.index is None else f"index {page.index}"
-    facts = [
-        click.style(page.name, bold=True),
+    index = "no index" if status.index is None else f"index {status.index}"
+    parts = [
+        click.style(status.name, bold=True),
         index,
-        f"Target {_yes(is_so=page.is_target)}",
-        f"Ready {_yes(is_so=page.is_ready)}",
+        f"Target {_yes_no(value=status.is_target)}",
+        f"Ready {_yes_no(value=status.is_ready)}",
         role,
     ]
-    if page.mode != "active":
-        facts.append(f"mode {page.mode}")
-    if page.is_stopping:
-        facts.append("stopping")
-    if not page.is_enabled:
-        facts.append("disabled")
-    return ["   ".join(facts)]
+    if status.mode != "active":
+        parts.append(f"mode {status.mode}")
+    if status.is_stopping:
+        parts.append("stopping")
+    if not status.is_enabled:
+        parts.append("disabled")
+    return ["   ".join(parts)]
 
 
-def _round(page: StatusPage, now_s: float) -> list[str]:
-    found = page.round
-    if found is None:
+def _round(status: StatusPage, now_s: float) -> list[str]:
+    round_status = status.round
+    if round_status is None:
         return ["Round     none yet: the leader starts one after polling all metrics"]
-    change = f"{found.current} → {found.expect}" if found.current != found.expect else found.expect
-    lines = [f"Round     {found.generation}   {_phase(found)}   {change} replicas"]
-    times = (("start", found.start), ("end", found.end), ("scaling", found.scaling))
-    if found.phase != "Done":
+    change = (
+        f"{round_status.current} → {round_status.expect}"
+        if round_status.current != round_status.expect
+        else round_status.expect
+    )
+    lines = [f"Round     {round_status.generation}   {_phase(round_status)}   {change} replicas"]
+    times = (
+        ("start", round_status.start),
+        ("end", round_status.end),
+        ("scaling", round_status.scaling),
+    )
+    if round_status.phase != "Done":
         rendered = "   ".join(f"{name} {_until(text, now_s)}" for name, text in times)
         lines.append(f"          {rendered}")
     return lines
 
 
-def _numbers(page: StatusPage) -> list[str]:
-    facts = [
-        f"expected {_number(page.expected)}",
-        f"floor {_number(page.stateful_index)}",
-        f"highest protected {page.floor or '-'}",
+def _numbers(status: StatusPage) -> list[str]:
+    parts = [
+        f"expected {_number(status.expected)}",
+        f"floor {_number(status.stateful_index)}",
+        f"highest protected {status.floor or '-'}",
     ]
-    lines = ["Exported  " + "   ".join(facts)]
-    age = page.status_age_seconds
+    lines = ["Exported  " + "   ".join(parts)]
+    age = status.status_age_seconds
     confirmed = "never confirmed" if age is None else f"confirmed {_duration(age)} ago"
-    facts = [confirmed]
-    if page.clock_offset_seconds is not None and abs(page.clock_offset_seconds) >= 1:
-        facts.append(f"clock offset to Prometheus {page.clock_offset_seconds:+.1f} s")
-    if page.drain_overdue_seconds:
-        facts.append(
-            click.style(f"drain overdue by {_duration(page.drain_overdue_seconds)}", fg="yellow")
+    parts = [confirmed]
+    if status.clock_offset_seconds is not None and abs(status.clock_offset_seconds) >= 1:
+        parts.append(f"clock offset to Prometheus {status.clock_offset_seconds:+.1f} s")
+    if status.drain_overdue_seconds:
+        parts.append(
+            click.style(f"drain overdue by {_duration(status.drain_overdue_seconds)}", fg="yellow")
         )
-    if not page.has_stateful_check:
-        facts.append(click.style("no stateful check: state is unprotected", fg="yellow"))
-    lines.append("Status    " + "   ".join(facts))
+    if not status.has_stateful_check:
+        parts.append(click.style("no stateful check: state is unprotected", fg="yellow"))
+    lines.append("Status    " + "   ".join(parts))
     return lines
 
 
-def _reason(page: StatusPage, width: int | None) -> list[str]:
-    why = page.why or (page.round.reason if page.round is not None else "")
+def _reason(status: StatusPage, width: int | None) -> list[str]:
+    why = status.why or (status.round.reason if status.round is not None else "")
     lines = []
-    if page.ordered is not None:
-        lines.append(f"Override  {page.ordered} replicas")
-    if page.suggested_up is not None or page.suggested_down is not None:
-        up, down = _number(page.suggested_up), _number(page.suggested_down)
+    if status.ordered is not None:
+        lines.append(f"Override  {status.ordered} replicas")
+    if status.suggested_up is not None or status.suggested_down is not None:
+        up, down = _number(status.suggested_up), _number(status.suggested_down)
         lines.append(f"Suggested up {up}   down {down}")
     if why:
         lines += _labeled_paragraph("Why", why, width)
@@ -121,15 +133,15 @@ def _reason(page: StatusPage, width: int | None) -> list[str]:
 
 
 def _labeled_paragraph(
-    name: str, message: str, width: int | None, *, is_fault: bool = False
+    name: str, message: str, width: int | None, *, is_error: bool = False
 ) -> list[str]:
     """Wrap text next to a label; return no lines for empty text."""
     if not message:
         return []
     inner = None if width is None else width - _LABEL_WIDTH
     rendered = [
-        click.style(each, fg="red" if is_fault else None)
-        for each in paragraph(message, width=inner)
+        click.style(line, fg="red" if is_error else None)
+        for line in paragraph(message, width=inner)
     ]
     names = [name, *[""] * len(rendered)]
     return [f"{left:{_LABEL_WIDTH}}{right}" for left, right in zip(names, rendered, strict=False)]
@@ -138,41 +150,41 @@ def _labeled_paragraph(
 def _inputs(inputs: Sequence[InputPage], now_s: float, width: int | None) -> list[str]:
     rows = [
         [
-            each.policy,
-            "-" if each.value is None else f"{each.value:g}",
-            str(each.up_per_replica or "-"),
-            str(each.down_per_replica or "-"),
-            _ago(each.at, now_s),
-            _validity(each),
+            metric.policy,
+            "-" if metric.value is None else f"{metric.value:g}",
+            str(metric.up_per_replica or "-"),
+            str(metric.down_per_replica or "-"),
+            _ago(metric.at, now_s),
+            _validity(metric),
         ]
-        for each in inputs
+        for metric in inputs
     ]
     headers = ["INPUT", "VALUE", "UP", "DOWN", "AGE", "VALID"]
     return table(headers, rows, width=width)
 
 
-def _validity(each: InputPage) -> str:
-    if not each.at:
+def _validity(metric: InputPage) -> str:
+    if not metric.at:
         return "not polled by this member"
-    if each.up_unknown and each.down_unknown:
-        return f"no ({each.down_unknown}): {each.why}"
-    if each.down_unknown:
-        return f"scale-up only ({each.down_unknown}): {each.why}"
-    return "yes" if each.is_checked else "yes, unchecked"
+    if metric.up_unknown and metric.down_unknown:
+        return f"no ({metric.down_unknown}): {metric.why}"
+    if metric.down_unknown:
+        return f"scale-up only ({metric.down_unknown}): {metric.why}"
+    return "yes" if metric.is_checked else "yes, unchecked"
 
 
-def _state(each: MemberPage) -> str:
-    if not each.is_alive:
+def _state(member: MemberPage) -> str:
+    if not member.is_alive:
         return "gone"
-    return "stopping" if each.is_stopping else "alive"
+    return "stopping" if member.is_stopping else "alive"
 
 
-def _phase(found: RoundPage) -> str:
-    return click.style(found.phase, fg="green" if found.phase == "Done" else "yellow")
+def _phase(round_status: RoundPage) -> str:
+    return click.style(round_status.phase, fg="green" if round_status.phase == "Done" else "yellow")
 
 
-def _yes(*, is_so: bool) -> str:
-    return "yes" if is_so else "no"
+def _yes_no(*, value: bool) -> str:
+    return "yes" if value else "no"
 
 
 def _number(value: int | None) -> str:
@@ -180,8 +192,8 @@ def _number(value: int | None) -> str:
 
 
 def _until(text: str, now_s: float) -> str:
-    left_s = datetime.fromisoformat(text).timestamp() - now_s
-    return f"in {_duration(left_s)}" if left_s > 0 else f"{_duration(-left_s)} ago"
+    remaining_s = datetime.fromisoformat(text).timestamp() - now_s
+    return f"in {_duration(remaining_s)}" if remaining_s > 0 else f"{_duration(-remaining_s)} ago"
 
 
 def _ago(text: str, now_s: float) -> str:

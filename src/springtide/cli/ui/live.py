@@ -35,16 +35,16 @@ def serve_cluster(
     """Keep a feed current until `serve` returns."""
     # Informers retry forever, so one list first reports bad credentials and finds readable kinds.
     with open_reporter(0) as reporter:
-        probe = replace(cluster_input.read(cluster, _resources(), onlooker=reporter), sources=())
+        probe = replace(cluster_input.read(cluster, _resources(), reporter=reporter), sources=())
     files = replace(files, notes=(*files.notes, *cluster_input.notes(probe), _WORKLOADS_NOTE))
     status = PageStatus(source=probe.name, read_s=MachineWallClock().unix_s(), is_live=True)
     timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(random_seed()))
-    access = kube.ConnectionOptions(
+    options = kube.ConnectionOptions(
         kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
     )
 
     async def main(log: Log) -> None:
-        async with await kube.connect(access) as connection:
+        async with await kube.connect(options) as connection:
             informers = ClusterInformers(
                 kube.KubeCluster(connection, waiting=timing),
                 files,
@@ -55,8 +55,8 @@ def serve_cluster(
             )
             feed = ReportFeed(builder, status, {})
             async with asyncio.TaskGroup() as group:
-                work = informers.run(), feed.watch(informers, files, log)
-                tasks = [group.create_task(each) for each in work]
+                coroutines = informers.run(), feed.watch(informers, files, log)
+                tasks = [group.create_task(coroutine) for coroutine in coroutines]
                 await serve(feed)
                 for task in tasks:
                     task.cancel()
@@ -68,7 +68,9 @@ def _resources() -> list[ApiResource]:
     """Return what informers watch by default, and what the reports read besides workloads."""
     watched = (*watched_resources(), *REPORT_RESOURCES)
     return [
-        each
-        for each in planning_resources()
-        if each in watched or (each.group, each.kind) in POOL_KINDS or each.kind == "ConfigMap"
+        resource
+        for resource in planning_resources()
+        if resource in watched
+        or (resource.group, resource.kind) in POOL_KINDS
+        or resource.kind == "ConfigMap"
     ]

@@ -67,20 +67,20 @@ def execute(paths: tuple[str, ...], cluster: ClusterOptions | None, flags: UiFla
 def _read(paths: tuple[str, ...], cluster: ClusterOptions | None = None) -> DecodedInput:
     with open_reporter(0) as reporter:
         return read_input(
-            paths, cluster, clock=MachineClock(), onlooker=reporter, with_preferences=True
+            paths, cluster, clock=MachineClock(), reporter=reporter, with_preferences=True
         )
 
 
-def _build(builder: ReportBuilder, found: DecodedInput) -> Sections:
+def _build(builder: ReportBuilder, decoded: DecodedInput) -> Sections:
     with open_reporter(0) as reporter:
         reporter.progress.begin("Computing the reports")
-        return builder.build(found)
+        return builder.build(decoded)
 
 
 def _source(paths: tuple[str, ...], cluster: ClusterOptions | None) -> str:
     if cluster is not None:
         return cluster.context or "current context"
-    names = ("standard input" if each == "-" else Path(each).absolute().name for each in paths)
+    names = ("standard input" if path == "-" else Path(path).absolute().name for path in paths)
     return click.format_filename(", ".join(names))
 
 

@@ -128,16 +128,16 @@ def why(
     # Imported late to keep --help fast.
     from springtide.cli.why import run  # noqa: PLC0415
 
-    is_alone = not filenames and not groups
+    has_no_files = not filenames and not groups
     if server:
-        _check_server_options(ctx, is_alone=is_alone, has_pods=bool(pods))
+        _check_server_options(ctx, has_no_files=has_no_files, has_pods=bool(pods))
     # A pod name without other input refers to the current cluster.
-    if server or (pods and is_alone and not is_piped()):
+    if server or (pods and has_no_files and not is_piped()):
         to_read: tuple[str, ...] = filenames
         live: ClusterOptions | None = cluster
     else:
         to_read, live = resolve_inputs(
-            ctx, filenames, cluster, how="pass a file or directory with -f"
+            ctx, filenames, cluster, hint="pass a file or directory with -f"
         )
     report = run.execute(
         run.WhyArgs(
@@ -146,11 +146,11 @@ def why(
             group_by_label=group_by_label,
             server=server,
             skips_verification=insecure_skip_tls_verify,
-            asks_extender=bool(pods) and is_alone and not _has_local_options(ctx),
+            queries_extender=bool(pods) and has_no_files and not _has_local_options(ctx),
             pods=pods,
             namespace=cluster.namespace,
             selector=selector,
-            tells_all_nodes=all_nodes,
+            shows_all_nodes=all_nodes,
             node_policy=node_policy,
             device_policy=device_policy,
             is_strict=strict_hami,
@@ -167,11 +167,11 @@ def why(
     ctx.exit(FITS if fits else DOES_NOT_FIT)
 
 
-def _check_server_options(ctx: click.Context, *, is_alone: bool, has_pods: bool) -> None:
+def _check_server_options(ctx: click.Context, *, has_no_files: bool, has_pods: bool) -> None:
     """Reject options that cannot be combined with `--server`."""
     if not has_pods:
         ctx.fail("--server requires at least one pod name.")
-    if not is_alone or _has_local_options(ctx):
+    if not has_no_files or _has_local_options(ctx):
         ctx.fail(
             "--server uses the extender's own cache and settings, so it cannot be combined with "
             "-f, --groups, -A or policy options."

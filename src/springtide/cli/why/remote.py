@@ -35,53 +35,53 @@ class ExtenderAddress(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RemoteWhyQuery(msgspec.Struct, frozen=True, kw_only=True):
-    """The pods to explain. `tells_all_nodes` reports every node separately."""
+    """The pods to explain. `shows_all_nodes` reports every node separately."""
 
-    names: PodSelection
-    tells_all_nodes: bool = False
+    selection: PodSelection
+    shows_all_nodes: bool = False
 
     @property
-    def query(self) -> list[tuple[str, str]]:
+    def params(self) -> list[tuple[str, str]]:
         """Return the URL query parameters."""
-        query = [("pod", each) for each in self.names.pods]
-        if self.names.namespace:
-            query.append(("namespace", self.names.namespace))
-        if self.tells_all_nodes:
-            query.append(("allNodes", "true"))
-        return query
+        params = [("pod", name) for name in self.selection.pods]
+        if self.selection.namespace:
+            params.append(("namespace", self.selection.namespace))
+        if self.shows_all_nodes:
+            params.append(("allNodes", "true"))
+        return params
 
 
 def query_cluster(
-    cluster: ClusterOptions, asked: RemoteWhyQuery, *, onlooker: Reporter
+    cluster: ClusterOptions, query: RemoteWhyQuery, *, reporter: Reporter
 ) -> WhyReport | None:
     """Query the cluster's extender; return None if none responds."""
     # Imported late: the Kubernetes client is slow to load.
     from springtide.edge import kube  # noqa: PLC0415
     from springtide.wire.config.extender import WHY_ACCOUNT  # noqa: PLC0415
 
-    onlooker.progress.begin("Querying the cluster's extender")
-    access = kube.ConnectionOptions(
+    reporter.progress.begin("Querying the cluster's extender")
+    options = kube.ConnectionOptions(
         kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
     )
     request = kube.ServiceProxyRequest(
-        selector=SELECTOR, path=PATH, query=asked.query, account=WHY_ACCOUNT
+        selector=SELECTOR, path=PATH, query=query.params, account=WHY_ACCOUNT
     )
     try:
         response = kube.get_via_proxy(
-            access, request, accepts=lambda each: _is_final(each.status, each.body)
+            options, request, accepts=lambda response: _is_final(response.status, response.body)
         )
     except (kube.ClusterError, msgspec.MsgspecError) as error:
-        onlooker.tell(LogLevel.DECISION, "extender_not_asked", why=str(error))
+        reporter.tell(LogLevel.DECISION, "extender_not_asked", why=str(error))
         return None
     if response is None:
-        onlooker.tell(
+        reporter.tell(
             LogLevel.DECISION, "extender_not_asked", why="No extender in the cluster responded."
         )
         return None
     return _decode_report(response.status, response.body)
 
 
-def query_server(server: ExtenderAddress, asked: RemoteWhyQuery, *, timeout_s: float) -> WhyReport:
+def query_server(server: ExtenderAddress, query: RemoteWhyQuery, *, timeout_s: float) -> WhyReport:
     """Query one extender by URL. Raises `CommandError`."""
     from springtide.edge import http  # noqa: PLC0415 - slow to import
     from springtide.model.scheduler_config import ExtenderTLSConfig  # noqa: PLC0415
@@ -89,20 +89,20 @@ def query_server(server: ExtenderAddress, asked: RemoteWhyQuery, *, timeout_s: f
     tls = http.client_context(ExtenderTLSConfig(insecure=server.skips_verification))
     url = f"{server.url.rstrip('/')}{PATH}"
     try:
-        found = http.http_get(url, asked.query, tls=tls, timeout_s=timeout_s or None)
+        response = http.http_get(url, query.params, tls=tls, timeout_s=timeout_s or None)
     except http.HttpConfigError as error:
         raise CommandError(f"--server: {error}", USAGE) from error
     except http.HttpError as error:
         raise CommandError(
             f"{error}. Check the address and that the extender is running.", UNREACHABLE
         ) from error
-    if not _is_final(found.status, found.body):
-        message = _error_message(found.body) or (
-            f"{url} returned an unexpected response with status {found.status}. Check that "
+    if not _is_final(response.status, response.body):
+        message = _error_message(response.body) or (
+            f"{url} returned an unexpected response with status {response.status}. Check that "
             "it is a Springtide extender."
         )
         raise CommandError(message, UNREACHABLE)
-    return _decode_report(found.status, found.body)
+    return _decode_report(response.status, response.body)
 
 
 def _is_final(status: int, body: bytes) -> bool:

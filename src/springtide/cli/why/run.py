@@ -27,13 +27,13 @@ __all__ = ["OutputOptions", "WhyArgs", "execute"]
 
 
 class WhyArgs(msgspec.Struct, frozen=True, kw_only=True):
-    """Parsed arguments. With `asks_extender`, a running extender is tried first."""
+    """Parsed arguments. With `queries_extender`, a running extender is tried first."""
 
     paths: tuple[str, ...]
     pods: tuple[str, ...]
     namespace: str
     selector: str
-    tells_all_nodes: bool
+    shows_all_nodes: bool
     node_policy: str
     device_policy: str
     is_strict: bool = False
@@ -42,78 +42,74 @@ class WhyArgs(msgspec.Struct, frozen=True, kw_only=True):
     group_by_label: str = ""
     server: str = ""
     skips_verification: bool = False
-    asks_extender: bool = False
+    queries_extender: bool = False
 
 
-def execute(question: WhyArgs, view: OutputOptions) -> WhyReport:
+def execute(args: WhyArgs, options: OutputOptions) -> WhyReport:
     """Print and return the report."""
-    with open_reporter(view.verbosity) as reporter:
-        report, times = _explain(question, MachineClock(), reporter)
-    print_problems(report.problems, output=view.output, has_warnings=view.has_warnings)
+    with open_reporter(options.verbosity) as reporter:
+        report, timings = _explain(args, MachineClock(), reporter)
+    print_problems(report.problems, output=options.output, has_warnings=options.has_warnings)
     terminal = standard_output()
-    text = _render(report, times, view, terminal)
+    text = _render(report, timings, options, terminal)
     if text:
         terminal.write(text)
     return report
 
 
-def _explain(
-    question: WhyArgs, clock: Clock, onlooker: Reporter
-) -> tuple[WhyReport, CommandTimings]:
+def _explain(args: WhyArgs, clock: Clock, reporter: Reporter) -> tuple[WhyReport, CommandTimings]:
     started_s = clock.monotonic_s()
-    remote_report = _query_extender(question, onlooker)
+    remote_report = _query_extender(args, reporter)
     if remote_report is not None:
         return remote_report, CommandTimings(
             reading_s=clock.monotonic_s() - started_s, planning_s=0.0
         )
-    found = read_input(question.paths, question.cluster, clock=clock, onlooker=onlooker)
-    found = resolve_groups(found, label=question.group_by_label)
+    decoded = read_input(args.paths, args.cluster, clock=clock, reporter=reporter)
+    decoded = resolve_groups(decoded, label=args.group_by_label)
     read_s = clock.monotonic_s()
-    report = run(found, _request(question), clock=clock, onlooker=onlooker)
+    report = run(decoded, _request(args), clock=clock, onlooker=reporter)
     explained_s = clock.monotonic_s()
     return report, CommandTimings(reading_s=read_s - started_s, planning_s=explained_s - read_s)
 
 
-def _query_extender(question: WhyArgs, onlooker: Reporter) -> WhyReport | None:
+def _query_extender(args: WhyArgs, reporter: Reporter) -> WhyReport | None:
     """Return a running extender's report, or None to evaluate locally."""
-    if question.cluster is None or not question.asks_extender:
+    if args.cluster is None or not args.queries_extender:
         return None
     query = remote.RemoteWhyQuery(
-        names=_pod_selection(question), tells_all_nodes=question.tells_all_nodes
+        selection=_pod_selection(args), shows_all_nodes=args.shows_all_nodes
     )
-    if not question.server:
-        report = remote.query_cluster(question.cluster, query, onlooker=onlooker)
+    if not args.server:
+        report = remote.query_cluster(args.cluster, query, reporter=reporter)
         # The extender caches only a few kinds; the cluster has the others.
-        return None if report and any(each.is_blocking for each in report.problems) else report
-    server = remote.ExtenderAddress(
-        url=question.server, skips_verification=question.skips_verification
-    )
-    return remote.query_server(server, query, timeout_s=question.cluster.timeout_s)
+        return (
+            None if report and any(problem.is_blocking for problem in report.problems) else report
+        )
+    server = remote.ExtenderAddress(url=args.server, skips_verification=args.skips_verification)
+    return remote.query_server(server, query, timeout_s=args.cluster.timeout_s)
 
 
-def _pod_selection(question: WhyArgs) -> PodSelection:
-    return PodSelection(
-        pods=question.pods, namespace=question.namespace, selector=question.selector
-    )
+def _pod_selection(args: WhyArgs) -> PodSelection:
+    return PodSelection(pods=args.pods, namespace=args.namespace, selector=args.selector)
 
 
-def _request(question: WhyArgs) -> WhyRequest:
+def _request(args: WhyArgs) -> WhyRequest:
     return WhyRequest(
-        names=_pod_selection(question),
+        names=_pod_selection(args),
         policies=PlacementPolicies(
-            node=question.node_policy,
-            device=question.device_policy,
-            is_strict=question.is_strict,
-            device_model=question.device_model,
+            node=args.node_policy,
+            device=args.device_policy,
+            is_strict=args.is_strict,
+            device_model=args.device_model,
         ),
-        tells_all_nodes=question.tells_all_nodes,
+        tells_all_nodes=args.shows_all_nodes,
     )
 
 
 def _render(
-    report: WhyReport, times: CommandTimings, view: OutputOptions, terminal: Terminal
+    report: WhyReport, timings: CommandTimings, options: OutputOptions, terminal: Terminal
 ) -> str:
-    match view.output:
+    match options.output:
         case "json":
             return formats.as_json(report)
         case "yaml":
@@ -121,17 +117,17 @@ def _render(
         case "name":
             return "\n".join(
                 f"pod/{escape_controls(name)}"
-                for each in report.pods
-                if not each.fits
-                for name in each.pods
+                for item in report.pods
+                if not item.fits
+                for name in item.pods
             )
         case "table" | "wide":
             style = TableStyle(
-                is_wide=view.output == "wide",
-                has_headers=view.has_headers,
-                has_warnings=view.has_warnings,
+                is_wide=options.output == "wide",
+                has_headers=options.has_headers,
+                has_warnings=options.has_warnings,
                 width=terminal.width,
             )
-            return table.render(report, times, style)
+            return table.render(report, timings, style)
         case _:
-            assert_never(view.output)
+            assert_never(options.output)

@@ -25,17 +25,17 @@ COLLAPSED_GROUPS_MIN: Final = 3
 DEVICE_HEADERS: Final = ("NODE", "DEVICE", "TYPE", "FREE MIB", "CORES", "SLOTS", "REASON")
 
 
-def render(report: WhyReport, times: CommandTimings, style: TableStyle) -> str:
-    detailed = [each for each in report.pods if each.verdicts or not each.fits]
-    settled = [each for each in report.pods if each not in detailed]
+def render(report: WhyReport, timings: CommandTimings, style: TableStyle) -> str:
+    detailed = [item for item in report.pods if item.verdicts or not item.fits]
+    settled = [item for item in report.pods if item not in detailed]
     if len(report.pods) == 1:
         detailed, settled = settled + detailed, []
     shown = detailed[: style.rows_max]
-    omitted = sum(len(each.pods) for each in detailed[len(shown) :])
+    omitted = sum(len(item.pods) for item in detailed[len(shown) :])
     more = f"{omitted} more pods; -o wide lists them." if omitted else ""
     sections = (
         [] if report.pods else ["There is no pending pod to explain."],
-        *(lines for each in shown for lines in _pod(each, style)),
+        *(lines for item in shown for lines in _pod(item, style)),
         paragraph(more, width=style.width),
         _settled(settled, style),
         [
@@ -43,7 +43,7 @@ def render(report: WhyReport, times: CommandTimings, style: TableStyle) -> str:
             for text in remarks(report.not_evaluated, report.input.notes, style)
             for line in paragraph(text, width=style.width)
         ],
-        footer(report.input.objects, report.problems, times, style, did="Explained"),
+        footer(report.input.objects, report.problems, timings, style, verb="Explained"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if any(lines))
 
@@ -62,7 +62,7 @@ def _pod(item: PodWhy, style: TableStyle) -> Iterator[list[str]]:
 def _settled(items: Sequence[PodWhy], style: TableStyle) -> list[str]:
     """Return a table of the pods that are scheduled or finished."""
     rows = [
-        (_pod_names(each, style), each.answer.removeprefix("It ").rstrip(".")) for each in items
+        (_pod_names(item, style), item.answer.removeprefix("It ").rstrip(".")) for item in items
     ]
     return rows_table(("POD", "STATUS"), rows, style)
 
@@ -72,26 +72,30 @@ def _pod_names(item: PodWhy, style: TableStyle) -> str:
 
 
 def _headline(item: PodWhy, style: TableStyle) -> list[str]:
-    each = "" if len(item.pods) == 1 else ": each"
+    quantifier = "" if len(item.pods) == 1 else ": each"
     headline = item.answer.removeprefix("It ")
-    lines = paragraph(f"{_pod_names(item, style)}{each} {headline}", width=style.width)
+    lines = paragraph(f"{_pod_names(item, style)}{quantifier} {headline}", width=style.width)
     return [click.style(line, bold=True) for line in lines]
 
 
 def _verdicts(item: PodWhy, style: TableStyle) -> list[str]:
-    total = sum(len(each.nodes) for each in item.verdicts)
+    total = sum(len(verdict.nodes) for verdict in item.verdicts)
     rows = [
-        (_nodes(each.nodes, total, style), FITS if each.fits else each.reason, each.sentence)
-        for each in item.verdicts
-        if not (each.fits and len(item.verdicts) == 1)
+        (
+            _nodes(verdict.nodes, total, style),
+            FITS if verdict.fits else verdict.reason,
+            verdict.sentence,
+        )
+        for verdict in item.verdicts
+        if not (verdict.fits and len(item.verdicts) == 1)
     ]
     return rows_table(("NODES", "REASON", "WHY"), rows, _row_style(item, style))
 
 
 def _row_style(item: PodWhy, style: TableStyle) -> TableStyle:
     """Remove the row limit for `--all-nodes`."""
-    is_whole = any(verdict.devices for verdict in item.verdicts)
-    return replace(style, is_wide=True) if is_whole else style
+    has_devices = any(verdict.devices for verdict in item.verdicts)
+    return replace(style, is_wide=True) if has_devices else style
 
 
 def _nodes(names: Sequence[str], total: int, style: TableStyle) -> str:
@@ -104,21 +108,24 @@ def _nodes(names: Sequence[str], total: int, style: TableStyle) -> str:
 
 def _devices(item: PodWhy, style: TableStyle) -> list[str]:
     rows = [
-        row for verdict in item.verdicts for each in verdict.devices for row in _rows(each, verdict)
+        row
+        for verdict in item.verdicts
+        for devices in verdict.devices
+        for row in _rows(devices, verdict)
     ]
     return rows_table(DEVICE_HEADERS, rows, _row_style(item, style))
 
 
 def _rows(devices: NodeDevices, verdict: NodesVerdict) -> Iterator[tuple[str, ...]]:
-    for index, each in enumerate(devices.devices):
+    for index, device in enumerate(devices.devices):
         yield (
             "" if index else devices.node,
-            each.id,
-            each.type,
-            f"{each.memory_free}/{each.memory}",
-            f"{each.cores_free}/{each.cores}",
-            f"{each.slots_free}/{each.slots}",
-            each.reason or (FITS if verdict.fits else ""),
+            device.id,
+            device.type,
+            f"{device.memory_free}/{device.memory}",
+            f"{device.cores_free}/{device.cores}",
+            f"{device.slots_free}/{device.slots}",
+            device.reason or (FITS if verdict.fits else ""),
         )
 
 
@@ -143,9 +150,11 @@ def _move_steps(item: PodWhy, style: TableStyle) -> list[str]:
     steps = [f"cordon {change.node}"]
     for move in change.moves:
         evict = f"evict {move.pod} and wait until its replacement runs on {move.destination}"
-        is_other = move.source != change.node
+        is_other_node = move.source != change.node
         steps += (
-            [f"cordon {move.source}", evict, f"uncordon {move.source}"] if is_other else [evict]
+            [f"cordon {move.source}", evict, f"uncordon {move.source}"]
+            if is_other_node
+            else [evict]
         )
     text = (
         f"To make room: {'; '.join(steps)}; uncordon {change.node}. The scheduler picks each "
@@ -156,23 +165,26 @@ def _move_steps(item: PodWhy, style: TableStyle) -> list[str]:
 
 def _change_rows(changes: Sequence[ChangeReport], style: TableStyle) -> Iterator[tuple[str, str]]:
     """Yield each change with the node that then fits, collapsing similar scale-ups."""
-    others = [each for each in changes if each.kind is ChangeKind.ADD_NODE][1:]
-    rest = () if style.is_wide or len(others) < COLLAPSED_GROUPS_MIN else tuple(others)
-    for each in changes:
-        if each not in rest:
-            yield each.text, each.node
-        elif each is rest[0]:
-            yield f"add a node to {abbreviate([other.subject for other in rest])}", "the new node"
+    others = [change for change in changes if change.kind is ChangeKind.ADD_NODE][1:]
+    collapsed = () if style.is_wide or len(others) < COLLAPSED_GROUPS_MIN else tuple(others)
+    for change in changes:
+        if change not in collapsed:
+            yield change.text, change.node
+        elif change is collapsed[0]:
+            yield (
+                f"add a node to {abbreviate([other.subject for other in collapsed])}",
+                "the new node",
+            )
 
 
 def _groups(item: PodWhy, style: TableStyle) -> list[str]:
-    alike: dict[str, list[str]] = {}
-    for each in item.groups:
-        why = f"{each.reason}: {each.detail}" if each.detail else each.reason
-        alike.setdefault(why, []).append(each.group)
+    by_reason: dict[str, list[str]] = {}
+    for verdict in item.groups:
+        why = f"{verdict.reason}: {verdict.detail}" if verdict.detail else verdict.reason
+        by_reason.setdefault(why, []).append(verdict.group)
     rows = [
         (name, why)
-        for why, names in alike.items()
+        for why, names in by_reason.items()
         for name in (names if style.is_wide else [abbreviate(names)])
     ]
     return rows_table(("GROUP", "WHY A NEW NODE DOES NOT HELP"), rows, style)
@@ -185,7 +197,7 @@ def _messages(item: PodWhy, style: TableStyle) -> list[str]:
         messages.append(("Predicted scheduler message", item.message))
     return [
         line
-        for what, text in messages
+        for label, text in messages
         if text
-        for line in paragraph(f"{what}: {text}", width=style.width, indent=INDENT)
+        for line in paragraph(f"{label}: {text}", width=style.width, indent=INDENT)
     ]

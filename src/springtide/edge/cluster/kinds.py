@@ -59,7 +59,7 @@ def raw(data: msgspec.Raw) -> bytes:
 
 
 def _find_resource(kind: str, group: str = "") -> ApiResource:
-    return next(each for each in RESOURCES if (each.kind, each.group) == (kind, group))
+    return next(r for r in RESOURCES if (r.kind, r.group) == (kind, group))
 
 
 NODES: Final = _find_resource("Node")

@@ -44,7 +44,7 @@ _ARCHIVE: Final = rb"(?s)PK\x03\x04|\xfd7zXZ\x00|\x28\xb5\x2f\xfd|BZh\d1AY|.{256
 
 def read(paths: Sequence[str], stdin: BinaryIO) -> list[InputSource]:
     """Read all paths; `-` is standard input. Raises `FileError`."""
-    reader = _FileReader(stdin, named=paths)
+    reader = _FileReader(stdin, explicit_paths=paths)
     return [
         replace(source, name=replace_surrogates(source.name))
         for path in paths
@@ -55,8 +55,8 @@ def read(paths: Sequence[str], stdin: BinaryIO) -> list[InputSource]:
 class _FileReader:
     """Reads the paths of one command within one budget of streamed bytes."""
 
-    def __init__(self, stdin: BinaryIO, *, named: Sequence[str]) -> None:
-        self._named = {os.path.realpath(path) for path in named}
+    def __init__(self, stdin: BinaryIO, *, explicit_paths: Sequence[str]) -> None:
+        self._explicit_paths = {os.path.realpath(path) for path in explicit_paths}
         self._stdin = stdin
         self._bytes_left = STREAM_BYTES_MAX
 
@@ -71,15 +71,15 @@ class _FileReader:
             source = InputSource(path, self._content(path, path))
             return [_require_content(source, "the file is empty; check the command that wrote it.")]
         sources = list(self._walk(path, root=os.path.realpath(path)))
-        if all(_is_blank(each) and not each.unread_reason for each in sources):
-            known = ", ".join(SUFFIXES)
-            raise FileEmptyError(path, f"the directory has no input files; add some ({known}).")
+        if all(_is_blank(source) and not source.unread_reason for source in sources):
+            suffixes = ", ".join(SUFFIXES)
+            raise FileEmptyError(path, f"the directory has no input files; add some ({suffixes}).")
         return sources
 
     def _walk(self, folder: str, *, root: str) -> Iterator[InputSource]:
         try:
-            with os.scandir(folder) as found:
-                entries = sorted(found, key=lambda entry: entry.name)
+            with os.scandir(folder) as listing:
+                entries = sorted(listing, key=lambda entry: entry.name)
         except OSError as error:
             raise _file_error(folder, error) from error
         for entry in entries:
@@ -92,11 +92,11 @@ class _FileReader:
                 yield InputSource(
                     entry.path, self._content(entry.path, entry.path), is_discovered=True
                 )
-            elif not self._is_named(entry.path) and (reason := _unread_reason(entry.path, root)):
+            elif not self._is_explicit(entry.path) and (reason := _unread_reason(entry.path, root)):
                 yield InputSource(entry.path, b"", is_discovered=True, unread_reason=reason)
 
-    def _is_named(self, path: str) -> bool:
-        return os.path.realpath(path) in self._named
+    def _is_explicit(self, path: str) -> bool:
+        return os.path.realpath(path) in self._explicit_paths
 
     def _content(self, path: str, name: str) -> bytes:
         try:

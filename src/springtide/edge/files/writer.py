@@ -48,5 +48,5 @@ def check_writable(path: str) -> None:
 
 
 def _unwritable(path: str, error: OSError) -> FileUnwritableError:
-    why = error.strerror or error
-    return FileUnwritableError(path, f"cannot be written: {why}. Choose another path.")
+    reason = error.strerror or error
+    return FileUnwritableError(path, f"cannot be written: {reason}. Choose another path.")

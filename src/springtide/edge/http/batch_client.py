@@ -58,7 +58,7 @@ class BatchClient:
     def __exit__(
         self,
         kind: type[BaseException] | None,
-        fault: BaseException | None,
+        error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
         self.close()
@@ -69,17 +69,17 @@ class BatchClient:
 
     def post_all(self, bodies: Sequence[bytes], *, timeout_s: float) -> list[bytes | HttpError]:
         """POST each body, up to `CONCURRENCY_MAX` at once; return the responses or errors."""
-        return self._runner.run(self._posted_all(bodies, timeout_s))
+        return self._runner.run(self._post_all(bodies, timeout_s))
 
-    async def _posted_all(
-        self, bodies: Sequence[bytes], timeout_s: float
-    ) -> list[bytes | HttpError]:
+    async def _post_all(self, bodies: Sequence[bytes], timeout_s: float) -> list[bytes | HttpError]:
         slots = asyncio.Semaphore(CONCURRENCY_MAX)
         async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(self._outcome(body, timeout_s, slots)) for body in bodies]
+            tasks = [
+                group.create_task(self._post_or_error(body, timeout_s, slots)) for body in bodies
+            ]
         return [task.result() for task in tasks]
 
-    async def _outcome(
+    async def _post_or_error(
         self, body: bytes, timeout_s: float, slots: asyncio.Semaphore
     ) -> bytes | HttpError:
         async with slots:
@@ -93,16 +93,16 @@ class BatchClient:
         try:
             async with asyncio.timeout(timeout_s):
                 try:
-                    return await self._posted(body)
+                    return await self._post_once(body)
                 except _BROKEN:
-                    return await self._posted(body)
+                    return await self._post_once(body)
         except TimeoutError as error:
             raise HttpTimeoutError(url, timeout_s) from error
         except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
             # A rejected client certificate surfaces as a bare TLS error.
             raise HttpUnreachableError(url, describe_error(error)) from error
 
-    async def _posted(self, body: bytes) -> bytes:
+    async def _post_once(self, body: bytes) -> bytes:
         url = self._server.url
         extensions = {"sni_hostname": self._server.name} if self._server.name else {}
         async with self._client.stream(
@@ -132,5 +132,5 @@ def _client(server: HttpTarget) -> httpx2.AsyncClient:
         return new_client(_HEADERS, tls=server.tls, limits=limits)
     except (ValueError, ImportError, httpx2.InvalidURL) as error:
         text = str(error).rstrip(".")
-        why = f"Invalid proxy in the environment: {text}. Correct {_PROXIES}."
-        raise HttpConfigError("", why) from error
+        reason = f"Invalid proxy in the environment: {text}. Correct {_PROXIES}."
+        raise HttpConfigError("", reason) from error

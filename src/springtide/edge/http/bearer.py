@@ -17,6 +17,6 @@ def bearer(path: str) -> Mapping[str, str]:
         with Path(path).open("rb") as file:
             token = file.read(TOKEN_BYTES_MAX).decode("ascii").strip()
     except (OSError, UnicodeDecodeError) as error:
-        why = f"The token in {path} cannot be read: {error}. Mount it, or correct tokenFile."
-        raise HttpConfigError("", why) from error
+        reason = f"The token in {path} cannot be read: {error}. Mount it, or correct tokenFile."
+        raise HttpConfigError("", reason) from error
     return {"Authorization": f"Bearer {token}"}

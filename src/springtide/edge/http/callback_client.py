@@ -8,6 +8,7 @@ from typing import Final
 import httpx2
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.edge.http.bearer import bearer
 from springtide.edge.http.client_factory import AGENT, LOOPBACK, HttpClientOwner, describe_error
 from springtide.edge.http.errors import (
@@ -21,6 +22,7 @@ RESPONSE_BYTES_MAX: Final = 1 << 20
 _SUCCESS: Final = range(200, 300)
 
 
+@deprecated_aliases(yes_or_no="get_boolean", tell="post", answered="request")
 class CallbackClient(HttpClientOwner):
     """Use it as an async context manager."""
 
@@ -29,9 +31,9 @@ class CallbackClient(HttpClientOwner):
         # HTTPS servers are verified against the default CAs.
         super().__init__(httpx2.AsyncClient(headers=AGENT, timeout=timeout_s, mounts=LOOPBACK))
 
-    async def yes_or_no(self, url: str) -> bool:
+    async def get_boolean(self, url: str) -> bool:
         """GET a JSON boolean. Raises `HttpError` for any other response."""
-        body = await self._called("GET", url, b"")
+        body = await self._request_ok("GET", url, b"")
         try:
             return msgspec.json.decode(body, type=bool)
         except msgspec.DecodeError as error:
@@ -40,26 +42,26 @@ class CallbackClient(HttpClientOwner):
                 url, f'"{text}" is not a boolean; use true or false.'
             ) from error
 
-    async def tell(self, url: str, news: bytes) -> None:
+    async def post(self, url: str, news: bytes) -> None:
         """POST a JSON body. Raises `HttpError` unless the status is 2xx."""
-        await self._called("POST", url, news)
+        await self._request_ok("POST", url, news)
 
-    async def answered(self, method: str, url: str, body: bytes = b"") -> tuple[int, bytes]:
+    async def request(self, method: str, url: str, body: bytes = b"") -> tuple[int, bytes]:
         """Return status and body. Raises `HttpUnreachableError` or `ResponseTooLargeError`."""
         headers = {"Content-Type": "application/json", **bearer(self._token_file)}
         try:
             async with self._client.stream(method, url, content=body, headers=headers) as response:
-                found = bytearray()
+                content = bytearray()
                 async for part in response.aiter_bytes():
-                    found += part
-                    if len(found) > RESPONSE_BYTES_MAX:
+                    content += part
+                    if len(content) > RESPONSE_BYTES_MAX:
                         raise ResponseTooLargeError(url, 1, verb=method.title())
         except (httpx2.RequestError, httpx2.InvalidURL, OSError) as error:
             raise HttpUnreachableError(url, describe_error(error), verb=method.title()) from error
-        return response.status_code, bytes(found)
+        return response.status_code, bytes(content)
 
-    async def _called(self, method: str, url: str, body: bytes) -> bytes:
-        status, found = await self.answered(method, url, body)
+    async def _request_ok(self, method: str, url: str, body: bytes) -> bytes:
+        status, content = await self.request(method, url, body)
         if status not in _SUCCESS:
             raise HttpStatusError(url, status, verb=method.title())
-        return found
+        return content

@@ -56,30 +56,30 @@ class HttpClientOwner:
     async def __aexit__(
         self,
         kind: type[BaseException] | None,
-        fault: BaseException | None,
+        error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
         await self._client.aclose()
 
 
-def describe_error(fault: BaseException) -> str:
+def describe_error(error: BaseException) -> str:
     """Return the message of the innermost informative cause."""
-    if isinstance(fault, httpx2.LocalProtocolError):
+    if isinstance(error, httpx2.LocalProtocolError):
         # Its message quotes the header value, which may be a secret.
         return "the request is not valid HTTP; check headers and token files for line breaks"
-    layers = [fault]
-    while (below := layers[-1].__cause__ or layers[-1].__context__) is not None:
-        layers.append(below)
-    for layer in reversed(layers):
-        match layer:
+    chain = [error]
+    while (cause := chain[-1].__cause__ or chain[-1].__context__) is not None:
+        chain.append(cause)
+    for link in reversed(chain):
+        match link:
             case ssl.SSLCertVerificationError(verify_message=message):
                 return f"the certificate is not valid: {message}"
             case ssl.SSLError(reason=str(reason)):
                 return f"TLS error: {reason.lower().replace('_', ' ')}"
             case OSError(errno=int(number)) if number > 0:
                 return os.strerror(number)
-            case OSError(strerror=str(told)):
-                return told
+            case OSError(strerror=str(strerror)):
+                return strerror
             case _:
                 pass
-    return str(fault) or type(fault).__name__
+    return str(error) or type(error).__name__

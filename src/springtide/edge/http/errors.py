@@ -1,5 +1,6 @@
 """HTTP client errors, grouped by what the caller can do."""
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.errors import SpringtideError
 
 
@@ -43,10 +44,11 @@ class MalformedHttpResponseError(HttpError):
         super().__init__(f'{verb} "{url}": {why}')
 
 
+@deprecated_aliases(why="reason")
 class HttpConfigError(HttpError):
     """A TLS, token or proxy setting is unusable; `field` names it, if it is configured."""
 
     def __init__(self, field: str, why: str) -> None:
         super().__init__(f"{field}: {why}" if field else why)
         self.field = field
-        self.why = why
+        self.reason = why

@@ -50,8 +50,8 @@ def _load_ca(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
     try:
         context.load_verify_locations(cadata=data.decode("ascii"))
     except (ssl.SSLError, UnicodeDecodeError) as error:
-        why = "no valid certificate found; provide PEM certificates."
-        raise HttpConfigError(field, why) from error
+        reason = "no valid certificate found; provide PEM certificates."
+        raise HttpConfigError(field, reason) from error
 
 
 def _load_client_cert(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> None:
@@ -67,11 +67,11 @@ def _load_client_cert(context: ssl.SSLContext, settings: ExtenderTLSConfig) -> N
         try:
             context.load_cert_chain(path, password=b"")
         except (ssl.SSLError, ValueError) as error:
-            why = (
+            reason = (
                 f"does not form a valid PEM certificate and key pair with {key_field}; replace "
                 "both."
             )
-            raise HttpConfigError(cert_field, why) from error
+            raise HttpConfigError(cert_field, reason) from error
 
 
 @contextmanager
@@ -88,8 +88,8 @@ def _content(field: str, path: str) -> bytes:
     try:
         return Path(path).read_bytes()
     except OSError as error:
-        why = (
+        reason = (
             f"{path} cannot be read: {error.strerror or error}. Copy the file to this machine, "
             "or embed its content in the configuration."
         )
-        raise HttpConfigError(field, why) from error
+        raise HttpConfigError(field, reason) from error

@@ -29,4 +29,4 @@ def client_tls(
     try:
         return client_context(files_of(entry))
     except HttpConfigError as error:
-        raise origin.fault((*path, error.field), error.why) from error
+        raise origin.error((*path, error.field), error.reason) from error

@@ -76,10 +76,10 @@ class NodeTaints(msgspec.Struct, frozen=True):
     def without(self, taint: Taint, *, is_exact: bool) -> list[dict[str, Any]]:
         """Return the taints with another key or effect, or if `is_exact`, another value."""
         return [
-            each
-            for each in self.taints
-            if (each.get("key"), each.get("effect")) != (taint.key, taint.effect)
-            or (is_exact and each.get("value", "") != taint.value)
+            entry
+            for entry in self.taints
+            if (entry.get("key"), entry.get("effect")) != (taint.key, taint.effect)
+            or (is_exact and entry.get("value", "") != taint.value)
         ]
 
 
@@ -91,11 +91,11 @@ def encode_taint(taint: Taint) -> dict[str, Any]:
 TAINTS_DECODER: Final = msgspec.json.Decoder(NodeTaints)
 
 
-class _Written(msgspec.Struct, frozen=True):
+class _WriteResponse(msgspec.Struct, frozen=True):
     metadata: ObjectHeader = ObjectHeader()
 
 
-_WRITTEN: Final = msgspec.json.Decoder(_Written)
+_WRITTEN: Final = msgspec.json.Decoder(_WriteResponse)
 
 
 class KubeCluster:
@@ -103,12 +103,12 @@ class KubeCluster:
 
     def __init__(self, transport: ApiTransport, *, waiting: InformerTiming) -> None:
         self._transport = transport
-        self._waiting = waiting
+        self._timing = waiting
 
     async def follow(
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
-        informer = Informer(self._transport, kind, deliver, scope=scope, waiting=self._waiting)
+        informer = Informer(self._transport, kind, deliver, scope=scope, timing=self._timing)
         await informer.run()
 
     async def read(self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
@@ -117,9 +117,10 @@ class KubeCluster:
         return _decode(kind.decode, body, str(target))
 
     async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
-        said = {"annotations": dict(change.annotations), "labels": dict(change.labels)}
+        fields = {"annotations": dict(change.annotations), "labels": dict(change.labels)}
         body = {
-            "metadata": {key: each for key, each in said.items() if each} | _preconditions(target)
+            "metadata": {key: value for key, value in fields.items() if value}
+            | _preconditions(target)
         }
         response = await self._send(
             "PATCH", _path(target), body, what=str(target), content_type=MERGE_PATCH
@@ -137,31 +138,31 @@ class KubeCluster:
         await self._send("PATCH", _path(target), body, what=str(target), content_type=MERGE_PATCH)
 
     async def taint(self, node: ObjectRef, taint: Taint) -> None:
-        found = await self._tainted(node)
+        current = await self._read_taints(node)
         await self._write_taints(
-            node, found, [*found.without(taint, is_exact=False), encode_taint(taint)]
+            node, current, [*current.without(taint, is_exact=False), encode_taint(taint)]
         )
 
     async def untaint(self, node: ObjectRef, taint: Taint) -> None:
-        found = await self._tainted(node)
-        await self._write_taints(node, found, found.without(taint, is_exact=True))
+        current = await self._read_taints(node)
+        await self._write_taints(node, current, current.without(taint, is_exact=True))
 
-    async def _tainted(self, node: ObjectRef) -> NodeTaints:
+    async def _read_taints(self, node: ObjectRef) -> NodeTaints:
         body = await self._send("GET", _path(node), what=str(node))
-        found = _decode(TAINTS_DECODER.decode, body, str(node))
-        if node.uid not in ("", found.uid) or node.version not in ("", found.version):
+        current = _decode(TAINTS_DECODER.decode, body, str(node))
+        if node.uid not in ("", current.uid) or node.version not in ("", current.version):
             raise ConflictError(
                 f"{node} was replaced by another node of the same name. Read it again."
             )
-        return found
+        return current
 
     async def _write_taints(
-        self, node: ObjectRef, found: NodeTaints, taints: Sequence[Body]
+        self, node: ObjectRef, current: NodeTaints, taints: Sequence[Body]
     ) -> None:
-        if [*taints] == found.taints:
+        if [*taints] == current.taints:
             return
         # A merge patch replaces the whole list, so it needs the version as a precondition.
-        metadata = {"uid": found.uid, "resourceVersion": found.version}
+        metadata = {"uid": current.uid, "resourceVersion": current.version}
         body = {"metadata": metadata, "spec": {"taints": [*taints] or None}}
         await self._send("PATCH", _path(node), body, what=str(node), content_type=MERGE_PATCH)
 
@@ -173,8 +174,8 @@ class KubeCluster:
         annotations: Mapping[str, str] | None = None,
         labels: Mapping[str, str] | None = None,
     ) -> None:
-        given = {"annotations": annotations, "labels": labels}
-        extra = {key: dict(each) for key, each in given.items() if each}
+        fields = {"annotations": annotations, "labels": labels}
+        extra = {key: dict(value) for key, value in fields.items() if value}
         body = {
             "apiVersion": "v1",
             "kind": "Binding",
@@ -211,12 +212,12 @@ class KubeCluster:
         await self._send("DELETE", _path(target), body, what=str(target))
 
     async def record(self, occurrence: KubeEvent) -> None:
-        event = _event(occurrence)
-        await self._send("POST", _collection(event), event_object(occurrence), what=str(event))
+        target = _event_ref(occurrence)
+        await self._send("POST", _collection(target), event_object(occurrence), what=str(target))
 
     async def recount(self, occurrence: KubeEvent) -> None:
-        event, body = _event(occurrence), event_patch(occurrence)
-        await self._send("PATCH", _path(event), body, what=str(event), content_type=MERGE_PATCH)
+        target, body = _event_ref(occurrence), event_patch(occurrence)
+        await self._send("PATCH", _path(target), body, what=str(target), content_type=MERGE_PATCH)
 
     async def read_lease(self, namespace: str, name: str) -> Lease:
         target = ObjectRef(resource=LEASES, namespace=namespace, name=name)
@@ -224,13 +225,13 @@ class KubeCluster:
         return _decode(decode_lease, response, str(target))
 
     async def create_lease(self, lease: Lease) -> Lease:
-        target, body = _lease(lease), lease_object(lease)
+        target, body = _lease_ref(lease), lease_object(lease)
         response = await self._send("POST", _collection(target), body, what=str(target))
         return _decode(decode_lease, response, str(target))
 
     async def replace_lease(self, lease: Lease) -> Lease:
         assert lease.version, "an update requires a resource version"
-        target, body = _lease(lease), lease_object(lease)
+        target, body = _lease_ref(lease), lease_object(lease)
         response = await self._send("PUT", _path(target), body, what=str(target))
         return _decode(decode_lease, response, str(target))
 
@@ -254,7 +255,7 @@ class KubeCluster:
 
     async def discover(self, resource: ApiResource) -> ApiResource | None:
         """Return the resource with the version to use, or None if it is not served."""
-        versions = await ApiDiscovery(self._get, self._waiting.patience).versions(resource)
+        versions = await ApiDiscovery(self._get, self._timing.backoff).versions(resource)
         return replace(resource, versions=versions[:1]) if versions else None
 
     async def list_objects(
@@ -266,7 +267,7 @@ class KubeCluster:
         decode = msgspec.json.Decoder(schema).decode
         return [
             _decode(decode, bytes(item), resource.name)
-            async for page, _ in iter_pages(self._get, path, query, patience=self._waiting.patience)
+            async for page, _ in iter_pages(self._get, path, query, backoff=self._timing.backoff)
             for item in msgspec.json.decode(page.items, type=list[msgspec.Raw])
         ]
 
@@ -322,17 +323,17 @@ def _path(target: ObjectRef) -> str:
 
 
 def _preconditions(target: ObjectRef) -> dict[str, str]:
-    said = {"uid": target.uid, "resourceVersion": target.version}
-    return {key: each for key, each in said.items() if each}
+    fields = {"uid": target.uid, "resourceVersion": target.version}
+    return {key: value for key, value in fields.items() if value}
 
 
 def _name_fields(target: ObjectRef) -> dict[str, str]:
     return {"name": target.name, "namespace": target.namespace}
 
 
-def _event(occurrence: KubeEvent) -> ObjectRef:
-    return ObjectRef(resource=EVENTS, namespace=occurrence.namespace, name=occurrence.name)
+def _event_ref(event: KubeEvent) -> ObjectRef:
+    return ObjectRef(resource=EVENTS, namespace=event.namespace, name=event.name)
 
 
-def _lease(lease: Lease) -> ObjectRef:
+def _lease_ref(lease: Lease) -> ObjectRef:
     return ObjectRef(resource=LEASES, namespace=lease.namespace, name=lease.name)

@@ -85,7 +85,7 @@ class KubeConnection:
         self._renew = renew
         self._renewing = asyncio.Lock()
         self._renewed_s = -RENEWAL_S_MIN
-        self._is_torn = False
+        self._has_aborted = False
         self._streams: set[aiohttp.ClientResponse] = set()
         self._certificate = _client_certificate(api.configuration)
         self._pool = new_pool(api.configuration)
@@ -97,12 +97,12 @@ class KubeConnection:
     async def __aexit__(
         self,
         kind: type[BaseException] | None,
-        fault: BaseException | None,
+        error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
         await self._pool.close()
         await self._api.close()
-        if self._is_torn:
+        if self._has_aborted:
             # aiohttp does not wait for the TLS shutdown of aborted connections.
             await asyncio.sleep(TLS_SHUTDOWN_S)
 
@@ -127,38 +127,38 @@ class KubeConnection:
 
     async def send(self, request: ApiRequest) -> ApiResponse:
         """Return the response, whatever its status. Raises `ClusterError`."""
-        with self._translated(), self._tearing(), SharedTimeout(self._timeout_s):
+        with self._map_errors(), self._track_aborts(), SharedTimeout(self._timeout_s):
             if request.method in _WRITES and (writes := self._pool.writes):
-                written = await writes.send(request.method, *await self._encode(request))
-                if written.status not in _NOT_PROCESSED:
-                    return written
-            response = await self._opened(request)
-            body = await self._body(response)
+                write_response = await writes.send(request.method, *await self._encode(request))
+                if write_response.status not in _NOT_PROCESSED:
+                    return write_response
+            response = await self._open(request)
+            body = await self._read_body(response)
         retry_after = response.headers.get("Retry-After", "")
         return ApiResponse(status=response.status, body=body, retry_after=retry_after)
 
     @asynccontextmanager
     async def stream(self, path: str, query: Query) -> AsyncIterator["ResponseStream"]:
         """Open a streaming response. Raises `ClusterError`."""
-        with self._translated(), self._tearing(), SharedTimeout(self._timeout_s):
-            response = await self._opened(ApiRequest(method="GET", path=path, query=query))
+        with self._map_errors(), self._track_aborts(), SharedTimeout(self._timeout_s):
+            response = await self._open(ApiRequest(method="GET", path=path, query=query))
         self._streams.add(response)
         try:
-            yield ResponseStream(response, self._translated)
+            yield ResponseStream(response, self._map_errors)
         finally:
             self._streams.discard(response)
             # Unread data may follow, so the connection cannot be reused.
             _abort(response)
 
-    async def _opened(self, request: ApiRequest) -> aiohttp.ClientResponse:
+    async def _open(self, request: ApiRequest) -> aiohttp.ClientResponse:
         started_s = asyncio.get_running_loop().time()
-        response = await self._response(request)
-        if response.status == _UNAUTHORIZED and await self._is_renewed(started_s):
+        response = await self._open_once(request)
+        if response.status == _UNAUTHORIZED and await self._renew_credentials(started_s):
             response.close()
-            response = await self._response(request)
+            response = await self._open_once(request)
         return response
 
-    async def _response(self, request: ApiRequest) -> aiohttp.ClientResponse:
+    async def _open_once(self, request: ApiRequest) -> aiohttp.ClientResponse:
         target, headers, body = await self._encode(request)
         return await self._pool.open(request.method, self.server + target, headers, body or None)
 
@@ -179,7 +179,7 @@ class KubeConnection:
             target += "?" + urlencode(request.query, safe="/", quote_via=quote)
         return target, headers, b"" if request.body is None else msgspec.json.encode(request.body)
 
-    async def _is_renewed(self, started_s: float) -> bool:
+    async def _renew_credentials(self, started_s: float) -> bool:
         """Refresh credentials unless a concurrent request did; return whether they changed."""
         if self._renew is None:
             return False
@@ -199,14 +199,14 @@ class KubeConnection:
             self._certificate = certificate
             return True
 
-    async def _body(self, response: aiohttp.ClientResponse) -> bytes:
+    async def _read_body(self, response: aiohttp.ClientResponse) -> bytes:
         try:
-            return b"".join([part async for part in self._parts(response)])
+            return b"".join([part async for part in self._iter_chunks(response)])
         except BaseException:
             _abort(response)
             raise
 
-    async def _parts(self, response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
+    async def _iter_chunks(self, response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
         size = 0
         async for part in response.content.iter_any():
             size += len(part)
@@ -218,37 +218,39 @@ class KubeConnection:
             yield part
 
     @contextmanager
-    def _tearing(self) -> Iterator[None]:
+    def _track_aborts(self) -> Iterator[None]:
         """Record that a response was abandoned."""
         try:
             yield
         except BaseException:
-            self._is_torn = True
+            self._has_aborted = True
             raise
 
     @contextmanager
-    def _translated(self) -> Iterator[None]:
+    def _map_errors(self) -> Iterator[None]:
         """Translate transport exceptions to `ClusterError`."""
         try:
             yield
         except TimeoutError as error:
-            raise ClusterTimeoutError(self._late()) from error
+            raise ClusterTimeoutError(self._timeout_message()) from error
         except (aiohttp.ClientConnectorError, ConnectError) as error:
-            raise ClusterUnreachableError(self._apart(str(error))) from error
+            raise ClusterUnreachableError(self._unreachable(str(error))) from error
         except (aiohttp.ServerDisconnectedError, aiohttp.ClientPayloadError, OSError) as error:
-            raise ConnectionLostError(self._apart(f"the connection was lost: {error}")) from error
+            raise ConnectionLostError(
+                self._unreachable(f"the connection was lost: {error}")
+            ) from error
         except (aiohttp.ClientError, ssl.SSLError) as error:
-            raise ClusterUnreachableError(self._apart(str(error))) from error
+            raise ClusterUnreachableError(self._unreachable(str(error))) from error
 
-    def _late(self) -> str:
+    def _timeout_message(self) -> str:
         return (
             f"{self.server} sent no complete response within {self._timeout_s:g} s. Check that "
             "it is running and reachable, or increase --request-timeout."
         )
 
-    def _apart(self, why: str) -> str:
+    def _unreachable(self, reason: str) -> str:
         return (
-            f"{self.server} cannot be reached: {why}. Check that it is running, and verify the "
+            f"{self.server} cannot be reached: {reason}. Check that it is running, and verify the "
             "address and certificates in the kubeconfig."
         )
 
@@ -267,10 +269,10 @@ class ResponseStream:
     def __init__(
         self,
         response: aiohttp.ClientResponse,
-        translated: Callable[[], AbstractContextManager[None]],
+        map_errors: Callable[[], AbstractContextManager[None]],
     ) -> None:
         self._response = response
-        self._translated = translated
+        self._map_errors = map_errors
 
     @property
     def status(self) -> int:
@@ -281,7 +283,7 @@ class ResponseStream:
         return self._response.headers.get("Retry-After", "")
 
     async def chunk(self) -> bytes:
-        with self._translated():
+        with self._map_errors():
             return await self._response.content.readany()
 
 
@@ -320,15 +322,15 @@ async def connect(
 
 
 def _renewal(
-    settings: client.Configuration, access: ConnectionOptions, environ: Mapping[str, str]
+    settings: client.Configuration, options: ConnectionOptions, environ: Mapping[str, str]
 ) -> Renew:
     """Return a function that reloads the kubeconfig and reruns its credential plugin."""
 
     async def renew() -> bool:
         before = dict(settings.api_key)
-        again = load_kubeconfig(access.kubeconfig, access.context, environ=environ)
-        if again is not None:
-            await _load(settings, again)
+        reloaded = load_kubeconfig(options.kubeconfig, options.context, environ=environ)
+        if reloaded is not None:
+            await _load(settings, reloaded)
         return before != settings.api_key
 
     return renew
@@ -348,11 +350,13 @@ async def _load(settings: client.Configuration, kubeconfig: Kubeconfig) -> None:
         resolved = {**document, "users": [{**entry, "user": user}]}
         await KubeConfigLoader(resolved, config_base_path="").load_and_set(settings)
     except _CONFIG_ERRORS as error:
-        raise KubeconfigError(_unusable(kubeconfig, error)) from error
+        raise KubeconfigError(_unusable_message(kubeconfig, error)) from error
     if _SCHEME in settings.api_key:
         scheme, _, token = settings.api_key[_SCHEME].partition(" ")
         if not token.strip().isprintable():
-            raise KubeconfigError(_unusable(kubeconfig, "its token contains control characters"))
+            raise KubeconfigError(
+                _unusable_message(kubeconfig, "its token contains control characters")
+            )
         settings.api_key[_SCHEME] = f"{scheme} {token.strip()}"
 
 
@@ -363,11 +367,11 @@ def _client_certificate(settings: client.Configuration) -> bytes:
     return b""
 
 
-def _load_in_cluster(settings: client.Configuration, access: ConnectionOptions) -> None:
+def _load_in_cluster(settings: client.Configuration, options: ConnectionOptions) -> None:
     """Use the service account of the pod that we run in."""
-    if access.context:
+    if options.context:
         raise KubeconfigError(
-            f'No kubeconfig found for context "{access.context}"; specify one with '
+            f'No kubeconfig found for context "{options.context}"; specify one with '
             "--kubeconfig or in KUBECONFIG."
         )
     try:
@@ -379,8 +383,8 @@ def _load_in_cluster(settings: client.Configuration, access: ConnectionOptions) 
         ) from error
 
 
-def _unusable(kubeconfig: Kubeconfig, why: object) -> str:
-    text = str(why).rstrip(". ")
+def _unusable_message(kubeconfig: Kubeconfig, reason: object) -> str:
+    text = str(reason).rstrip(". ")
     return (
         f'The context "{kubeconfig.context}" of the kubeconfig cannot be used: {text}. '
         "Log in again, correct it, or use another --context."

@@ -42,9 +42,9 @@ class _Listing(msgspec.Struct, frozen=True):
 class ApiDiscovery:
     """Fetches each discovery document at most once."""
 
-    def __init__(self, get: ApiGet, patience: ApiBackoff) -> None:
+    def __init__(self, get: ApiGet, backoff: ApiBackoff) -> None:
         self._get = get
-        self._patience = patience
+        self._backoff = backoff
         self._listings: dict[str, _Listing] = {}
         self._locks: dict[str, asyncio.Lock] = {}
 
@@ -58,14 +58,14 @@ class ApiDiscovery:
         if groups is None:
             return resource.versions
         served = [
-            v.version for each in groups if each.name == resource.group for v in each.versions
+            v.version for group in groups if group.name == resource.group for v in group.versions
         ]
         oldest = min(map(_rank, resource.versions))
-        versions = [each for each in resource.versions if each in served]
-        versions += [each for each in served if each not in versions and _rank(each) > oldest]
+        versions = [v for v in resource.versions if v in served]
+        versions += [v for v in served if v not in versions and _rank(v) > oldest]
         while resource.is_optional and versions:
-            found = (await self._listing(f"/apis/{resource.group}/{versions[0]}")).resources
-            if found is None or any(each.name == resource.plural for each in found):
+            entries = (await self._listing(f"/apis/{resource.group}/{versions[0]}")).resources
+            if entries is None or any(entry.name == resource.plural for entry in entries):
                 break
             del versions[0]
         return tuple(versions)
@@ -74,7 +74,7 @@ class ApiDiscovery:
         async with self._locks.setdefault(path, asyncio.Lock()):
             if path not in self._listings:
                 try:
-                    body = await get_with_retry(self._get, path, (), patience=self._patience)
+                    body = await get_with_retry(self._get, path, (), backoff=self._backoff)
                     self._listings[path] = msgspec.json.decode(body, type=_Listing)
                 except UnauthorizedError:
                     raise

@@ -13,7 +13,7 @@ from springtide.wire.k8s.admission_input import DryRunResult
 _QUERY: Final = (("dryRun", "All"),)
 _CREATED: Final = 201
 _REJECTED: Final = frozenset({400, 403, 404, 422})
-# Authorization and admission both answer 403 Forbidden; only the message tells them apart.
+# Authorization and admission both return 403 Forbidden; only the message tells them apart.
 _NOT_AUTHORIZED: Final = 'cannot create resource "pods"'
 # A webhook chooses its own status code.
 _WEBHOOK_DENIAL: Final = "denied the request"

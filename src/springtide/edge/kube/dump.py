@@ -57,23 +57,23 @@ def dump_cluster(
 
 
 async def _dump(
-    access: ConnectionOptions,
+    options: ConnectionOptions,
     resources: Sequence[ApiResource],
-    patience: ApiBackoff,
+    backoff: ApiBackoff,
     progress: ProgressCallback,
-    tell: VerboseLogger,
+    log: VerboseLogger,
 ) -> ClusterDump:
-    async with await connect(access) as connection:
+    async with await connect(options) as connection:
         slots = asyncio.Semaphore(CONCURRENCY_MAX)
-        get = _with_logging(connection.get, tell)
-        discovery = ApiDiscovery(get, patience)
+        get = _with_logging(connection.get, log)
+        discovery = ApiDiscovery(get, backoff)
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [
                     group.create_task(
-                        _list_resource(get, each, patience, progress, slots, discovery=discovery)
+                        _list_resource(get, resource, backoff, progress, slots, discovery=discovery)
                     )
-                    for each in resources
+                    for resource in resources
                 ]
         except* ClusterError as errors:
             raise _first(errors) from None
@@ -83,7 +83,7 @@ async def _dump(
 async def _list_resource(
     get: ApiGet,
     resource: ApiResource,
-    patience: ApiBackoff,
+    backoff: ApiBackoff,
     progress: ProgressCallback,
     slots: asyncio.Semaphore,
     *,
@@ -95,31 +95,31 @@ async def _list_resource(
             return NotServedError(f"The cluster does not serve {resource.name}.")
         served = msgspec.structs.replace(resource, versions=versions)
         try:
-            found = await list_pages(get, served, patience=patience)
+            pages = await list_pages(get, served, backoff=backoff)
         except NotServedError as error:
             return error
         except UnauthorizedError:
             raise
         except ForbiddenError as error:
             if resource.is_essential:
-                raise ForbiddenError(_essential(resource, error)) from error
+                raise ForbiddenError(_essential_message(resource, error)) from error
             return error
         progress(resource.name)
-        return found
+        return pages
 
 
-def _with_logging(get: ApiGet, tell: VerboseLogger) -> ApiGet:
+def _with_logging(get: ApiGet, log: VerboseLogger) -> ApiGet:
     """Wrap `get` to log each request, without credentials or bodies."""
-    if not tell.hears(LogLevel.REQUEST):
+    if not log.hears(LogLevel.REQUEST):
         return get
 
-    async def telling(path: str, query: Query) -> ApiResponse:
+    async def logged_get(path: str, query: Query) -> ApiResponse:
         response = await get(path, query)
         size = len(response.body)
-        tell(LogLevel.REQUEST, "cluster_asked", path=path, status=response.status, bytes=size)
+        log(LogLevel.REQUEST, "cluster_asked", path=path, status=response.status, bytes=size)
         return response
 
-    return telling
+    return logged_get
 
 
 def _first(errors: BaseExceptionGroup[ClusterError]) -> ClusterError:
@@ -127,7 +127,7 @@ def _first(errors: BaseExceptionGroup[ClusterError]) -> ClusterError:
     return error if isinstance(error, ClusterError) else _first(error)
 
 
-def _essential(resource: ApiResource, error: ForbiddenError) -> str:
+def _essential_message(resource: ApiResource, error: ForbiddenError) -> str:
     return (
         f"{error} Listing {resource.name} is required: request cluster-wide RBAC permission to "
         "list them, or use a dump instead."

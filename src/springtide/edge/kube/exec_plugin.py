@@ -86,7 +86,7 @@ async def _run(config: _ExecConfig, cluster: Fields) -> bytes:
     info = {"apiVersion": config.api_version, "kind": "ExecCredential", "spec": spec}
     environ = {
         **os.environ,
-        **{each["name"]: each["value"] for each in config.env or ()},
+        **{var["name"]: var["value"] for var in config.env or ()},
         "KUBERNETES_EXEC_INFO": msgspec.json.encode(info).decode(),
     }
     try:
@@ -131,7 +131,7 @@ def _cluster_info(cluster: Fields) -> Fields:
     info = {name: cluster[name] for name in _CLUSTER_FIELDS if cluster.get(name)}
     if path := cluster.get("certificate-authority"):
         info.setdefault("certificate-authority-data", b64encode(Path(path).read_bytes()).decode())
-    for each in cluster.get("extensions") or ():
-        if each["name"] == _EXTENSION:
-            info["config"] = each["extension"]
+    for extension in cluster.get("extensions") or ():
+        if extension["name"] == _EXTENSION:
+            info["config"] = extension["extension"]
     return info

@@ -12,6 +12,7 @@ from typing import Final, Generic, Never, TypeVar
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, Rng
 from springtide.base.errors import SpringtideError
 from springtide.edge.cluster.changes import (
@@ -56,6 +57,7 @@ _WATCH_S_SHORTEST: Final = 1.0
 T = TypeVar("T")
 
 
+@deprecated_aliases(patience="backoff")
 class InformerTiming(msgspec.Struct, frozen=True, kw_only=True):
     """The clock, jitter source, sleep function and idle timeout of an informer."""
 
@@ -65,7 +67,7 @@ class InformerTiming(msgspec.Struct, frozen=True, kw_only=True):
     silence_s_max: float = SILENCE_S_MAX
 
     @property
-    def patience(self) -> ApiBackoff:
+    def backoff(self) -> ApiBackoff:
         """Return the retry backoff."""
         return ApiBackoff(rng=self.rng, pause=self.pause)
 
@@ -85,19 +87,19 @@ class Informer(Generic[T]):
         self,
         transport: ApiTransport,
         kind: TypedResource[T],
-        deliver: EventHandler[T],
+        handler: EventHandler[T],
         *,
         scope: WatchScope,
-        waiting: InformerTiming,
+        timing: InformerTiming,
     ) -> None:
         self._transport = transport
         self._kind = kind
-        self._deliver = deliver
+        self._handler = handler
         self._scope = scope
-        self._waiting = waiting
-        self._known = VersionIndex()
-        self._api_version = 0
-        self._position = ""
+        self._timing = timing
+        self._index = VersionIndex()
+        self._api_version_index = 0
+        self._last_version = ""
         self._failures = 0
         self._quiet_watches = 0
         self._is_interrupted = False
@@ -106,21 +108,21 @@ class Informer(Generic[T]):
         """List and watch until cancelled."""
         while True:
             try:
-                if not self._position:
+                if not self._last_version:
                     await self._list_served()
                 await self._watch()
             except ClusterError as error:
-                if self._is_to_be_listed(error):
-                    self._position = ""
-                await self._failed(error)
+                if self._needs_relist(error):
+                    self._last_version = ""
+                await self._on_failure(error)
 
-    def _is_to_be_listed(self, error: ClusterError) -> bool:
+    def _needs_relist(self, error: ClusterError) -> bool:
         """Return whether to relist. After a connection failure, the watch can resume."""
-        is_hopeless = (
+        keeps_failing = (
             isinstance(error, ApiServerError | WatchStalledError)
             and self._failures >= WATCH_FAILURES_MAX
         )
-        return is_hopeless or isinstance(
+        return keeps_failing or isinstance(
             error, GoneError | MalformedApiResponseError | NotServedError
         )
 
@@ -129,18 +131,18 @@ class Informer(Generic[T]):
         resource = self._kind.resource
         try:
             for index in range(len(resource.versions)):
-                self._api_version = index
+                self._api_version_index = index
                 with suppress(NotServedError):
-                    return await self._list_whole()
+                    return await self._list_with_restarts()
         except UnauthorizedError:
             raise
         except ForbiddenError:
             # Authorization precedes routing, so a kind that is not installed is forbidden too.
-            if await ApiDiscovery(self._get, self._waiting.patience).versions(resource):
+            if await ApiDiscovery(self._get, self._timing.backoff).versions(resource):
                 raise
         raise NotServedError(f"The API server does not serve {self._path}.")
 
-    async def _list_whole(self) -> None:
+    async def _list_with_restarts(self) -> None:
         for _ in range(1 + RESTARTS_MAX):
             try:
                 return await self._list(page_objects=PAGE_OBJECTS)
@@ -155,26 +157,26 @@ class Informer(Generic[T]):
             self._get,
             self._path,
             self._query,
-            patience=self._waiting.patience,
+            backoff=self._timing.backoff,
             page_objects=page_objects,
         )
         async with aclosing(listing):
             async for page, _ in listing:
                 version = page.version
-                await self._take_page(page, listed)
-        for key in self._known.beyond(listed):
-            await self._gone(key)
-        self._position = version
-        await self._resumed()
-        await self._deliver(Synced(version))
+                await self._process_page(page, listed)
+        for key in self._index.missing_from(listed):
+            await self._on_deleted(key)
+        self._last_version = version
+        await self._report_resumed()
+        await self._handler(Synced(version))
 
-    async def _take_page(self, page: ListPage, listed: set[str]) -> None:
+    async def _process_page(self, page: ListPage, listed: set[str]) -> None:
         for item in self._items(page):
             header = await self._header(item)
             if header is not None:
                 key = header.key
                 listed.add(key)
-                await self._take(item, header, key)
+                await self._on_object(item, header, key)
 
     def _items(self, page: ListPage) -> list[msgspec.Raw]:
         try:
@@ -187,26 +189,26 @@ class Informer(Generic[T]):
         return await self._transport.send(ApiRequest(method="GET", path=path, query=query))
 
     async def _watch(self) -> None:
-        clock = self._waiting.clock
+        clock = self._timing.clock
         started_s = clock.monotonic_s()
         is_silent = True
-        watch_s = WATCH_S_MIN + self._waiting.rng.choice_index(WATCH_S_MIN)
+        watch_s = WATCH_S_MIN + self._timing.rng.choice_index(WATCH_S_MIN)
         query = [
             *self._query,
             ("watch", "1"),
             ("allowWatchBookmarks", "true"),
-            ("resourceVersion", self._position),
+            ("resourceVersion", self._last_version),
             ("timeoutSeconds", str(watch_s)),
         ]
-        received = watch_events(
-            self._transport, self._path, query, silence_s_max=self._waiting.silence_s_max
+        batches = watch_events(
+            self._transport, self._path, query, silence_s_max=self._timing.silence_s_max
         )
-        async with aclosing(received):
-            async for each in received:
-                await self._resumed()
-                for one in each:
+        async with aclosing(batches):
+            async for batch in batches:
+                await self._report_resumed()
+                for event in batch:
                     is_silent = False
-                    await self._on_change(one)
+                    await self._on_event(event)
         if is_silent and clock.monotonic_s() - started_s < _WATCH_S_SHORTEST:
             raise ConnectionLostError(
                 f"The API server closed the watch of {self._path} immediately. Check its health."
@@ -215,80 +217,80 @@ class Informer(Generic[T]):
         self._quiet_watches = self._quiet_watches + 1 if is_silent else 0
         if self._quiet_watches >= WATCH_FAILURES_MAX:
             self._quiet_watches = 0
-            await self._check_position()
+            await self._check_last_version()
 
-    async def _check_position(self) -> None:
+    async def _check_last_version(self) -> None:
         """Raise `GoneError` if the server is behind: after a restore, its watches are silent."""
         listing = iter_pages(
-            self._get, self._path, self._query, patience=self._waiting.patience, page_objects=1
+            self._get, self._path, self._query, backoff=self._timing.backoff, page_objects=1
         )
         async with aclosing(listing):
             page, _ = await anext(listing)
-        if _is_old("BOOKMARK", page.version, self._position):
+        if _is_old("BOOKMARK", page.version, self._last_version):
             raise GoneError(
                 f"The resource version of {self._path} went back to {page.version}. Listing it again."
             )
 
-    async def _on_change(self, received: WatchEvent) -> None:
-        header = await self._header(received.object)
-        if header is None or _is_old(received.type, header.resource_version, self._position):
+    async def _on_event(self, event: WatchEvent) -> None:
+        header = await self._header(event.object)
+        if header is None or _is_old(event.type, header.resource_version, self._last_version):
             return
-        match received.type:
+        match event.type:
             case "ADDED" | "MODIFIED":
-                await self._take(received.object, header, header.key)
+                await self._on_object(event.object, header, header.key)
             case "DELETED":
-                await self._gone(header.key)
+                await self._on_deleted(header.key)
             case "BOOKMARK":
-                await self._deliver(Synced(header.resource_version))
+                await self._handler(Synced(header.resource_version))
             case _:
-                raise self._malformed(f"unknown event type {received.type}")
-        self._position = header.resource_version
+                raise self._malformed(f"unknown event type {event.type}")
+        self._last_version = header.resource_version
         self._failures = 0
 
-    async def _take(self, item: msgspec.Raw, header: ObjectHeader, key: str) -> None:
-        delta = self._known.news(header, key)
+    async def _on_object(self, item: msgspec.Raw, header: ObjectHeader, key: str) -> None:
+        delta = self._index.compare(header, key)
         if delta is VersionDelta.NOTHING:
             return
         if delta is VersionDelta.REPLACED:
-            await self._gone(key)
+            await self._on_deleted(key)
         try:
             record = self._kind.decode(item)
         except _DECODE_ERRORS as error:
-            self._known.skip(header, key)
+            self._index.skip(header, key)
             version = header.resource_version
-            await self._deliver(Skipped(key=key, version=version, why=str(error)))
+            await self._handler(Skipped(key=key, version=version, why=str(error)))
             return
-        self._known.tell(header, key)
-        change = Updated if delta is VersionDelta.UPDATED else Added
-        await self._deliver(
-            change(key=key, uid=header.uid, version=header.resource_version, record=record)
+        self._index.record(header, key)
+        event_type = Updated if delta is VersionDelta.UPDATED else Added
+        await self._handler(
+            event_type(key=key, uid=header.uid, version=header.resource_version, record=record)
         )
 
-    async def _gone(self, key: str) -> None:
-        uid = self._known.forget(key)
+    async def _on_deleted(self, key: str) -> None:
+        uid = self._index.forget(key)
         if uid is not None:
-            await self._deliver(Deleted(key, uid))
+            await self._handler(Deleted(key, uid))
 
-    async def _failed(self, error: ClusterError) -> None:
+    async def _on_failure(self, error: ClusterError) -> None:
         """Report a failure and back off."""
         self._failures += 1
         self._is_interrupted = True
-        await self._deliver(Interrupted(error, self._failures))
-        wanted_s = (
+        await self._handler(Interrupted(error, self._failures))
+        retry_after_s = (
             error.retry_after_s if isinstance(error, ThrottledError | ApiServerError) else None
         )
-        at_least_s = None if wanted_s is None else min(wanted_s, RETRY_AFTER_S_MAX)
-        await self._waiting.patience.wait(self._failures - 1, at_least_s)
+        at_least_s = None if retry_after_s is None else min(retry_after_s, RETRY_AFTER_S_MAX)
+        await self._timing.backoff.wait(self._failures - 1, at_least_s)
 
-    async def _resumed(self) -> None:
+    async def _report_resumed(self) -> None:
         if self._is_interrupted:
             self._is_interrupted = False
-            await self._deliver(Resumed())
+            await self._handler(Resumed())
 
     @property
     def _path(self) -> str:
         resource = self._kind.resource
-        return resource.path(resource.versions[self._api_version], self._scope.namespace)
+        return resource.path(resource.versions[self._api_version_index], self._scope.namespace)
 
     @property
     def _query(self) -> list[tuple[str, str]]:
@@ -301,22 +303,22 @@ class Informer(Generic[T]):
         try:
             return _ITEM.decode(item).metadata
         except msgspec.DecodeError as error:
-            await self._deliver(Skipped(key="", version="", why=str(error)))
+            await self._handler(Skipped(key="", version="", why=str(error)))
             return None
 
-    def _malformed(self, why: str) -> MalformedApiResponseError:
+    def _malformed(self, reason: str) -> MalformedApiResponseError:
         return MalformedApiResponseError(
-            f"The response for {self._path} is not a Kubernetes object ({why}). Check that the "
+            f"The response for {self._path} is not a Kubernetes object ({reason}). Check that the "
             "kubeconfig points to an API server."
         )
 
 
-def _is_old(kind: str, version: str, position: str) -> bool:
+def _is_old(kind: str, version: str, last_version: str) -> bool:
     """Return whether an event is a repeat; numeric versions increase along a watch.
 
     A deletion may carry its object's last version, and a bookmark may repeat the current one.
     """
-    if not (version.isdecimal() and position.isdecimal()):
+    if not (version.isdecimal() and last_version.isdecimal()):
         return False
-    behind = int(position) - int(version)
+    behind = int(last_version) - int(version)
     return behind > 0 or (behind == 0 and kind in {"ADDED", "MODIFIED"})

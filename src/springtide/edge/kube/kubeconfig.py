@@ -35,7 +35,7 @@ class Kubeconfig(msgspec.Struct, frozen=True, kw_only=True):
 
 def load_kubeconfig(path: str, context: str, *, environ: Mapping[str, str]) -> Kubeconfig | None:
     """Return the selected context, or None without a kubeconfig. Raises `KubeconfigError`."""
-    files = [_read(Path(path))] if path else [_read(each) for each in _default_paths(environ)]
+    files = [_read(Path(path))] if path else [_read(p) for p in _default_paths(environ)]
     if not files:
         return None
     merged = _merge(files)
@@ -55,11 +55,11 @@ def _default_paths(environ: Mapping[str, str]) -> list[Path]:
 def _read(path: Path) -> Fields:
     try:
         documents = yaml.load_documents(path.read_bytes(), str(path))
-        value = next((each.value for each in documents if each.value is not None), {})
+        value = next((doc.value for doc in documents if doc.value is not None), {})
     except OSError as error:
-        why = error.strerror or error
+        reason = error.strerror or error
         raise KubeconfigError(
-            f"{path}: the kubeconfig cannot be read: {why}. Check the path."
+            f"{path}: the kubeconfig cannot be read: {reason}. Check the path."
         ) from error
     except DocumentError as error:
         raise KubeconfigError(f"{error} Expected a kubeconfig file.") from error

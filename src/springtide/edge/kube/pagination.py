@@ -42,46 +42,46 @@ class ListPage(msgspec.Struct, frozen=True):
 _PAGE: Final = msgspec.json.Decoder(ListPage)
 
 
-async def list_pages(get: ApiGet, resource: ApiResource, *, patience: ApiBackoff) -> list[bytes]:
+async def list_pages(get: ApiGet, resource: ApiResource, *, backoff: ApiBackoff) -> list[bytes]:
     """List a resource in its first served version. Raises `ClusterError`."""
     for version in resource.versions[:-1]:
         try:
-            return await _list_with_restarts(get, resource, version, patience)
+            return await _list_with_restarts(get, resource, version, backoff)
         except NotServedError:
             continue
-    return await _list_with_restarts(get, resource, resource.versions[-1], patience)
+    return await _list_with_restarts(get, resource, resource.versions[-1], backoff)
 
 
 async def _list_with_restarts(
-    get: ApiGet, resource: ApiResource, version: str, patience: ApiBackoff
+    get: ApiGet, resource: ApiResource, version: str, backoff: ApiBackoff
 ) -> list[bytes]:
     for _ in range(1 + RESTARTS_MAX):
         try:
-            return await _list_once(get, resource, version, patience, page_objects=PAGE_OBJECTS)
+            return await _list_once(get, resource, version, backoff, page_objects=PAGE_OBJECTS)
         except GoneError:
             continue
-    return await _list_once(get, resource, version, patience, page_objects=0)
+    return await _list_once(get, resource, version, backoff, page_objects=0)
 
 
 async def _list_once(
-    get: ApiGet, resource: ApiResource, version: str, patience: ApiBackoff, *, page_objects: int
+    get: ApiGet, resource: ApiResource, version: str, backoff: ApiBackoff, *, page_objects: int
 ) -> list[bytes]:
     path = resource.path(version)
     selectors = {"labelSelector": resource.selector, "fieldSelector": resource.field_selector}
     fixed = [(key, value) for key, value in selectors.items() if value]
-    listing = iter_pages(get, path, fixed, patience=patience, page_objects=page_objects)
+    listing = iter_pages(get, path, fixed, backoff=backoff, page_objects=page_objects)
     return [body async for _, body in listing]
 
 
 async def iter_pages(
-    get: ApiGet, path: str, query: Query, *, patience: ApiBackoff, page_objects: int = PAGE_OBJECTS
+    get: ApiGet, path: str, query: Query, *, backoff: ApiBackoff, page_objects: int = PAGE_OBJECTS
 ) -> AsyncGenerator[tuple[ListPage, bytes], None]:
     """Yield each page with its raw body; `page_objects=0` disables pagination."""
     fixed = [*query, ("limit", str(page_objects))] if page_objects else [*query]
     token, seen = "", {""}
     while True:
         parameters = [*fixed, ("continue", token)] if token else fixed
-        body = await get_with_retry(get, path, parameters, patience=patience)
+        body = await get_with_retry(get, path, parameters, backoff=backoff)
         page = _page(body, path)
         yield page, body
         token = page.metadata.continuation
@@ -104,8 +104,8 @@ def _page(body: bytes, path: str) -> ListPage:
     return page
 
 
-def _malformed(path: str, why: str) -> MalformedApiResponseError:
+def _malformed(path: str, reason: str) -> MalformedApiResponseError:
     return MalformedApiResponseError(
-        f"The response for {path} is not a Kubernetes list ({why}). Check that the kubeconfig "
+        f"The response for {path} is not a Kubernetes list ({reason}). Check that the kubeconfig "
         "points to an API server."
     )

@@ -18,7 +18,7 @@ def proxy_from_environment(server: str, environ: Mapping[str, str]) -> str | Non
     if (
         not proxy
         or host == "localhost"
-        or any(_matches(each.strip(), host, port) for each in exempt)
+        or any(_matches(entry.strip(), host, port) for entry in exempt)
     ):
         return None
     return proxy if "://" in proxy else f"http://{proxy}"

@@ -18,20 +18,20 @@ from springtide.edge.kube.transport import ApiRequest, ApiTransport
 T = TypeVar("T")
 
 PATH: Final = "/apis/authentication.k8s.io/v1/tokenreviews"
-WHAT: Final = "a TokenReview"
+SUBJECT: Final = "a TokenReview"
 _SUCCESS: Final = range(200, 300)
 
 
 class ReadOnlyWatcher:
     def __init__(self, transport: ApiTransport, *, waiting: InformerTiming) -> None:
         self._transport = transport
-        self._waiting = waiting
+        self._timing = waiting
 
     async def follow(
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
         """List and watch until cancelled."""
-        informer = Informer(self._transport, kind, deliver, scope=scope, waiting=self._waiting)
+        informer = Informer(self._transport, kind, deliver, scope=scope, timing=self._timing)
         await informer.run()
 
 
@@ -69,14 +69,14 @@ class TokenReviews:
         }
         response = await self._transport.send(ApiRequest(method="POST", path=PATH, body=body))
         if response.status not in _SUCCESS:
-            raise object_error(response, WHAT)
+            raise object_error(response, SUBJECT)
         try:
             status = _REVIEW.decode(response.body).status
         except msgspec.DecodeError as error:
-            raise MalformedApiResponseError(f"Invalid response to {WHAT} ({error}).") from error
-        return status.user.username if self._counts(status) else ""
+            raise MalformedApiResponseError(f"Invalid response to {SUBJECT} ({error}).") from error
+        return status.user.username if self._is_accepted(status) else ""
 
-    def _counts(self, status: _Status) -> bool:
+    def _is_accepted(self, status: _Status) -> bool:
         """Check the audience here too, because some authenticators ignore it."""
         has_audience = not self._audiences or not set(self._audiences).isdisjoint(status.audiences)
         return status.authenticated and has_audience

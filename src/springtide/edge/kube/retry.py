@@ -32,7 +32,7 @@ class ApiBackoff(msgspec.Struct, frozen=True, kw_only=True):
         await self.pause(max(delay_s, at_least_s or 0.0))
 
 
-async def get_with_retry(get: ApiGet, path: str, query: Query, *, patience: ApiBackoff) -> bytes:
+async def get_with_retry(get: ApiGet, path: str, query: Query, *, backoff: ApiBackoff) -> bytes:
     """Return the body of a 200 response, retrying transient errors. Raises `ClusterError`."""
     for tries in range(TRIES_MAX):
         try:
@@ -41,7 +41,7 @@ async def get_with_retry(get: ApiGet, path: str, query: Query, *, patience: ApiB
             retry_after_s = None if isinstance(error, ConnectionLostError) else error.retry_after_s
             if tries + 1 == TRIES_MAX or (retry_after_s or 0.0) > WAIT_MAX_S:
                 raise
-            await patience.wait(tries, retry_after_s)
+            await backoff.wait(tries, retry_after_s)
     raise AssertionError("the last attempt returns or raises")
 
 

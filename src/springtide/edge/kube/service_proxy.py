@@ -91,14 +91,14 @@ def get_via_proxy(
 
 
 async def _get_via_proxy(
-    access: ConnectionOptions, page: ServiceProxyRequest, accepts: Callable[[ApiResponse], bool]
+    options: ConnectionOptions, target: ServiceProxyRequest, accepts: Callable[[ApiResponse], bool]
 ) -> ApiResponse | None:
-    async with await connect(access) as connection:
-        for namespace, prefix in await _prefixes(connection, page.selector):
-            request = ApiRequest(method="GET", path=f"{prefix}{page.path}", query=page.query)
+    async with await connect(options) as connection:
+        for namespace, prefix in await _prefixes(connection, target.selector):
+            request = ApiRequest(method="GET", path=f"{prefix}{target.path}", query=target.query)
             response = await connection.send(request)
-            if response.status == _UNAUTHORIZED and page.account:
-                token = await _request_token(connection, namespace, page.account)
+            if response.status == _UNAUTHORIZED and target.account:
+                token = await _request_token(connection, namespace, target.account)
                 headers = {TOKEN_HEADER: f"Bearer {token}"}
                 response = await connection.send(msgspec.structs.replace(request, headers=headers))
             if accepts(response):
@@ -121,17 +121,17 @@ async def _prefixes(connection: KubeConnection, selector: str) -> list[tuple[str
     if response.status != _OK:
         raise list_error(response, SERVICES)
     return [
-        (each.metadata.namespace, prefix)
-        for each in _DECODER.decode(response.body).items
-        for prefix in _proxy_paths(each)
+        (service.metadata.namespace, prefix)
+        for service in _DECODER.decode(response.body).items
+        for prefix in _proxy_paths(service)
     ]
 
 
 def _proxy_paths(service: _Service) -> Iterator[str]:
     """Yield the proxy path of each TLS port, or of every port if none uses TLS."""
     ports = service.spec.ports
-    secure = [each for each in ports if each.is_tls]
-    for each in secure or ports:
-        scheme = _HTTPS if each.is_tls else "http"
-        name = f"{scheme}:{quote(service.metadata.name)}:{each.port}"
+    secure = [port for port in ports if port.is_tls]
+    for port in secure or ports:
+        scheme = _HTTPS if port.is_tls else "http"
+        name = f"{scheme}:{quote(service.metadata.name)}:{port.port}"
         yield f"/api/v1/namespaces/{quote(service.metadata.namespace)}/services/{name}/proxy"

@@ -40,7 +40,7 @@ class _Details(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class ApiStatus(msgspec.Struct, frozen=True):
-    """A Kubernetes `ApiStatus` object."""
+    """A Kubernetes `Status` object."""
 
     message: str = ""
     reason: str = ""
@@ -51,22 +51,22 @@ class ApiStatus(msgspec.Struct, frozen=True):
 _STATUS: Final = msgspec.json.Decoder(ApiStatus)
 
 
-def list_error(answer: ApiResponse, path: str) -> ClusterError:
+def list_error(response: ApiResponse, path: str) -> ClusterError:
     """Return the error for a failed list or watch request."""
-    status, suffix = _read(answer)
-    match answer.status:
+    status, suffix = _read(response)
+    match response.status:
         case 404:
             return NotServedError(f"The API server does not serve {path}.")
         case 410:
             return GoneError(f"The list of {path} has expired{suffix}.")
         case _:
-            return _common(answer, path, status, suffix)
+            return _common(response, path, status, suffix)
 
 
-def object_error(answer: ApiResponse, what: str) -> ClusterError:
+def object_error(response: ApiResponse, what: str) -> ClusterError:
     """Return the error for a failed request on one object."""
-    status, suffix = _read(answer)
-    match answer.status:
+    status, suffix = _read(response)
+    match response.status:
         case 404:
             return NotFoundError(
                 f"Cannot find {what}{suffix}. Check that it and its dependencies exist."
@@ -84,10 +84,10 @@ def object_error(answer: ApiResponse, what: str) -> ClusterError:
             return EvictionBlockedError(
                 f"{what} cannot be evicted now{suffix}. Retry when its PodDisruptionBudget "
                 "allows it.",
-                _retry_after_s(answer, status),
+                _retry_after_s(response, status),
             )
         case _:
-            return _common(answer, what, status, suffix)
+            return _common(response, what, status, suffix)
 
 
 def watch_error(status: ApiStatus, path: str) -> ClusterError:
@@ -108,8 +108,8 @@ def _conflict(status: ApiStatus, what: str, suffix: str) -> ConflictError:
     return ConflictError(f"{what} was modified{suffix}. Read it again and retry.")
 
 
-def _common(answer: ApiResponse, what: str, status: ApiStatus, suffix: str) -> ClusterError:
-    match answer.status:
+def _common(response: ApiResponse, what: str, status: ApiStatus, suffix: str) -> ClusterError:
+    match response.status:
         case 401:
             return UnauthorizedError(
                 f"Authentication to the API server failed{suffix}. Log in again, or use "
@@ -120,13 +120,13 @@ def _common(answer: ApiResponse, what: str, status: ApiStatus, suffix: str) -> C
         case 429:
             return ThrottledError(
                 f"The API server is throttling requests{suffix}. Retry later.",
-                _retry_after_s(answer, status),
+                _retry_after_s(response, status),
             )
         case code if code in _SERVER_ERRORS:
             return ApiServerError(
                 f"The API server failed the request for {what} with code {code}{suffix}. Check "
                 "its health, then retry.",
-                _retry_after_s(answer, status),
+                _retry_after_s(response, status),
             )
         case code:
             return MalformedApiResponseError(
@@ -143,8 +143,8 @@ def read_status(response: ApiResponse) -> ApiStatus:
         return ApiStatus()
 
 
-def _read(answer: ApiResponse) -> tuple[ApiStatus, str]:
-    status = read_status(answer)
+def _read(response: ApiResponse) -> tuple[ApiStatus, str]:
+    status = read_status(response)
     return status, _message_suffix(status)
 
 
@@ -155,16 +155,16 @@ def _message_suffix(status: ApiStatus) -> str:
 
 def _is_uid_mismatch(details: _Details | None) -> bool:
     """Detect a patch of a recreated object, which fails because the UID is immutable."""
-    return details is not None and any(each.field == _UID for each in details.causes)
+    return details is not None and any(cause.field == _UID for cause in details.causes)
 
 
 def _is_budget(details: _Details | None) -> bool:
-    return details is not None and any(each.reason == _BUDGET for each in details.causes)
+    return details is not None and any(cause.reason == _BUDGET for cause in details.causes)
 
 
-def _retry_after_s(answer: ApiResponse, status: ApiStatus) -> float | None:
+def _retry_after_s(response: ApiResponse, status: ApiStatus) -> float | None:
     """Return the retry delay. API servers never send the date form of `Retry-After`."""
-    if answer.retry_after.isdecimal():
-        return float(answer.retry_after)
+    if response.retry_after.isdecimal():
+        return float(response.retry_after)
     details = status.details
     return float(details.retry_after_seconds) if details and details.retry_after_seconds else None

@@ -44,17 +44,17 @@ class VersionIndex:
     def __len__(self) -> int:
         return len(self._delivered)
 
-    def news(self, header: ObjectHeader, key: str) -> VersionDelta:
+    def compare(self, header: ObjectHeader, key: str) -> VersionDelta:
         """Compare an observed version with the index."""
-        now = (header.uid, header.resource_version)
-        before = self._delivered.get(key)
-        if now in (before, self._skipped.get(key)):
+        observed = (header.uid, header.resource_version)
+        delivered = self._delivered.get(key)
+        if observed in (delivered, self._skipped.get(key)):
             return VersionDelta.NOTHING
-        if before is None:
+        if delivered is None:
             return VersionDelta.ADDED
-        return VersionDelta.UPDATED if before[0] == header.uid else VersionDelta.REPLACED
+        return VersionDelta.UPDATED if delivered[0] == header.uid else VersionDelta.REPLACED
 
-    def tell(self, header: ObjectHeader, key: str) -> None:
+    def record(self, header: ObjectHeader, key: str) -> None:
         """Record a delivered version."""
         self._delivered[key] = (header.uid, header.resource_version)
         self._skipped.pop(key, None)
@@ -69,6 +69,6 @@ class VersionIndex:
         delivered = self._delivered.pop(key, None)
         return None if delivered is None else delivered[0]
 
-    def beyond(self, listed: set[str]) -> Iterator[str]:
+    def missing_from(self, listed: set[str]) -> Iterator[str]:
         """Yield the keys missing from `listed`. Calling `forget` meanwhile is safe."""
         yield from [key for key in (*self._delivered, *self._skipped) if key not in listed]

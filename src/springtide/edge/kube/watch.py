@@ -46,10 +46,10 @@ async def watch_events(
         yield []
         lines = LineSplitter(path)
         while chunk := await _chunk(stream, path, silence_s_max):
-            decoded = [_decode_event(line, path) for line in lines.feed(chunk)]
-            if decoded:
-                yield decoded
-        if lines.is_inside:
+            events = [_decode_event(line, path) for line in lines.feed(chunk)]
+            if events:
+                yield events
+        if lines.has_partial_line:
             raise ConnectionLostError(
                 f"The watch of {path} ended in the middle of an object. No events are lost."
             )
@@ -64,14 +64,14 @@ class LineSplitter:
         self._size = 0
 
     @property
-    def is_inside(self) -> bool:
+    def has_partial_line(self) -> bool:
         """Return whether an incomplete line is buffered."""
         return bool(self._parts)
 
     def feed(self, chunk: bytes) -> Iterator[bytes]:
         """Yield the non-empty lines that this chunk completes."""
-        *ended, rest = chunk.split(b"\n")
-        for line in ended:
+        *complete_lines, rest = chunk.split(b"\n")
+        for line in complete_lines:
             whole = b"".join((*self._parts, line)) if self._parts else line
             self._parts, self._size = [], 0
             if whole:
@@ -107,12 +107,12 @@ async def _read_error(stream: ApiStream, path: str, silence_s_max: float) -> Clu
 
 def _decode_event(line: bytes, path: str) -> WatchEvent:
     try:
-        decoded = _EVENT.decode(line)
-        if decoded.type == _ERROR:
-            raise watch_error(_STATUS.decode(decoded.object), path)
+        event = _EVENT.decode(line)
+        if event.type == _ERROR:
+            raise watch_error(_STATUS.decode(event.object), path)
     except msgspec.DecodeError as error:
         raise MalformedApiResponseError(
             f"The watch of {path} sent an invalid event ({error}). Check that the kubeconfig "
             "points to an API server."
         ) from error
-    return decoded
+    return event

@@ -23,9 +23,9 @@ LAG_FRACTION: Final = 1 / 10
 class LeaseWatchdog:
     """Replaces all connections of a client when its watch of a lease stalls."""
 
-    def __init__(self, connection: KubeConnection, *, waiting: InformerTiming, log: Log) -> None:
+    def __init__(self, connection: KubeConnection, *, timing: InformerTiming, log: Log) -> None:
         self._connection = connection
-        self._waiting = waiting
+        self._timing = timing
         self._log = log
         self._lease: Lease | None = None
         self._changed = asyncio.Event()
@@ -53,7 +53,7 @@ class LeaseWatchdog:
             return False
         try:
             async with self._connection.separate() as fresh, asyncio.timeout(stale_s):
-                cluster = KubeCluster(fresh, waiting=self._waiting)
+                cluster = KubeCluster(fresh, waiting=self._timing)
                 current = await cluster.read_lease(lease.namespace, lease.name)
         except (ClusterError, TimeoutError) as error:
             self._log("lease_unknown", is_fault=True, message=str(error) or "the request timed out")

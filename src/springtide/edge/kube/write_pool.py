@@ -94,9 +94,9 @@ class _Connection(asyncio.Protocol):
         self._headers, self._body, self._ends_at_close = {}, [], False
         if response.status < _FINAL_STATUS_MIN:
             return
-        waiting, self._response = self._response, None
-        if waiting is not None and not waiting.done():
-            waiting.set_result(response)
+        future, self._response = self._response, None
+        if future is not None and not future.done():
+            future.set_result(response)
         if not self._parser.should_keep_alive():
             self.transport.abort()
 
@@ -146,8 +146,8 @@ class WritePool:
     def close(self) -> None:
         """Drop every connection; requests in flight fail."""
         self._is_closed = True
-        for each in (*self._idle, *self._busy):
-            each.abort("the client closed it")
+        for connection in (*self._idle, *self._busy):
+            connection.abort("the client closed it")
         self._idle.clear()
 
     def _reusable(self) -> _Connection | None:

@@ -25,7 +25,9 @@ _NAMES_PER_CALL: Final = 50
 _INSTANCE_TYPE_TTL_S: Final = 600.0
 _SETTLE_DELAYS_S: Final = (0.0, 0.5, 1.0, 2.0, 4.0, 8.0)
 _UNLAUNCHED: Final = "unlaunched://"
-_STOCK_OUT: Final = re.compile(r"sufficient|LimitExceeded|vCPU|Spot|Unfulfillable|ReservationCap")
+_OUT_OF_RESOURCES: Final = re.compile(
+    r"sufficient|LimitExceeded|vCPU|Spot|Unfulfillable|ReservationCap"
+)
 
 
 class GroupSelection(msgspec.Struct, frozen=True):
@@ -66,12 +68,12 @@ class AwsProvider:
             client.close()
 
     async def groups(self, nodes: Mapping[str, Node]) -> Sequence[ProviderGroup]:
-        found: dict[str, AutoScalingGroup] = {}
+        asgs: dict[str, AutoScalingGroup] = {}
         names = list(self._selection.sizes)
         for start in range(0, len(names), _NAMES_PER_CALL):
             batch = names[start : start + _NAMES_PER_CALL]
-            found |= await self._describe(AutoScalingGroupNames=batch)
-        for name in names - found.keys():
+            asgs |= await self._describe(AutoScalingGroupNames=batch)
+        for name in names - asgs.keys():
             self._warn(f"--nodes: {self._session.region_name} has no Auto Scaling group {name}.")
         for tags in self._selection.tags:
             filters = [
@@ -80,11 +82,11 @@ class AwsProvider:
             ]
             if not (tagged := await self._describe(Filters=filters)):
                 self._warn(f"No Auto Scaling group has the tags {', '.join(tags)}.")
-            found |= tagged
+            asgs |= tagged
         groups = []
-        for name in sorted(found):
+        for name in sorted(asgs):
             try:
-                groups.append(await self._group(found[name]))
+                groups.append(await self._group(asgs[name]))
             except InvalidDocumentError as error:
                 self._warn(f"{error} The group is not scaled.")
         return groups
@@ -101,13 +103,13 @@ class AwsProvider:
 
     async def delete_instances(self, group: ProviderGroup, ids: Sequence[str]) -> None:
         check_delete(group, ids)
-        launched = [each for each in ids if not each.startswith(_UNLAUNCHED)]
+        launched = [id_ for id_ in ids if not id_.startswith(_UNLAUNCHED)]
         if len(launched) < len(ids):
             await self._resize(group, len(launched) - len(ids))
-        for each in launched:
+        for instance_id in launched:
             await self._call(
                 "terminate_instance_in_auto_scaling_group",
-                InstanceId=each.rpartition("/")[2],
+                InstanceId=instance_id.rpartition("/")[2],
                 ShouldDecrementDesiredCapacity=True,
             )
         await self._settle(group.name, group.target - len(ids))
@@ -134,9 +136,9 @@ class AwsProvider:
         if is_old or latest.get("StatusCode") != "Failed":
             return None
         message = latest.get("StatusMessage", "")
-        is_stock_out = _STOCK_OUT.search(message) is not None
-        code = "InsufficientCapacity" if is_stock_out else "LaunchFailed"
-        return ScaleUpFailure(code=code, message=message, is_out_of_resources=is_stock_out)
+        is_exhausted = _OUT_OF_RESOURCES.search(message) is not None
+        code = "InsufficientCapacity" if is_exhausted else "LaunchFailed"
+        return ScaleUpFailure(code=code, message=message, is_out_of_resources=is_exhausted)
 
     async def _latest_activity(self, name: str) -> Mapping[str, str]:
         response = await self._call(
@@ -151,17 +153,17 @@ class AwsProvider:
         mixed = asg.mixed_instances_policy.get("LaunchTemplate", {})
         template = asg.launch_template or mixed.get("LaunchTemplateSpecification", {})
         key = (asg.launch_configuration_name, *template.values())
-        known, expires_s = self._instance_types.get(key, ("", 0.0))
+        instance_type, expires_s = self._instance_types.get(key, ("", 0.0))
         if (now_s := asyncio.get_running_loop().time()) >= expires_s:
             try:
                 launches = await self._launch_settings(asg.launch_configuration_name, template)
             except ProviderError as error:
                 # A changed type would discard the template learned from the group's last node.
                 self._warn(f"Cannot look up the instance type of {asg.name}: {error}")
-                return known
-            known = launches[0].get("InstanceType", "") if launches else ""
-            self._instance_types[key] = known, now_s + _INSTANCE_TYPE_TTL_S
-        return known
+                return instance_type
+            instance_type = launches[0].get("InstanceType", "") if launches else ""
+            self._instance_types[key] = instance_type, now_s + _INSTANCE_TYPE_TTL_S
+        return instance_type
 
     async def _launch_settings(self, configuration: str, template: Mapping[str, str]) -> Any:
         if not template:
@@ -175,7 +177,7 @@ class AwsProvider:
             LaunchTemplateId=template["LaunchTemplateId"],
             Versions=[template.get("Version", "$Default")],
         )
-        return [each["LaunchTemplateData"] for each in response["LaunchTemplateVersions"]]
+        return [version["LaunchTemplateData"] for version in response["LaunchTemplateVersions"]]
 
     async def _resize(self, group: ProviderGroup, delta: int) -> None:
         # Below the number of instances, AWS would terminate one of its own choice.
@@ -198,18 +200,18 @@ class AwsProvider:
                 return
 
     async def _read(self, name: str) -> AutoScalingGroup:
-        if name not in (found := await self._describe(AutoScalingGroupNames=[name])):
+        if name not in (asgs := await self._describe(AutoScalingGroupNames=[name])):
             raise ProviderError(f"The Auto Scaling group {name} no longer exists.")
-        return found[name]
+        return asgs[name]
 
     async def _describe(self, **query: Any) -> dict[str, AutoScalingGroup]:
-        found = {}
+        asgs = {}
         while True:
             page = await self._call("describe_auto_scaling_groups", MaxRecords=100, **query)
-            for each in msgspec.convert(page["AutoScalingGroups"], list[AutoScalingGroup]):
-                found[each.name] = each
+            for asg in msgspec.convert(page["AutoScalingGroups"], list[AutoScalingGroup]):
+                asgs[asg.name] = asg
             if not page.get("NextToken"):
-                return found
+                return asgs
             query["NextToken"] = page["NextToken"]
 
     async def _call(self, action: str, *, service: str = "autoscaling", **parameters: Any) -> Any:

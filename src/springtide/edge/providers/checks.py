@@ -37,4 +37,4 @@ def check_delete(group: ProviderGroup, ids: Sequence[str]) -> None:
 
 
 def _alive(group: ProviderGroup) -> set[str]:
-    return {each.id for each in group.instances if each.state is not InstanceState.DELETING}
+    return {i.id for i in group.instances if i.state is not InstanceState.DELETING}

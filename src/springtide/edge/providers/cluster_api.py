@@ -29,8 +29,8 @@ from springtide.wire.origin import Origin
 from springtide.wire.pools.cluster_api import MachineObject, read_machine_group
 from springtide.wire.providers.cluster_api import (
     DELETE_MACHINE,
+    DELETE_MARK,
     MAX_SIZE,
-    OUR_MARK,
     PREFIX,
     Machine,
     Scalable,
@@ -67,8 +67,8 @@ class ClusterApiProvider:
             raise ProviderError(
                 "Cluster API is not installed. Pass the management cluster's kubeconfig as --cloud-config."
             )
-        found = {name: (scalable, body) async for name, scalable, body in self._scalables()}
-        clusters = {(each.metadata.namespace, each.spec.cluster_name) for each, _ in found.values()}
+        scalables = {name: (scalable, body) async for name, scalable, body in self._scalables()}
+        clusters = {(s.metadata.namespace, s.spec.cluster_name) for s, _ in scalables.values()}
         if not clusters:
             self._warn(f"No selected MachineDeployment or MachinePool is annotated {MAX_SIZE}.")
             return []
@@ -84,7 +84,7 @@ class ClusterApiProvider:
         for machine in await self._cluster.list_objects(machines, Machine, scope):
             self._machines[machine.group].append(machine)
         groups = []
-        for name, (scalable, body) in found.items():
+        for name, (scalable, body) in scalables.items():
             try:
                 templates = await self._infrastructure(body, namespace)
                 pool = read_machine_group(body["kind"], body, Origin(source=name), templates)
@@ -114,10 +114,14 @@ class ClusterApiProvider:
             for spec in self._specs:
                 for item in await self._cluster.list_objects(resource, dict, spec.scope):
                     body = without_nulls(item)
-                    each = msgspec.convert(body, Scalable)
-                    is_selected = spec.cluster_name in {"", each.spec.cluster_name}
-                    if is_selected and each.metadata.annotations.get(MAX_SIZE, "0") != "0":
-                        yield f"{kind}/{each.metadata.namespace}/{each.metadata.name}", each, body
+                    scalable = msgspec.convert(body, Scalable)
+                    is_selected = spec.cluster_name in {"", scalable.spec.cluster_name}
+                    if is_selected and scalable.metadata.annotations.get(MAX_SIZE, "0") != "0":
+                        yield (
+                            f"{kind}/{scalable.metadata.namespace}/{scalable.metadata.name}",
+                            scalable,
+                            body,
+                        )
 
     async def _infrastructure(self, body: Any, namespace: str) -> dict[str, MachineObject]:
         """Return a group's machine template by its key. It may state the size of a node."""
@@ -132,28 +136,28 @@ class ClusterApiProvider:
         except (ForbiddenError, NotFoundError) as error:
             self._warn(f"Scaling from zero needs capacity annotations or the template: {error}")
             return {}
-        read = strict.read(without_nulls(value), MachineObject, origin=Origin(source=name))
-        return {read.key(kind): read}
+        template = strict.read(without_nulls(value), MachineObject, origin=Origin(source=name))
+        return {template.key(kind): template}
 
     async def _resource(self, kind: str, api_group: str = _API_GROUP) -> ApiResource | None:
         if kind not in self._resources:
-            wanted = ApiResource(
+            resource = ApiResource(
                 kind=kind,
                 plural=f"{kind.lower()}s",
                 group=api_group,
                 versions=("v1beta2", "v1beta1", "v1alpha1"),
                 is_optional=True,
             )
-            if served := await self._cluster.discover(wanted):
+            if served := await self._cluster.discover(resource):
                 self._resources[kind] = served
         return self._resources.get(kind)
 
     async def _mark(self, group: ProviderGroup, ids: Collection[str]) -> None:
         """Select these Machines for deletion, and unselect those of an interrupted attempt."""
-        leaving = {each.id for each in group.instances if each.state is InstanceState.DELETING}
+        deleting = {i.id for i in group.instances if i.state is InstanceState.DELETING}
         for machine in self._machines[group.name]:
             is_chosen, metadata = machine.id in ids, machine.metadata
-            if machine.id in leaving or is_chosen == machine.is_marked:
+            if machine.id in deleting or is_chosen == machine.is_marked:
                 continue
             target = ObjectRef(
                 resource=self._resources["Machine"],
@@ -161,7 +165,7 @@ class ClusterApiProvider:
                 name=metadata.name,
                 uid=metadata.uid,
             )
-            mark = {DELETE_MACHINE: OUR_MARK if is_chosen else None}
+            mark = {DELETE_MACHINE: DELETE_MARK if is_chosen else None}
             await self._cluster.patch(target, MetadataPatch(annotations=mark))
 
     async def _scale(self, group: ProviderGroup, delta: int) -> None:

@@ -38,7 +38,7 @@ class CompanionGroup(msgspec.Struct, frozen=True):
 def group_name(groups: Mapping[str, CompanionGroup], labels: Mapping[str, str]) -> str:
     """Return the first group that these labels match, or an empty string."""
     return next(
-        (name for name, each in groups.items() if each.labels.items() <= labels.items()), ""
+        (name for name, group in groups.items() if group.labels.items() <= labels.items()), ""
     )
 
 

@@ -29,7 +29,7 @@ def load_credentials(config: GrpcConfig) -> Any:
         context = ssl.create_default_context(cafile=config.cacert)
         context.load_cert_chain(config.cert, config.key, password="")
         paths = config.cacert, config.key, config.cert
-        return grpc.ssl_channel_credentials(*(Path(each).read_bytes() for each in paths))
+        return grpc.ssl_channel_credentials(*(Path(path).read_bytes() for path in paths))
     except OSError as error:
         raise ProviderError(
             f"Cannot load cacert {config.cacert}, cert {config.cert} and key {config.key}: {error}. "
@@ -58,9 +58,9 @@ class GrpcProvider:
         await self._call("Refresh")
         groups = []
         # Servers are written for Cluster Autoscaler, and many do not expect concurrent calls.
-        for each in (await self._call("NodeGroups")).nodeGroups:
+        for group in (await self._call("NodeGroups")).nodeGroups:
             try:
-                groups.append(await self._group(each))
+                groups.append(await self._group(group))
             except InvalidDocumentError as error:
                 self._warn(f"{error} The group is not scaled.")
         return groups
@@ -75,7 +75,7 @@ class GrpcProvider:
 
     async def delete_instances(self, group: ProviderGroup, ids: Sequence[str]) -> None:
         check_delete(group, ids)
-        known = {node.provider_id: node for node in self._nodes.values()}
+        by_id = {node.provider_id: node for node in self._nodes.values()}
         nodes = [
             {
                 "providerID": node.provider_id,
@@ -83,7 +83,7 @@ class GrpcProvider:
                 "labels": _pairs(node.labels),
                 "annotations": _pairs(node.annotations),
             }
-            for node in (known.get(each) or Node(name=each, provider_id=each) for each in ids)
+            for node in (by_id.get(id_) or Node(name=id_, provider_id=id_) for id_ in ids)
         ]
         await self._call("NodeGroupDeleteNodes", id=group.name, nodes=nodes)
 

@@ -86,8 +86,8 @@ class KarpenterProvider:
                 with suppress(NotFoundError):
                     target = ObjectRef(resource=_CLAIMS, name=metadata.name, uid=metadata.uid)
                     await self._cluster.delete(target)
-        for each in ids:
-            self._launching.pop(each, None)
+        for instance_id in ids:
+            self._launching.pop(instance_id, None)
 
     async def protect(self, nodes: Mapping[str, Node], names: Collection[str]) -> None:
         # A node can join before its claim has the provider ID that makes it a member of a group.
@@ -100,7 +100,7 @@ class KarpenterProvider:
 
     async def _refresh(self) -> None:
         pools = await self._cluster.list_objects(_POOLS, dict)
-        self._pools = {each["metadata"]["name"]: each for each in pools}
+        self._pools = {pool["metadata"]["name"]: pool for pool in pools}
         self._claims = defaultdict(list)
         for claim in await self._cluster.list_objects(_CLAIMS, NodeClaim):
             metadata = claim.metadata
@@ -112,8 +112,8 @@ class KarpenterProvider:
             self._claims[name].append(claim)
 
     def _group(self, name: str) -> ProviderGroup:
-        instances = {each.id: each for each in (claim.instance for claim in self._claims[name])}
-        alive = {key for key, each in instances.items() if each.state is not InstanceState.DELETING}
+        instances = {i.id: i for i in (claim.instance for claim in self._claims[name])}
+        alive = {key for key, i in instances.items() if i.state is not InstanceState.DELETING}
         for key, owner in self._launching.items():
             if owner == name and key not in alive:
                 instances[key] = Instance(id=key, state=InstanceState.CREATING, failure=_WITHDRAWN)
@@ -148,7 +148,7 @@ class KarpenterProvider:
         if name in self._groups:
             if template := self._groups[name].group.template:
                 size |= {key: amount.nano for key, amount in template.capacity}
-            launched = filter(None, (each.status.capacity for each in self._claims[name]))
+            launched = filter(None, (claim.status.capacity for claim in self._claims[name]))
             size |= _nanos(next(launched, {}))
         return size
 
@@ -160,11 +160,11 @@ def _pool_problem(pool: Mapping[str, Any] | None, labels: Mapping[str, str]) -> 
     if spec.max_size is not None:
         return "has a fixed number of replicas"
     for key, value in labels.items():
-        is_allowed = all(each.matches(labels) for each in spec.requirements if each.key == key)
+        is_allowed = all(r.matches(labels) for r in spec.requirements if r.key == key)
         if not is_allowed or spec.template.labels.get(key, value) != value:
             return f"does not allow {key}={value}"
     return ""
 
 
 def _nanos(amounts: Mapping[str, str | int]) -> dict[str, int]:
-    return {key: quantity.from_json(each).nano for key, each in amounts.items()}
+    return {key: quantity.from_json(amount).nano for key, amount in amounts.items()}

@@ -39,9 +39,9 @@ class KwokProvider:
                 members[metadata.labels[GROUP_LABEL]].append(Instance(id=_SCHEME + metadata.name))
         return [
             ProviderGroup(
-                group=each, target=len(members[each.name]), instances=tuple(members[each.name])
+                group=group, target=len(members[group.name]), instances=tuple(members[group.name])
             )
-            for each in self._groups
+            for group in self._groups
         ]
 
     async def increase_size(self, group: ProviderGroup, count: int) -> None:
@@ -67,6 +67,6 @@ class KwokProvider:
 
     async def delete_instances(self, group: ProviderGroup, ids: Sequence[str]) -> None:
         check_delete(group, ids)
-        for each in ids:
+        for instance_id in ids:
             with suppress(NotFoundError):
-                await self._cluster.delete(node_ref(each.removeprefix(_SCHEME)))
+                await self._cluster.delete(node_ref(instance_id.removeprefix(_SCHEME)))

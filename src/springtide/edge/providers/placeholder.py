@@ -46,9 +46,9 @@ class _Placeholder(LiveObject, frozen=True):
         return {
             host
             for term in required.get("nodeSelectorTerms", ())
-            for each in term.get("matchExpressions", ())
-            if each["key"] == HOSTNAME_LABEL
-            for host in each.get("values", ())
+            for expression in term.get("matchExpressions", ())
+            if expression["key"] == HOSTNAME_LABEL
+            for host in expression.get("values", ())
         }
 
 
@@ -67,7 +67,7 @@ class PlaceholderProvider:
         self._namespace = namespace
         self._config = config
         self._nodes: Mapping[str, Node] = {}
-        self._waiting: dict[str, list[_Placeholder]] = {}
+        self._pending: dict[str, list[_Placeholder]] = {}
         self._finished: list[_Placeholder] = []
 
     async def groups(self, nodes: Mapping[str, Node]) -> Sequence[ProviderGroup]:
@@ -82,13 +82,13 @@ class PlaceholderProvider:
         self._nodes = nodes
         self._finished = [pod for name in pods.keys() - self._groups.keys() for pod in pods[name]]
         groups = []
-        for name, each in self._groups.items():
-            self._waiting[name], finished = _match(pods[name], members[name])
+        for name, companion in self._groups.items():
+            self._pending[name], finished = _match(pods[name], members[name])
             self._finished += finished
             instances = tuple(map(_instance, members[name]))
             alive = sum(instance.state is InstanceState.RUNNING for instance in instances)
-            target = alive + len(self._waiting[name])
-            groups.append(ProviderGroup(group=each.group, target=target, instances=instances))
+            target = alive + len(self._pending[name])
+            groups.append(ProviderGroup(group=companion.group, target=target, instances=instances))
         return groups
 
     async def increase_size(self, group: ProviderGroup, count: int) -> None:
@@ -99,7 +99,7 @@ class PlaceholderProvider:
 
     async def decrease_target(self, group: ProviderGroup, count: int) -> None:
         check_decrease(group, count)
-        await self._delete(self._waiting[group.name][-count:])
+        await self._delete(self._pending[group.name][-count:])
 
     async def delete_instances(self, group: ProviderGroup, ids: Sequence[str]) -> None:
         raise ProviderError(f"Only the other autoscaler removes nodes of {group.name}.")
@@ -116,8 +116,11 @@ class PlaceholderProvider:
 
     def _pod(self, group: CompanionGroup) -> dict[str, Any]:
         owned = {OWNED_LABEL: "true"}
-        apart = {"topologyKey": HOSTNAME_LABEL, "labelSelector": {"matchLabels": owned}}
-        affinity: dict[str, Any] = {"podAntiAffinity": {_REQUIRED: [apart]}}
+        anti_affinity_term = {
+            "topologyKey": HOSTNAME_LABEL,
+            "labelSelector": {"matchLabels": owned},
+        }
+        affinity: dict[str, Any] = {"podAntiAffinity": {_REQUIRED: [anti_affinity_term]}}
         # Cluster Autoscaler copies every other label of a running node into its template.
         hosts = sorted(
             _host(node)
@@ -125,8 +128,8 @@ class PlaceholderProvider:
             if group.labels.items() <= node.labels.items()
         )
         if hosts:
-            is_new = {"key": HOSTNAME_LABEL, "operator": "NotIn", "values": hosts}
-            terms = [{"matchExpressions": [is_new]}]
+            not_existing = {"key": HOSTNAME_LABEL, "operator": "NotIn", "values": hosts}
+            terms = [{"matchExpressions": [not_existing]}]
             affinity["nodeAffinity"] = {_REQUIRED: {"nodeSelectorTerms": terms}}
         amounts = {"cpu": "10m", "memory": "16Mi"}
         container = {
@@ -166,20 +169,20 @@ def _match(
 ) -> tuple[list[_Placeholder], list[_Placeholder]]:
     """Return the placeholders that have no node yet, and those that can be deleted."""
     hosts = {node.name: _host(node) for node in nodes}
-    taken = {hosts.get(pod.spec.node_name) for pod in pods}
-    waiting, contested = [], set()
-    for pod in sorted(pods, key=lambda each: each.metadata.creation_timestamp):
+    used_hosts = {hosts.get(pod.spec.node_name) for pod in pods}
+    pending, contested = [], set()
+    for pod in sorted(pods, key=lambda p: p.metadata.creation_timestamp):
         if pod.spec.node_name in hosts:
             continue
         allowed = set() if pod.spec.node_name else set(hosts.values()) - pod.excluded_hosts()
         contested |= allowed
-        if free := allowed - taken:
-            taken.add(min(free))  # kube-scheduler is about to bind it.
+        if free := allowed - used_hosts:
+            used_hosts.add(min(free))  # kube-scheduler is about to bind it.
         else:
-            waiting.append(pod)
+            pending.append(pod)
     # A placeholder stays while a pending one could take its node instead of causing a new one.
     settled = {name for name, host in hosts.items() if host not in contested}
-    return waiting, [pod for pod in pods if pod.spec.node_name in settled]
+    return pending, [pod for pod in pods if pod.spec.node_name in settled]
 
 
 def _host(node: Node) -> str:
@@ -187,6 +190,6 @@ def _host(node: Node) -> str:
 
 
 def _instance(node: Node) -> Instance:
-    is_leaving = any(each.key == _DELETION_TAINT for each in node.taints)
-    state = InstanceState.DELETING if is_leaving else InstanceState.RUNNING
+    is_deleting = any(taint.key == _DELETION_TAINT for taint in node.taints)
+    state = InstanceState.DELETING if is_deleting else InstanceState.RUNNING
     return Instance(id=node.provider_id, state=state)

@@ -84,77 +84,81 @@ class HttpApplication:
         self, scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable
     ) -> None:
         assert scope["type"] == "http"
-        with suppress(ClientDisconnectedError), self._budget.shared() as share:
-            await send_response(send, await self._reply(scope, receive, share), receive=receive)
+        with suppress(ClientDisconnectedError), self._budget.reservation() as reservation:
+            await send_response(
+                send, await self._dispatch(scope, receive, reservation), receive=receive
+            )
 
-    async def _reply(
-        self, scope: HTTPScope, receive: ASGIReceiveCallable, share: BodyReservation
+    async def _dispatch(
+        self, scope: HTTPScope, receive: ASGIReceiveCallable, reservation: BodyReservation
     ) -> HttpResponse:
-        found = self._routes.find(scope["path"])
-        route = None if found is None else found.methods.get(scope["method"])
-        if found is None or route is None:
-            return _close_if_unread(scope, self._missing(found))
-        asked = _build_request(scope, found)
-        client = await self._let_in(route, asked)
+        match = self._routes.find(scope["path"])
+        route = None if match is None else match.methods.get(scope["method"])
+        if match is None or route is None:
+            return _close_if_unread(scope, self._no_route(match))
+        request = _build_request(scope, match)
+        client = await self._authorize(route, request)
         if isinstance(client, HttpResponse):
             return _close_if_unread(scope, client)
-        asked = replace(asked, client=client)
+        request = replace(request, client=client)
         if route.limits is None:
-            return _close_if_unread(scope, await self._answered(route, asked))
-        if (encoding := asked.header("content-encoding")) not in ("", "identity"):
+            return _close_if_unread(scope, await self._handle(route, request))
+        if (encoding := request.header("content-encoding")) not in ("", "identity"):
             return _close_if_unread(scope, route.refuse(f"{ENCODED}, not as {encoding}", 415))
-        return await self._called(route, asked, read(scope, receive, route.limits, share=share))
-
-    def _missing(self, found: RouteMatch | None) -> HttpResponse:
-        if found is None:
-            return self._error_response("Path not found.", 404)
-        text = f"Method not allowed; use {found.allowed}."
-        return replace(
-            self._error_response(text, 405), headers=((b"allow", found.allowed.encode()),)
+        return await self._read_and_handle(
+            route, request, read(scope, receive, route.limits, share=reservation)
         )
 
-    async def _called(
-        self, route: Route, asked: HttpRequest, reading: Awaitable[bytes | bytearray]
+    def _no_route(self, match: RouteMatch | None) -> HttpResponse:
+        if match is None:
+            return self._error_response("Path not found.", 404)
+        text = f"Method not allowed; use {match.allowed}."
+        return replace(
+            self._error_response(text, 405), headers=((b"allow", match.allowed.encode()),)
+        )
+
+    async def _read_and_handle(
+        self, route: Route, request: HttpRequest, read_body: Awaitable[bytes | bytearray]
     ) -> HttpResponse:
         try:
-            body = await reading
+            body = await read_body
         except BodyTooLargeError as error:
             return replace(route.refuse(str(error), 413), closes=True)
         except BodyTimeoutError as error:
             return replace(route.refuse(str(error), 408), closes=True)
         except BodyBudgetError as error:
             return replace(route.crowded(str(error), 503), closes=True)
-        return await self._answered(route, replace(asked, body=body))
+        return await self._handle(route, replace(request, body=body))
 
-    async def _let_in(self, route: Route, asked: HttpRequest) -> str | HttpResponse:
+    async def _authorize(self, route: Route, request: HttpRequest) -> str | HttpResponse:
         try:
-            return await self._guard(route, asked)
+            return await self._guard(route, request)
         except Exception as error:  # noqa: BLE001 - the top of a request
-            self._log_exception(asked.path, error)
+            self._log_exception(request.path, error)
             return route.refuse(INTERNAL_ERROR, 500)
 
-    async def _answered(self, route: Route, asked: HttpRequest) -> HttpResponse:
+    async def _handle(self, route: Route, request: HttpRequest) -> HttpResponse:
         try:
-            return await route.answer(asked)
+            return await route.answer(request)
         except Exception as error:  # noqa: BLE001 - the top of a request
-            self._log_exception(asked.path, error)
+            self._log_exception(request.path, error)
             return route.refuse(INTERNAL_ERROR, 500)
 
 
-def _build_request(scope: HTTPScope, found: RouteMatch) -> HttpRequest:
+def _build_request(scope: HTTPScope, match: RouteMatch) -> HttpRequest:
     query = scope["query_string"]
     return HttpRequest(
         path=scope["path"],
         headers=scope["headers"],
-        values=found.values,
+        values=match.values,
         query=parse_qs(query.decode("latin-1"), keep_blank_values=True) if query else {},
         peer=scope["state"].get(PEER),
         address=client[0] if (client := scope.get("client")) else "",
     )
 
 
-def _close_if_unread(scope: HTTPScope, reply: HttpResponse) -> HttpResponse:
+def _close_if_unread(scope: HTTPScope, response: HttpResponse) -> HttpResponse:
     """Close the connection after the response if the request has an unread body."""
-    sent = dict(scope["headers"])
-    has_body = sent.get(b"content-length", b"0") != b"0" or b"transfer-encoding" in sent
-    return replace(reply, closes=True) if has_body else reply
+    headers = dict(scope["headers"])
+    has_body = headers.get(b"content-length", b"0") != b"0" or b"transfer-encoding" in headers
+    return replace(response, closes=True) if has_body else response

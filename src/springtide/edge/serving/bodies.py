@@ -7,6 +7,7 @@ from typing import Any, Final
 import msgspec
 from uvicorn._types import ASGIReceiveCallable, HTTPScope
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.errors import SpringtideError
 from springtide.edge.timeouts import SharedTimeout
 
@@ -39,26 +40,27 @@ class BodyLimits(msgspec.Struct, frozen=True, kw_only=True):
     time_s_max: float
 
 
+@deprecated_aliases(shared="reservation", take="reserve")
 class BodyBudget:
     """The memory budget for all request bodies in flight."""
 
     def __init__(self, size_max: int) -> None:
-        self._left = size_max
+        self._free_bytes = size_max
 
     @contextmanager
-    def shared(self) -> Iterator["BodyReservation"]:
+    def reservation(self) -> Iterator["BodyReservation"]:
         """Yield a reservation for one request, and release it afterwards."""
-        share = BodyReservation(self)
+        reservation = BodyReservation(self)
         try:
-            yield share
+            yield reservation
         finally:
-            self._left += share.size
+            self._free_bytes += reservation.size
 
-    def take(self, size: int) -> None:
+    def reserve(self, size: int) -> None:
         """Reserve bytes. Raises `BodyBudgetError`."""
-        if size > self._left:
+        if size > self._free_bytes:
             raise BodyBudgetError("Too much request data is in flight. Retry later.")
-        self._left -= size
+        self._free_bytes -= size
 
 
 class BodyReservation:
@@ -70,7 +72,7 @@ class BodyReservation:
 
     def grow(self, size: int) -> None:
         """Reserve more bytes. Raises `BodyBudgetError`."""
-        self._budget.take(size)
+        self._budget.reserve(size)
         self.size += size
 
 
@@ -82,7 +84,7 @@ async def read(
         raise _too_large(limits)
     try:
         with SharedTimeout(limits.time_s_max):
-            return await _collect(receive, limits=limits, share=share)
+            return await _collect(receive, limits=limits, reservation=share)
     except TimeoutError as error:
         raise BodyTimeoutError(
             f"unexpected EOF: the body was not received within {limits.time_s_max:g} s. Check "
@@ -91,7 +93,7 @@ async def read(
 
 
 async def _collect(
-    receive: ASGIReceiveCallable, *, limits: BodyLimits, share: BodyReservation
+    receive: ASGIReceiveCallable, *, limits: BodyLimits, reservation: BodyReservation
 ) -> bytearray:
     # Grow in place: joining a large body at the end would stall the event loop.
     body = bytearray()
@@ -100,8 +102,8 @@ async def _collect(
         if message["type"] != "http.request":
             raise ClientDisconnectedError("The client disconnected before sending the whole body.")
         part = message.get("body", b"")
-        share.grow(len(part))
-        if share.size > limits.size_max:
+        reservation.grow(len(part))
+        if reservation.size > limits.size_max:
             raise _too_large(limits)
         body += part
         if not message.get("more_body"):

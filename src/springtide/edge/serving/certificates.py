@@ -41,18 +41,18 @@ class ServerCertificates:
     def __init__(self, files: CertificateFiles) -> None:
         self._files = files
         self._authorities = ""
-        self._seen = _digest(files)
+        self._loaded_digest = _digest(files)
         self._current = _context(files)
         self.context = _context(files)
         self.context.sni_callback = self._choose
 
     def renew(self) -> bool:
         """Reload the files and return whether they changed. Raises `CertificateError`."""
-        seen = _digest(self._files)
-        if seen == self._seen:
+        digest = _digest(self._files)
+        if digest == self._loaded_digest:
             return False
         self._current = _context(self._files, self._authorities)
-        self._seen = seen
+        self._loaded_digest = digest
         return True
 
     def trust(self, authorities: str) -> bool:

@@ -22,10 +22,10 @@ ProtocolFactory = Callable[[ReleaseSlot], asyncio.Protocol]
 
 
 class AcceptOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """`meet` creates a protocol, and `make_room` closes an idle connection, if any."""
+    """How a listener accepts connections. `close_idle` closes one idle connection, if any."""
 
-    meet: ProtocolFactory
-    make_room: Callable[[], None]
+    create_protocol: ProtocolFactory
+    close_idle: Callable[[], None]
     connections_max: int
     handshake_s_max: float
     tls: ssl.SSLContext | None = None
@@ -34,59 +34,59 @@ class AcceptOptions(msgspec.Struct, frozen=True, kw_only=True):
 class ConnectionLimiter:
     """The accept loop of one listening socket."""
 
-    def __init__(self, listening: socket.socket, house: AcceptOptions) -> None:
-        self._listening = listening
-        self._house = house
-        self._inside: set[socket.socket] = set()
-        self._meeting: set[asyncio.Task[None]] = set()
-        self._left = asyncio.Event()
+    def __init__(self, listener: socket.socket, options: AcceptOptions) -> None:
+        self._listener = listener
+        self._options = options
+        self._clients: set[socket.socket] = set()
+        self._handshakes: set[asyncio.Task[None]] = set()
+        self._slot_freed = asyncio.Event()
 
-    async def admit(self) -> Never:
+    async def accept_forever(self) -> Never:
         """Accept connections until cancelled."""
         loop = asyncio.get_running_loop()
         while True:
             await self._wait_for_slot()
             try:
-                client, _ = await loop.sock_accept(self._listening)
+                client, _ = await loop.sock_accept(self._listener)
             except ConnectionAbortedError:
                 continue
             except OSError:
                 await asyncio.sleep(PAUSE_S)
                 continue
-            self._inside.add(client)
-            task = loop.create_task(self._meet(client))
-            self._meeting.add(task)
-            task.add_done_callback(self._meeting.discard)
+            self._clients.add(client)
+            task = loop.create_task(self._connect(client))
+            self._handshakes.add(task)
+            task.add_done_callback(self._handshakes.discard)
             # sock_accept does not yield while the backlog is non-empty.
             await asyncio.sleep(0)
 
     def close(self) -> None:
         """Cancel unfinished handshakes."""
-        for each in self._meeting:
-            each.cancel()
+        for task in self._handshakes:
+            task.cancel()
 
     async def _wait_for_slot(self) -> None:
-        while len(self._inside) >= self._house.connections_max:
-            self._left.clear()
-            self._house.make_room()
+        while len(self._clients) >= self._options.connections_max:
+            self._slot_freed.clear()
+            self._options.close_idle()
             # Poll, because a connection may become idle in the meantime.
             with suppress(TimeoutError):
                 async with asyncio.timeout(PAUSE_S):
-                    await self._left.wait()
+                    await self._slot_freed.wait()
 
-    async def _meet(self, client: socket.socket) -> None:
-        def leave() -> None:
-            self._inside.discard(client)
-            self._left.set()
+    async def _connect(self, client: socket.socket) -> None:
+        def release() -> None:
+            self._clients.discard(client)
+            self._slot_freed.set()
 
-        house = self._house
+        options = self._options
         try:
             await asyncio.get_running_loop().connect_accepted_socket(
-                lambda: house.meet(leave),
+                lambda: options.create_protocol(release),
                 client,
-                ssl=house.tls,
-                ssl_handshake_timeout=house.handshake_s_max if house.tls else None,
+                ssl=options.tls,
+                ssl_handshake_timeout=options.handshake_s_max if options.tls else None,
             )
         except OSError:
             # The handshake failed, and asyncio has closed the socket.
-            leave()
+            release()

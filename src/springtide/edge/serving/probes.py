@@ -4,11 +4,13 @@ from collections.abc import Iterable
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.edge.serving.responses import HttpResponse
 from springtide.edge.serving.routes import HttpRequest
 from springtide.wire.openapi import TEXT
 
 
+@deprecated_aliases(holds="is_ok")
 class HealthCheck(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one check. `why` is the failure reason, or empty."""
 
@@ -16,7 +18,7 @@ class HealthCheck(msgspec.Struct, frozen=True, kw_only=True):
     why: str = ""
 
     @property
-    def holds(self) -> bool:
+    def is_ok(self) -> bool:
         """Return whether the check passed."""
         return not self.why
 
@@ -25,18 +27,15 @@ def format_checks(
     checks: Iterable[HealthCheck], name: str, *, is_verbose: bool
 ) -> tuple[bool, str]:
     """Return whether all checks passed, and a body in kube-apiserver's format."""
-    listed = tuple(checks)
-    is_good = all(each.holds for each in listed)
-    if is_good and not is_verbose:
+    results = tuple(checks)
+    is_ok = all(c.is_ok for c in results)
+    if is_ok and not is_verbose:
         return True, "ok"
-    lines = [
-        f"[+]{each.name} ok" if each.holds else f"[-]{each.name} failed: {each.why}"
-        for each in listed
-    ]
-    end = f"{name} check {'passed' if is_good else 'failed'}"
-    return is_good, "\n".join((*lines, end, ""))
+    lines = [f"[+]{c.name} ok" if c.is_ok else f"[-]{c.name} failed: {c.why}" for c in results]
+    end = f"{name} check {'passed' if is_ok else 'failed'}"
+    return is_ok, "\n".join((*lines, end, ""))
 
 
 def probe_response(checks: Iterable[HealthCheck], name: str, asked: HttpRequest) -> HttpResponse:
-    is_good, text = format_checks(checks, name, is_verbose="verbose" in asked.query)
-    return HttpResponse(body=text.encode(), status=200 if is_good else 503, content_type=TEXT)
+    is_ok, text = format_checks(checks, name, is_verbose="verbose" in asked.query)
+    return HttpResponse(body=text.encode(), status=200 if is_ok else 503, content_type=TEXT)

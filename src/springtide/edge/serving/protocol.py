@@ -17,41 +17,43 @@ PEER: Final = "peer"
 
 
 class BoundedProtocol(HttpToolsProtocol):
-    """uvicorn's HTTP/1.1 protocol with header limits. `leave` is called on disconnect."""
+    """uvicorn's HTTP/1.1 protocol with header limits."""
 
-    def __init__(self, *, head_s_max: float, leave: Callable[[], None], **settings: Any) -> None:
+    def __init__(
+        self, *, head_s_max: float, on_disconnect: Callable[[], None], **settings: Any
+    ) -> None:
         super().__init__(**settings)
         self._head_s_max = head_s_max
-        self._leave = leave
-        self._sent_bytes = 0
+        self._on_disconnect = on_disconnect
+        self._head_bytes = 0
         self._fields_bytes = 0
         self._is_in_head = False
         self._has_request = False
-        self._patience: asyncio.TimerHandle | None = None
+        self._head_timer: asyncio.TimerHandle | None = None
 
     @property
-    def rests_until_s(self) -> float | None:
+    def idle_deadline_s(self) -> float | None:
         """Return the keep-alive deadline, or None while a request is in progress."""
         idle = self.timeout_keep_alive_task
         return None if idle is None else idle.when()
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        self._await_head()
+        self._start_head_timer()
 
     def data_received(self, data: bytes) -> None:
-        self._sent_bytes += len(data) if self._is_in_head else 0
-        if self._sent_bytes > HEAD_BYTES_MAX:
-            self._give_up()
+        self._head_bytes += len(data) if self._is_in_head else 0
+        if self._head_bytes > HEAD_BYTES_MAX:
+            self._abort()
             return
         super().data_received(data)
         # Incomplete headers, blank lines or the rest of an unread body must not keep the connection open.
-        if self._patience is None and (self._is_in_head or self._is_idle_without_timer()):
-            self._await_head()
+        if self._head_timer is None and (self._is_in_head or self._is_idle_without_timer()):
+            self._start_head_timer()
 
     def on_message_begin(self) -> None:
         self._is_in_head = True
-        self._sent_bytes = self._fields_bytes = 0
+        self._head_bytes = self._fields_bytes = 0
         super().on_message_begin()
         self.scope["state"][PEER] = _certificate(self.transport)
 
@@ -66,14 +68,14 @@ class BoundedProtocol(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         self._is_in_head = False
         self._has_request = True
-        self._stop_waiting()
+        self._cancel_head_timer()
         super().on_headers_complete()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._stop_waiting()
+        self._cancel_head_timer()
         self._unset_keepalive_if_required()
         super().connection_lost(exc)
-        self._leave()
+        self._on_disconnect()
 
     def _count(self, size: int) -> None:
         """Count parsed bytes, which catches oversized headers that arrive in one read."""
@@ -82,19 +84,19 @@ class BoundedProtocol(HttpToolsProtocol):
             raise ValueError("The request headers are too large.")
 
     def _is_idle_without_timer(self) -> bool:
-        is_answered = not self._has_request or self.cycle.response_complete
-        return is_answered and self.rests_until_s is None
+        has_responded = not self._has_request or self.cycle.response_complete
+        return has_responded and self.idle_deadline_s is None
 
-    def _await_head(self) -> None:
-        self._patience = self.loop.call_later(self._head_s_max, self._give_up)
+    def _start_head_timer(self) -> None:
+        self._head_timer = self.loop.call_later(self._head_s_max, self._abort)
 
-    def _stop_waiting(self) -> None:
-        if self._patience is not None:
-            self._patience.cancel()
-            self._patience = None
+    def _cancel_head_timer(self) -> None:
+        if self._head_timer is not None:
+            self._head_timer.cancel()
+            self._head_timer = None
 
-    def _give_up(self) -> None:
-        self._stop_waiting()
+    def _abort(self) -> None:
+        self._cancel_head_timer()
         if not self.transport.is_closing():
             self.transport.abort()
 

@@ -55,16 +55,16 @@ async def send_response(
     for start in range(0, max(1, len(reply.body)), CHUNK_BYTES):
         end = start + CHUNK_BYTES
         has_more = reply.closes or end < len(reply.body)
-        await _send_chunk(send, reply.body[start:end], goes_on=has_more)
+        await _send_chunk(send, reply.body[start:end], has_more=has_more)
     if reply.closes:
         await _linger(receive)
         await send({"type": "http.response.body", "body": b"", "more_body": False})
 
 
-async def _send_chunk(send: ASGISendCallable, piece: bytes, *, goes_on: bool) -> None:
+async def _send_chunk(send: ASGISendCallable, chunk: bytes, *, has_more: bool) -> None:
     try:
         with SharedTimeout(CHUNK_S_MAX):
-            await send({"type": "http.response.body", "body": piece, "more_body": goes_on})
+            await send({"type": "http.response.body", "body": chunk, "more_body": has_more})
     except TimeoutError as error:
         raise ClientDisconnectedError("The client is not reading the response.") from error
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.edge.serving.bodies import BodyLimits
 from springtide.edge.serving.responses import HttpResponse, text_response
 from springtide.wire.openapi import Endpoint
@@ -37,7 +38,7 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
     def header(self, name: str) -> str:
         """Return a header by lowercase name, or an empty string."""
         key = name.encode()
-        return next((value for each, value in self.headers if each == key), b"").decode("latin-1")
+        return next((value for field, value in self.headers if field == key), b"").decode("latin-1")
 
 
 RequestHandler = Callable[[HttpRequest], Awaitable[HttpResponse]]
@@ -70,29 +71,36 @@ class RouteMatch(msgspec.Struct, frozen=True):
         return ", ".join(sorted(self.methods))
 
 
+@deprecated_aliases(listed="routes")
 class RouteTable:
     def __init__(self, routes: Iterable[Route]) -> None:
-        self.listed = tuple(routes)
+        self.routes = tuple(routes)
         methods: dict[str, dict[str, Route]] = {}
-        for each in self.listed:
-            of_path = methods.setdefault(each.endpoint.path, {})
-            assert each.endpoint.method not in of_path, f"{each.endpoint.path} is registered twice"
-            assert (each.limits is None) == (each.endpoint.body is None), (
+        for route in self.routes:
+            by_method = methods.setdefault(route.endpoint.path, {})
+            assert route.endpoint.method not in by_method, (
+                f"{route.endpoint.path} is registered twice"
+            )
+            assert (route.limits is None) == (route.endpoint.body is None), (
                 "a route with a body needs limits"
             )
-            of_path[each.endpoint.method] = each
-            if each.endpoint.method == "GET":
-                of_path[_HEAD] = each
-        self._plain = {path: RouteMatch(each) for path, each in methods.items() if "{" not in path}
-        self._named = [
-            (_pattern(path), each) for path, each in methods.items() if path not in self._plain
+            by_method[route.endpoint.method] = route
+            if route.endpoint.method == "GET":
+                by_method[_HEAD] = route
+        self._literal = {
+            path: RouteMatch(routes) for path, routes in methods.items() if "{" not in path
+        }
+        self._parameterized = [
+            (_pattern(path), routes)
+            for path, routes in methods.items()
+            if path not in self._literal
         ]
 
     def find(self, path: str) -> RouteMatch | None:
-        found = self._plain.get(path)
-        if found is not None:
-            return found
-        for pattern, methods in self._named:
+        literal = self._literal.get(path)
+        if literal is not None:
+            return literal
+        for pattern, methods in self._parameterized:
             if match := pattern.fullmatch(path):
                 return RouteMatch(methods, match.groupdict())
         return None

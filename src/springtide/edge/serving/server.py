@@ -50,7 +50,7 @@ def open_listener(address: str) -> Listener:
     is_dual = host in _WILDCARDS and socket.has_dualstack_ipv6()
     family = socket.AF_INET6 if is_dual or ":" in host else socket.AF_INET
     try:
-        opened = socket.create_server(
+        listener = socket.create_server(
             ("::" if is_dual else host, int(port)),
             family=family,
             backlog=BACKLOG,
@@ -61,12 +61,12 @@ def open_listener(address: str) -> Listener:
             f"Cannot listen on {address}: {error.strerror or error}. Choose another address, "
             "or stop the process that uses it."
         ) from error
-    opened.settimeout(0.0)
+    listener.settimeout(0.0)
     # Inherited by connections; asyncio sets it only on sockets with an explicit protocol. Headers
     # and body are sent separately, so the body would otherwise wait 40 ms for an ACK.
-    opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    bound = opened.getsockname()
-    return Listener(socket=opened, host=bound[0], port=bound[1])
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    bound = listener.getsockname()
+    return Listener(socket=listener, host=bound[0], port=bound[1])
 
 
 class _Server(uvicorn.Server):
@@ -78,7 +78,7 @@ class _Server(uvicorn.Server):
         self._connections_max = connections_max
         self._head_s_max = head_s_max
         self._limiters: list[ConnectionLimiter] = []
-        self._admitting: list[asyncio.Task[Never]] = []
+        self._accept_tasks: list[asyncio.Task[Never]] = []
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
@@ -90,8 +90,8 @@ class _Server(uvicorn.Server):
         return self._exit_requested.is_set()
 
     @should_exit.setter
-    def should_exit(self, is_told: bool) -> None:
-        (self._exit_requested.set if is_told else self._exit_requested.clear)()
+    def should_exit(self, value: bool) -> None:
+        (self._exit_requested.set if value else self._exit_requested.clear)()
 
     async def main_loop(self) -> None:
         """Tick once per second; uvicorn's ten ticks dominate the CPU use of an idle server."""
@@ -102,40 +102,42 @@ class _Server(uvicorn.Server):
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         options = AcceptOptions(
-            meet=self._meet,
-            make_room=self._close_idle,
+            create_protocol=self._create_protocol,
+            close_idle=self._close_idle,
             connections_max=self._connections_max,
             handshake_s_max=self._head_s_max,
             tls=self.config.ssl,
         )
-        self._limiters = [ConnectionLimiter(each, options) for each in sockets or ()]
-        self._admitting = [asyncio.create_task(each.admit()) for each in self._limiters]
+        self._limiters = [ConnectionLimiter(sock, options) for sock in sockets or ()]
+        self._accept_tasks = [
+            asyncio.create_task(limiter.accept_forever()) for limiter in self._limiters
+        ]
         self.servers = []
         self.started = True
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         """Stop accepting connections and drain in-flight requests."""
-        for task in self._admitting:
+        for task in self._accept_tasks:
             task.cancel()
-        await asyncio.gather(*self._admitting, return_exceptions=True)
+        await asyncio.gather(*self._accept_tasks, return_exceptions=True)
         for limiter in self._limiters:
             limiter.close()
         await super().shutdown(sockets)
 
-    def _meet(self, leave: ReleaseSlot) -> BoundedProtocol:
+    def _create_protocol(self, release: ReleaseSlot) -> BoundedProtocol:
         return BoundedProtocol(
             config=self.config,
             server_state=self.server_state,
             app_state={},
             head_s_max=self._head_s_max,
-            leave=leave,
+            on_disconnect=release,
         )
 
     def _close_idle(self) -> None:
         idle = [
-            (each.rests_until_s, each)
-            for each in self.server_state.connections
-            if isinstance(each, BoundedProtocol) and each.rests_until_s is not None
+            (connection.idle_deadline_s, connection)
+            for connection in self.server_state.connections
+            if isinstance(connection, BoundedProtocol) and connection.idle_deadline_s is not None
         ]
         if idle:
             _, longest = min(idle, key=itemgetter(0))

@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from multiprocessing.connection import Connection
 from typing import Final, NamedTuple
 
+from springtide._compat.members import deprecated_aliases
 from springtide.edge.sweep.errors import WorkerDiedError
 from springtide.edge.sweep.port import JobT, ResultT
 
@@ -25,49 +26,51 @@ WORKER_DIED: Final = (
 )
 
 
+@deprecated_aliases(each="map_unordered")
 class InProcessSweep:
     """Runs the jobs sequentially in this process."""
 
-    def each(
+    def map_unordered(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
         for index, job in enumerate(jobs):
             yield index, perform(job)
 
 
+@deprecated_aliases(each="map_unordered")
 class ProcessSweep:
     """Runs up to `workers` jobs at a time in subprocesses."""
 
     def __init__(self, workers: int) -> None:
         self._workers = workers
 
-    def each(
+    def map_unordered(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
         """Yield indices and results in completion order. Raises `WorkerDiedError`."""
-        waiting = iter(range(len(jobs)))
+        pending = iter(range(len(jobs)))
         running: dict[Future[ResultT], _Assignment] = {}
 
-        def go_on(worker: ProcessPoolExecutor) -> None:
-            number = next(waiting, None)
-            if number is not None:
-                running[_submit(worker, perform, jobs[number])] = _Assignment(number, worker)
+        def submit_next(worker: ProcessPoolExecutor) -> None:
+            index = next(pending, None)
+            if index is not None:
+                running[_submit(worker, perform, jobs[index])] = _Assignment(index, worker)
 
         with _open_workers(min(self._workers, len(jobs))) as workers:
             for worker in workers:
-                go_on(worker)
+                submit_next(worker)
             while running:
                 for future in wait(running, return_when=FIRST_COMPLETED).done:
-                    number, worker = running.pop(future)
-                    result = _result(future, jobs[number])
-                    go_on(worker)
-                    yield number, result
+                    index, worker = running.pop(future)
+                    result = _result(future, jobs[index])
+                    submit_next(worker)
+                    yield index, result
 
 
 class _Assignment(NamedTuple):
     """A job's index and its worker."""
 
-    number: int
+    job_index: int
     worker: ProcessPoolExecutor
 
 
@@ -79,14 +82,14 @@ def _result(future: Future[ResultT], job: JobT) -> ResultT:
 
 
 def _submit(
-    worker: ProcessPoolExecutor, perform: Callable[[JobT], ResultT], job: JobT
+    worker: ProcessPoolExecutor, function: Callable[[JobT], ResultT], job: JobT
 ) -> Future[ResultT]:
     """Submit a job with SIGINT blocked, so that a newly spawned worker inherits the mask."""
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
+    old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:
-        return worker.submit(perform, job)
+        return worker.submit(function, job)
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        signal.pthread_sigmask(signal.SIG_SETMASK, old_mask)
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
+from springtide._compat.members import deprecated_aliases
 from springtide.edge.sweep.errors import (
     DaskConfigError,
     DaskUnreachableError,
@@ -32,28 +33,29 @@ VERSION_HINT: Final = "Install the same springtide version on the scheduler and 
 WORKER_DIED: Final = "the workers exited without a result; check their logs and memory."
 
 
+@deprecated_aliases(each="map_unordered")
 class DaskSweep:
     """Runs jobs through the Dask scheduler at an address such as `tcp://host:8786`."""
 
     def __init__(self, address: str, *, patience_s: float = CONNECT_TIMEOUT_S) -> None:
         self._address = address
-        self._patience_s = patience_s
+        self._timeout_s = patience_s
 
-    def each(
+    def map_unordered(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
         """Yield indices and results in completion order. Raises `SweepError`."""
-        with self._connected() as client:
-            yield from _each(client, perform, jobs)
+        with self._connect() as client:
+            yield from _map_unordered(client, perform, jobs)
 
     @contextmanager
-    def _connected(self) -> Iterator[Any]:
+    def _connect(self) -> Iterator[Any]:
         distributed = _library()
         _check(self._address, distributed)
         where = f"the Dask scheduler at {self._address}"
         try:
             client = distributed.Client(
-                self._address, timeout=self._patience_s, set_as_default=False
+                self._address, timeout=self._timeout_s, set_as_default=False
             )
         except (OSError, TimeoutError) as error:
             raise DaskUnreachableError(
@@ -61,7 +63,7 @@ class DaskSweep:
             ) from error
         with client:
             try:
-                client.wait_for_workers(1, timeout=self._patience_s)
+                client.wait_for_workers(1, timeout=self._timeout_s)
             except TimeoutError as error:
                 raise DaskUnreachableError(f"{where} has no workers. Start some.") from error
             yield client
@@ -69,15 +71,15 @@ class DaskSweep:
 
 def _check(address: str, distributed: Any) -> None:
     """Validate the address first: a client created with an invalid one never shuts down."""
-    hit = _ADDRESS.fullmatch(address)
+    match = _ADDRESS.fullmatch(address)
     try:
-        if hit is not None:
-            distributed.comm.registry.get_backend(hit["scheme"])
+        if match is not None:
+            distributed.comm.registry.get_backend(match["scheme"])
             return
-        why = "it needs a scheme, a host and a port"
+        reason = "it needs a scheme, a host and a port"
     except ValueError as error:
-        why = str(error)
-    message = f"{address!r} is not a valid Dask scheduler address: {why}."
+        reason = str(error)
+    message = f"{address!r} is not a valid Dask scheduler address: {reason}."
     raise DaskConfigError(f"{message} Example: tcp://host:8786.")
 
 
@@ -92,29 +94,29 @@ def _library() -> Any:
     return distributed
 
 
-def _each(
-    client: Any, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
+def _map_unordered(
+    client: Any, function: Callable[[JobT], ResultT], jobs: Sequence[JobT]
 ) -> Iterator[tuple[int, ResultT]]:
-    waiting = iter(range(len(jobs)))
+    pending = iter(range(len(jobs)))
     running: dict[Any, int] = {}
 
-    def go_on() -> list[Any]:
-        index = next(waiting, None)
+    def submit_next() -> list[Any]:
+        index = next(pending, None)
         if index is None:
             return []
         # Keep Dask from deduplicating equal jobs.
-        future = client.submit(perform, jobs[index], pure=False)
+        future = client.submit(function, jobs[index], pure=False)
         running[future] = index
         return [future]
 
     width = JOBS_PER_THREAD * sum(client.nthreads().values())
     try:
-        first = [each for _ in range(width) for each in go_on()]
+        first = [future for _ in range(width) for future in submit_next()]
         ready = _library().as_completed(first, loop=client.loop)
         for future in ready:
             index = running.pop(future)
             result = _result(future, jobs[index])
-            ready.update(go_on())
+            ready.update(submit_next())
             yield index, result
     finally:
         client.cancel(list(running))
@@ -133,5 +135,5 @@ def _result(future: Any, job: NamedJob) -> Any:
     except (ImportError, AttributeError, RuntimeError) as error:
         if isinstance(error, RuntimeError) and _UNPACKING not in str(error):
             raise
-        why = f"the Dask cluster cannot run the job: {str(error).partition('.')[0]}"
-        raise DaskConfigError(f"{job.name}: {why}. {VERSION_HINT}") from error
+        reason = f"the Dask cluster cannot run the job: {str(error).partition('.')[0]}"
+        raise DaskConfigError(f"{job.name}: {reason}. {VERSION_HINT}") from error

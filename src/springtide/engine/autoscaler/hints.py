@@ -19,24 +19,26 @@ from springtide.model.pod import Pod
 
 BIND_S: Final = 120
 """How long a hint lasts once its node is ready."""
-_NODES_TRIED: Final = 3
+_CANDIDATES_MAX: Final = 3
 
 
 class HintTracker:
     """`hints` has the current hints by pod UID. They override the annotations, which may lag.
 
-    `stand_ins` names the ledger rows that `reserve` has added for upcoming nodes, with their slots.
+    `placeholders` names the rows that `reserve` has added for upcoming nodes, with their slots.
     """
 
     def __init__(self) -> None:
         self.hints: dict[str, PlacementHint] = {}
-        self.stand_ins: dict[str, PlacementHint] = {}
+        self.placeholders: dict[str, PlacementHint] = {}
         self._is_restored = False
 
     def adopt(self, result: ScaleUpPlan, now_s: float, provision_s: float) -> None:
         """Create a slot for each node that the optimizer has filled. Later pods may join a slot."""
         self.hints |= {
-            pod.uid: self.stand_ins[name] for pod, name in result.fitting if name in self.stand_ins
+            pod.uid: self.placeholders[name]
+            for pod, name in result.on_existing
+            if name in self.placeholders
         }
         expires = int(now_s + min(provision_s, HOLD_S_MAX / 2))
         for step in result.steps if result.assigned else ():
@@ -66,8 +68,8 @@ class HintTracker:
         names = ready.keys() - {slot.node for slot in slots}
         for name in sorted(names, key=lambda name: (pod_counts[ledger.rows[name]], name)):
             unclaimed[ready[name]].append(name)
-        upcoming = {each.group.name: each.upcoming for each in groups}
-        provided = {each.group.name for each in groups if each.size and not each.closed}
+        upcoming = {sized.group.name: sized.upcoming for sized in groups}
+        provided = {sized.group.name for sized in groups if sized.size and not sized.blocked_by}
         claimed: Counter[str] = Counter()
         for slot, pods in slots.items():
             if slot.node:
@@ -76,24 +78,27 @@ class HintTracker:
             elif node := _claim_node(pods, unclaimed[slot.group], context):
                 named = replace(slot, node=node, expires=int(now_s) + BIND_S)
                 self._place(named, pods, ledger.rows[node], context)
-            elif slot.group in context.starts and claimed[slot.group] < upcoming[slot.group]:
+            elif (
+                slot.group in context.estimation_contexts
+                and claimed[slot.group] < upcoming[slot.group]
+            ):
                 claimed[slot.group] += 1
                 name = f"{slot.group}-upcoming-{claimed[slot.group]}"
-                self.stand_ins[name] = slot
-                self._place(slot, pods, context.starts[slot.group].add(name), context)
+                self.placeholders[name] = slot
+                self._place(slot, pods, context.estimation_contexts[slot.group].add(name), context)
             elif slot.group in provided and any(upcoming.values()):
                 # Pods that bypass the extender take each other's places, so they wait for all nodes.
-                self.hints |= {each.pod.uid: slot for each in pods if not each.devices}
-        counted = ((each, claimed[each.group.name]) for each in groups)
+                self.hints |= {entry.pod.uid: slot for entry in pods if not entry.devices}
+        counted = ((sized, claimed[sized.group.name]) for sized in groups)
         return tuple(
-            replace(each, upcoming=each.upcoming - count, absent=max(0, each.absent - count))
-            for each, count in counted
+            replace(sized, upcoming=sized.upcoming - count, absent=max(0, sized.absent - count))
+            for sized, count in counted
         )
 
     def patches(self, pending: Iterable[Pod]) -> list[tuple[Pod, str | None]]:
         """Return the pods whose annotation is out of date, with its new value."""
-        wanted = ((pod, self.hints.get(pod.uid)) for pod in pending)
-        encoded = ((pod, hint.encode() if hint else None) for pod, hint in wanted)
+        desired = ((pod, self.hints.get(pod.uid)) for pod in pending)
+        encoded = ((pod, hint.encode() if hint else None) for pod, hint in desired)
         return [
             (pod, text) for pod, text in encoded if pod.annotations.get(HINT_ANNOTATION) != text
         ]
@@ -108,7 +113,7 @@ class HintTracker:
         for uid, hint in self.hints.items():
             if uid in pods and now_s < hint.expires:
                 slots[replace(hint, devices=())].append(PodAssignment(pods[uid], hint.devices))
-        self.hints, self.stand_ins = {}, {}
+        self.hints, self.placeholders = {}, {}
         return slots
 
     def _restore(self, pending: Sequence[Pod], now_s: float) -> None:
@@ -125,18 +130,18 @@ class HintTracker:
         self, slot: PlacementHint, pods: Iterable[PodAssignment], row: int, context: ApplyContext
     ) -> None:
         """Give a hint, with the devices that they really get, to the pods that fit the row."""
-        for each in place_assigned(pods, row, context):
-            held = context.overlay.ledger.holdings[each.pod.uid].shares
-            devices = sorted(share.position for _, shares in held for share in shares)
-            self.hints[each.pod.uid] = replace(slot, devices=tuple(devices))
+        for assignment in place_assigned(pods, row, context):
+            allocated = context.overlay.ledger.holdings[assignment.pod.uid].shares
+            devices = sorted(share.position for _, shares in allocated for share in shares)
+            self.hints[assignment.pod.uid] = replace(slot, devices=tuple(devices))
 
 
 def _claim_node(pods: Sequence[PodAssignment], nodes: list[str], context: ApplyContext) -> str:
     """Take one of the first nodes off the list if all pods fit it; otherwise return an empty name."""
     overlay = context.overlay
-    for name in nodes[:_NODES_TRIED]:
+    for name in nodes[:_CANDIDATES_MAX]:
         with overlay.trial():
-            if all(place_assigned([each], overlay.ledger.rows[name], context) for each in pods):
+            if all(place_assigned([pod], overlay.ledger.rows[name], context) for pod in pods):
                 nodes.remove(name)
                 return name
     return ""

@@ -46,23 +46,23 @@ def is_initialized(node: Node, startup_taints: Collection[str]) -> bool:
         "Ready" in node.conditions
         and is_node_ready(node)
         and not any(
-            each.key in startup_taints or each.key.startswith(_STARTUP_TAINT_PREFIXES)
-            for each in node.taints
+            taint.key in startup_taints or taint.key.startswith(_STARTUP_TAINT_PREFIXES)
+            for taint in node.taints
         )
     )
 
 
 def unexpected_taint(node: Node, template: NodeTemplate) -> str:
     """Return the key of a taint that keeps pods off a node but not off its template, if any."""
-    expected = {each.key for each in template.node.taints}
+    expected = {taint.key for taint in template.node.taints}
     taints = sanitize_node(node, "", ignored_taints=template.group.ignored_taints).taints
-    keys = {each.key for each in taints if each.effect != "PreferNoSchedule"}
+    keys = {taint.key for taint in taints if taint.effect != "PreferNoSchedule"}
     return min(keys - expected, default="")
 
 
 def has_lost_devices(node: Node, families: Mapping[str, DeviceFamily]) -> bool:
     """Return whether the kubelet counts unhealthy devices, or none where it once counted some."""
-    counts = {each.count for family in families.values() for each in family.registrations()}
+    counts = {entry.count for family in families.values() for entry in family.registrations()}
     healthy, total = (
         [amount.nano for name, amount in resources if name in counts or accelerator_family(name)]
         for resources in (node.allocatable, node.capacity)
@@ -85,20 +85,20 @@ def check_devices(
     families: Mapping[str, DeviceFamily],
 ) -> DeviceCheck:
     """Compare a node's HAMi devices, extended resources and DRA drivers with its group's."""
-    promised = (
+    expected = (
         expected_devices(profile)
         if profile
-        else tuple((family, each.devices) for family, each in template.inventories)
+        else tuple((family, inventory.devices) for family, inventory in template.inventories)
     )
-    comparison = compare_inventory(promised, registered)
+    comparison = compare_inventory(expected, registered)
     if comparison.outcome is ComparisonOutcome.UNREGISTERED:
         return DeviceCheck(missing=comparison.text)
     missing = extended_resources(template.node) - extended_resources(node)
     for family in families.values() if missing else ():
         # The kubelet advertises only the device count, even if a template lists memory and cores.
-        missing -= set(family.resource_names()) - {each.count for each in family.registrations()}
-    drivers = {each.driver for each in slices} if are_complete(slices) else set()
-    missing |= {each.driver for each in template.node.device_slices} - drivers
+        missing -= set(family.resource_names()) - {entry.count for entry in family.registrations()}
+    drivers = {item.driver for item in slices} if are_complete(slices) else set()
+    missing |= {item.driver for item in template.node.device_slices} - drivers
     if missing:
         return DeviceCheck(missing=f"{', '.join(sorted(missing))} is not available")
     is_bad = comparison.outcome in {ComparisonOutcome.MISMATCH, ComparisonOutcome.MALFORMED}

@@ -35,7 +35,7 @@ class RecentWrites:
     ) -> tuple[list[ProviderGroup], list[str]]:
         """Return the corrected groups, and the names of those whose increase never showed."""
         if self._deleted_s:
-            listed = {each.id for group in groups for each in group.instances}
+            listed = {instance.id for group in groups for instance in group.instances}
             self._deleted_s = {
                 key: at_s
                 for key, at_s in self._deleted_s.items()
@@ -54,7 +54,9 @@ class RecentWrites:
 
     def _mark_deleted(self, group: ProviderGroup) -> ProviderGroup:
         instances = tuple(
-            replace(each, state=InstanceState.DELETING) if each.id in self._deleted_s else each
-            for each in group.instances
+            replace(instance, state=InstanceState.DELETING)
+            if instance.id in self._deleted_s
+            else instance
+            for instance in group.instances
         )
         return replace(group, instances=instances)

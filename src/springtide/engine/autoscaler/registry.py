@@ -43,7 +43,7 @@ class NodeState(StrEnum):
 
 
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A registered node. `awaits` describes what a node that is not ready is waiting for."""
+    """A registered node. `waiting_for` is set while it is not ready."""
 
     name: str
     provider_id: str
@@ -52,7 +52,7 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_ready: bool
     is_deleted: bool = False
     is_suspended: bool = False
-    awaits: str = ""
+    waiting_for: str = ""
 
 
 class GroupBackoff(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,17 +84,17 @@ class IncorrectSize(msgspec.Struct, frozen=True):
 class GroupState:
     """One group at the latest update. `overdue` are instances that did not register in time."""
 
-    def __init__(self, provided: ProviderGroup) -> None:
-        self.provided = provided
-        self.target = provided.target
+    def __init__(self, provider_group: ProviderGroup) -> None:
+        self.provider_group = provider_group
+        self.target = provider_group.target
         self.counts: Counter[NodeState] = Counter()
         self.registered = 0
         self.starting: list[NodeStatus] = []
         self.overdue: list[str] = []
         self.failed = {
-            each.id: each.failure
-            for each in provided.instances
-            if each.failure is not None and each.state is InstanceState.CREATING
+            instance.id: instance.failure
+            for instance in provider_group.instances
+            if instance.failure is not None and instance.state is InstanceState.CREATING
         }
         self.incorrect_size: IncorrectSize | None = None
 
@@ -150,16 +150,19 @@ class ClusterRegistry:
         self, nodes: Sequence[NodeStatus], groups: Iterable[ProviderGroup], now_s: float
     ) -> list[FailedScaleUp]:
         """Take the current nodes and groups, and return the scale-ups that have failed since."""
-        self._previous, self.groups = self.groups, {each.name: GroupState(each) for each in groups}
+        self._previous, self.groups = (
+            self.groups,
+            {group.name: GroupState(group) for group in groups},
+        )
         self._count_nodes(nodes, now_s)
         self._count_instances({node.provider_id for node in nodes}, now_s)
         self.backoffs = {
-            name: each
-            for name, each in self.backoffs.items()
-            if each.until_s - each.duration_s + self.options.backoff_reset_s >= now_s
+            name: backoff
+            for name, backoff in self.backoffs.items()
+            if backoff.until_s - backoff.duration_s + self.options.backoff_reset_s >= now_s
         }
         self._requests = {
-            name: each for name, each in self._requests.items() if self.is_scaling_up(name)
+            name: request for name, request in self._requests.items() if self.is_scaling_up(name)
         }
         failures = []
         for name in self.groups:
@@ -199,8 +202,8 @@ class ClusterRegistry:
 
     def backoff(self, name: str, now_s: float) -> GroupBackoff | None:
         """Return the active backoff of a group."""
-        found = self.backoffs.get(name)
-        return found if found is not None and found.until_s >= now_s else None
+        backoff = self.backoffs.get(name)
+        return backoff if backoff is not None and backoff.until_s >= now_s else None
 
     def upcoming(self, name: str, now_s: float) -> int:
         """Return the number of upcoming nodes as Cluster Autoscaler counts it: none in backoff."""
@@ -221,7 +224,9 @@ class ClusterRegistry:
             return 0
         # Instances that are being deleted count too, in case the target lags behind them.
         return max(
-            0, group.target - max(len(group.provided.instances), group.provided.group.min_size)
+            0,
+            group.target
+            - max(len(group.provider_group.instances), group.provider_group.group.min_size),
         )
 
     def _is_tolerable(self, unready: int, total: int) -> bool:
@@ -229,14 +234,14 @@ class ClusterRegistry:
         return unready <= max(options.unready_count_ok, options.unready_pct_max / 100 * total)
 
     def _provision_s(self, group: GroupState) -> float:
-        return group.provided.options.provision_s or self.options.provision_s
+        return group.provider_group.options.provision_s or self.options.provision_s
 
     def _count_nodes(self, nodes: Sequence[NodeStatus], now_s: float) -> None:
-        found: dict[tuple[str, NodeState], list[NodeStatus]] = defaultdict(list)
+        by_state: dict[tuple[str, NodeState], list[NodeStatus]] = defaultdict(list)
         for node in nodes:
-            found[node.group, self._state_of(node, now_s)].append(node)
+            by_state[node.group, self._state_of(node, now_s)].append(node)
         self.counts, self.registered = Counter(), len(nodes)
-        for (name, state), members in found.items():
+        for (name, state), members in by_state.items():
             self.counts[state] += len(members)
             if group := self.groups.get(name):
                 group.counts[state] = len(members)
@@ -255,16 +260,20 @@ class ClusterRegistry:
         return NodeState.NOT_STARTED if is_young else NodeState.UNREADY
 
     def _count_instances(self, registered: set[str], now_s: float) -> None:
-        known, self.unregistered_since_s = self.unregistered_since_s, {}
+        previous, self.unregistered_since_s = self.unregistered_since_s, {}
         for group in self.groups.values():
-            for each in group.provided.instances:
-                if each.id in registered or each.failure or each.state is InstanceState.DELETING:
+            for instance in group.provider_group.instances:
+                if (
+                    instance.id in registered
+                    or instance.failure
+                    or instance.state is InstanceState.DELETING
+                ):
                     continue
-                since_s = self.unregistered_since_s[each.id] = known.get(each.id, now_s)
+                since_s = self.unregistered_since_s[instance.id] = previous.get(instance.id, now_s)
                 state = NodeState.UNREGISTERED
                 if since_s + self._provision_s(group) < now_s:
                     state = NodeState.LONG_UNREGISTERED
-                    group.overdue.append(each.id)
+                    group.overdue.append(instance.id)
                 group.counts[state] += 1
                 self.counts[state] += 1
 
@@ -275,7 +284,8 @@ class ClusterRegistry:
         del self._requests[name]
         waited = format_duration(round(now_s - request.since_s) * 10**9)
         cause = next(
-            (f": {each.name}: {each.awaits}" for each in group.starting if each.awaits), ""
+            (f": {node.name}: {node.waiting_for}" for node in group.starting if node.waiting_for),
+            "",
         )
         code = DEVICE_TIMEOUT if cause else TIMEOUT
         message = f"Scale-up timed out for node group {name} after {waited}{cause}"
@@ -292,22 +302,24 @@ class ClusterRegistry:
         failed = self.groups[name].failed
         before = self._previous[name].failed if name in self._previous else {}
         new = Counter(
-            _kind(each)
-            for key, each in failed.items()
-            if key not in before or _kind(before[key]) != _kind(each)
+            _kind(failure)
+            for key, failure in failed.items()
+            if key not in before or _kind(before[key]) != _kind(failure)
         )
         for kind in dict.fromkeys(map(_kind, failed.values())):
             if not (count := new[kind]) or not self.is_scaling_up(name):
                 continue
-            alike = list(dict.fromkeys(each for each in failed.values() if _kind(each) == kind))
-            messages = ", ".join(each.message for each in alike[:_MESSAGES_MAX])
-            messages += ", ..." if len(alike) > _MESSAGES_MAX else ""
+            distinct = list(
+                dict.fromkeys(failure for failure in failed.values() if _kind(failure) == kind)
+            )
+            messages = ", ".join(failure.message for failure in distinct[:_MESSAGES_MAX])
+            messages += ", ..." if len(distinct) > _MESSAGES_MAX else ""
             self.register_scale_up(name, -count, now_s)
-            self.back_off(name, msgspec.structs.replace(alike[0], message=messages), now_s)
+            self.back_off(name, msgspec.structs.replace(distinct[0], message=messages), now_s)
             yield FailedScaleUp(
                 group=name,
                 count=count,
-                code=alike[0].code,
+                code=distinct[0].code,
                 reason="ScaleUpFailed",
                 message=f"Failed adding {count} nodes to group {name} due to {kind}; "
                 f"source errors: {messages}",

@@ -23,22 +23,22 @@ def lower_bound(problem: PackingProblem, remaining_s: Callable[[], float]) -> fl
     """Return a price that no packing can beat; 0 if there was no time to prove more."""
     is_small = len(problem.demand) * len(problem.types) <= _INTEGER_CELLS_MAX
     program = FleetProgram(problem, is_integer=is_small)
-    for index, each in enumerate(problem.types):
+    for index, node_type in enumerate(problem.types):
         if remaining_s() <= 0:
             return 0.0
-        _add_pool(program, index, each, np.minimum(each.pods_max, problem.demand))
+        _add_pool(program, index, node_type, np.minimum(node_type.pods_max, problem.demand))
     return program.solve(remaining_s() / 2).bound
 
 
-def _add_pool(program: FleetProgram, index: int, node: NodeType, most: Floats) -> None:
-    shapes = np.flatnonzero(most)
-    most, sizes, shares = most[shapes], node.sizes[shapes], node.shares[shapes]
+def _add_pool(program: FleetProgram, index: int, node: NodeType, pods_max: Floats) -> None:
+    shapes = np.flatnonzero(pods_max)
+    pods_max, sizes, shares = pods_max[shapes], node.sizes[shapes], node.shares[shapes]
     bins = max(1, node.cards)
     widths = node.widths[shapes] if bins > 1 else np.ones(len(shapes))
     # Each column of `loads` sums to at most 1 over the pods of a node.
     loads = np.hstack(
         (
-            np.diag(1 / most),
+            np.diag(1 / pods_max),
             _loads(sizes, node.capacity),
             _loads(shares, node.card_capacity) * widths[:, None] / bins,
         )
@@ -46,7 +46,7 @@ def _add_pool(program: FleetProgram, index: int, node: NodeType, most: Floats) -
     fillings = maximal_fillings(
         np.hstack((node.capacity, node.card_capacity)),
         np.hstack((sizes, shares)),
-        most * (widths > 0),
+        pods_max * (widths > 0),
     )
     load_rows = program.add_rows(loads.shape[1], upper=0)
     bin_row = program.add_rows(1, upper=0)

@@ -49,25 +49,33 @@ class CostModel:
     """
 
     def __init__(
-        self, batches: Iterable[tuple[PodBatch, int | None]], starts: Sequence[EstimationContext]
+        self, batches: Iterable[tuple[PodBatch, int | None]], contexts: Sequence[EstimationContext]
     ) -> None:
         """A batch that comes with a priority may use only the groups of that priority."""
         by_footprints: dict[tuple[_Footprint | None, ...], list[Pod]] = defaultdict(list)
         for batch, priority in batches:
             with suppress(_InexpressibleError):
-                footprints = tuple(_footprint(batch.pod_class, priority, each) for each in starts)
+                footprints = tuple(
+                    _footprint(batch.pod_class, priority, context) for context in contexts
+                )
                 if any(footprints):
                     by_footprints[footprints] += batch.pods
-        common = sorted(by_footprints, key=lambda each: -len(by_footprints[each]))[:SHAPES_MAX]
+        common = sorted(by_footprints, key=lambda shape: -len(by_footprints[shape]))[:SHAPES_MAX]
         resources = sorted(
-            {name for shape in common for each in shape if each for name, _ in each.amounts}
+            {
+                name
+                for shape in common
+                for footprint in shape
+                if footprint
+                for name, _ in footprint.amounts
+            }
         )
-        self._groups = [each.template.group.name for each in starts]
-        self.shapes = [by_footprints[each] for each in common]
+        self._groups = [context.template.group.name for context in contexts]
+        self.shapes = [by_footprints[shape] for shape in common]
         self.demand: Floats = np.array([len(pods) for pods in self.shapes], float)
         self.types = [
-            _node_type(start, [shape[index] for shape in common], resources)
-            for index, start in enumerate(starts if common else ())
+            _node_type(context, [shape[index] for shape in common], resources)
+            for index, context in enumerate(contexts if common else ())
         ]
 
     def layout(
@@ -77,9 +85,11 @@ class CostModel:
         queues = [deque(pod for pod in pods if pod.uid not in staying) for pods in self.shapes]
         layout = {}
         for index, (name, supply) in enumerate(zip(self._groups, supplies, strict=False)):
-            patterns = (each for each in packing.nodes if each.type == index)
+            patterns = (pattern for pattern in packing.nodes if pattern.type == index)
             nodes = [
-                pods for each in patterns if (pods := _assign(each, self.types[index], queues))
+                pods
+                for pattern in patterns
+                if (pods := _assign(pattern, self.types[index], queues))
             ]
             if len(nodes) > supply.prepaid:
                 nodes += [[]] * (supply.prepaid + supply.batch - len(nodes))
@@ -101,20 +111,20 @@ def _assign(pattern: Pattern, node: NodeType, queues: Sequence[deque[Pod]]) -> l
     pods = []
     # A card whose cores are used up rejects even pods that request none, so they go first.
     shapes: list[int] = np.flatnonzero(pattern.counts).tolist()
-    for shape in sorted(shapes, key=lambda each: node.shares[each, 1] > 0):
-        left = pattern.cards[:, shape].copy()
+    for shape in sorted(shapes, key=lambda shape: node.shares[shape, 1] > 0):
+        remaining = pattern.cards[:, shape].copy()
         for _ in range(min(int(pattern.counts[shape]), len(queues[shape]))):
-            cards = np.argsort(-left, kind="stable")[: int(node.widths[shape])]
-            left[cards] -= 1
+            cards = np.argsort(-remaining, kind="stable")[: int(node.widths[shape])]
+            remaining[cards] -= 1
             pods.append(PodAssignment(queues[shape].popleft(), tuple(sorted(cards.tolist()))))
     return pods
 
 
 def _footprint(
-    pod_class: PodClass, priority: int | None, start: EstimationContext
+    pod_class: PodClass, priority: int | None, context: EstimationContext
 ) -> _Footprint | None:
     """Return None if the template rejects the class."""
-    tables = start.tables
+    tables = context.tables
     if (
         distinguishes_nodes(pod_class)
         or pod_class.ports
@@ -122,76 +132,79 @@ def _footprint(
         or tables.claims_devices(pod_class)
     ):
         raise _InexpressibleError
-    if start.verdicts[pod_class] is not None or priority not in (
+    if context.rejections[pod_class] is not None or priority not in (
         None,
-        start.template.group.priority,
+        context.template.group.priority,
     ):
         return None
     allocatable, framework = (
-        amounts(start.template.node.allocatable),
+        amounts(context.template.node.allocatable),
         tables.framework_of(pod_class),
     )
     counted = tuple(
         (name, amount)
         for name, amount in pod_class.amounts
-        if allocatable.get(name) and framework.counts(name, pod_class.framework)
+        if allocatable.get(name) and framework.checks_resource(name, pod_class.info)
     )
-    views = start.devices.views(FREE)
-    asks = [
-        ask for ask in pod_class.asks if any(ask.family == each.inventory.family for each in views)
+    views = context.devices.views(FREE)
+    requests = [
+        request
+        for request in pod_class.device_requests
+        if any(request.family == view.inventory.family for view in views)
     ]
-    if not asks:
+    if not requests:
         return _Footprint(counted)
     if len(views) > 1:
         raise _InexpressibleError
-    return _Footprint(counted, *_card_use(asks[0], views[0], tables))
+    return _Footprint(counted, *_card_use(requests[0], views[0], tables))
 
 
 def _card_use(
-    ask: PodDeviceRequest, view: DeviceView, tables: ClassTables
+    request: PodDeviceRequest, view: DeviceView, tables: ClassTables
 ) -> tuple[int, tuple[int, int, int]]:
     """Return the number of cards that a request takes, and its share of each."""
-    devices, allocation = view.inventory.devices, tables.place_on(ask, view)
+    devices, allocation = view.inventory.devices, tables.place_on(request, view)
     if (
         isinstance(allocation, Rejection)
         or sum(map(bool, allocation.containers)) != 1
-        or len({(each.memory_mib, each.cores, each.slots, each.mode) for each in devices}) > 1
+        or len({(device.memory_mib, device.cores, device.slots, device.mode) for device in devices})
+        > 1
     ):
         raise _InexpressibleError
-    shares = tables.families[ask.family].shares(allocation, view.inventory)
+    shares = tables.families[request.family].shares(allocation, view.inventory)
     share, card = shares[0], devices[0]
-    if sum(len(each.occupied) for each in shares) > 1:
+    if sum(len(share.occupied) for share in shares) > 1:
         raise _InexpressibleError
     if share.occupied:
         return len(shares), (share.memory_mib, 0, 1)
     shared = view.plus(tuple(DeviceShare(position=index) for index in range(len(devices))))
-    is_exclusive = isinstance(tables.place_on(ask, shared), Rejection)
+    is_exclusive = isinstance(tables.place_on(request, shared), Rejection)
     memory_mib, cores = min(share.memory_mib, card.memory_mib), min(share.cores, card.cores)
     return len(shares), (memory_mib, cores, card.slots if is_exclusive else share.slots)
 
 
 def _node_type(
-    start: EstimationContext, footprints: Sequence[_Footprint | None], resources: Sequence[str]
+    context: EstimationContext, footprints: Sequence[_Footprint | None], resources: Sequence[str]
 ) -> NodeType:
-    free = Counter(amounts(start.template.node.allocatable))
-    for daemon in start.standing:
+    free = Counter(amounts(context.template.node.allocatable))
+    for daemon in context.holdings:
         free.subtract(dict(daemon.amounts))
     capacity = np.array([max(0, free[name]) for name in resources], float)
-    devices = [each for view in start.devices.views(FREE) for each in view.inventory.devices]
+    devices = [device for view in context.devices.views(FREE) for device in view.inventory.devices]
     card = devices[0] if devices else Device(id="")
     card_capacity = np.array([card.memory_mib, card.cores, card.slots], float)
-    taken = [each or _Footprint() for each in footprints]
+    usages = [footprint or _Footprint() for footprint in footprints]
     sizes = np.array(
-        [[dict(each.amounts).get(name, 0) for name in resources] for each in taken], float
+        [[dict(usage.amounts).get(name, 0) for name in resources] for usage in usages], float
     )
-    shares = np.array([each.share for each in taken], float)
-    widths = np.array([each.width for each in taken], float)
+    shares = np.array([usage.share for usage in usages], float)
+    widths = np.array([usage.width for usage in usages], float)
     on_cards = fit_count(card_capacity, shares) * max(1, len(devices)) / np.maximum(widths, 1)
-    most = np.minimum(fit_count(capacity, sizes), np.floor(on_cards))
+    pods_max = np.minimum(fit_count(capacity, sizes), np.floor(on_cards))
     return NodeType(
         capacity=capacity,
         sizes=sizes,
-        pods_max=np.where([each is not None for each in footprints], most, 0),
+        pods_max=np.where([footprint is not None for footprint in footprints], pods_max, 0),
         cards=len(devices),
         card_capacity=card_capacity,
         shares=shares,

@@ -17,20 +17,20 @@ _DROP_RATE: Final = 0.35
 _LIMIT_RATE: Final = 0.3
 
 
-def maximal_fillings(capacity: Floats, sizes: Floats, most: Floats) -> Floats | None:
+def maximal_fillings(capacity: Floats, sizes: Floats, pods_max: Floats) -> Floats | None:
     """Return all counts [n, C] that fit a bin and leave no room for more, or None if too many."""
     counts, free = np.zeros((1, len(sizes))), capacity[None, :]
-    shapes = np.flatnonzero(most)
+    shapes = np.flatnonzero(pods_max)
     for shape in shapes:
-        choices = np.minimum(fit_count(free, sizes[shape]), most[shape]).astype(np.intp) + 1
+        choices = np.minimum(fit_count(free, sizes[shape]), pods_max[shape]).astype(np.intp) + 1
         if choices.sum() > FILLINGS_MAX:
             return None
-        taken = np.arange(choices.sum()) - np.repeat(choices.cumsum() - choices, choices)
+        added = np.arange(choices.sum()) - np.repeat(choices.cumsum() - choices, choices)
         counts = np.repeat(counts, choices, axis=0)
-        counts[:, shape] = taken
-        free = np.repeat(free, choices, axis=0) - taken[:, None] * sizes[shape]
+        counts[:, shape] = added
+        free = np.repeat(free, choices, axis=0) - added[:, None] * sizes[shape]
     for shape in shapes:
-        is_full = (counts[:, shape] == most[shape]) | (free < sizes[shape]).any(axis=1)
+        is_full = (counts[:, shape] == pods_max[shape]) | (free < sizes[shape]).any(axis=1)
         counts, free = counts[is_full], free[is_full]
     return counts
 
@@ -44,14 +44,14 @@ class PatternSampler:
 
     def __init__(self, types: Sequence[NodeType]) -> None:
         self._rng = np.random.default_rng(0)
-        self._capacity = np.array([each.capacity for each in types])
-        self._sizes = np.array([each.sizes for each in types])
-        self._shares = np.array([each.shares for each in types])
-        self._widths = np.array([each.widths for each in types])
-        self._pods_max = np.array([each.pods_max for each in types])
-        self._cards = np.zeros((len(types), max(1, *(each.cards for each in types)), 3))
-        for cards, each in zip(self._cards, types, strict=True):
-            cards[: each.cards] = each.card_capacity
+        self._capacity = np.array([node.capacity for node in types])
+        self._sizes = np.array([node.sizes for node in types])
+        self._shares = np.array([node.shares for node in types])
+        self._widths = np.array([node.widths for node in types])
+        self._pods_max = np.array([node.pods_max for node in types])
+        self._cards = np.zeros((len(types), max(1, *(node.cards for node in types)), 3))
+        for cards, node in zip(self._cards, types, strict=True):
+            cards[: node.cards] = node.card_capacity
         needs = np.concatenate((self._sizes, self._shares * self._widths[..., None]), axis=2)
         totals = np.hstack((self._capacity, self._cards.sum(axis=1)))
         self._fractions = needs / np.maximum(totals, 1)[:, None, :]
@@ -64,33 +64,33 @@ class PatternSampler:
         picks = rng.integers(len(parents), size=SAMPLES // 2) if parents else ()
         chosen = [parents[index] for index in picks]
         fresh = np.arange(max(SAMPLES - len(chosen), type_count)) % type_count
-        types = np.array([*(each.type for each in chosen), *fresh])
+        types = np.array([*(parent.type for parent in chosen), *fresh])
         counts = np.zeros((len(types), len(demand)))
         cards = np.zeros((len(types), self._cards.shape[1], len(demand)), np.int16)
-        for index, each in enumerate(chosen):
-            counts[index], cards[index] = each.counts, each.cards
-        stays = (rng.random(counts.shape) > _DROP_RATE) & (counts <= demand)
-        counts *= stays
-        cards *= stays[:, None, :]
+        for index, parent in enumerate(chosen):
+            counts[index], cards[index] = parent.counts, parent.cards
+        keep_mask = (rng.random(counts.shape) > _DROP_RATE) & (counts <= demand)
+        counts *= keep_mask
+        cards *= keep_mask[:, None, :]
         self._fill(types, counts, cards, self._orders(types, values, demand), demand)
         profits = counts @ values - prices[types]
         best: list[dict[bytes, Pattern]] = [{} for _ in prices]
         for index in np.argsort(-profits)[: np.count_nonzero(profits > _PROFIT_MIN)]:
-            if len(own := best[types[index]]) < _PER_TYPE:
+            if len(of_type := best[types[index]]) < _PER_TYPE:
                 pattern = Pattern(int(types[index]), counts[index].copy(), cards[index].copy())
-                own[pattern.counts.tobytes()] = pattern
-        return [pattern for own in best for pattern in own.values()]
+                of_type[pattern.counts.tobytes()] = pattern
+        return [pattern for of_type in best for pattern in of_type.values()]
 
     def _orders(self, types: Int64, values: Floats, demand: Floats) -> Int64:
-        """Return an order of the wanted shapes for each node, as [shapes, nodes]."""
-        rng, wanted = self._rng, np.flatnonzero(demand)
-        fractions = self._fractions[:, wanted][types]
+        """Return an order of the demanded shapes for each node, as [shapes, nodes]."""
+        rng, demanded = self._rng, np.flatnonzero(demand)
+        fractions = self._fractions[:, demanded][types]
         weights = rng.random((len(types), fractions.shape[2], 1)) ** 3
         sizes = (fractions @ weights)[..., 0] + _PROFIT_MIN
         # An exponent below 1 favours large pods, which are harder to add later.
         sizes **= rng.uniform(0.6, 1.0, (len(types), 1))
         noise = 1 + rng.random(sizes.shape) * rng.random((len(types), 1)) ** 2
-        return wanted[np.argsort(-(values[wanted] + _PROFIT_MIN) * noise / sizes, axis=1).T]
+        return demanded[np.argsort(-(values[demanded] + _PROFIT_MIN) * noise / sizes, axis=1).T]
 
     def _fill(
         self,
@@ -101,7 +101,7 @@ class PatternSampler:
         demand: Floats,
     ) -> None:
         """Add pods in two passes. The first sometimes takes fewer than fit, which mixes shapes."""
-        nodes, most = np.arange(len(types)), np.minimum(self._pods_max, demand)
+        nodes, pods_max = np.arange(len(types)), np.minimum(self._pods_max, demand)
         # Nodes are on the last axis, where reductions over the other axes are fastest.
         free = (self._capacity[types] - (counts[:, None] @ self._sizes[types])[:, 0]).T.copy()
         card_free = (self._cards[types] - cards @ self._shares[types]).T.copy()
@@ -109,14 +109,17 @@ class PatternSampler:
         portions = np.vstack((np.minimum(draws / _LIMIT_RATE, 1), np.ones_like(draws)))
         for shapes, (of_node, of_card) in zip(np.vstack((orders, orders)), portions, strict=True):
             size, share = self._sizes[types, shapes].T.copy(), self._shares[types, shapes].T.copy()
-            width, left = self._widths[types, shapes], most[types, shapes] - counts[nodes, shapes]
-            taken = np.minimum(fit_count(free, size, axis=0), left)
-            room = np.minimum(fit_count(card_free, share[:, None], axis=0), taken)
-            room = np.where(width > 1, room > 0, np.ceil(room * of_card))
-            taken = np.minimum(taken, np.floor(room.sum(axis=0) / np.maximum(width, 1)))
-            taken = np.ceil(taken * of_node)
-            on_cards = np.clip(taken * width - (room.cumsum(axis=0) - room), 0, room)
-            free -= taken * size
+            width, remaining = (
+                self._widths[types, shapes],
+                pods_max[types, shapes] - counts[nodes, shapes],
+            )
+            added = np.minimum(fit_count(free, size, axis=0), remaining)
+            card_fit = np.minimum(fit_count(card_free, share[:, None], axis=0), added)
+            card_fit = np.where(width > 1, card_fit > 0, np.ceil(card_fit * of_card))
+            added = np.minimum(added, np.floor(card_fit.sum(axis=0) / np.maximum(width, 1)))
+            added = np.ceil(added * of_node)
+            on_cards = np.clip(added * width - (card_fit.cumsum(axis=0) - card_fit), 0, card_fit)
+            free -= added * size
             card_free -= on_cards * share[:, None]
-            counts[nodes, shapes] += taken
+            counts[nodes, shapes] += added
             cards[nodes, :, shapes] += on_cards.T.astype(np.int16)

@@ -59,7 +59,7 @@ def plan_cheapest(
     remaining_s = countdown(inputs.clock, started_s, timeout_s)
     batches = list(_batches(greedy, inputs, chain))
     pods = [pod for batch, _ in batches for pod in batch.pods]
-    templates, classes = [each for _, each in usable], [each.pod_class for each, _ in batches]
+    templates, classes = [entry for _, entry in usable], [entry.pod_class for entry, _ in batches]
     model = CostModel(
         batches, prepare_estimates(templates, inputs.tables, Overlay(ledger), classes)
     )
@@ -68,7 +68,7 @@ def plan_cheapest(
     problem = PackingProblem(
         demand=model.demand,
         types=list(map(with_spare_core, model.types)) if in_any_order else model.types,
-        supplies=[_supply(item, greedy, inputs) for item, _ in usable],
+        supplies=[_supply(sized, greedy, inputs) for sized, _ in usable],
         limits=cluster_limits(usable, ledger, inputs.bounds),
     )
     bound = lower_bound(problem, remaining_s)
@@ -79,7 +79,7 @@ def plan_cheapest(
         layout = model.layout(packing, problem.supplies)
         verified = plan(replace(inputs, layout=layout), chain)
         if _is_as_good(verified, greedy):
-            best = replace(verified, objections=greedy.objections)
+            best = replace(verified, group_rejections=greedy.group_rejections)
             modelled = set(verified.assigned)
     return CheapestPlan(
         plan=best,
@@ -97,18 +97,18 @@ def unplaced_without_hints(inputs: PlanInput, result: ScaleUpPlan) -> tuple[Pod,
     added = {name: after - before for name, before, after in result.sizes}
     planned = _placed(result)
     with overlay.trial():
-        for start in prepare_estimates(templates, inputs.tables, overlay, ()):
-            for index in range(added[start.template.group.name]):
-                start.add(start.name(index))
+        for context in prepare_estimates(templates, inputs.tables, overlay, ()):
+            for index in range(added[context.template.group.name]):
+                context.add(context.name(index))
         pods = [pod for pod in inputs.pending if pod.uid in planned]
-        return fill_nodes(pods, inputs.tables, overlay, inputs.classifier).left
+        return fill_nodes(pods, inputs.tables, overlay, inputs.classifier).unplaced
 
 
 def _batches(
     greedy: ScaleUpPlan, inputs: PlanInput, chain: Sequence[Expander]
 ) -> Iterator[tuple[PodBatch, int | None]]:
     """Yield the pods on new nodes. With the priority expander, each keeps its group's priority."""
-    is_ranked = any(each.name == "priority" for each in chain)
+    is_ranked = any(expander.name == "priority" for expander in chain)
     by_priority: dict[int | None, list[Pod]] = defaultdict(list)
     for step in greedy.steps:
         for node in step.nodes:
@@ -117,15 +117,15 @@ def _batches(
         yield from ((batch, priority) for batch in batch_pods(pods, inputs.classifier))
 
 
-def _supply(item: SizedGroup, greedy: ScaleUpPlan, inputs: PlanInput) -> NodeSupply:
-    supply = supply_of(item)
-    added = next(after - before for name, before, after in greedy.sizes if name == item.group.name)
+def _supply(sized: SizedGroup, greedy: ScaleUpPlan, inputs: PlanInput) -> NodeSupply:
+    supply = supply_of(sized)
+    added = next(after - before for name, before, after in greedy.sizes if name == sized.group.name)
     if not added:
         return supply
     # A cluster limit may have kept the group below its minimum size.
     batch = min(supply.batch, added)
-    is_forced = inputs.manner.raises_to_minimum and item.size < item.group.min_size
-    return replace(supply, batch=batch, least=batch if is_forced else 0)
+    is_forced = inputs.options.raises_to_minimum and sized.size < sized.group.min_size
+    return replace(supply, batch=batch, min_count=batch if is_forced else 0)
 
 
 def _is_as_good(candidate: ScaleUpPlan, greedy: ScaleUpPlan) -> bool:
@@ -133,7 +133,7 @@ def _is_as_good(candidate: ScaleUpPlan, greedy: ScaleUpPlan) -> bool:
     return (
         (candidate.price or 0.0) <= (greedy.price or 0.0)
         and _placed(candidate) >= _placed(greedy)
-        and all(ours.is_met >= theirs.is_met for ours, theirs in gangs)
+        and all(new.is_met >= old.is_met for new, old in gangs)
     )
 
 

@@ -11,14 +11,14 @@ Floats = npt.NDArray[np.float64]
 
 
 class NodeSupply(msgspec.Struct, frozen=True, kw_only=True):
-    """How many nodes of a type may be added: `least` to `most`, and either none or `batch` or more.
+    """How many nodes of a type may be added: either none, or `batch` or more.
 
     `prepaid` nodes are available in addition, at no cost.
     """
 
     price: float
-    most: int
-    least: int = 0
+    max_count: int
+    min_count: int = 0
     batch: int = 0
     prepaid: int = 0
 

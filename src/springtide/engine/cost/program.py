@@ -40,26 +40,26 @@ class FleetProgram:
         self._highs.setOptionValue("mip_rel_gap", GAP)
         self._highs.setOptionValue("presolve", "on" if is_integer else "off")
         supplies = problem.supplies
-        self._unit = median_low([each.price for each in supplies if each.price] or [1.0])
-        self.costs = [min(each.price / self._unit, _COST_MAX) for each in supplies]
+        self._unit = median_low([supply.price for supply in supplies if supply.price] or [1.0])
+        self.costs = [min(supply.price / self._unit, _COST_MAX) for supply in supplies]
         self.demand = self.add_rows(len(problem.demand), lower=problem.demand)
-        self.supply = self.add_rows(len(supplies), upper=[each.prepaid for each in supplies])
+        self.supply = self.add_rows(len(supplies), upper=[supply.prepaid for supply in supplies])
         self.added = self.add_columns(
             self.supply,
             -np.eye(len(supplies)),
             cost=self.costs,
-            lower=[each.least for each in supplies],
-            upper=[each.most for each in supplies],
+            lower=[supply.min_count for supply in supplies],
+            upper=[supply.max_count for supply in supplies],
         )
         for weights, limit in problem.limits:
             scale = max(1.0, *weights)
             self._highs.addRow(
                 -np.inf, limit / scale, len(supplies), self.added, np.divide(weights, scale)
             )
-        for column, each in zip(self.added.tolist(), supplies, strict=True):
-            if each.batch > 1:
+        for column, supply in zip(self.added.tolist(), supplies, strict=True):
+            if supply.batch > 1:
                 rows = self.add_rows(2, lower=[0, -np.inf], upper=[np.inf, 0])
-                self.add_columns(rows, [[-each.batch, -each.most]], upper=1)
+                self.add_columns(rows, [[-supply.batch, -supply.max_count]], upper=1)
                 for row in rows.tolist():
                     self._highs.changeCoeff(row, column, 1)
 
@@ -82,19 +82,19 @@ class FleetProgram:
         upper: ArrayLike = np.inf,
         is_continuous: bool = False,
     ) -> Int32:
-        """Add one column for each line of `entries` [columns, rows], and return their indices."""
+        """Add one column for each row of `entries` [columns, rows], and return their indices."""
         matrix = np.asarray(entries, float)
         first, count = self._highs.getNumCol(), len(matrix)
-        lines, places = matrix.nonzero()
+        column_ids, row_ids = matrix.nonzero()
         self._highs.addCols(
             count,
             np.full(count, cost, float),
             np.full(count, lower, float),
             np.full(count, upper, float),
-            len(lines),
-            lines.searchsorted(np.arange(count)).astype(np.int32),
-            rows[places],
-            matrix[lines, places],
+            len(column_ids),
+            column_ids.searchsorted(np.arange(count)).astype(np.int32),
+            rows[row_ids],
+            matrix[column_ids, row_ids],
         )
         columns = np.arange(first, first + count, dtype=np.int32)
         if self._is_integer and not is_continuous:
@@ -105,19 +105,19 @@ class FleetProgram:
         """Give the integer search a solution to start from."""
         self._highs.setSolution(len(columns), columns, np.asarray(values, float))
 
-    def solve(self, seconds: float) -> Solution:
+    def solve(self, timeout_s: float) -> Solution:
         """Return the best that HiGHS finds in this time."""
         highs = self._highs
-        highs.setOptionValue("time_limit", highs.getRunTime() + max(0.0, seconds))
+        highs.setOptionValue("time_limit", highs.getRunTime() + max(0.0, timeout_s))
         highs.run()
-        info, found = highs.getInfo(), highs.getSolution()
+        info, solution = highs.getInfo(), highs.getSolution()
         is_optimal = highs.getModelStatus() == highspy.HighsModelStatus.kOptimal
         is_usable, bound = is_optimal, info.objective_function_value * is_optimal
         if self._is_integer:
             is_usable = info.primal_solution_status == highspy.kSolutionStatusFeasible
             bound = info.mip_dual_bound
         return Solution(
-            values=np.array(found.col_value) if is_usable else None,
-            duals=np.array(found.row_dual),
+            values=np.array(solution.col_value) if is_usable else None,
+            duals=np.array(solution.row_dual),
             bound=bound * self._unit if 0 < bound < np.inf else 0.0,
         )

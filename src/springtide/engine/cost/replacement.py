@@ -20,7 +20,7 @@ from springtide.engine.placement.classes import without_quota
 from springtide.engine.scaledown import Unremovable, UnremovableReason, as_pending
 from springtide.engine.scaledown.consolidation import (
     Consolidation,
-    Holds,
+    ExtraCheck,
     atomic_unit,
     check_node,
     unsafe_nodes,
@@ -40,8 +40,8 @@ CANDIDATES_MAX: Final = 100
 SAVING_MIN: Final = 0.02
 """A smaller fraction of a node's price is not worth restarting its pods."""
 
-_NEEDED: Final = (UnremovableReason.NOT_UNDERUTILIZED, UnremovableReason.NO_PLACE)
-_COPY: Final = "replacement-of-"
+_REPLACEABLE_REASONS: Final = (UnremovableReason.NOT_UNDERUTILIZED, UnremovableReason.NO_PLACE)
+_COPY_PREFIX: Final = "replacement-of-"
 
 
 def replace_nodes(
@@ -49,27 +49,27 @@ def replace_nodes(
     simulator: RemovalSimulator,
     groups: Sequence[SizedGroup],
     remaining_s: Callable[[], float],
-    holds: Holds = lambda _: None,
+    holds: ExtraCheck = lambda _: None,
 ) -> Consolidation:
     """Extend a consolidation, whose simulation must still be open. Raises `MissingPriceError`."""
     cluster, overlay, usable = simulator.cluster, simulator.overlay, priced_templates(groups)
     held: dict[str, Unremovable] = {}
     evicted = dict(islice(_candidates(result, simulator, holds, held), CANDIDATES_MAX))
     result = replace(result, unremovable={**result.unremovable, **held})
-    originals = {_COPY + pod.uid: pod for pod in chain.from_iterable(evicted.values())}
+    originals = {_COPY_PREFIX + pod.uid: pod for pod in chain.from_iterable(evicted.values())}
     pods_on = {
-        name: [replace(as_pending(pod), uid=_COPY + pod.uid) for pod in pods]
+        name: [replace(as_pending(pod), uid=_COPY_PREFIX + pod.uid) for pod in pods]
         for name, pods in evicted.items()
     }
     # The running pods already use the quota that their replacements need.
     batches = [
-        PodBatch(without_quota(each.pod_class), each.pods)
-        for each in batch_pods(chain.from_iterable(pods_on.values()), cluster.classifier)
+        PodBatch(without_quota(batch.pod_class), batch.pods)
+        for batch in batch_pods(chain.from_iterable(pods_on.values()), cluster.classifier)
     ]
-    templates, classes = [each for _, each in usable], [each.pod_class for each in batches]
-    starts = prepare_estimates(templates, cluster.tables, overlay, classes)
-    model = CostModel([(each, None) for each in batches], starts)
-    _forbid_downgrades(model, starts, originals, simulator.devices)
+    templates, classes = [entry for _, entry in usable], [entry.pod_class for entry in batches]
+    contexts = prepare_estimates(templates, cluster.tables, overlay, classes)
+    model = CostModel([(batch, None) for batch in batches], contexts)
+    _forbid_downgrades(model, contexts, originals, simulator.devices)
     shape_of = {pod.uid: index for index, pods in enumerate(model.shapes) for pod in pods}
     contents = {
         name: np.bincount([shape_of[pod.uid] for pod in pods], minlength=len(model.shapes)).astype(
@@ -80,30 +80,37 @@ def replace_nodes(
     }
     if not contents:
         return result
-    keeping = [
-        NodeSupply(price=cluster.price_of(name) * (1 - SAVING_MIN), most=1) for name in contents
+    existing = [
+        NodeSupply(price=cluster.price_of(name) * (1 - SAVING_MIN), max_count=1)
+        for name in contents
     ]
     problem = PackingProblem(
         demand=np.sum(list(contents.values()), axis=0),
-        types=[*model.types, *(_holding_only(each, model.types[0]) for each in contents.values())],
-        supplies=[*(supply_of(item) for item, _ in usable), *keeping],
+        types=[
+            *model.types,
+            *(_holding_only(counts, model.types[0]) for counts in contents.values()),
+        ],
+        supplies=[*(supply_of(sized) for sized, _ in usable), *existing],
         limits=[
-            (weights + [0] * len(contents), left)
-            for weights, left in cluster_limits(usable, overlay.ledger, ScaleUpLimits())
+            (weights + [0] * len(contents), remaining)
+            for weights, remaining in cluster_limits(usable, overlay.ledger, ScaleUpLimits())
         ],
     )
     packing = find_packing(problem, 0.0, remaining_s)
-    if packing is None or packing.price >= sum(each.price for each in keeping):
+    if packing is None or packing.price >= sum(supply.price for supply in existing):
         return result
-    is_kept = zip(contents, packing.added[len(usable) :], strict=True)
-    leaving = {name: pods_on[name] for name, kept in is_kept if not kept}
+    kept_counts = zip(contents, packing.added[len(usable) :], strict=True)
+    leaving = {name: pods_on[name] for name, count in kept_counts if not count}
     staying = shape_of.keys() - {pod.uid for pods in leaving.values() for pod in pods}
     layout = model.layout(packing, problem.supplies, staying)
-    return _verify(result, simulator, leaving, layout, starts)
+    return _verify(result, simulator, leaving, layout, contexts)
 
 
 def _candidates(
-    result: Consolidation, simulator: RemovalSimulator, holds: Holds, held: dict[str, Unremovable]
+    result: Consolidation,
+    simulator: RemovalSimulator,
+    holds: ExtraCheck,
+    held: dict[str, Unremovable],
 ) -> Iterator[tuple[str, list[Pod]]]:
     """Yield nodes that may all be drained, the most expensive first, with their pods.
 
@@ -111,7 +118,9 @@ def _candidates(
     """
     cluster = simulator.cluster
     leaving = Counter(cluster.group_of[name] for name in result.removed)
-    needed = [name for name, why in result.unremovable.items() if why.reason in _NEEDED]
+    needed = [
+        name for name, entry in result.unremovable.items() if entry.reason in _REPLACEABLE_REASONS
+    ]
     for name in sorted(
         needed, key=lambda name: (-cluster.price_of(name), result.utilization[name])
     ):
@@ -131,16 +140,16 @@ def _candidates(
 
 def _forbid_downgrades(
     model: CostModel,
-    starts: Sequence[EstimationContext],
+    contexts: Sequence[EstimationContext],
     originals: Mapping[str, Pod],
     devices: DeviceMemory,
 ) -> None:
     """Keep each shape off the types whose devices are worse than those of any of its pods."""
     needs = [{devices.needed_by(originals[pod.uid]) for pod in pods} for pods in model.shapes]
-    for start, node_type in zip(starts, model.types, strict=False):
-        inventories = [view.inventory for view in start.devices.views(FREE)]
-        if kind := devices.kind_of(start.template.node, inventories):
-            is_worse = [any(map(kind.is_worse_than, filter(None, each))) for each in needs]
+    for context, node_type in zip(contexts, model.types, strict=False):
+        inventories = [view.inventory for view in context.devices.views(FREE)]
+        if kind := devices.kind_of(context.template.node, inventories):
+            is_worse = [any(map(kind.is_worse_than, filter(None, kinds))) for kinds in needs]
             node_type.pods_max[is_worse] = 0
 
 
@@ -156,7 +165,7 @@ def _verify(
     simulator: RemovalSimulator,
     leaving: Mapping[str, Sequence[Pod]],
     layout: NodeLayout,
-    starts: Sequence[EstimationContext],
+    contexts: Sequence[EstimationContext],
 ) -> Consolidation:
     """Return the result with the replacements, or unchanged unless every pod is sure of a node."""
     cluster = simulator.cluster
@@ -164,23 +173,23 @@ def _verify(
         tables=cluster.tables,
         overlay=simulator.overlay,
         classifier=cluster.classifier,
-        starts={each.template.group.name: each for each in starts},
+        estimation_contexts={item.template.group.name: item for item in contexts},
     )
     for name in leaving:
         simulator.evacuate(name, ())
     added, moves = {}, {}
     for group, nodes in layout.items():
         size = cluster.groups[group].target
-        growth = GroupScaleUp(name=group, size_before=size, size_after=size + len(nodes))
-        for name, pods in apply_layout(growth, nodes, context).items():
+        scale_up = GroupScaleUp(name=group, size_before=size, size_after=size + len(nodes))
+        for name, pods in apply_layout(scale_up, nodes, context).items():
             added[name] = group
-            for each in pods:
-                moves[each.pod.uid.removeprefix(_COPY)] = name
+            for assignment in pods:
+                moves[assignment.pod.uid.removeprefix(_COPY_PREFIX)] = name
     if len(moves) < sum(map(len, leaving.values())):
         return result
     removed, destinations = [*result.removed, *leaving], {**result.destinations, **moves}
     simulator.release_moved_pods()
-    simulator.overlay.release_all([_COPY + uid for uid in moves])
+    simulator.overlay.release_all([_COPY_PREFIX + uid for uid in moves])
     if rejected := unsafe_nodes(simulator, removed, destinations):
         return replace(result, replacement_obstacle=next(iter(rejected.values())))
     return replace(
@@ -188,5 +197,7 @@ def _verify(
         added=added,
         removed=removed,
         destinations=destinations,
-        unremovable={name: why for name, why in result.unremovable.items() if name not in leaving},
+        unremovable={
+            name: entry for name, entry in result.unremovable.items() if name not in leaving
+        },
     )

@@ -67,8 +67,8 @@ class _Search:
             self._duals = root_duals
             nodes = self._by_waste(best.nodes)[:-2]
             dropped = set(rng.permutation(len(nodes))[:4].tolist())
-            kept = [each for index, each in enumerate(nodes) if index not in dropped]
-            best = _cheaper(self._dive(kept, {}), best)
+            retained = [pattern for index, pattern in enumerate(nodes) if index not in dropped]
+            best = _cheaper(self._dive(retained, {}), best)
         if best and (best.price <= good_enough or len(self._problem.demand) > _INTEGER_SHAPES_MAX):
             return best
         self._duals = root_duals
@@ -77,13 +77,17 @@ class _Search:
     def _dive(self, nodes: list[Pattern], used: dict[Pattern, float]) -> Packing | None:
         """Complete these nodes to a packing, starting from the fractional solution `used`."""
         while True:
-            whole = [each for each, count in used.items() for _ in range(int(count + _TOLERANCE))]
+            whole = [
+                pattern for pattern, count in used.items() for _ in range(int(count + _TOLERANCE))
+            ]
             rounded_up = 1 + len(used) // (8 if self._remaining_s() > 0 else 2)
             before = len(nodes)
             nodes += whole
-            for each in () if whole else sorted(used, key=lambda each: -used[each])[:rounded_up]:
-                if self._packing([*nodes, each]):
-                    nodes.append(each)
+            for pattern in (
+                () if whole else sorted(used, key=lambda pattern: -used[pattern])[:rounded_up]
+            ):
+                if self._packing([*nodes, pattern]):
+                    nodes.append(pattern)
             if used and len(nodes) == before:
                 return None
             rest = self._residual(nodes)
@@ -122,69 +126,73 @@ class _Search:
             fresh = self._sampler.sample(*self._duals, problem.demand, list(used))
             if not fresh:
                 return used
-            self._pool |= {(each.type, each.counts.tobytes()): each for each in fresh}
+            self._pool |= {(pattern.type, pattern.counts.tobytes()): pattern for pattern in fresh}
 
     def _recombine(self, start: Sequence[Pattern]) -> Packing | None:
-        known = Counter(start)
+        start_counts = Counter(start)
         promising = self._by_waste(list(self._pool.values()))[:_COLUMNS_MAX]
-        patterns = list(dict.fromkeys([*known, *promising]))
+        patterns = list(dict.fromkeys([*start_counts, *promising]))
         program = FleetProgram(self._problem, is_integer=True)
         columns = _add_patterns(program, patterns, self._problem.demand)
         if start:
-            program.suggest(columns, [known[each] for each in patterns])
+            program.suggest(columns, [start_counts[pattern] for pattern in patterns])
         values = program.solve(self._remaining_s()).values
         if values is None:
             return None
         counts = zip(patterns, values[columns], strict=True)
-        return self._packing([each for each, count in counts for _ in range(round(count))])
+        return self._packing([pattern for pattern, count in counts for _ in range(round(count))])
 
     def _by_waste(
         self, patterns: Sequence[Pattern], demand: Floats | float = np.inf
     ) -> list[Pattern]:
         """Sort by reduced cost under the last duals, lowest first."""
         values, prices = self._duals
-        counts = np.reshape([each.counts for each in patterns], (-1, len(values)))
-        waste = prices[[each.type for each in patterns]] - np.minimum(counts, demand) @ values
+        counts = np.reshape([pattern.counts for pattern in patterns], (-1, len(values)))
+        waste = prices[[pattern.type for pattern in patterns]] - np.minimum(counts, demand) @ values
         return [patterns[index] for index in np.argsort(waste, kind="stable")]
 
     def _residual(self, nodes: Sequence[Pattern]) -> PackingProblem:
         """Return the problem that remains once these nodes are used."""
-        problem, used = self._problem, Counter(each.type for each in nodes)
+        problem, used = self._problem, Counter(node.type for node in nodes)
         supplies = []
-        for index, each in enumerate(problem.supplies):
-            needed = used[index] - each.prepaid
-            least = max(each.least, needed, each.batch if needed > 0 else 0)
-            supplies.append(replace(each, prepaid=-needed, least=least))
+        for index, supply in enumerate(problem.supplies):
+            needed = used[index] - supply.prepaid
+            min_count = max(supply.min_count, needed, supply.batch if needed > 0 else 0)
+            supplies.append(replace(supply, prepaid=-needed, min_count=min_count))
         # Without this, the linear program would use a fraction of a node that a limit has no room for.
         for weights, limit in problem.limits:
-            slack = limit - np.dot(weights, [each.least for each in supplies])
+            slack = limit - np.dot(weights, [supply.min_count for supply in supplies])
             supplies = [
-                replace(each, most=min(each.most, each.least + int(slack // weight)))
+                replace(
+                    supply, max_count=min(supply.max_count, supply.min_count + int(slack // weight))
+                )
                 if weight
-                else each
-                for each, weight in zip(supplies, weights, strict=True)
+                else supply
+                for supply, weight in zip(supplies, weights, strict=True)
             ]
-        demand = np.maximum(problem.demand - sum(each.counts for each in nodes), 0)
+        demand = np.maximum(problem.demand - sum(node.counts for node in nodes), 0)
         return replace(problem, demand=demand, supplies=supplies)
 
     def _packing(self, nodes: Sequence[Pattern]) -> Packing | None:
         """Return the nodes with their price, or None if they exceed a limit."""
         supplies = self._residual(nodes).supplies
-        added = [each.least for each in supplies]
-        if any(each.least > each.most for each in supplies):
+        added = [supply.min_count for supply in supplies]
+        if any(supply.min_count > supply.max_count for supply in supplies):
             return None
         return Packing(
-            nodes=nodes, added=added, price=sum(each.price * each.least for each in supplies)
+            nodes=nodes,
+            added=added,
+            price=sum(supply.price * supply.min_count for supply in supplies),
         )
 
 
 def _add_patterns(program: FleetProgram, patterns: Sequence[Pattern], demand: Floats) -> Int32:
-    counts = np.reshape([each.counts for each in patterns], (-1, len(demand)))
-    types = np.equal.outer([each.type for each in patterns], range(len(program.supply)))
+    counts = np.reshape([pattern.counts for pattern in patterns], (-1, len(demand)))
+    types = np.equal.outer([pattern.type for pattern in patterns], range(len(program.supply)))
     entries = np.hstack((np.minimum(counts, demand), types))
     # The tiny cost keeps nodes that are free of charge from being used needlessly.
     return program.add_columns(np.r_[program.demand, program.supply], entries, cost=_TOLERANCE)
 
 
 def _cheaper(*packings: Packing | None) -> Packing | None:
-    return min(filter(None, packings), key=lambda each: each.price, default=None)
+    return min(filter(None, packings), key=lambda packing: packing.price, default=None)

@@ -19,8 +19,10 @@ class MissingPriceError(SpringtideError):
 
 def priced_templates(groups: Sequence[SizedGroup]) -> list[tuple[SizedGroup, NodeTemplate]]:
     """Return the groups that have a template, with it. Raises `MissingPriceError`."""
-    usable = [(each, each.template) for each in groups if isinstance(each.template, NodeTemplate)]
-    if names := [each.group.name for each, _ in usable if each.group.price is None]:
+    usable = [
+        (sized, sized.template) for sized in groups if isinstance(sized.template, NodeTemplate)
+    ]
+    if names := [sized.group.name for sized, _ in usable if sized.group.price is None]:
         more = f" and {len(names) - _NAMES_SHOWN} more" if names[_NAMES_SHOWN:] else ""
         raise MissingPriceError(
             f"--optimize cost needs a price for {', '.join(names[:_NAMES_SHOWN])}{more}. Set "
@@ -30,24 +32,26 @@ def priced_templates(groups: Sequence[SizedGroup]) -> list[tuple[SizedGroup, Nod
     return usable
 
 
-def supply_of(item: SizedGroup) -> NodeSupply:
-    """Return the nodes that a group can provide. If it grows, it grows at least to its minimum."""
-    group = item.group
-    most = 0 if item.closed else max(0, group.max_size - item.size)
-    batch = most if group.is_zero_or_max else max(0, group.min_size - item.size)
-    return NodeSupply(price=group.price or 0.0, most=most, batch=batch, prepaid=item.upcoming)
+def supply_of(sized: SizedGroup) -> NodeSupply:
+    """Return the nodes that a group can provide. A scale-up reaches at least its minimum size."""
+    group = sized.group
+    max_count = 0 if sized.blocked_by else max(0, group.max_size - sized.size)
+    batch = max_count if group.is_zero_or_max else max(0, group.min_size - sized.size)
+    return NodeSupply(
+        price=group.price or 0.0, max_count=max_count, batch=batch, prepaid=sized.upcoming
+    )
 
 
 def cluster_limits(
     usable: Sequence[tuple[SizedGroup, NodeTemplate]], ledger: Ledger, limits: ScaleUpLimits
 ) -> list[tuple[list[int], int]]:
     """Return for each limit what a node of each group takes, and how much is left."""
-    shared = shared_quotas(item.group for item, _ in usable)
+    shared = shared_quotas(sized.group for sized, _ in usable)
     tracker = build_tracker(ledger, (*limits.quotas, *shared))
-    for item, template in usable:
-        tracker.consume(template, item.absent)
+    for sized, template in usable:
+        tracker.consume(template, sized.absent)
     rows = list(tracker.constraints([template for _, template in usable]))
     if limits.nodes_total_max:
-        present = len(ledger.rows) + sum(item.absent for item, _ in usable)
+        present = len(ledger.rows) + sum(sized.absent for sized, _ in usable)
         rows.append(([1] * len(usable), max(0, limits.nodes_total_max - present)))
     return rows

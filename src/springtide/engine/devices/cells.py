@@ -49,11 +49,11 @@ class DeviceCells:
 
     def candidates(self, is_type: Bool) -> Bool:
         """Return the cells whose device type is set in the `is_type` lookup table."""
-        found = look_up(is_type, self.model)
-        found &= np.arange(self.columns.width) < self.columns.count.take(self.rows)[:, None]
-        return found
+        mask = look_up(is_type, self.model)
+        mask &= np.arange(self.columns.width) < self.columns.count.take(self.rows)[:, None]
+        return mask
 
-    def other_ids(self, use: Names, avoid: Names) -> Bool:
+    def excluded_ids(self, use: Names, avoid: Names) -> Bool:
         """Return the cells whose device ID is excluded; computed once per inventory."""
         present = sorted_unique(self.inventory)
         table: Bool = np.zeros((len(present), self.columns.width), np.bool_)
@@ -80,16 +80,16 @@ class DeviceCells:
     def unhealthy(self, code: int = checks.UNHEALTHY) -> Codes:
         """Return the initial check codes, which mark unhealthy devices."""
         healthy: Bool = self.columns.healthy.take(self.rows, axis=0)
-        found: Codes = ~healthy * _UINT8[code]
-        return found
+        codes: Codes = ~healthy * _UINT8[code]
+        return codes
 
-    def check_slots(self, found: Codes, *, is_mutex: bool) -> None:
-        record_check(found, self.slots_total <= self.slots_used, checks.SLOTS_TAKEN)
-        record_check(found, self.slots_total <= 0, checks.WITHOUT_SLOTS)
+    def check_slots(self, codes: Codes, *, is_mutex: bool) -> None:
+        record_check(codes, self.slots_total <= self.slots_used, checks.SLOTS_TAKEN)
+        record_check(codes, self.slots_total <= 0, checks.WITHOUT_SLOTS)
         if is_mutex:
-            record_check(found, self.slots_used > 0, checks.MUTEX_TAKEN)
+            record_check(codes, self.slots_used > 0, checks.MUTEX_TAKEN)
 
-    def memory_asked(self, memory_mib: int, pct: int) -> RequestedMemory:
+    def requested_memory(self, memory_mib: int, pct: int) -> RequestedMemory:
         """Return the MiB requested of each cell. An amount overrides a percentage."""
         if memory_mib:
             return memory_mib
@@ -98,20 +98,20 @@ class DeviceCells:
         requested: Int64 = self.memory_total.astype(np.int64) * pct // PERCENT
         return requested
 
-    def check_memory(self, found: Codes, memory: RequestedMemory) -> None:
-        record_check(found, self.memory_total < memory, checks.MEMORY_TOO_SMALL)
-        record_check(found, self.memory_free < memory, checks.MEMORY_TAKEN)
+    def check_memory(self, codes: Codes, memory: RequestedMemory) -> None:
+        record_check(codes, self.memory_total < memory, checks.MEMORY_TOO_SMALL)
+        record_check(codes, self.memory_free < memory, checks.MEMORY_TAKEN)
 
-    def check_cores(self, found: Codes, cores: int, *, total: Int32 | int) -> None:
+    def check_cores(self, codes: Codes, cores: int, *, total: Int32 | int) -> None:
         """Record failed core checks, using `total` as each device's capacity."""
         used = self.cores_used
-        record_check(found, np.less(total, cores), checks.CORES_TOO_FEW)
-        record_check(found, (total - used) < cores, checks.CORES_TAKEN)
+        record_check(codes, np.less(total, cores), checks.CORES_TOO_FEW)
+        record_check(codes, (total - used) < cores, checks.CORES_TAKEN)
         if cores == PERCENT:
             whole = np.equal(total, PERCENT)
-            record_check(found, whole & (self.slots_used > 0), checks.EXCLUSIVE_TAKEN)
+            record_check(codes, whole & (self.slots_used > 0), checks.EXCLUSIVE_TAKEN)
         if cores == 0:
-            record_check(found, np.not_equal(total, 0) & (used == total), checks.COMPUTE_TAKEN)
+            record_check(codes, np.not_equal(total, 0) & (used == total), checks.COMPUTE_TAKEN)
 
 
 @lru_cache(maxsize=4096)
@@ -127,8 +127,8 @@ def lookup_table(flags: Sequence[bool]) -> Bool:
 
 def look_up(flags: Bool, cells: Int32) -> Bool:
     """Return the flag of each cell's code."""
-    found: Bool = flags.take(cells)
-    return found
+    result: Bool = flags.take(cells)
+    return result
 
 
 def count_per_row(cells: Bool) -> Float32:
@@ -142,21 +142,21 @@ def _ones(width: int) -> Float32:
     return np.ones(width, np.float32)
 
 
-def record_check(found: Codes, refuses: Bool, code: int) -> None:
+def record_check(codes: Codes, is_rejected: Bool, code: int) -> None:
     """Record a failed check, unless an earlier one (a higher code) already failed."""
-    np.maximum(found, np.multiply(refuses, _UINT8[code]), out=found)
+    np.maximum(codes, np.multiply(is_rejected, _UINT8[code]), out=codes)
 
 
 def finalize_results(
-    verdicts: DeviceResults, is_candidate: Bool, whole: Sequence[tuple[Bool, int]]
+    results: DeviceResults, is_candidate: Bool, node_checks: Sequence[tuple[Bool, int]]
 ) -> None:
     """Mark non-candidate cells and apply node-level rejections, of which the last wins."""
-    record_check(verdicts.codes, ~is_candidate, ABSENT)
-    for rejected, code in whole:
+    record_check(results.codes, ~is_candidate, ABSENT)
+    for rejected, code in node_checks:
         if rejected.any():
-            verdicts.codes[rejected] = code
-            verdicts.fits[rejected] = False
-            verdicts.is_exact[rejected] = True
+            results.codes[rejected] = code
+            results.fits[rejected] = False
+            results.is_exact[rejected] = True
 
 
 def reject_mode(results: DeviceResults, is_unsuitable: Bool, is_candidate: Bool) -> None:

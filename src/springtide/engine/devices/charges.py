@@ -10,14 +10,14 @@ from springtide.model.device import Allocation, DeviceShare, Inventory
 
 def plain_shares(allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare, ...]:
     """Return the shares of an allocation; devices that the node does not have are left out."""
-    found = positions(inventory)
+    by_id = positions(inventory)
     return tuple(
         [
             share_of(charge, position)
             for charge in collapse(
                 allocation.containers, allocation.init_count, allocation.sidecars
             )
-            for position in found.get(charge.device_id, ())
+            for position in by_id.get(charge.device_id, ())
         ]
     )
 
@@ -35,7 +35,7 @@ def share_of(charge: DeviceCharge, position: int, *, is_opaque: bool = False) ->
 @lru_cache(maxsize=INVENTORIES_MAX)
 def positions(inventory: Inventory) -> Mapping[str, tuple[int, ...]]:
     """Map device IDs to positions. A duplicate ID has several."""
-    found: dict[str, tuple[int, ...]] = {}
+    by_id: dict[str, tuple[int, ...]] = {}
     for position, device in enumerate(inventory.devices):
-        found[device.id] = (*found.get(device.id, ()), position)
-    return found
+        by_id[device.id] = (*by_id.get(device.id, ()), position)
+    return by_id

@@ -92,16 +92,16 @@ UNRESOLVABLE: Final = frozenset(
 
 
 def rejection_of(
-    family: str, counts: Mapping[int, int], *, picked: int, total: int, tells_none: bool = False
+    family: str, counts: Mapping[int, int], *, picked: int, total: int, reports_zero: bool = False
 ) -> Rejection:
     """Build a node's rejection from device counts by code.
 
-    `picked` of `total` candidates passed. A count of zero is reported only with `tells_none`.
+    `picked` of `total` candidates passed. A count of zero is reported only with `reports_zero`.
     """
     reasons: dict[str, int] = {}
     for code, count in counts.items():
         reasons[REASONS[code]] = reasons.get(REASONS[code], 0) + count
-    if picked or tells_none:
+    if picked or reports_zero:
         reasons[DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST] = picked
     return Rejection(
         rule=family,
@@ -112,18 +112,18 @@ def rejection_of(
 
 
 def rejection_of_codes(family: str, codes: npt.NDArray[np.uint8]) -> Rejection:
-    found: dict[int, int] = {}
+    counts: dict[int, int] = {}
     for code in codes.tolist():
-        found[code] = found.get(code, 0) + 1
-    if NODE_SHORT in found:
+        counts[code] = counts.get(code, 0) + 1
+    if NODE_SHORT in counts:
         return node_short(family)
-    if UNREGISTERED in found:
+    if UNREGISTERED in counts:
         return Rejection(rule=family, reasons=(NODE_UNREGISTERED,), is_unresolvable=True)
-    if NODE_MODE in found:
-        return node_mode(family, found[NODE_MODE])
-    found.pop(ABSENT, None)
-    total = sum(found.values())
-    return rejection_of(family, found, picked=found.pop(ACCEPTED, 0), total=total)
+    if NODE_MODE in counts:
+        return node_mode(family, counts[NODE_MODE])
+    counts.pop(ABSENT, None)
+    total = sum(counts.values())
+    return rejection_of(family, counts, picked=counts.pop(ACCEPTED, 0), total=total)
 
 
 def node_short(family: str) -> Rejection:

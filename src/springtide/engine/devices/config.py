@@ -24,5 +24,5 @@ def read_section(section: object, record: type[ConfigT], *, name: str) -> Config
     try:
         return msgspec.convert(section, record)
     except msgspec.ValidationError as error:
-        what, _, where = str(error).partition(" - at `$")
-        raise DeviceConfigError(f"{name}{where.rstrip('`')}", what) from error
+        reason, _, path = str(error).partition(" - at `$")
+        raise DeviceConfigError(f"{name}{path.rstrip('`')}", reason) from error

@@ -27,23 +27,27 @@ def sidecar_positions(pod: Pod, entries: Sequence[object], *, is_strict: bool) -
     init = pod.spec.init_containers
     if is_strict or not init:
         return ()
-    return tuple(at for at, each in enumerate(init) if each.is_sidecar and entries[at])
+    return tuple(
+        index for index, container in enumerate(init) if container.is_sidecar and entries[index]
+    )
 
 
 def long_running(
     requests: Sequence[RequestT | None], init_count: int, sidecars: Sequence[int]
 ) -> list[RequestT]:
     """Return the requests of the native sidecars and the app containers."""
-    together = (*(requests[position] for position in sidecars), *requests[init_count:])
-    return [each for each in together if each is not None]
+    concurrent = (*(requests[position] for position in sidecars), *requests[init_count:])
+    return [request for request in concurrent if request is not None]
 
 
 def split_independent(
     requests: Sequence[RequestT | None], init_count: int, sidecars: Sequence[int]
 ) -> tuple[list[RequestT], list[RequestT]]:
     """Split requests into those that see the node unchanged, and those that see earlier ones."""
-    present = [each for each in requests if each is not None]
-    count = 1 + sum(each is not None for each in requests[: min(sidecars, default=init_count)])
+    present = [request for request in requests if request is not None]
+    count = 1 + sum(
+        request is not None for request in requests[: min(sidecars, default=init_count)]
+    )
     return present[:count], present[count:]
 
 
@@ -51,13 +55,13 @@ def place_containers(
     requests: Sequence[RequestT | None],
     *,
     init_count: int,
-    fresh: Callable[[], TrialT],
+    new_trial: Callable[[], TrialT],
     fit: Callable[[TrialT, RequestT], Grants | Rejection],
     sidecars: Sequence[int] = (),
 ) -> tuple[Grants, ...] | Rejection:
     """Return each container's grants, which may be empty, or the first rejection.
 
-    `fresh` creates a trial of the node. `fit` allocates one request and charges the trial.
+    `new_trial` creates a trial of the node. `fit` allocates one request and charges the trial.
     """
     containers: list[Grants] = []
     shared: TrialT | None = None
@@ -65,7 +69,7 @@ def place_containers(
         if request is None:
             containers.append(())
             continue
-        trial = fresh() if shared is None else shared
+        trial = new_trial() if shared is None else shared
         if position >= init_count or position in sidecars:
             shared = trial
         elif trial is shared:

@@ -11,29 +11,29 @@ Describe = Callable[[Devices], str]
 
 
 def describe_reasons(
-    refusal: Rejection, devices: Devices, by_reason: Mapping[str, Describe]
+    rejection: Rejection, devices: Devices, by_reason: Mapping[str, Describe]
 ) -> str:
     """Join the descriptions of all reasons in a rejection."""
-    if refusal.detail:
-        return refusal.detail
-    named = reasons_in(refusal)
-    parts = (describe(devices) for reason, describe in by_reason.items() if reason in named)
+    if rejection.detail:
+        return rejection.detail
+    reasons = reasons_in(rejection)
+    parts = (describe(devices) for reason, describe in by_reason.items() if reason in reasons)
     return "; ".join(dict.fromkeys(part for part in parts if part))
 
 
-def reasons_in(refusal: Rejection) -> set[str]:
+def reasons_in(rejection: Rejection) -> set[str]:
     """Return the reasons of a rejection without their counts."""
-    return set(parse_reasons(refusal.text)) | {
-        reason for reason in refusal.reasons if " " not in reason
+    return set(parse_reasons(rejection.text)) | {
+        reason for reason in rejection.reasons if " " not in reason
     }
 
 
-def memory(asked_mib: int, devices: Devices) -> str:
+def memory(requested_mib: int, devices: Devices) -> str:
     """Compare requested memory with the device sizes."""
     sizes = sizes_of(devices)
-    if asked_mib > max(device.memory_mib for device in devices):
-        return f"{asked_mib} MiB requested, {sizes} per card"
-    return f"{asked_mib} MiB requested, not enough free of {sizes} per card"
+    if requested_mib > max(device.memory_mib for device in devices):
+        return f"{requested_mib} MiB requested, {sizes} per card"
+    return f"{requested_mib} MiB requested, not enough free of {sizes} per card"
 
 
 def sizes_of(devices: Devices) -> str:
@@ -41,17 +41,17 @@ def sizes_of(devices: Devices) -> str:
     return _spans((device.memory_mib for device in devices), "MiB")
 
 
-def cores(asked: int, most: int) -> str:
+def cores(requested: int, maximum: int) -> str:
     """Compare requested cores with the maximum per device."""
-    if asked > most:
-        return f"{asked} cores requested, {most} per card"
-    return f"{asked} cores requested, not enough free of {most} per card"
+    if requested > maximum:
+        return f"{requested} cores requested, {maximum} per card"
+    return f"{requested} cores requested, not enough free of {maximum} per card"
 
 
-def count(asked: int, devices: Devices) -> str:
+def count(requested: int, devices: Devices) -> str:
     """Compare the requested device count with the node's."""
-    cards = "card" if asked == 1 else "cards"
-    return f"{asked} {cards} requested, {len(devices)} on the node"
+    cards = "card" if requested == 1 else "cards"
+    return f"{requested} {cards} requested, {len(devices)} on the node"
 
 
 def ids(use: Iterable[str] | None, avoid: Iterable[str] | None, devices: Devices) -> str:
@@ -75,10 +75,10 @@ def unhealthy(devices: Devices) -> str:
     return format_list("unhealthy", (device.id for device in devices if not device.is_healthy))
 
 
-def format_list(what: str, names: Iterable[str]) -> str:
+def format_list(label: str, names: Iterable[str]) -> str:
     """Return `what: a, b`, or an empty string without names."""
     text = ", ".join(names)
-    return f"{what}: {text}" if text else ""
+    return f"{label}: {text}" if text else ""
 
 
 def _spans(numbers: Iterable[int], unit: str) -> str:

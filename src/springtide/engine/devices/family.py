@@ -99,7 +99,7 @@ class DeviceRegistration(msgspec.Struct, frozen=True, kw_only=True):
     that the kubelet advertises. A plugin that `is_counted` is alive as long as that is not zero.
     """
 
-    word: str
+    common_word: str
     annotations: tuple[str, ...]
     handshake: str
     count: str
@@ -132,10 +132,10 @@ class DeviceRegistration(msgspec.Struct, frozen=True, kw_only=True):
 class AdmissionAdditions(msgspec.Struct, frozen=True, kw_only=True):
     """Environment variables, by container, and a runtime class to add at admission.
 
-    `is_taken` means that the family schedules the pod, even with a device count of zero.
+    `is_claimed` means that the family schedules the pod, even with a device count of zero.
     """
 
-    is_taken: bool = False
+    is_claimed: bool = False
     environment: tuple[tuple[str, str, str], ...] = ()
     default_environment: tuple[tuple[str, str, str], ...] = ()
     """Variables that are added only to containers that do not set them."""
@@ -171,7 +171,7 @@ class PodDeviceRequest(Protocol):
 
 
 class DeviceFamily(Hashable, Protocol):
-    """One kind of accelerator. Parameters named `ask` take its `PodDeviceRequest`."""
+    """One kind of accelerator. A `request` is one that its `parse_pod_request` has returned."""
 
     @property
     def name(self) -> str:
@@ -206,46 +206,47 @@ class DeviceFamily(Hashable, Protocol):
         """Return the pod's spec with admission defaults, or a denial."""
         ...
 
-    def ask(self, pod: Pod) -> PodDeviceRequest | Rejection | None:
+    def parse_pod_request(self, pod: Pod) -> PodDeviceRequest | Rejection | None:
         """Parse a pod's device request: None if absent, a rejection if invalid."""
         ...
 
-    def spell(self, portion: DevicePortion) -> PodResources | Rejection:
+    def to_resources(self, portion: DevicePortion) -> PodResources | Rejection:
         """Express a portion as pod resources, or reject it if the family cannot provide it."""
         ...
 
-    def portion(self, ask: Hashable, device: Device) -> DevicePortion | None:
+    def portion(self, request: Hashable, device: Device, /) -> DevicePortion | None:
         """Return the request's usage of devices like this one, or None if it uses none.
 
         Concurrent containers are merged, using the largest per-device amount.
         """
         ...
 
-    def wishes(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
+    def reducible_requests(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
         """Return the pod's requests that can be reduced independently."""
         ...
 
-    def fill(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
+    def headroom(self, request: Hashable, columns: DeviceColumns, rows: Rows, /) -> DeviceHeadroom:
         """Return the rows' headroom for this request, vectorized."""
         ...
 
-    def evaluate(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceResults:
+    def evaluate(self, request: Hashable, columns: DeviceColumns, rows: Rows, /) -> DeviceResults:
         """Run the device checks on the rows, vectorized."""
         ...
 
-    def screen(self, ask: Hashable) -> FastFilter | None:
+    def fast_filter(self, request: Hashable, /) -> FastFilter | None:
         """Return a faster equivalent of `evaluate(...).fits`, or None if there is none."""
         ...
 
-    def refusal(self, ask: Hashable, codes: npt.NDArray[np.uint8]) -> Rejection:
+    def rejection(self, request: Hashable, codes: npt.NDArray[np.uint8], /) -> Rejection:
         """Build a rejection from one row's codes [d]."""
         ...
 
     def scores(
         self,
-        ask: Hashable,
+        request: Hashable,
         columns: DeviceColumns,
         rows: Rows,
+        /,
         *,
         loads: npt.NDArray[np.float32],
     ) -> npt.NDArray[np.float32]:
@@ -256,7 +257,7 @@ class DeviceFamily(Hashable, Protocol):
         ...
 
     def place(
-        self, ask: Hashable, view: DeviceView, *, ranks: tuple[int, ...] = ()
+        self, request: Hashable, view: DeviceView, *, ranks: tuple[int, ...] = ()
     ) -> Allocation | Rejection:
         """Allocate devices on one node, trying lower `ranks` first."""
         ...
@@ -273,18 +274,18 @@ class DeviceFamily(Hashable, Protocol):
         """Return an allocation's quota charges, by resource."""
         ...
 
-    def stated(self, pod: Pod) -> AmountList:
+    def declared_charges(self, pod: Pod) -> AmountList:
         """Return the explicit amounts that admission checks against the quota."""
         ...
 
-    def most(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
+    def max_charges(self, request: Hashable, columns: DeviceColumns, /) -> AmountList:
         """Return the largest possible quota charge on any of these devices.
 
         Empty if the family does not enforce quotas during placement.
         """
         ...
 
-    def within(self, ask: Hashable, left: Mapping[str, int]) -> PodDeviceRequest:
+    def with_quota(self, request: Hashable, remaining: Mapping[str, int], /) -> PodDeviceRequest:
         """Return the request constrained by the remaining quota."""
         ...
 
@@ -296,7 +297,7 @@ class DeviceFamily(Hashable, Protocol):
         """Decode a pod's allocation: None if absent, a rejection if malformed."""
         ...
 
-    def detail(self, ask: Hashable, inventory: Inventory, refusal: Rejection) -> str:
+    def detail(self, request: Hashable, inventory: Inventory, rejection: Rejection, /) -> str:
         """Describe a rejection with the requested and available amounts."""
         ...
 
@@ -308,4 +309,8 @@ def recorded_on(pod: Pod, families: Mapping[str, DeviceFamily]) -> Mapping[str, 
 
 @lru_cache(maxsize=256)
 def _writers(keys: tuple[str, ...], *families: DeviceFamily) -> Mapping[str, DeviceFamily]:
-    return {each.name: each for each in families if not each.written_annotations().isdisjoint(keys)}
+    return {
+        family.name: family
+        for family in families
+        if not family.written_annotations().isdisjoint(keys)
+    }

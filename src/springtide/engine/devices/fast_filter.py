@@ -45,26 +45,28 @@ CeilingsOf = Callable[[Inventory], tuple[RequestCeilings, ...]]
 class FastFilter:
     """The ceilings of one pod request for every kind of node seen so far."""
 
-    def __init__(self, needed_of: CeilingsOf) -> None:
-        self._needed_of = needed_of
-        self._kinds = 0
+    def __init__(self, ceilings_of: CeilingsOf) -> None:
+        self._ceilings_of = ceilings_of
+        self._kind_count = 0
         self._requests: list[_CeilingTable] = []
 
     def fits(self, columns: DeviceColumns, rows: Rows, *, kinds: Int32) -> Bool:
         """Return which rows fit every container request; those without devices do not."""
-        if self._kinds < len(columns.kinds):
-            self._learn(columns)
+        if self._kind_count < len(columns.kinds):
+            self._build_tables(columns)
         used = columns.used.take(rows, axis=1)
         first, *others = self._requests
-        found = first.fits(used, kinds)
+        mask = first.fits(used, kinds)
         for request in others:
-            found &= request.fits(used, kinds)
-        return found
+            mask &= request.fits(used, kinds)
+        return mask
 
-    def _learn(self, columns: DeviceColumns) -> None:
-        needed = [self._needed_of(inventory) for inventory in columns.kinds]
-        self._kinds = len(needed)
-        self._requests = [_CeilingTable(each, columns.width) for each in zip(*needed, strict=True)]
+    def _build_tables(self, columns: DeviceColumns) -> None:
+        by_kind = [self._ceilings_of(inventory) for inventory in columns.kinds]
+        self._kind_count = len(by_kind)
+        self._requests = [
+            _CeilingTable(column, columns.width) for column in zip(*by_kind, strict=True)
+        ]
 
 
 class _CeilingTable:
@@ -73,12 +75,12 @@ class _CeilingTable:
     An extra last kind never fits. Nodes without devices have kind -1, which selects it.
     """
 
-    def __init__(self, needed: tuple[RequestCeilings, ...], width: int) -> None:
-        self._count = needed[0].count
-        self._ceilings: Int32 = np.full((4, len(needed) + 1, width), _NEVER, np.int32)
-        weights: Float32 = np.ones((len(needed) + 1, width), np.float32)
-        for kind, each in enumerate(needed):
-            for position, ceiling in enumerate(each.ceilings):
+    def __init__(self, by_kind: tuple[RequestCeilings, ...], width: int) -> None:
+        self._count = by_kind[0].count
+        self._ceilings: Int32 = np.full((4, len(by_kind) + 1, width), _NEVER, np.int32)
+        weights: Float32 = np.ones((len(by_kind) + 1, width), np.float32)
+        for kind, request in enumerate(by_kind):
+            for position, ceiling in enumerate(request.ceilings):
                 if ceiling is not None:
                     limits = (ceiling.memory_mib, ceiling.cores, ceiling.slots, 0)
                     self._ceilings[:, kind, position] = limits
@@ -93,5 +95,5 @@ class _CeilingTable:
         counted = below.astype(np.float32)
         if self._weights is not None:
             counted *= self._weights.take(kinds, axis=0)
-        found: Bool = counted.dot(self._ones) >= self._count
-        return found
+        mask: Bool = counted.dot(self._ones) >= self._count
+        return mask

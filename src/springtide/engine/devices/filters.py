@@ -26,16 +26,16 @@ def uuid_ok(device_id: str, *, use: Names, avoid: Names) -> bool:
 
 def type_ok(model: str, *, use: Names, avoid: Names) -> bool:
     """Return whether the lists allow a device of this type."""
-    if use is not None and not _names_part_of(model, use):
+    if use is not None and not _contains_any(model, use):
         return False
-    return avoid is None or not _names_part_of(model, avoid)
+    return avoid is None or not _contains_any(model, avoid)
 
 
-def type_matches(word: str, model: str) -> bool:
+def type_matches(common_word: str, model: str) -> bool:
     """Return whether a device type contains the family's common word."""
-    return word.lower() in model.lower()
+    return common_word.lower() in model.lower()
 
 
-def _names_part_of(model: str, names: Iterable[str]) -> bool:
+def _contains_any(model: str, names: Iterable[str]) -> bool:
     upper = model.upper()
     return any(name and name.upper() in upper for name in names)

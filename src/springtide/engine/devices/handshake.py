@@ -28,10 +28,10 @@ def down_since(kind: DeviceRegistration, node: Node, *, offset_s: int = 0) -> fl
     if REQUESTING not in handshake or kubelet_count(kind, node) > 0:
         return None
     try:
-        moment = datetime.strptime(handshake.partition("_")[2], TIME_FORMAT).replace(tzinfo=UTC)
+        sent_at = datetime.strptime(handshake.partition("_")[2], TIME_FORMAT).replace(tzinfo=UTC)
     except ValueError:
         return None
-    return moment.timestamp() - offset_s
+    return sent_at.timestamp() - offset_s
 
 
 def is_down(kind: DeviceRegistration, node: Node, *, now_s: float) -> bool:

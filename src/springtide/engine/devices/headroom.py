@@ -29,29 +29,27 @@ class PerDeviceUsage(msgspec.Struct, frozen=True, kw_only=True):
 
 def unknown_headroom(columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
     """Return a result that requires sequential placement on every row."""
-    nothing = np.zeros(len(rows), np.int64)
-    return DeviceHeadroom(counts=nothing, is_known=np.zeros(len(rows), np.bool_), after=columns)
+    zeros = np.zeros(len(rows), np.int64)
+    return DeviceHeadroom(counts=zeros, is_known=np.zeros(len(rows), np.bool_), after=columns)
 
 
 def pods_per_device(
-    cells: DeviceCells, portions: PerDeviceUsage, accepts: Bool, *, is_mutex: bool
+    cells: DeviceCells, usage: PerDeviceUsage, accepts: Bool, *, is_mutex: bool
 ) -> Int64:
     """Return how many pods fit each device in `accepts`."""
     headroom: Int64 = (cells.slots_total - cells.slots_used).astype(np.int64)
-    memory = np.maximum(portions.memory, 0)
+    memory = np.maximum(usage.memory, 0)
     by_memory = cells.memory_free // np.maximum(memory, 1)
     np.minimum(headroom, np.where(memory > 0, by_memory, UNLIMITED), out=headroom)
-    if portions.cores > 0:
-        np.minimum(
-            headroom, (portions.cores_total - cells.cores_used) // portions.cores, out=headroom
-        )
+    if usage.cores > 0:
+        np.minimum(headroom, (usage.cores_total - cells.cores_used) // usage.cores, out=headroom)
     if is_mutex:
         np.minimum(headroom, 1, out=headroom)
     headroom *= accepts
     return headroom
 
 
-def in_sets(room: Int64, accepts: Bool, *, size: int) -> tuple[Int64, Bool]:
+def in_sets(per_device: Int64, accepts: Bool, *, size: int) -> tuple[Int64, Bool]:
     """Return pods per device for requests of `size` devices, and where that is exact.
 
     It is exact if each pod needs all accepting devices, or if each device fits one pod and none is
@@ -60,21 +58,21 @@ def in_sets(room: Int64, accepts: Bool, *, size: int) -> tuple[Int64, Bool]:
     count = accepts.sum(axis=1)
     in_full_sets = accepts.cumsum(axis=1) <= (count // size * size)[:, None]
     once = (accepts & in_full_sets).astype(np.int64)
-    least = np.where(accepts, room, UNLIMITED).min(axis=1)
+    minimum = np.where(accepts, per_device, UNLIMITED).min(axis=1)
     takes_all: Bool = count == size
-    is_even = (room <= 1).all(axis=1) & (count % size == 0)
-    return np.where(takes_all[:, None], accepts * least[:, None], once), takes_all | is_even
+    is_even = (per_device <= 1).all(axis=1) & (count % size == 0)
+    return np.where(takes_all[:, None], accepts * minimum[:, None], once), takes_all | is_even
 
 
 def columns_after(
-    columns: DeviceColumns, cells: DeviceCells, portions: PerDeviceUsage, taken: Int64
+    columns: DeviceColumns, cells: DeviceCells, usage: PerDeviceUsage, added: Int64
 ) -> DeviceColumns:
-    """Return a copy of the columns with `taken` more pods on each device."""
+    """Return a copy of the columns with `added` more pods on each device."""
     filled = copy.copy(columns)
     filled.used, filled.used_sums = columns.used.copy(), columns.used_sums.copy()
     filled.load = columns.load.copy()
-    for plane, each in enumerate((portions.memory, portions.cores, 1)):
-        filled.used[plane, cells.rows] += (taken * each).astype(np.int32)
-        filled.used_sums[plane, cells.rows] += (taken * each).sum(axis=1)
-    filled.weigh(cells.rows)
+    for plane, amount in enumerate((usage.memory, usage.cores, 1)):
+        filled.used[plane, cells.rows] += (added * amount).astype(np.int32)
+        filled.used_sums[plane, cells.rows] += (added * amount).sum(axis=1)
+    filled.update_load(cells.rows)
     return filled

@@ -33,5 +33,5 @@ def closeness(networks: Sequence[int | None]) -> float:
 
 def locality(devices: Sequence[Device], chosen: Sequence[Sequence[int]]) -> float:
     """Return the total `closeness` of these selections, or 0 if any device has no network."""
-    networks = [[devices[position].network for position in each] for each in chosen]
+    networks = [[devices[position].network for position in selection] for selection in chosen]
     return 0.0 if None in chain(*networks) else sum(map(closeness, networks))

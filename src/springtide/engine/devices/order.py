@@ -58,9 +58,9 @@ def ranked_keys(*, numa_bind: bool) -> tuple[SortKey, ...]:
     return ("-numa", "-rank", "score") if numa_bind else ("-rank", "score", "numa")
 
 
-def sort_positions(standings: DeviceSortValues, keys: Sequence[SortKey]) -> list[int]:
+def sort_positions(sort_values: DeviceSortValues, keys: Sequence[SortKey]) -> list[int]:
     """Return device positions in stable ascending order."""
-    ranks = list(zip(*[_column(key, standings) for key in keys], strict=True))
+    ranks = list(zip(*[_column(key, sort_values) for key in keys], strict=True))
     return sorted(range(len(ranks)), key=ranks.__getitem__)
 
 

@@ -60,5 +60,5 @@ def peak(amounts: Sequence[int], init_count: int, sidecars: Sequence[int]) -> in
     return highest
 
 
-def _larger(one: _Usage, other: _Usage) -> _Usage:
-    return max(one[0], other[0]), max(one[1], other[1]), max(one[2], other[2])
+def _larger(left: _Usage, right: _Usage) -> _Usage:
+    return max(left[0], right[0]), max(left[1], right[1]), max(left[2], right[2])

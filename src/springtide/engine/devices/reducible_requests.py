@@ -24,44 +24,44 @@ class ReducibleKind(StrEnum):
 
 
 class ReducibleRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """The largest amount (`asked`) of one resource that any container requests.
+    """The largest amount of one resource that any container requests.
 
     Only containers that request `marker` count. `default` applies if they omit the resource, and it
-    is ignored if they set `overruled_by`. Reducing it removes the `whole_only` resource. Multiply
+    is ignored if they set `overridden_by`. Reducing it removes the `whole_only` resource. Multiply
     by `factor` to get the family's unit.
     """
 
     kind: ReducibleKind
     resource: str
     marker: str
-    asked: int = 0
-    least: int = 1
+    requested: int = 0
+    minimum: int = 1
     default: int | None = None
-    overruled_by: str = ""
+    overridden_by: str = ""
     whole_only: str = ""
     factor: int = 1
 
 
 Edit = Callable[[Container], Container]
 
-_NOTHING: Final = from_int(0)
+_ZERO: Final = from_int(0)
 
 
 def find_reducible(pod: Pod, patterns: Iterable[ReducibleRequest]) -> tuple[ReducibleRequest, ...]:
     """Return the patterns that the pod requests, with their amounts filled in."""
     containers = (*pod.spec.init_containers, *pod.spec.containers)
-    found = []
+    requests = []
     for pattern in patterns:
         amounts = (requested_amount(container, pattern) for container in containers)
         requested = max((amount for amount in amounts if amount), default=0)
         if pattern.resource and requested:
-            found.append(replace(pattern, asked=requested))
-    return tuple(found)
+            requests.append(replace(pattern, requested=requested))
+    return tuple(requests)
 
 
-def reduce_request(pod: Pod, wish: ReducibleRequest, value: int) -> Pod:
+def reduce_request(pod: Pod, request: ReducibleRequest, value: int) -> Pod:
     """Return the pod with each container's request capped at `value`."""
-    return edit_containers(pod, lambda container: _reduce_container(container, wish, value))
+    return edit_containers(pod, lambda container: _reduce_container(container, request, value))
 
 
 def edit_containers(pod: Pod, edit: Edit) -> Pod:
@@ -82,15 +82,15 @@ def declared_quantity(container: Container, resource: str) -> Quantity | None:
 
 def with_quantity(resources: Resources, name: str, quantity: Quantity) -> Resources:
     """Return the resources with this quantity under this name."""
-    kept = (pair for pair in resources if pair[0] != name)
-    return tuple(sorted((*kept, (name, quantity)), key=lambda pair: pair[0]))
+    others = (pair for pair in resources if pair[0] != name)
+    return tuple(sorted((*others, (name, quantity)), key=lambda pair: pair[0]))
 
 
 def _reduce_container(container: Container, request: ReducibleRequest, value: int) -> Container:
     requested = requested_amount(container, request)
     if requested is None or requested <= value:
         return container
-    if requested == request.asked and request.whole_only:
+    if requested == request.requested and request.whole_only:
         container = _without(container, request.whole_only)
     return replace(
         container,
@@ -99,15 +99,18 @@ def _reduce_container(container: Container, request: ReducibleRequest, value: in
     )
 
 
-def requested_amount(container: Container, wish: ReducibleRequest) -> int | None:
+def requested_amount(container: Container, request: ReducibleRequest) -> int | None:
     """Return a container's effective request, or None."""
-    if not (declared_quantity(container, wish.marker) or _NOTHING).nano:
+    if not (declared_quantity(container, request.marker) or _ZERO).nano:
         return None
-    if wish.overruled_by and (declared_quantity(container, wish.overruled_by) or _NOTHING).nano:
+    if (
+        request.overridden_by
+        and (declared_quantity(container, request.overridden_by) or _ZERO).nano
+    ):
         return None
-    quantity = declared_quantity(container, wish.resource)
+    quantity = declared_quantity(container, request.resource)
     if quantity is None:
-        return wish.default
+        return request.default
     return quantity.nano // NANO
 
 

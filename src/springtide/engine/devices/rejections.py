@@ -12,20 +12,20 @@ def unregistered(family: str, *, detail: str = "") -> Rejection:
     return Rejection(rule=family, reasons=(NODE_UNREGISTERED,), is_unresolvable=True, detail=detail)
 
 
-def malformed_registration(family: str, fault: str) -> Rejection:
+def malformed_registration(family: str, error: str) -> Rejection:
     """Reject a node whose registration cannot be parsed."""
-    reasons = (f"device registration malformed: {fault}",)
+    reasons = (f"device registration malformed: {error}",)
     return Rejection(rule=family, reasons=reasons, is_unresolvable=True)
 
 
-def unreadable_allocation(family: str, pod: Pod, fault: str) -> Rejection:
+def unreadable_allocation(family: str, pod: Pod, error: str) -> Rejection:
     """Reject a node because a pod's allocation cannot be parsed."""
-    reasons = (f"device allocation of pod {pod.key} unreadable: {fault}",)
+    reasons = (f"device allocation of pod {pod.key} unreadable: {error}",)
     return Rejection(rule=family, reasons=reasons)
 
 
-def impossible_allocation(family: str, pod: Pod, why: str) -> Rejection:
+def impossible_allocation(family: str, pod: Pod, reason: str) -> Rejection:
     """Reject a node because a pod listed on it does not fit."""
     return Rejection(
-        rule=family, reasons=(f"device allocation of pod {pod.key} impossible: {why}",)
+        rule=family, reasons=(f"device allocation of pod {pod.key} impossible: {reason}",)
     )

@@ -67,18 +67,18 @@ def read_weights(value: str | None, *, key: str, family: str) -> ScoreWeights | 
         rule=family,
         reasons=(f'invalid {key} annotation "{value}": {weights}',),
         is_unresolvable=True,
-        is_fault=True,
+        is_error=True,
     )
 
 
 def admit_containers(
-    spec: PodSpec, admitted: Callable[[Container], Container | Rejection]
+    spec: PodSpec, admit: Callable[[Container], Container | Rejection]
 ) -> PodSpec | Rejection:
     """Admit every container. Return the same spec object if nothing changes."""
-    init = _admit_all(spec.init_containers, admitted)
+    init = _admit_all(spec.init_containers, admit)
     if isinstance(init, Rejection):
         return init
-    app = _admit_all(spec.containers, admitted)
+    app = _admit_all(spec.containers, admit)
     if isinstance(app, Rejection):
         return app
     if init == spec.init_containers and app == spec.containers:
@@ -87,11 +87,11 @@ def admit_containers(
 
 
 def _admit_all(
-    containers: tuple[Container, ...], admitted: Callable[[Container], Container | Rejection]
+    containers: tuple[Container, ...], admit: Callable[[Container], Container | Rejection]
 ) -> tuple[Container, ...] | Rejection:
     results: list[Container] = []
     for container in containers:
-        result = admitted(container)
+        result = admit(container)
         if isinstance(result, Rejection):
             return result
         results.append(result)
@@ -111,5 +111,5 @@ def with_amount(container: Container, name: str, value: int) -> Container:
 
 
 def _set(resources: Resources, name: str, value: int) -> Resources:
-    kept = [pair for pair in resources if pair[0] != name]
-    return tuple(sorted([*kept, (name, from_int(value))], key=lambda pair: pair[0]))
+    others = [pair for pair in resources if pair[0] != name]
+    return tuple(sorted([*others, (name, from_int(value))], key=lambda pair: pair[0]))

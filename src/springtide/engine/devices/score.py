@@ -47,9 +47,11 @@ def load_score(load: DeviceLoad, weights: ScoreWeights = EQUAL_WEIGHTS) -> float
     slots, cores, memory = round_float32_triple(
         load.slots_used, load.cores_used, load.memory_used_mib
     )
-    of_slots, of_cores, of_memory = round_float32_triple(load.slots, load.cores, load.memory_mib)
+    slots_total, cores_total, memory_total = round_float32_triple(
+        load.slots, load.cores, load.memory_mib
+    )
     slots, cores, memory = round_float32_triple(
-        slots / of_slots, cores / of_cores, memory / of_memory
+        slots / slots_total, cores / cores_total, memory / memory_total
     )
     if weights != EQUAL_WEIGHTS:
         slots, cores = weights.slot * slots, weights.core * cores

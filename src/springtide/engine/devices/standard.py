@@ -12,6 +12,7 @@ from typing import Final, Protocol, Self
 from msgspec import to_builtins
 from msgspec.structs import replace
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base import annotations
 from springtide.base.errors import SpringtideError
 from springtide.base.quantity import from_int
@@ -70,7 +71,7 @@ _NO_ADDITIONS: Final = AdmissionAdditions()
 class InventoryReader(Protocol):
     """Reads the devices that a device plugin registers on a node."""
 
-    def key(self, word: str) -> str:
+    def key(self, common_word: str) -> str:
         """Return the node annotation that lists the devices, or an empty string."""
 
     def resources(self, chip: ChipConfig) -> tuple[str, ...]:
@@ -83,18 +84,27 @@ class InventoryReader(Protocol):
 class AllocationCodec(Protocol):
     """Converts between the grants of one chip model and pod annotations."""
 
-    def keys(self, word: str) -> tuple[str, ...]:
+    def keys(self, common_word: str) -> tuple[str, ...]:
         """Return the annotations that `encode` writes; `decode` reads the first."""
 
-    def encode(self, word: str, granted: Sequence[Grants]) -> dict[str, str]:
+    def encode(self, common_word: str, granted: Sequence[Grants]) -> dict[str, str]:
         """Return the annotations for the grants of each container."""
 
     def decode(
-        self, word: str, pod: Pod, is_requesting: Sequence[bool], *, is_strict: bool
+        self, common_word: str, pod: Pod, is_requesting: Sequence[bool], *, is_strict: bool
     ) -> tuple[Grants, ...] | None:
         """Return each container's grants, None if they are void, or raise a SpringtideError."""
 
 
+@deprecated_aliases(
+    wishes="reducible_requests",
+    fill="headroom",
+    screen="fast_filter",
+    refusal="rejection",
+    stated="declared_charges",
+    most="max_charges",
+    within="with_quota",
+)
 class StandardFamily:
     """A device family that follows HAMi's common conventions; see `DeviceFamily` for the methods.
 
@@ -157,9 +167,9 @@ class StandardFamily:
         self._resource_names = frozenset(filter(None, chain(*names)))
         self._registrations = tuple(map(self._registration, self.chips))
         self._sources = tuple(zip(self._registrations, self.chips, strict=True))
-        self._allocated = {self.codec.keys(chip.word)[0]: chip for chip in self.chips}
+        self._allocated = {self.codec.keys(chip.common_word)[0]: chip for chip in self.chips}
         self._written = self._expand(self.output_keys).union(
-            *(self.codec.keys(chip.word) for chip in self.chips)
+            *(self.codec.keys(chip.common_word) for chip in self.chips)
         )
         self._fit = lru_cache(maxsize=_CACHE_ENTRIES)(self.fit)
         self._admit = lru_cache(maxsize=_CACHE_ENTRIES)(self._mutate_spec)
@@ -265,13 +275,13 @@ class StandardFamily:
         count, types = detail.count(largest.count, devices), detail.types_of(devices)
         memory_mib = max(request.memory_on(device) for request in requests for device in devices)
         cores = max(
-            each.cores if each.is_uniform else max(map(each.cores_on, devices)) for each in requests
+            item.cores if item.is_uniform else max(map(item.cores_on, devices)) for item in requests
         )
         cores_total = pod.cores_total or max(device.cores for device in devices)
         use = [name for request in requests for name in request.use_ids or ()]
         avoid = [name for request in requests for name in request.avoid_ids or ()]
         return {
-            DeviceReason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.word} requested",
+            DeviceReason.NODE_INSUFFICIENT_DEVICE: f"{count}: {types}, {largest.chip.common_word} requested",
             DeviceReason.ALLOCATED_CARDS_INSUFFICIENT_REQUEST: count,
             DeviceReason.CARD_INSUFFICIENT_MEMORY: detail.memory(memory_mib, devices),
             DeviceReason.CARD_INSUFFICIENT_CORE: detail.cores(cores, cores_total),
@@ -304,29 +314,31 @@ class StandardFamily:
 
     def inventory(self, node: Node) -> Inventory | Rejection | None:
         devices: list[Device] = []
-        for each, chip in self._sources:
-            if each.is_on(node):
+        for registration, chip in self._sources:
+            if registration.is_on(node):
                 try:
                     devices += self.read_devices(node, chip)
                 except SpringtideError as error:
-                    return malformed_registration(self.name, f"{each.source}: {error}")
+                    return malformed_registration(self.name, f"{registration.source}: {error}")
         return Inventory(self.name, tuple(devices)) if devices else None
 
     def _registration(self, chip: ChipConfig) -> DeviceRegistration:
         return DeviceRegistration(
-            word=chip.word,
-            annotations=tuple(filter(None, (self.reader.key(chip.word), *self.node_keys))),
+            common_word=chip.common_word,
+            annotations=tuple(filter(None, (self.reader.key(chip.common_word), *self.node_keys))),
             capacity=self.reader.resources(chip),
             labels=self.node_labels,
             is_counted=self.is_counted,
-            handshake=self.handshake.format(word=chip.word),
+            handshake=self.handshake.format(word=chip.common_word),
             count=chip.count_name,
             allows_empty=self.allows_empty,
             lock=self.lock,
         )
 
     def _expand(self, keys: Sequence[str]) -> frozenset[str]:
-        return frozenset(key.format(word=chip.word) for key in keys if key for chip in self.chips)
+        return frozenset(
+            key.format(word=chip.common_word) for key in keys if key for chip in self.chips
+        )
 
     # Admission and requests
 
@@ -339,27 +351,29 @@ class StandardFamily:
         if self._resource_names.isdisjoint(_named_resources(pod.spec)):
             return _NO_ADDITIONS
         claimed = [
-            each
-            for each in _containers(pod.spec)
-            if any(self.claims(each, chip) for chip in self.chips)
+            container
+            for container in _containers(pod.spec)
+            if any(self.claims(container, chip) for chip in self.chips)
         ]
         return (
-            replace(self.extra_additions(pod, claimed), is_taken=True) if claimed else _NO_ADDITIONS
+            replace(self.extra_additions(pod, claimed), is_claimed=True)
+            if claimed
+            else _NO_ADDITIONS
         )
 
-    def ask(self, pod: Pod) -> StandardPodRequest | Rejection | None:
+    def parse_pod_request(self, pod: Pod) -> StandardPodRequest | Rejection | None:
         if self._resource_names.isdisjoint(_named_resources(pod.spec)):
             return None
         requests: list[ChipRequests | None] = []
         for container in _containers(pod.spec):
-            found = self._container_requests(container, pod)
-            if isinstance(found, Rejection):
-                return found
-            requests.append(found or None)
+            parsed = self._container_requests(container, pod)
+            if isinstance(parsed, Rejection):
+                return parsed
+            requests.append(parsed or None)
         if not any(requests):
             return None
-        notes, key = pod.annotations, annotations.SCORING_WEIGHTS
-        weights = read_weights(notes.get(key), key=key, family=self.name)
+        values, key = pod.annotations, annotations.SCORING_WEIGHTS
+        weights = read_weights(values.get(key), key=key, family=self.name)
         if isinstance(weights, Rejection):
             return weights
         return StandardPodRequest(
@@ -367,18 +381,18 @@ class StandardFamily:
             requests=tuple(requests),
             init_count=len(pod.spec.init_containers),
             sidecars=sidecar_positions(pod, requests, is_strict=self.is_strict),
-            node_policy=notes.get(annotations.NODE_POLICY, self._node_policy),
-            device_policy=notes.get(annotations.DEVICE_POLICY, self._device_policy),
+            node_policy=values.get(annotations.NODE_POLICY, self._node_policy),
+            device_policy=values.get(annotations.DEVICE_POLICY, self._device_policy),
             weights=weights,
-            numa_bind=notes.get(annotations.NUMA_BIND) in annotations.TRUE_VALUES,
+            numa_bind=values.get(annotations.NUMA_BIND) in annotations.TRUE_VALUES,
             is_strict=self.is_strict,
             options=tuple(self.options(pod).items()),
         )
 
-    def spell(self, portion: DevicePortion) -> PodResources | Rejection:
+    def to_resources(self, portion: DevicePortion) -> PodResources | Rejection:
         chips = self._chips_of(portion.types)
         if len(chips) != 1:
-            known = ", ".join(chip.word for chip in self.chips)
+            known = ", ".join(chip.common_word for chip in self.chips)
             return self.reject(f"a pod must request one kind of {self.name} chip: {known}")
         (chip,) = chips
         amounts = [(chip.count_name, portion.count)]
@@ -388,7 +402,7 @@ class StandardFamily:
         if portion.cores or (portion.memory_mib and self.default_cores):
             amounts.append((chip.cores_name, max(portion.cores, self.min_cores)))
         if not all(name for name, _ in amounts):
-            return self.reject(f"{chip.word} has no resource for such a share")
+            return self.reject(f"{chip.common_word} has no resource for such a share")
         key, types = self.type_keys[0], ",".join(portion.types)
         requests = tuple((name, from_int(value)) for name, value in sorted(amounts))
         return PodResources(requests, ((key, types),) if key and types else ())
@@ -400,26 +414,28 @@ class StandardFamily:
         if not requests or not device.is_healthy:
             return None
         return DevicePortion(
-            count=sum(each.count for each in requests),
-            memory_mib=max(each.memory_on(device) for each in requests),
+            count=sum(item.count for item in requests),
+            memory_mib=max(item.memory_on(device) for item in requests),
             # Cores in another unit than the device's cannot be compared with it.
-            cores=0 if pod.cores_total else max(each.cores_on(device) for each in requests),
+            cores=0 if pod.cores_total else max(item.cores_on(device) for item in requests),
         )
 
-    def wishes(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
+    def reducible_requests(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
         return find_reducible(pod, chain(*map(self._reducible, self.chips)))
 
     def amounts_on(self, ask: Hashable, device: Device) -> tuple[ReducibleRequest, ...]:
         """Return the pod's largest requests in the units of this device, for messages."""
         requests = self._fit(ask).pod.all_requests()
         sizes = (
-            each.memory_mib if each.is_uniform else each.memory_on(device) for each in requests
+            item.memory_mib if item.is_uniform else item.memory_on(device) for item in requests
         )
         make = partial(ReducibleRequest, resource="", marker="")
         return (
-            make(kind=ReducibleKind.DEVICES, asked=max(each.count for each in requests)),
-            make(kind=ReducibleKind.MEMORY, asked=max(sizes)),
-            make(kind=ReducibleKind.CORES, asked=max(each.cores_on(device) for each in requests)),
+            make(kind=ReducibleKind.DEVICES, requested=max(item.count for item in requests)),
+            make(kind=ReducibleKind.MEMORY, requested=max(sizes)),
+            make(
+                kind=ReducibleKind.CORES, requested=max(item.cores_on(device) for item in requests)
+            ),
         )
 
     def _mutate_spec(self, spec: PodSpec, /, **options: str) -> PodSpec | Rejection:
@@ -435,10 +451,10 @@ class StandardFamily:
         return admit_containers(spec, mutate)
 
     def _container_requests(self, container: Container, pod: Pod) -> ChipRequests | Rejection:
-        found = []
-        named = _named_resources(pod.spec)
+        requests = []
+        resources = _named_resources(pod.spec)
         for chip in self.chips:
-            if named.isdisjoint((chip.count_name, chip.memory_name, chip.cores_name)):
+            if resources.isdisjoint((chip.count_name, chip.memory_name, chip.cores_name)):
                 continue
             request = self.parse_request(container, chip)
             if isinstance(request, Rejection):
@@ -447,13 +463,15 @@ class StandardFamily:
                 use, avoid = _listed(pod, self.id_keys, chip)
                 request = replace(request, use_ids=use, avoid_ids=avoid)
                 use, avoid = _listed(pod, self.type_keys, chip)
-                found.append(replace(request, use_types=use, avoid_types=avoid))
-        return tuple(found)
+                requests.append(replace(request, use_types=use, avoid_types=avoid))
+        return tuple(requests)
 
     def _chips_of(self, types: Sequence[str]) -> list[ChipConfig]:
         """Return the chip models that these device types name exactly, or else contain."""
-        return [chip for chip in self.chips if chip.word in types or not types] or [
-            chip for chip in self.chips if any(type_matches(chip.word, name) for name in types)
+        return [chip for chip in self.chips if chip.common_word in types or not types] or [
+            chip
+            for chip in self.chips
+            if any(type_matches(chip.common_word, name) for name in types)
         ]
 
     def _reducible(self, chip: ChipConfig) -> Iterator[ReducibleRequest]:
@@ -464,7 +482,10 @@ class StandardFamily:
         )
         cores = self.default_cores or None
         yield make(
-            kind=ReducibleKind.CORES, resource=chip.cores_name, default=cores, least=self.min_cores
+            kind=ReducibleKind.CORES,
+            resource=chip.cores_name,
+            default=cores,
+            minimum=self.min_cores,
         )
         yield make(kind=ReducibleKind.DEVICES, resource=chip.count_name)
 
@@ -478,13 +499,13 @@ class StandardFamily:
     def evaluate(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceResults:
         return self._fit(ask).evaluate(columns, rows)
 
-    def fill(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
-        return self._fit(ask).fill(columns, rows)
+    def headroom(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
+        return self._fit(ask).headroom(columns, rows)
 
-    def screen(self, ask: Hashable) -> FastFilter | None:
+    def fast_filter(self, ask: Hashable) -> FastFilter | None:
         return None
 
-    def refusal(self, ask: Hashable, codes: Codes) -> Rejection:
+    def rejection(self, ask: Hashable, codes: Codes) -> Rejection:
         return rejection_of_codes(self.name, codes)
 
     def scores(
@@ -498,9 +519,11 @@ class StandardFamily:
     def detail(self, ask: Hashable, inventory: Inventory, refusal: Rejection) -> str:
         if refusal.detail or not inventory.devices:
             return refusal.detail
-        named = detail.reasons_in(refusal)
+        reasons = detail.reasons_in(refusal)
         texts = self.explain(self._fit(ask).pod, inventory.devices).items()
-        return "; ".join(dict.fromkeys(text for reason, text in texts if text and reason in named))
+        return "; ".join(
+            dict.fromkeys(text for reason, text in texts if text and reason in reasons)
+        )
 
     # Quotas, which HAMi enforces at admission, and during placement only with `QuotaCheck`
 
@@ -508,35 +531,37 @@ class StandardFamily:
         return dict(chain(*(_amounts(chip, chip.memory_unit_mib, 1) for chip in self.chips)))
 
     def charges(self, allocation: Allocation) -> AmountList:
-        found: AmountList = ()
+        amounts: AmountList = ()
         for chip, granted in self._by_chip(allocation):
-            held = collapse(granted, allocation.init_count, allocation.sidecars)
-            memory_mib = sum(each.memory_mib for each in held)
-            found += _amounts(chip, memory_mib, sum(each.cores for each in held))
-        return found
+            charges = collapse(granted, allocation.init_count, allocation.sidecars)
+            memory_mib = sum(charge.memory_mib for charge in charges)
+            amounts += _amounts(chip, memory_mib, sum(charge.cores for charge in charges))
+        return amounts
 
-    def stated(self, pod: Pod) -> AmountList:
-        found: AmountList = ()
+    def declared_charges(self, pod: Pod) -> AmountList:
+        amounts: AmountList = ()
         if self._resource_names.isdisjoint(_named_resources(pod.spec)):
-            return found
+            return amounts
         for chip in self.chips:
-            totals = [_totals(self.parse_request(each, chip)) for each in _containers(pod.spec)]
+            totals = [
+                _totals(self.parse_request(container, chip)) for container in _containers(pod.spec)
+            ]
             sidecars = sidecar_positions(pod, totals, is_strict=self.is_strict)
             init_count = len(pod.spec.init_containers)
-            peaks = [peak(each, init_count, sidecars) for each in zip(*totals, strict=True)]
+            peaks = [peak(column, init_count, sidecars) for column in zip(*totals, strict=True)]
             if any(peaks):
-                found += _amounts(chip, *peaks)
-        return found
+                amounts += _amounts(chip, *peaks)
+        return amounts
 
-    def most(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
+    def max_charges(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
         if QuotaCheck not in self.fit.device_checks:
             return ()
         (chip,) = self.chips
         requests = self._fit(ask).pod.all_requests()
-        memory_mib = sum(each.count * (each.memory_mib or columns.largest_mib) for each in requests)
-        return _amounts(chip, memory_mib, sum(each.count * each.granted_cores for each in requests))
+        memory_mib = sum(item.count * (item.memory_mib or columns.largest_mib) for item in requests)
+        return _amounts(chip, memory_mib, sum(item.count * item.granted_cores for item in requests))
 
-    def within(self, ask: Hashable, left: Mapping[str, int]) -> StandardPodRequest:
+    def with_quota(self, ask: Hashable, left: Mapping[str, int]) -> StandardPodRequest:
         assert isinstance(ask, StandardPodRequest)
         if QuotaCheck not in self.fit.device_checks:
             return ask
@@ -547,7 +572,7 @@ class StandardFamily:
     def encode(self, allocation: Allocation, *, at_s: int | None = None) -> dict[str, str]:
         written: dict[str, str] = {}
         for chip, granted in self._by_chip(allocation):
-            written |= self.codec.encode(chip.word, granted)
+            written |= self.codec.encode(chip.common_word, granted)
             written |= self.extra_annotations(
                 chip, replace(allocation, containers=tuple(granted)), at_s
             )
@@ -561,10 +586,13 @@ class StandardFamily:
             if key not in pod.annotations:
                 continue
             requests = [
-                self.parse_request(each, chip) is not None for each in _containers(pod.spec)
+                self.parse_request(container, chip) is not None
+                for container in _containers(pod.spec)
             ]
             try:
-                granted = self.codec.decode(chip.word, pod, requests, is_strict=self.is_strict)
+                granted = self.codec.decode(
+                    chip.common_word, pod, requests, is_strict=self.is_strict
+                )
             except SpringtideError as error:
                 return unreadable_allocation(self.name, pod, f"{key}: {error}")
             if granted is not None:
@@ -583,12 +611,15 @@ class StandardFamily:
 
     def _by_chip(self, allocation: Allocation) -> Iterator[tuple[ChipConfig, Sequence[Grants]]]:
         granted = allocation.containers
-        words = {grant.type for grants in granted for grant in grants}
+        types = {grant.type for grants in granted for grant in grants}
         for chip in self.chips:
-            if words and len(self.chips) == 1:
+            if types and len(self.chips) == 1:
                 yield chip, granted
-            elif chip.word in words:
-                yield chip, [tuple(g for g in grants if g.type == chip.word) for grants in granted]
+            elif chip.common_word in types:
+                yield (
+                    chip,
+                    [tuple(g for g in grants if g.type == chip.common_word) for grants in granted],
+                )
 
 
 def _containers(spec: PodSpec) -> tuple[Container, ...]:
@@ -597,24 +628,26 @@ def _containers(spec: PodSpec) -> tuple[Container, ...]:
 
 @lru_cache(maxsize=_CACHE_ENTRIES)
 def _named_resources(spec: PodSpec) -> frozenset[str]:
-    return frozenset(name for each in _containers(spec) for name, _ in each.limits + each.requests)
+    return frozenset(
+        name for entry in _containers(spec) for name, _ in entry.limits + entry.requests
+    )
 
 
 def _listed(pod: Pod, keys: Sequence[str], chip: ChipConfig) -> tuple[Names, Names]:
     """Return the names that all "use" annotations allow, and those that any other excludes."""
-    lists = [names_in(pod.annotations.get(key.format(word=chip.word))) for key in keys]
-    use = [each for each in lists[::2] if each]
-    allowed = tuple(name for name in use[0] if all(name in each for each in use)) if use else None
+    lists = [names_in(pod.annotations.get(key.format(word=chip.common_word))) for key in keys]
+    use = [names for names in lists[::2] if names]
+    allowed = tuple(name for name in use[0] if all(name in names for names in use)) if use else None
     return allowed, tuple(chain(*filter(None, lists[1::2]))) or None
 
 
 def _served_by(device: Device, containers: Sequence[ChipRequests | None]) -> list[ChipRequest]:
     return [
-        each
+        request
         for requests in containers
-        for each in requests or ()
-        if type_matches(each.chip.word, device.type)
-        and type_ok(device.type, use=each.use_types, avoid=each.avoid_types)
+        for request in requests or ()
+        if type_matches(request.chip.common_word, device.type)
+        and type_ok(device.type, use=request.use_types, avoid=request.avoid_types)
     ]
 
 

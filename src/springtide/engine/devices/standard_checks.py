@@ -32,7 +32,7 @@ class StandardTrial(DeviceTrial):
 
     def __init__(self, view: DeviceView, ranks: tuple[int, ...] = ()) -> None:
         super().__init__(view, ranks)
-        self.uses = view.uses
+        self.uses = view.usages
         self.earlier: list[Grants] = []
         self.accepted: list[int] = []
 
@@ -40,7 +40,7 @@ class StandardTrial(DeviceTrial):
 def requested_memory(request: ChipRequest, cells: DeviceCells) -> RequestedMemory:
     """Return the vectorized form of `request.memory_on`."""
     if request.is_uniform:
-        return cells.memory_asked(request.memory_mib, PERCENT)
+        return cells.requested_memory(request.memory_mib, PERCENT)
     return cells.per_device(request.memory_on)
 
 
@@ -100,7 +100,7 @@ class IdCheck(DeviceCheck):
 
     def vector(self, cells: DeviceCells, codes: Codes) -> None:
         record_check(
-            codes, cells.other_ids(self.request.use_ids, self.request.avoid_ids), checks.OTHER_ID
+            codes, cells.excluded_ids(self.request.use_ids, self.request.avoid_ids), checks.OTHER_ID
         )
 
 
@@ -146,9 +146,9 @@ class ScaledCoreCheck(DeviceCheck):
         return checks.CORES_TAKEN if device.cores - trial.cores[position] < cores else 0
 
     def vector(self, cells: DeviceCells, codes: Codes) -> None:
-        left = cells.cores_total - cells.per_device(self.request.cores_on)
-        record_check(codes, left < 0, checks.CORES_TOO_FEW)
-        record_check(codes, left < cells.cores_used, checks.CORES_TAKEN)
+        spare = cells.cores_total - cells.per_device(self.request.cores_on)
+        record_check(codes, spare < 0, checks.CORES_TOO_FEW)
+        record_check(codes, spare < cells.cores_used, checks.CORES_TAKEN)
 
 
 class UnusedCheck(DeviceCheck):
@@ -171,26 +171,28 @@ class QuotaCheck(DeviceCheck):
         return sum(request.count for request in self.pod.all_requests()) == 1
 
     def scalar(self, trial: StandardTrial, position: int) -> int:
-        devices = [trial.devices[each] for each in (*trial.accepted, position)]
+        devices = [trial.devices[index] for index in (*trial.accepted, position)]
         memory_on = self.request.memory_on
         grants = [
-            DeviceGrant(device_id=each.id, type="", memory_mib=memory_on(each), cores=self.cores)
-            for each in devices
+            DeviceGrant(
+                device_id=device.id, type="", memory_mib=memory_on(device), cores=self.cores
+            )
+            for device in devices
         ]
-        held = collapse([*trial.earlier, grants], self.pod.init_count, self.pod.sidecars)
-        memory_left, cores_left = self._left()
-        is_over = sum(each.memory_mib for each in held) > memory_left
-        is_over |= sum(each.cores for each in held) > cores_left
+        charges = collapse([*trial.earlier, grants], self.pod.init_count, self.pod.sidecars)
+        memory_left, cores_left = self._quota_left()
+        is_over = sum(charge.memory_mib for charge in charges) > memory_left
+        is_over |= sum(charge.cores for charge in charges) > cores_left
         return checks.QUOTA_EXCEEDED if is_over else 0
 
     def vector(self, cells: DeviceCells, codes: Codes) -> None:
-        memory_left, cores_left = self._left()
+        memory_left, cores_left = self._quota_left()
         is_over = np.greater(requested_memory(self.request, cells), float(memory_left))
         record_check(codes, is_over | (self.cores > cores_left), checks.QUOTA_EXCEEDED)
 
-    def _left(self) -> tuple[float, float]:
-        left, chip = dict(self.pod.quota_left), self.request.chip
-        return left.get(chip.memory_name, np.inf), left.get(chip.cores_name, np.inf)
+    def _quota_left(self) -> tuple[float, float]:
+        remaining, chip = dict(self.pod.quota_left), self.request.chip
+        return remaining.get(chip.memory_name, np.inf), remaining.get(chip.cores_name, np.inf)
 
 
 class ScalarCheck(DeviceCheck):

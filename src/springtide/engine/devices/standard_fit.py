@@ -97,7 +97,7 @@ class StandardFit:
         containers = place_containers(
             pod.requests,
             init_count=pod.init_count,
-            fresh=partial(StandardTrial, view, ranks),
+            new_trial=partial(StandardTrial, view, ranks),
             fit=fit,
             sidecars=pod.sidecars,
         )
@@ -147,7 +147,7 @@ class StandardFit:
         device = trial.devices[position]
         return DeviceGrant(
             device_id=device.id,
-            type=request.chip.word,
+            type=request.chip.common_word,
             memory_mib=request.memory_on(device),
             cores=request.cores_on(device),
             attributes=self.grant_attributes(request, device),
@@ -172,10 +172,10 @@ class StandardFit:
         charged = charged_positions(trial.inventory)
         grants: list[DeviceGrant] = []
         for request in requests:
-            candidates = candidate_positions(request.chip.word, trial.inventory)
+            candidates = candidate_positions(request.chip.common_word, trial.inventory)
             if request.count > len(candidates):
                 return checks.node_short(pod.family)
-            picked = self.search(request, trial, [each for each in order if each in candidates])
+            picked = self.search(request, trial, [index for index in order if index in candidates])
             if isinstance(picked, Rejection):
                 return picked
             for position in picked:
@@ -223,7 +223,7 @@ class StandardFit:
         is_standard = set(map(type, self._checks[request])).issubset(STANDARD_CHECKS)
         return is_standard and self.is_exact(request)
 
-    def fill(self, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
+    def headroom(self, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
         """Return how many such pods each row takes, if the pod has a single request."""
         pod = self.pod
         request, *others = pod.all_requests()
@@ -231,28 +231,28 @@ class StandardFit:
             return unknown_headroom(columns, rows)
         cells = DeviceCells(columns, rows)
         accepts: Bool = (self._codes(request, cells) == ACCEPTED) & _candidates(request, cells)
-        portions = PerDeviceUsage(
+        usage = PerDeviceUsage(
             memory=requested_memory(request, cells),
             cores=request.granted_cores,
             cores_total=pod.cores_total or cells.cores_total,
         )
-        taken = pods_per_device(cells, portions, accepts, is_mutex=pod.is_mutex)
-        is_known = ~columns.repeats[rows]
+        counts = pods_per_device(cells, usage, accepts, is_mutex=pod.is_mutex)
+        is_known = ~columns.has_duplicate_ids[rows]
         if request.count > 1:
-            taken, is_even = in_sets(taken, accepts, size=request.count)
+            counts, is_even = in_sets(counts, accepts, size=request.count)
             is_known &= is_even
         return DeviceHeadroom(
-            counts=taken.sum(axis=1) // request.count,
+            counts=counts.sum(axis=1) // request.count,
             is_known=is_known,
-            after=columns_after(columns, cells, portions, taken),
+            after=columns_after(columns, cells, usage, counts),
         )
 
     def _evaluate_request(self, request: ChipRequest, cells: DeviceCells) -> DeviceResults:
         is_candidate = _candidates(request, cells)
         results = self.search_rows(request, cells, is_candidate)
         is_short: Bool = count_per_row(is_candidate) < request.count
-        whole = ((is_short, checks.NODE_SHORT), (cells.inventory < 0, checks.UNREGISTERED))
-        finalize_results(results, is_candidate, whole)
+        node_checks = ((is_short, checks.NODE_SHORT), (cells.inventory < 0, checks.UNREGISTERED))
+        finalize_results(results, is_candidate, node_checks)
         return results
 
     def _codes(self, request: ChipRequest, cells: DeviceCells) -> Codes:
@@ -284,20 +284,20 @@ class StandardFit:
             _constant_bonus(self, columns.kinds[kind]) if kind >= 0 else 0.0
             for kind in present.tolist()
         ]
-        found: Float32 = np.array(constants, np.float32).take(present.searchsorted(kinds))
+        bonuses: Float32 = np.array(constants, np.float32).take(present.searchsorted(kinds))
         reads_ids = self.pod.reads_ids
-        known: dict[object, float] = {}
-        for index in np.flatnonzero(np.isnan(found)).tolist():
+        cache: dict[object, float] = {}
+        for index in np.flatnonzero(np.isnan(bonuses)).tolist():
             row = rows.item(index)
             identity = row if reads_ids else kinds.item(index)
             key = identity, columns.used[:, row].tobytes(), columns.tenants.get(row)
-            if key not in known:
+            if key not in cache:
                 view = columns.view(row)
                 assert view is not None
-                shared = view if reads_ids else replace(view, inventory=view.but_for_ids)
-                known[key] = _placement_bonus(self, shared)
-            found[index] = known[key]
-        return found
+                shared = view if reads_ids else replace(view, inventory=view.cache_key)
+                cache[key] = _placement_bonus(self, shared)
+            bonuses[index] = cache[key]
+        return bonuses
 
 
 class IndexedFit(StandardFit):
@@ -325,28 +325,34 @@ def _placement_bonus(fit: StandardFit, view: DeviceView) -> float:
         return 0.0
     by_id = positions(view.inventory)
     chosen = (by_id[grant.device_id][0] for grants in result.containers for grant in grants)
-    return fit.bonus(view, [list(islice(chosen, each.count)) for each in fit.pod.all_requests()])
+    return fit.bonus(
+        view, [list(islice(chosen, request.count)) for request in fit.pod.all_requests()]
+    )
 
 
 @lru_cache(maxsize=INVENTORIES_MAX)
-def candidate_positions(word: str, inventory: Inventory) -> frozenset[int]:
+def candidate_positions(common_word: str, inventory: Inventory) -> frozenset[int]:
     """Return the devices whose type contains the word, so `Ascend910B4` matches `Ascend910B4-1`."""
     devices = enumerate(inventory.devices)
-    return frozenset(position for position, device in devices if type_matches(word, device.type))
+    return frozenset(
+        position for position, device in devices if type_matches(common_word, device.type)
+    )
 
 
 def _candidates(request: ChipRequest, cells: DeviceCells) -> Bool:
-    return cells.candidates(_type_table(request.chip.word, tuple(cells.columns.types.values)))
+    return cells.candidates(
+        _type_table(request.chip.common_word, tuple(cells.columns.types.values))
+    )
 
 
 @lru_cache(maxsize=_CACHE_ENTRIES)
-def _type_table(word: str, types: tuple[str, ...]) -> Bool:
-    return lookup_table([type_matches(word, name) for name in types])
+def _type_table(common_word: str, types: tuple[str, ...]) -> Bool:
+    return lookup_table([type_matches(common_word, name) for name in types])
 
 
 def _added(requests: ChipRequests, device: Device) -> AddedUsage | None:
     # HAMi adds a request to a device's load only if the types are exactly equal.
     for request in requests:
-        if request.chip.word == device.type:
+        if request.chip.common_word == device.type:
             return AddedUsage(1, request.cores, request.memory_on(device))
     return None

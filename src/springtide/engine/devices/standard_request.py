@@ -14,10 +14,10 @@ from springtide.model.device import Device
 class ChipConfig(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     """The resource names of one chip model, as in HAMi's device configuration.
 
-    `word` is HAMi's common word: a device serves the chip's requests if its type contains the word.
+    A device serves the chip's requests if its type contains `common_word`.
     """
 
-    word: str = msgspec.field(name="commonWord", default="")
+    common_word: str = msgspec.field(name="commonWord", default="")
     count_name: str = msgspec.field(name="resourceCountName", default="")
     memory_name: str = msgspec.field(name="resourceMemoryName", default="")
     cores_name: str = msgspec.field(name="resourceCoreName", default="")

@@ -33,18 +33,18 @@ class DeviceTrial:
     """One node's devices and usage, including the pod's earlier containers."""
 
     __slots__ = (
-        "_alike", "cores", "devices", "inventory", "listed", "memory_mib", "opaque", "ranks", "slots",
+        "_shared_devices", "cores", "devices", "inventory", "last_order", "memory_mib", "opaque", "ranks", "slots",
     )  # fmt: skip
 
     def __init__(self, view: DeviceView, ranks: tuple[int, ...] = ()) -> None:
-        uses = view.uses
+        uses = view.usages
         self.ranks = ranks
-        self.listed: list[int] | None = None
+        self.last_order: list[int] | None = None
         """The positions as last sorted, least preferred first. HAMi breaks later ties by this."""
         self.inventory = view.inventory
         self.devices = view.inventory.devices
         # Many nodes share these objects, so they are more likely to be in the CPU cache.
-        self._alike = view.but_for_ids.devices
+        self._shared_devices = view.cache_key.devices
         self.slots = [use.slots for use in uses]
         self.memory_mib = [use.memory_mib for use in uses]
         self.cores = [use.cores for use in uses]
@@ -76,11 +76,14 @@ class DeviceTrial:
             keys = ranked_keys(numa_bind=numa_bind)
         else:
             keys = sort_keys(policy, numa_bind=numa_bind)
-        positions = (self.listed or range(len(self.devices))) if among is None else among
-        devices = [self._alike[position] for position in positions]
+        positions = (self.last_order or range(len(self.devices))) if among is None else among
+        devices = [self._shared_devices[position] for position in positions]
         loads = self._loads(positions, devices)
         if added is not None:
-            loads = [_with(load, added(each)) for load, each in zip(loads, devices, strict=True)]
+            loads = [
+                _with_added(load, added(device))
+                for load, device in zip(loads, devices, strict=True)
+            ]
         sort_values = DeviceSortValues(
             score=[load_score(load, weights) for load in loads],
             numa=[device.numa for device in devices],
@@ -88,8 +91,8 @@ class DeviceTrial:
             index=[device.index for device in devices],
             rank=[self.ranks[position] for position in positions] if self.ranks else (),
         )
-        self.listed = [positions[index] for index in sort_positions(sort_values, keys)]
-        return self.listed[::-1]
+        self.last_order = [positions[index] for index in sort_positions(sort_values, keys)]
+        return self.last_order[::-1]
 
     def serving(self, ceilings: Sequence[UsageCeiling | None]) -> list[int]:
         """Return the positions of the devices whose use is below their ceilings."""
@@ -136,13 +139,13 @@ class DeviceTrial:
         slots, cores, memory_mib = self.slots, self.cores, self.memory_mib
         return [
             DeviceLoad(
-                slots[at], each.slots, cores[at], each.cores, memory_mib[at], each.memory_mib
+                slots[i], device.slots, cores[i], device.cores, memory_mib[i], device.memory_mib
             )
-            for at, each in zip(positions, devices, strict=True)
+            for i, device in zip(positions, devices, strict=True)
         ]
 
 
-def _with(load: DeviceLoad, added: AddedUsage | None) -> DeviceLoad:
+def _with_added(load: DeviceLoad, added: AddedUsage | None) -> DeviceLoad:
     if added is None:
         return load
     return replace(

@@ -104,7 +104,7 @@ def _on_tick(
     if now_s < state.next_s:
         return state, _wake(election, state)
     if state.is_doubtful or state.renewed_s is None:
-        return replace(state, asked_s=now_s), (ReadLease(election.answer_s_max),)
+        return replace(state, asked_s=now_s), (ReadLease(election.request_timeout_s),)
     return _acquire_or_renew(election, state, now_s)
 
 
@@ -132,14 +132,14 @@ def _write_lease(
     election: ElectionConfig, state: CandidateState, lease: Lease | None, now_s: float
 ) -> tuple[CandidateState, Commands]:
     before = lease or Lease(namespace=election.namespace, name=election.name, transitions=-1)
-    takes = before.holder != election.identity
-    ours = replace(
+    acquires = before.holder != election.identity
+    updated = replace(
         before,
         holder=election.identity,
         duration_s=election.duration_s,
-        transitions=before.transitions + takes,
+        transitions=before.transitions + acquires,
     )
-    write = WriteLease(lease=ours, takes=takes, within_s=election.answer_s_max)
+    write = WriteLease(lease=updated, takes=acquires, within_s=election.request_timeout_s)
     state = replace(state, asked_s=now_s)
     return state, (write, *_wake(election, state))
 
@@ -179,8 +179,8 @@ def _release(
     lease = state.seen
     if lease is None or lease.holder != election.identity:
         return _finish(state)
-    freed = replace(lease, holder="", duration_s=RELEASED_S)
-    write = WriteLease(lease=freed, takes=False, within_s=election.answer_s_max)
+    released = replace(lease, holder="", duration_s=RELEASED_S)
+    write = WriteLease(lease=released, takes=False, within_s=election.request_timeout_s)
     return replace(state, asked_s=now_s), (write,)
 
 
@@ -196,11 +196,11 @@ def _check_deadline(
     return _step_down(state, f"the lease was not renewed within {election.renewal_s_max:g} s")
 
 
-def _step_down(state: CandidateState, why: str) -> tuple[CandidateState, Commands]:
+def _step_down(state: CandidateState, reason: str) -> tuple[CandidateState, Commands]:
     if state.renewed_s is None:
         return state, ()
     return replace(state, renewed_s=None, is_doubtful=True), (
-        StoppedLeading(f"No longer the leader: {why}."),
+        StoppedLeading(f"No longer the leader: {reason}."),
     )
 
 

@@ -9,6 +9,7 @@ from typing import assert_never
 import msgspec
 from msgspec.structs import replace
 
+from springtide._compat.members import deprecated_aliases
 from springtide.engine.election.messages import (
     ElectionCommand,
     ElectionTick,
@@ -20,10 +21,11 @@ from springtide.engine.election.messages import (
 from springtide.model.lease import Lease
 
 Commands = tuple[ElectionCommand, ...]
-_AFTER_HOST = "_"
+_HOST_SEPARATOR = "_"
 """client-go identities have the form `<hostname>_<unique suffix>`."""
 
 
+@deprecated_aliases(ends_s="expires_s")
 class ColocatedState(msgspec.Struct, frozen=True, kw_only=True):
     """The last observed lease and the time of its last change."""
 
@@ -33,16 +35,16 @@ class ColocatedState(msgspec.Struct, frozen=True, kw_only=True):
     leads: bool = False
 
     @property
-    def ends_s(self) -> float:
+    def expires_s(self) -> float:
         """Return when the lease expires unless it is renewed."""
         return self.seen_s + (self.seen.duration_s if self.seen else 0)
 
     def is_leading(self, now_s: float) -> bool:
         """Return whether this replica may act as leader now."""
-        if self.seen is None or now_s >= self.ends_s:
+        if self.seen is None or now_s >= self.expires_s:
             return False
         holder = self.seen.holder
-        return holder == self.host or holder.startswith(f"{self.host}{_AFTER_HOST}")
+        return holder == self.host or holder.startswith(f"{self.host}{_HOST_SEPARATOR}")
 
 
 def step(state: ColocatedState, event: LeaseSeen | ElectionTick) -> tuple[ColocatedState, Commands]:
@@ -55,19 +57,19 @@ def step(state: ColocatedState, event: LeaseSeen | ElectionTick) -> tuple[Coloca
             pass
         case _:
             assert_never(event)
-    leads = state.is_leading(now_s)
-    changed = () if leads == state.leads else (_transition(state, leads=leads),)
-    wake = (ScheduleTick(state.ends_s),) if leads else ()
-    return replace(state, leads=leads), (*changed, *wake)
+    is_leader = state.is_leading(now_s)
+    changed = () if is_leader == state.leads else (_transition(state, is_leader=is_leader),)
+    wake = (ScheduleTick(state.expires_s),) if is_leader else ()
+    return replace(state, leads=is_leader), (*changed, *wake)
 
 
-def _transition(state: ColocatedState, *, leads: bool) -> ElectionCommand:
+def _transition(state: ColocatedState, *, is_leader: bool) -> ElectionCommand:
     lease = state.seen
-    if leads:
+    if is_leader:
         return StartedLeading(lease.transitions if lease else 0)
     if lease is None:
         return StoppedLeading("No longer the leader: the lease of kube-scheduler was deleted.")
-    if lease.holder.startswith(f"{state.host}{_AFTER_HOST}"):
+    if lease.holder.startswith(f"{state.host}{_HOST_SEPARATOR}"):
         return StoppedLeading("No longer the leader: kube-scheduler has not renewed its lease.")
     return StoppedLeading(
         f"No longer the leader: {lease.holder or 'no candidate'} holds kube-scheduler's lease."

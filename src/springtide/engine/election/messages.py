@@ -4,9 +4,11 @@ from typing import TypeAlias
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.model.lease import Lease
 
 
+@deprecated_aliases(answer_s_max="request_timeout_s")
 class ElectionConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The Lease, the candidate's identity and the timeouts.
 
@@ -23,7 +25,7 @@ class ElectionConfig(msgspec.Struct, frozen=True, kw_only=True):
     retry_s: float = 2.0
 
     @property
-    def answer_s_max(self) -> float:
+    def request_timeout_s(self) -> float:
         """Return a request timeout that leaves time for one retry."""
         return self.renewal_s_max / 2
 

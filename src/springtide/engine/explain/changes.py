@@ -33,32 +33,32 @@ class ChangeKind(StrEnum):
     MOVE_PODS = "MovePods"
 
 
-_WHERE: Final = 0
-_LESS: Final = 1
-_QUOTA: Final = 2
-_MOVES: Final = 3
-_OTHERS: Final = 4
-_NODES: Final = 5
-_LIMIT: Final = 6
-_ANOTHER: Final = 7
-_PEERS: Final = 8
+_TIER_RELAX: Final = 0
+_TIER_REDUCE: Final = 1
+_TIER_QUOTA: Final = 2
+_TIER_MOVE: Final = 3
+_TIER_PREEMPT: Final = 4
+_TIER_ADD_NODE: Final = 5
+_TIER_MAX_SIZE: Final = 6
+_TIER_REWORK: Final = 7
+_TIER_STOP: Final = 8
 HALF: Final = 0.5
 _TIERS: Final = {
-    ChangeKind.LIFT_GATES: _WHERE,
-    ChangeKind.ADD_TOLERATION: _WHERE,
-    ChangeKind.DROP_NODE_SELECTOR: _WHERE,
-    ChangeKind.DROP_AFFINITY: _WHERE,
-    ChangeKind.DROP_ANNOTATION: _WHERE,
-    ChangeKind.DROP_HOST_PORT: _WHERE,
-    ChangeKind.RESTORE_NODE: _WHERE,
-    ChangeKind.ASK_LESS: _LESS,
-    ChangeKind.RAISE_QUOTA: _QUOTA,
-    ChangeKind.MOVE_PODS: _MOVES,
-    ChangeKind.FREE_PODS: _OTHERS,
-    ChangeKind.ADD_NODE: _NODES,
-    ChangeKind.RAISE_MAX_SIZE: _LIMIT,
-    ChangeKind.SWITCH_RESOURCE: _ANOTHER,
-    ChangeKind.RELEASE_DEVICES: _PEERS,
+    ChangeKind.LIFT_GATES: _TIER_RELAX,
+    ChangeKind.ADD_TOLERATION: _TIER_RELAX,
+    ChangeKind.DROP_NODE_SELECTOR: _TIER_RELAX,
+    ChangeKind.DROP_AFFINITY: _TIER_RELAX,
+    ChangeKind.DROP_ANNOTATION: _TIER_RELAX,
+    ChangeKind.DROP_HOST_PORT: _TIER_RELAX,
+    ChangeKind.RESTORE_NODE: _TIER_RELAX,
+    ChangeKind.ASK_LESS: _TIER_REDUCE,
+    ChangeKind.RAISE_QUOTA: _TIER_QUOTA,
+    ChangeKind.MOVE_PODS: _TIER_MOVE,
+    ChangeKind.FREE_PODS: _TIER_PREEMPT,
+    ChangeKind.ADD_NODE: _TIER_ADD_NODE,
+    ChangeKind.RAISE_MAX_SIZE: _TIER_MAX_SIZE,
+    ChangeKind.SWITCH_RESOURCE: _TIER_REWORK,
+    ChangeKind.RELEASE_DEVICES: _TIER_STOP,
 }
 
 
@@ -97,5 +97,5 @@ def smallest_first(changes: list[SuggestedChange]) -> tuple[SuggestedChange, ...
 
 def _tier(change: SuggestedChange) -> int:
     if change.kind is ChangeKind.ASK_LESS and change.size > HALF:
-        return _ANOTHER
+        return _TIER_REWORK
     return _TIERS[change.kind]

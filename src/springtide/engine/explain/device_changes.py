@@ -27,7 +27,7 @@ def suggest_device_changes(
     pod: Pod, trial: PodTrial, causes: DeviceCauses, overlay: Overlay
 ) -> Iterator[SuggestedChange]:
     """Yield one repair and the substitute resources that make the pod fit."""
-    rejections = trial.tables.refusals(trial.class_of(pod), below=overlay.ledger.count)
+    rejections = trial.tables.rejections(trial.class_of(pod), below=overlay.ledger.count)
     for resource, rows in _rows_short_of_one_resource(rejections).items():
         faults = causes.faults(resource)
         faulty = (row for row in rows if row in faults and faults[row].repair)
@@ -57,24 +57,26 @@ def _repair(
 ) -> SuggestedChange | None:
     ledger = overlay.ledger
     node, resources = ledger.nodes[row], ledger.resources
-    index = resources.known(resource)
+    index = resources.find(resource)
     used = 0 if index is None else int(resources.used[index, row])
     needed = used + dict(trial.class_of(pod).amounts)[resource]
-    known = fault.capacity or labelled_count(node, resource)
-    if 0 < known < needed:
+    capacity = fault.capacity or labelled_count(node, resource)
+    if 0 < capacity < needed:
         return None
     allocatable = with_quantity(node.allocatable, resource, from_int(needed))
     with overlay.trial():
-        held = overlay.release_all(
-            [uid for uid, each in ledger.holdings.items() if each.row == row]
+        holdings = overlay.release_all(
+            [uid for uid, holding in ledger.holdings.items() if holding.row == row]
         )
-        overlay.renew_node(row, replace(node, allocatable=allocatable), ledger.inventories_at(row))
-        overlay.hold_all(held)
-        if not trial.takes(pod, row):
+        overlay.replace_node(
+            row, replace(node, allocatable=allocatable), ledger.inventories_at(row)
+        )
+        overlay.hold_all(holdings)
+        if not trial.fits_row(pod, row):
             return None
     return SuggestedChange(
         kind=ChangeKind.RESTORE_NODE,
-        text=fault.repair if known else f"{fault.repair}, so that it offers {needed} {resource}",
+        text=fault.repair if capacity else f"{fault.repair}, so that it offers {needed} {resource}",
         subject=node.name,
         node=node.name,
     )

@@ -18,59 +18,57 @@ from springtide.model.columns import sorted_unique
 from springtide.model.rejection import Rejection
 
 _PERCENT: Final = 100
-_EVERY: Final = {1: "the only device", 2: "both devices"}
+_ALL_DEVICES: Final = {1: "the only device", 2: "both devices"}
 
 RequestsByKind = Mapping[ReducibleKind, ReducibleRequest]
 
 
 class _ReasonContext(msgspec.Struct, frozen=True):
-    """One reason, which applies to `number` of `total` devices per node."""
+    """One reason, which applies to `count` of `total` devices per node."""
 
-    number: int
+    count: int
     total: int
     cells: MaskedCells
-    wishes: RequestsByKind
+    requests: RequestsByKind
 
     @property
-    def some(self) -> str:
+    def subject(self) -> str:
         """Return the subject of the message, such as `3 of 8 devices`."""
-        if self.number == self.total:
-            return _EVERY.get(self.total, f"all {self.total} devices")
-        return f"{self.number} of {self.total} devices"
+        if self.count == self.total:
+            return _ALL_DEVICES.get(self.total, f"all {self.total} devices")
+        return f"{self.count} of {self.total} devices"
 
     @property
-    def is_one(self) -> bool:
+    def is_singular(self) -> bool:
         """Return whether the verb is in the singular."""
-        return self.number == 1
+        return self.count == 1
 
-    def asked(self, kind: ReducibleKind) -> int:
+    def requested(self, kind: ReducibleKind) -> int:
         """Return the requested amount in the family's unit, or 0."""
-        request = self.wishes.get(kind)
-        return 0 if request is None else request.asked * request.factor
+        request = self.requests.get(kind)
+        return 0 if request is None else request.requested * request.factor
 
 
 def describe_device_rejection(
-    refusal: Rejection,
+    rejection: Rejection,
     cells: MaskedCells | None,
-    wishes: Iterable[ReducibleRequest],
+    requests: Iterable[ReducibleRequest],
     hints: Mapping[str, str] | None = None,
 ) -> str:
     """Describe the device shortage on nodes that share a rejection; `hints` override by reason."""
-    if NODE_UNREGISTERED in refusal.reasons:
-        return (
-            f"no {refusal.rule} device is registered; if the node has any, start its device plugin"
-        )
+    if NODE_UNREGISTERED in rejection.reasons:
+        return f"no {rejection.rule} device is registered; if the node has any, start its device plugin"
     if cells is None:
-        return refusal.detail
-    by_kind = {request.kind: request for request in wishes}
-    counts = parse_reasons(refusal.text)
+        return rejection.detail
+    by_kind = {request.kind: request for request in requests}
+    counts = parse_reasons(rejection.text)
     if not counts:
-        return _whole_node(refusal, cells, by_kind)
-    total = _total(refusal.text)
+        return _whole_node(rejection, cells, by_kind)
+    total = _total(rejection.text)
     parts = (
         (hints or {}).get(reason)
-        or _describe(reason, _ReasonContext(number, total, cells.of_reason(reason), by_kind))
-        for reason, number in sorted(counts.items(), key=lambda item: -item[1])
+        or _describe(reason, _ReasonContext(count, total, cells.of_reason(reason), by_kind))
+        for reason, count in sorted(counts.items(), key=lambda item: -item[1])
     )
     return "; ".join(parts)
 
@@ -82,76 +80,78 @@ def _total(text: str) -> int:
 
 def _describe(reason: str, context: _ReasonContext) -> str:
     formatter = _FORMATTERS.get(reason)
-    return f"{context.some}: {reason}" if formatter is None else formatter(context)
+    return f"{context.subject}: {reason}" if formatter is None else formatter(context)
 
 
-def _whole_node(rejection: Rejection, cells: MaskedCells, wishes: RequestsByKind) -> str:
+def _whole_node(rejection: Rejection, cells: MaskedCells, requests: RequestsByKind) -> str:
     if DeviceReason.NODE_INSUFFICIENT_DEVICE not in rejection.reasons:
         return rejection.detail
-    request = wishes.get(ReducibleKind.DEVICES)
-    requested = 0 if request is None else request.asked
-    most = int(cells.columns.count[cells.rows].max(initial=0))
-    others = " of another type" if 0 < requested <= most else ""
+    request = requests.get(ReducibleKind.DEVICES)
+    requested = 0 if request is None else request.requested
+    max_count = int(cells.columns.count[cells.rows].max(initial=0))
+    others = " of another type" if 0 < requested <= max_count else ""
     return (
-        f"the node has {format_counted(most, 'device')} of type {_types_of(cells)}, "
+        f"the node has {format_counted(max_count, 'device')} of type {_types_of(cells)}, "
         f"{requested}{others} requested"
     )
 
 
 def _types_of(cells: MaskedCells) -> str:
     columns = cells.columns
-    found = sorted_unique(cells.of(columns.model)).tolist()
-    return join_truncated(sorted(columns.types.values[code] or "unnamed" for code in found))
+    codes = sorted_unique(cells.of(columns.model)).tolist()
+    return join_truncated(sorted(columns.types.values[code] or "unnamed" for code in codes))
 
 
 def _memory(context: _ReasonContext) -> str:
-    lacks = f"{context.some} {'lacks' if context.is_one else 'lack'} memory"
+    lacks = f"{context.subject} {'lacks' if context.is_singular else 'lack'} memory"
     cells = context.cells
     totals = cells.of(cells.columns.memory_total)
     free = totals - cells.of(cells.columns.memory_used)
     freest = int(free.argmax())
     of = "" if free[freest] == totals[freest] else f" of {format_memory(int(totals[freest]))}"
     largest = format_memory(int(free[freest]))
-    requested = context.asked(ReducibleKind.MEMORY)
+    requested = context.requested(ReducibleKind.MEMORY)
     if requested:
         return f"{lacks}: largest free is {largest}{of}, {format_memory(requested)} requested"
     part = int((free.astype(np.int64) * _PERCENT // np.maximum(totals, 1)).max())
-    pct = context.asked(ReducibleKind.MEMORY_PART) or _PERCENT
+    pct = context.requested(ReducibleKind.MEMORY_PART) or _PERCENT
     whole = "a whole device" if pct == _PERCENT else f"{pct}%"
     return f"{lacks}: largest free is {part}%, {whole} requested"
 
 
 def _cores(context: _ReasonContext) -> str:
-    lacks = f"{context.some} {'lacks' if context.is_one else 'lack'} cores"
+    lacks = f"{context.subject} {'lacks' if context.is_singular else 'lack'} cores"
     cells = context.cells
     free = cells.of(cells.columns.cores_total) - cells.of(cells.columns.cores_used)
-    most = int(free.max(initial=0))
-    return f"{lacks}: largest free is {most}, {context.asked(ReducibleKind.CORES)} requested"
+    max_free = int(free.max(initial=0))
+    return (
+        f"{lacks}: largest free is {max_free}, {context.requested(ReducibleKind.CORES)} requested"
+    )
 
 
 def _types(context: _ReasonContext) -> str:
-    are = "is" if context.is_one else "are"
+    are = "is" if context.is_singular else "are"
     types = _types_of(context.cells)
-    return f"{context.some} {are} of a type or mode that the pod does not accept: {types}"
+    return f"{context.subject} {are} of a type or mode that the pod does not accept: {types}"
 
 
 def _shared(context: _ReasonContext) -> str:
-    most = int(context.cells.of(context.cells.columns.slots_total).max(initial=0))
-    has = "has" if context.is_one else "have"
-    return f"{context.some} {has} reached the limit of containers per device ({most})"
+    max_slots = int(context.cells.of(context.cells.columns.slots_total).max(initial=0))
+    has = "has" if context.is_singular else "have"
+    return f"{context.subject} {has} reached the limit of containers per device ({max_slots})"
 
 
 def _exclusive(context: _ReasonContext) -> str:
-    is_in = "is" if context.is_one else "are"
-    return f"{context.some} {is_in} in use, and the pod requires exclusive access"
+    is_in = "is" if context.is_singular else "are"
+    return f"{context.subject} {is_in} in use, and the pod requires exclusive access"
 
 
 def _too_few(context: _ReasonContext) -> str:
-    return f"{context.some} would fit, {context.asked(ReducibleKind.DEVICES)} requested"
+    return f"{context.subject} would fit, {context.requested(ReducibleKind.DEVICES)} requested"
 
 
-def _verb(one: str, many: str) -> Callable[[_ReasonContext], str]:
-    return lambda context: f"{context.some} {one if context.is_one else many}"
+def _verb(singular: str, plural: str) -> Callable[[_ReasonContext], str]:
+    return lambda context: f"{context.subject} {singular if context.is_singular else plural}"
 
 
 _FORMATTERS: Final[Mapping[str, Callable[[_ReasonContext], str]]] = {

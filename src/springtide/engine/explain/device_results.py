@@ -43,17 +43,17 @@ class MaskedCells(msgspec.Struct, frozen=True, kw_only=True):
 
     def of(self, cells: Int32) -> Int32:
         """Return a column's values for the selected devices."""
-        found: Int32 = cells[self.rows][:, : self.mask.shape[1]][self.mask]
-        return found
+        values: Int32 = cells[self.rows][:, : self.mask.shape[1]][self.mask]
+        return values
 
     def of_reason(self, reason: str) -> "MaskedCells":
         """Narrow to the devices rejected for `reason`, or keep all if none is known."""
-        own: Bool = np.zeros(self.mask.shape, np.bool_)
-        for code, each in self.reasons.items():
-            if each == reason:
-                own |= self.codes == code
-        own &= self.mask
-        return replace(self, mask=own) if own.any() else self
+        matches: Bool = np.zeros(self.mask.shape, np.bool_)
+        for code, name in self.reasons.items():
+            if name == reason:
+                matches |= self.codes == code
+        matches &= self.mask
+        return replace(self, mask=matches) if matches.any() else self
 
 
 def confirmed_rows(tables: ClassTables, pod_class: PodClass) -> Rows:
@@ -68,35 +68,38 @@ def _inexact_rows(tables: ClassTables, pod_class: PodClass, rows: Rows) -> Rows:
     if not len(rows):
         return rows
     is_exact = np.ones(len(rows), np.bool_)
-    for ask in tables.asks_of(pod_class):
-        registered = tables.ledger.is_registered(ask.family, rows)
+    for request in tables.capped_requests(pod_class):
+        registered = tables.ledger.is_registered(request.family, rows)
         if registered.any():
-            columns, family = tables.ledger.devices[ask.family], tables.families[ask.family]
-            is_exact[registered] &= family.evaluate(ask, columns, rows[registered]).is_exact
+            columns, family = tables.ledger.devices[request.family], tables.families[request.family]
+            is_exact[registered] &= family.evaluate(request, columns, rows[registered]).is_exact
     inexact: Rows = rows[~is_exact]
     return inexact
 
 
 def devices_on(tables: ClassTables, pod_class: PodClass, row: int) -> Iterator[DeviceResult]:
     """Yield the evaluated devices of a row, in registration order."""
-    table = tables.told(pod_class)
+    table = tables.with_device_codes(pod_class)
     code = int(table.code[row])
-    if code != FITS and not _is_by_devices(table, row):
+    if code != FITS and not _is_device_rejection(table, row):
         return
-    for index, ask in enumerate(pod_class.asks):
+    for index, request in enumerate(pod_class.device_requests):
         is_evaluated = code == FITS or index == table.family[row]
-        view = tables.ledger.view(row, ask.family)
+        view = tables.ledger.view(row, request.family)
         if not is_evaluated or view is None:
             continue
         codes = table.device_codes[row].tolist() if index == table.family[row] else []
-        reasons = reasons_of(tables, ask, frozenset(codes), fits=code in {FITS, EXACT})
+        reasons = reasons_of(tables, request, frozenset(codes), fits=code in {FITS, EXACT})
         for position, (device, use) in enumerate(
-            zip(view.inventory.devices, view.uses, strict=True)
+            zip(view.inventory.devices, view.usages, strict=True)
         ):
-            own = codes[position] if position < len(codes) else ACCEPTED
-            if own != ABSENT:
+            device_code = codes[position] if position < len(codes) else ACCEPTED
+            if device_code != ABSENT:
                 yield DeviceResult(
-                    family=ask.family, device=device, use=use, reason=reasons.get(own, "")
+                    family=request.family,
+                    device=device,
+                    use=use,
+                    reason=reasons.get(device_code, ""),
                 )
 
 
@@ -105,39 +108,41 @@ def cells_of(
 ) -> MaskedCells | None:
     """Return the devices of rows that this family rejects, or None if no device was evaluated."""
     columns = tables.ledger.devices.get(family)
-    ask = next((each for each in pod_class.asks if each.family == family), None)
-    table = tables.told(pod_class)
-    if columns is None or ask is None or not _is_by_devices(table, rows[0]):
+    request = next((item for item in pod_class.device_requests if item.family == family), None)
+    table = tables.with_device_codes(pod_class)
+    if columns is None or request is None or not _is_device_rejection(table, rows[0]):
         return None
-    at = np.array(rows, np.intp)
-    codes = table.device_codes[at, : columns.width]
-    present = np.arange(codes.shape[1]) < columns.count[at][:, None]
-    reasons = reasons_of(tables, ask, frozenset(sorted_unique(codes[present]).tolist()), fits=False)
-    return MaskedCells(columns=columns, rows=at, codes=codes, mask=present, reasons=reasons)
+    indexes = np.array(rows, np.intp)
+    codes = table.device_codes[indexes, : columns.width]
+    present = np.arange(codes.shape[1]) < columns.count[indexes][:, None]
+    reasons = reasons_of(
+        tables, request, frozenset(sorted_unique(codes[present]).tolist()), fits=False
+    )
+    return MaskedCells(columns=columns, rows=indexes, codes=codes, mask=present, reasons=reasons)
 
 
-def _is_by_devices(table: ClassTable, row: int) -> bool:
+def _is_device_rejection(table: ClassTable, row: int) -> bool:
     """Return whether a device family rejected the row."""
     code = int(table.code[row])
     if code == EXACT:
-        asks = table.pod_class.asks
-        return bool(asks) and table.exact[row].rule == asks[int(table.family[row])].family
+        requests = table.pod_class.device_requests
+        return bool(requests) and table.exact[row].rule == requests[int(table.family[row])].family
     return code in {DEVICES, DEVICES_INEXACT}
 
 
 def reasons_of(
-    tables: ClassTables, ask: PodDeviceRequest, codes: frozenset[int], *, fits: bool
+    tables: ClassTables, request: PodDeviceRequest, codes: frozenset[int], *, fits: bool
 ) -> Reasons:
     """Map device check codes to reasons.
 
     With `fits`, accepted devices get no reason. That applies if the row fits, or if only exact
     placement rejected it.
     """
-    family = tables.families[ask.family]
-    found: dict[int, str] = {}
+    family = tables.families[request.family]
+    reasons: dict[int, str] = {}
     for code in codes - {ABSENT}:
         if code == ACCEPTED and fits:
             continue
-        rejection = family.refusal(ask, np.array([code], np.uint8))
-        found[code] = next(iter(parse_reasons(rejection.text)), rejection.text)
-    return found
+        rejection = family.rejection(request, np.array([code], np.uint8))
+        reasons[code] = next(iter(parse_reasons(rejection.text)), rejection.text)
+    return reasons

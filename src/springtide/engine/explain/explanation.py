@@ -67,11 +67,11 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
 
 
 class RowsVerdict(msgspec.Struct, frozen=True, kw_only=True):
-    """Rows with the same rejection and its description; `refusal` is None if they fit."""
+    """Rows with the same rejection and its description; `rejection` is None if they fit."""
 
     rows: tuple[int, ...]
-    refusal: Rejection | None
-    sentence: str = ""
+    rejection: Rejection | None
+    description: str = ""
 
 
 class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,7 +86,7 @@ class PodExplanation(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def fits(self) -> bool:
-        return any(each.refusal is None for each in self.verdicts)
+        return any(verdict.rejection is None for verdict in self.verdicts)
 
 
 def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
@@ -94,13 +94,13 @@ def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
     tables, pod_class = scene.tables, scene.classifier.classify(pod)
     residents, causes = scene.evictable.residents, scene.device_causes
     fitting = confirmed_rows(tables, pod_class).tolist()
-    rejected = tables.refusals(pod_class, below=tables.ledger.count)
-    verdicts = [RowsVerdict(rows=tuple(fitting), refusal=None)] if fitting else []
+    rejected = tables.rejections(pod_class, below=tables.ledger.count)
+    verdicts = [RowsVerdict(rows=tuple(fitting), rejection=None)] if fitting else []
     verdicts += [
         RowsVerdict(
             rows=tuple(rows),
-            refusal=rejection,
-            sentence=describe_rejection(
+            rejection=rejection,
+            description=describe_rejection(
                 pod, pod_class, rejection, rows, tables=tables, residents=residents, causes=causes
             ),
         )
@@ -108,13 +108,13 @@ def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
             rejected.items(), key=lambda item: (-len(item[1]), item[0].is_unresolvable)
         )
     ]
-    found = PodExplanation(
+    explanation = PodExplanation(
         pod_class=pod_class, verdicts=tuple(verdicts), residents=residents, device_causes=causes
     )
     if fitting:
-        return replace(found, changes=tuple(_gates(pod, tables.ledger.names[fitting[0]])))
-    if pod_class.refusal is not None:
-        return found
+        return replace(explanation, changes=tuple(_gates(pod, tables.ledger.names[fitting[0]])))
+    if pod_class.rejection is not None:
+        return explanation
     results = evaluate_groups(
         pod,
         pod_class,
@@ -124,13 +124,13 @@ def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
         clock=scene.clock,
     )
     changes = list(_changes(pod, pod_class, results, scene))
-    return replace(found, groups=tuple(results), changes=smallest_first(changes))
+    return replace(explanation, groups=tuple(results), changes=smallest_first(changes))
 
 
 def describe_rejection(
     pod: Pod,
     pod_class: PodClass,
-    refusal: Rejection,
+    rejection: Rejection,
     rows: Sequence[int],
     *,
     tables: ClassTables,
@@ -138,41 +138,43 @@ def describe_rejection(
     causes: DeviceCauses | None = None,
 ) -> str:
     """Describe a rejection, with the device faults in `causes` and the holders in `residents`."""
-    shortage = _describe_shortage(pod, pod_class, refusal, rows, tables=tables)
-    held = "" if residents is None else holder_cause(refusal, tables.ledger, rows, residents)
-    faults = "" if causes is None else causes.describe(refusal, rows)
-    shortage = shortage or f"{refusal.rule or 'the scheduler'} reports: {refusal.text}"
-    return "; ".join(filter(None, (shortage, faults, held)))
+    shortage = _describe_shortage(pod, pod_class, rejection, rows, tables=tables)
+    holders = "" if residents is None else holder_cause(rejection, tables.ledger, rows, residents)
+    faults = "" if causes is None else causes.describe(rejection, rows)
+    shortage = shortage or f"{rejection.rule or 'the scheduler'} reports: {rejection.text}"
+    return "; ".join(filter(None, (shortage, faults, holders)))
 
 
 def _describe_shortage(
-    pod: Pod, pod_class: PodClass, refusal: Rejection, rows: Sequence[int], *, tables: ClassTables
+    pod: Pod, pod_class: PodClass, rejection: Rejection, rows: Sequence[int], *, tables: ClassTables
 ) -> str:
-    if refusal == pod_class.refusal:
-        return refusal.detail
-    if refusal.rule == DynamicResources.name:
+    if rejection == pod_class.rejection:
+        return rejection.detail
+    if rejection.rule == DynamicResources.name:
         return tables.claims_shortfall(pod_class, rows[0])
     storage = tables.framework.storage
-    if cause := volume_cause(pod_class.framework, refusal, storage, tables.ledger, rows):
+    if cause := volume_cause(pod_class.info, rejection, storage, tables.ledger, rows):
         return cause
-    family = tables.families.get(refusal.rule)
+    family = tables.families.get(rejection.rule)
     if family is None:
-        return describe_plugin_rejection(pod_class, refusal, tables.ledger, rows) or refusal.detail
-    cells = cells_of(tables, pod_class, refusal.rule, rows)
-    amounts, hints = family.wishes(pod), None
+        return (
+            describe_plugin_rejection(pod_class, rejection, tables.ledger, rows) or rejection.detail
+        )
+    cells = cells_of(tables, pod_class, rejection.rule, rows)
+    amounts, hints = family.reducible_requests(pod), None
     inventory = tables.ledger.inventories_at(rows[0]).get(family.name)
     if isinstance(family, StandardFamily) and inventory and cells:
-        ask = next(each for each in pod_class.asks if each.family == family.name)
-        amounts, hints = family.amounts_on(ask, inventory.devices[0]), family.hints
-    detail = describe_device_rejection(refusal, cells, amounts, hints) or refusal.detail
-    if DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE in refusal.text:
+        request = next(item for item in pod_class.device_requests if item.family == family.name)
+        amounts, hints = family.amounts_on(request, inventory.devices[0]), family.hints
+    detail = describe_device_rejection(rejection, cells, amounts, hints) or rejection.detail
+    if DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE in rejection.text:
         # Only the family knows whether the card is full or its geometries are not configured.
-        ask = next(each for each in pod_class.asks if each.family == refusal.rule)
-        inventory = tables.ledger.devices[refusal.rule].inventory_at(rows[0])
+        request = next(item for item in pod_class.device_requests if item.family == rejection.rule)
+        inventory = tables.ledger.devices[rejection.rule].inventory_at(rows[0])
         assert inventory is not None
-        only_mig = replace(refusal, reasons=(DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE,))
-        detail = family.detail(ask, inventory, only_mig) or detail
-    return with_quota_detail(detail, refusal, pod_class=pod_class, tables=tables)
+        only_mig = replace(rejection, reasons=(DeviceReason.CARD_MIG_TOPOLOGY_INFEASIBLE,))
+        detail = family.detail(request, inventory, only_mig) or detail
+    return with_quota_detail(detail, rejection, pod_class=pod_class, tables=tables)
 
 
 def _gates(pod: Pod, node: str) -> Iterator[SuggestedChange]:
@@ -191,19 +193,19 @@ def _gates(pod: Pod, node: str) -> Iterator[SuggestedChange]:
 
 
 def _changes(
-    pod: Pod, pod_class: PodClass, results: Sequence[NewNodeResult], scene: ExplainInput
+    pod: Pod, pod_class: PodClass, results: Sequence[NewNodeResult], inputs: ExplainInput
 ) -> Iterator[SuggestedChange]:
-    tables, overlay, evictable = scene.tables, scene.overlay, scene.evictable
-    trial = PodTrial(tables, scene.classifier)
+    tables, overlay, evictable = inputs.tables, inputs.overlay, inputs.evictable
+    trial = PodTrial(tables, inputs.classifier)
     yield from _pod_changes(pod, trial)
-    yield from suggest_device_changes(pod, trial, scene.device_causes, overlay)
-    if scene.move_search is not None and device_resource(pod_class):
-        yield from scene.move_search().suggest(pod)
+    yield from suggest_device_changes(pod, trial, inputs.device_causes, overlay)
+    if inputs.move_search is not None and device_resource(pod_class):
+        yield from inputs.move_search().suggest(pod)
     lower = list(suggest_preemption(pod, pod_class, tables, overlay=overlay, evictable=evictable))
     yield from lower or release_devices(pod_class, tables, overlay=overlay, evictable=evictable)
     yield from suggest_scale_ups(results)
-    if all(each.refusal is not None for each in results):
-        yield from _on_new_nodes(pod, results, scene)
+    if all(result.rejection is not None for result in results):
+        yield from _on_new_nodes(pod, results, inputs)
 
 
 def _pod_changes(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
@@ -215,33 +217,33 @@ def _pod_changes(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
 
 
 def _on_new_nodes(
-    pod: Pod, results: Sequence[NewNodeResult], scene: ExplainInput
+    pod: Pod, results: Sequence[NewNodeResult], inputs: ExplainInput
 ) -> list[SuggestedChange]:
     """Return the changes that would make the pod fit a new node."""
-    with scene.overlay.trial():
+    with inputs.overlay.trial():
         new = add_template_nodes(results)
         if not new:
             return []
-        changes = _pod_changes(pod, PodTrial(scene.tables, scene.classifier, new))
-        return [each for each in changes if each.node in new.values()]
+        changes = _pod_changes(pod, PodTrial(inputs.tables, inputs.classifier, new))
+        return [change for change in changes if change.node in new.values()]
 
 
 def suggest_quota(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
     """Yield the smallest quota increase that makes the pod fit, if one is needed."""
-    found = cheapest_row(trial.class_of(pod), trial.tables)
-    if found is None or not found[1]:
+    cheapest = cheapest_row(trial.class_of(pod), trial.tables)
+    if cheapest is None or not cheapest[1]:
         return
-    row, short = found
+    row, shortages = cheapest
     yield SuggestedChange(
         kind=ChangeKind.RAISE_QUOTA,
-        text=f"raise the quota of namespace {pod.namespace}: {', '.join(map(_format_quota_change, short))}",
-        subject=" and ".join(each.name for each in short),
-        before=" and ".join(str(each.stated) for each in short),
-        after=" and ".join(str(each.enough) for each in short),
+        text=f"raise the quota of namespace {pod.namespace}: {', '.join(map(_format_quota_change, shortages))}",
+        subject=" and ".join(item.name for item in shortages),
+        before=" and ".join(str(item.current_quota) for item in shortages),
+        after=" and ".join(str(item.required_quota) for item in shortages),
         node=trial.name(row),
-        size=max(each.enough - each.stated for each in short),
+        size=max(item.required_quota - item.current_quota for item in shortages),
     )
 
 
-def _format_quota_change(each: QuotaShortage) -> str:
-    return f"{each.name} {each.enough} instead of {each.stated}"
+def _format_quota_change(shortage: QuotaShortage) -> str:
+    return f"{shortage.name} {shortage.required_quota} instead of {shortage.current_quota}"

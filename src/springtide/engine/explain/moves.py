@@ -38,7 +38,9 @@ TOTAL_TRIALS_MAX: Final = 5_000
 DESTINATIONS_MAX: Final = 4
 """Nodes tried for each moved pod: this many with room, and this many to make room on."""
 
-_PASSES: Final = [(count, own) for count in range(1, MOVES_MAX + 1) for own in range(count, 0, -1)]
+_PASSES: Final = [
+    (count, direct) for count in range(1, MOVES_MAX + 1) for direct in range(count, 0, -1)
+]
 """The number of moves, and how many of them leave the pending pod's node."""
 _NOW_S: Final = 0.0
 """The time of the input is unknown, so no protection of a pod counts as expired."""
@@ -56,7 +58,7 @@ class _Fragments(msgspec.Struct, frozen=True):
 def device_resource(pod_class: PodClass) -> str:
     """Return the shared device family or the plain accelerator that a class requests, or ''."""
     plain = (name for name, amount in pod_class.amounts if amount and accelerator_family(name))
-    return pod_class.asks[0].family if pod_class.asks else next(plain, "")
+    return pod_class.device_requests[0].family if pod_class.device_requests else next(plain, "")
 
 
 class MoveSearch:
@@ -88,12 +90,12 @@ class MoveSearch:
             return
         pod_class = self._cluster.classifier.classify(pod)
         rows, depth = self._clearable_rows(pod_class).tolist(), self._overlay.depth
-        for count, own in _PASSES:
+        for count, direct in _PASSES:
             self._trials_max = min(self._trials + PASS_TRIALS_MAX, TOTAL_TRIALS_MAX)
             for row in rows:
                 if self._trials >= self._trials_max:
                     break
-                if moves := next(self._clear(pod_class, row, (), own, count, target=row), None):
+                if moves := next(self._clear(pod_class, row, (), direct, count, target=row), None):
                     while self._overlay.depth > depth:
                         self._overlay.revert()
                     yield _change(moves, self._ledger.names[row])
@@ -103,10 +105,10 @@ class MoveSearch:
     # of the overlay until the generator is resumed.
 
     def _clear(
-        self, pod_class: PodClass, row: int, done: _Moves, own: int, limit: int, *, target: int
+        self, pod_class: PodClass, row: int, done: _Moves, direct: int, limit: int, *, target: int
     ) -> Iterator[_Moves]:
-        """Make room on a row by moving `own` of its pods, within `limit` moves in all."""
-        for pods in list(self._victims(pod_class, row, own, [move.pod for move in done])):
+        """Make room on a row by moving `direct` of its pods, within `limit` moves in all."""
+        for pods in list(self._victims(pod_class, row, direct, [move.pod for move in done])):
             for moves in self._move_all(pods, done, limit, target):
                 if isinstance(self._place(pod_class, row), Placement):
                     yield moves
@@ -132,8 +134,8 @@ class MoveSearch:
         rows = self._clearable_rows(pod_class) if spare else np.zeros(0, np.intp)
         for row in rows[allowed[rows]][:DESTINATIONS_MAX].tolist():
             only = np.arange(len(allowed)) == row
-            for own in range(1, spare + 1):
-                for moves in self._clear(pod_class, row, done, own, limit - 1, target=target):
+            for direct in range(1, spare + 1):
+                for moves in self._clear(pod_class, row, done, direct, limit - 1, target=target):
                     yield from self._relocate(pod, only, moves)
 
     def _relocate(self, pod: Pod, allowed: Bool, done: _Moves) -> Iterator[_Moves]:
@@ -145,7 +147,7 @@ class MoveSearch:
         source = ledger.names[overlay.release(pod.uid).row]
         rows = self._tables.candidates(pod_class)
         rows = rows[allowed[rows]]
-        for row in islice(by_score(rows, self._tables.ranks(pod_class)[rows]), DESTINATIONS_MAX):
+        for row in islice(by_score(rows, self._tables.scores(pod_class)[rows]), DESTINATIONS_MAX):
             if isinstance(placement := self._place(pod_class, row), Placement):
                 overlay.fork()
                 overlay.hold(holding_of(f"moved {pod.uid}", pod_class, placement))
@@ -184,7 +186,7 @@ class MoveSearch:
 
     def _class_of(self, pod: Pod) -> PodClass:
         if pod.uid not in self._classes:
-            self._classes[pod.uid] = self._cluster.classifier.found(as_pending(pod))
+            self._classes[pod.uid] = self._cluster.classifier.class_of(as_pending(pod))
         return self._classes[pod.uid]
 
     def _movable_on(self, row: int) -> list[Pod]:
@@ -202,7 +204,7 @@ class MoveSearch:
 
     def _clearable_rows(self, pod_class: PodClass) -> Rows:
         """Return the rows on which evictions may help, the most promising first."""
-        rows = self._tables.promising(pod_class, below=self._ledger.count)
+        rows = self._tables.preemption_candidates(pod_class, below=self._ledger.count)
         resource = device_resource(pod_class)
         if not resource or not len(rows):
             return rows
@@ -257,11 +259,13 @@ def _relevant(
         shortage = dict(pod_class.amounts)[resource] - ledger.resources.free(row).get(resource, 0)
     elif rejection.rule not in ledger.devices:
         return list(pods)
-    held = {pod.uid: sizes for pod in pods if (sizes := _sizes(ledger.holdings[pod.uid], resource))}
+    by_uid = {
+        pod.uid: sizes for pod in pods if (sizes := _sizes(ledger.holdings[pod.uid], resource))
+    }
     holders = sorted(
-        (pod for pod in pods if pod.uid in held), key=lambda pod: (-sum(held[pod.uid]), pod.key)
+        (pod for pod in pods if pod.uid in by_uid), key=lambda pod: (-sum(by_uid[pod.uid]), pod.key)
     )
-    return holders if sum(sum(held[pod.uid]) for pod in holders[:count]) >= shortage else []
+    return holders if sum(sum(by_uid[pod.uid]) for pod in holders[:count]) >= shortage else []
 
 
 def _change(moves: _Moves, node: str) -> SuggestedChange:

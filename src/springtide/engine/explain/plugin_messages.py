@@ -17,43 +17,43 @@ from springtide.engine.scheduler.framework.pod_topology_spread import NO_LABEL
 from springtide.model.ledger import Ledger
 from springtide.model.rejection import Rejection
 
-_SHORT: Final = "Insufficient "
+_INSUFFICIENT: Final = "Insufficient "
 
 
 class _RejectedRows(msgspec.Struct, frozen=True):
     pod_class: PodClass
-    refusal: Rejection
+    rejection: Rejection
     ledger: Ledger
     rows: Sequence[int]
 
 
 def describe_plugin_rejection(
-    pod_class: PodClass, refusal: Rejection, ledger: Ledger, rows: Sequence[int]
+    pod_class: PodClass, rejection: Rejection, ledger: Ledger, rows: Sequence[int]
 ) -> str:
     """Return the details of a rejection, or an empty string if there are none."""
-    if EXISTING_ANTI_AFFINITY_MISMATCH in refusal.reasons:
+    if EXISTING_ANTI_AFFINITY_MISMATCH in rejection.reasons:
         return "a pod in the same topology domain has a required anti-affinity to this pod's labels"
-    formatter = _FORMATTERS.get(refusal.rule)
+    formatter = _FORMATTERS.get(rejection.rule)
     if formatter is None:
-        return constraint_cause(pod_class.framework.spec, refusal, ledger, rows)
-    return formatter(_RejectedRows(pod_class, refusal, ledger, rows))
+        return constraint_cause(pod_class.info.spec, rejection, ledger, rows)
+    return formatter(_RejectedRows(pod_class, rejection, ledger, rows))
 
 
-def _resources(case: _RejectedRows) -> str:
-    return "; ".join(_resource(reason, case) for reason in case.refusal.reasons)
+def _resources(context: _RejectedRows) -> str:
+    return "; ".join(_resource(reason, context) for reason in context.rejection.reasons)
 
 
-def _resource(reason: str, case: _RejectedRows) -> str:
-    resources, rows = case.ledger.resources, list(case.rows)
-    name = PODS if reason == TOO_MANY_PODS else reason.removeprefix(_SHORT)
-    index = resources.known(name)
+def _resource(reason: str, context: _RejectedRows) -> str:
+    resources, rows = context.ledger.resources, list(context.rows)
+    name = PODS if reason == TOO_MANY_PODS else reason.removeprefix(_INSUFFICIENT)
+    index = resources.find(name)
     if index is None:
         return f"no node has {name}"
     free = int((resources.allocatable[index, rows] - resources.used[index, rows]).max())
     allocatable = int(resources.allocatable[index, rows].max())
     if name == PODS:
         return f"the limit of {allocatable} pods per node is reached"
-    requested = dict(case.pod_class.amounts).get(name, 0)
+    requested = dict(context.pod_class.amounts).get(name, 0)
     if not allocatable:
         return f"the node has no {name}, {format_amount(name, requested)} requested"
     return (
@@ -62,40 +62,40 @@ def _resource(reason: str, case: _RejectedRows) -> str:
     )
 
 
-def _cordoned(_case: _RejectedRows) -> str:
+def _cordoned(_context: _RejectedRows) -> str:
     return "the node is cordoned; run kubectl uncordon"
 
 
-def _ports(case: _RejectedRows) -> str:
-    taken = [
+def _ports(context: _RejectedRows) -> str:
+    in_use = [
         f"{port.protocol} {port.port}"
-        for port in case.pod_class.ports
-        if any(conflicts([port], case.ledger.ports.get(row, ())) for row in case.rows)
+        for port in context.pod_class.ports
+        if any(conflicts([port], context.ledger.ports.get(row, ())) for row in context.rows)
     ]
-    return f"another pod uses the host port {join_truncated(taken)}"
+    return f"another pod uses the host port {join_truncated(in_use)}"
 
 
-def _spread(case: _RejectedRows) -> str:
-    constraints = case.pod_class.framework.spec.neighbours.hard_spread
+def _spread(context: _RejectedRows) -> str:
+    constraints = context.pod_class.info.spec.neighbours.hard_spread
     if not constraints:
         return "the scheduler's default topology spread constraints exclude the node"
-    if NO_LABEL in case.refusal.reasons:
-        labels = case.ledger.nodes[case.rows[0]].labels
-        keys = [each.topology_key for each in constraints if each.topology_key not in labels]
+    if NO_LABEL in context.rejection.reasons:
+        labels = context.ledger.nodes[context.rows[0]].labels
+        keys = [item.topology_key for item in constraints if item.topology_key not in labels]
         return f"the pod spreads over {join_truncated(keys)}, and the node has no such label"
-    skews = (f"maxSkew {each.max_skew} over {each.topology_key}" for each in constraints)
+    skews = (f"maxSkew {item.max_skew} over {item.topology_key}" for item in constraints)
     return f"one more pod there would exceed {' or '.join(skews)}"
 
 
-def _features(case: _RejectedRows) -> str:
-    required = set(case.pod_class.framework.spec.required_features)
-    missing = required - case.ledger.nodes[case.rows[0]].declared_features
+def _features(context: _RejectedRows) -> str:
+    required = set(context.pod_class.info.spec.required_features)
+    missing = required - context.ledger.nodes[context.rows[0]].declared_features
     return f"the kubelet does not declare {join_truncated(sorted(missing))}"
 
 
-def _excluded_by_name(case: _RejectedRows) -> str:
-    terms = case.pod_class.framework.spec.required_node_terms
-    is_named = terms and "NodeAffinity" in case.refusal.text
+def _excluded_by_name(context: _RejectedRows) -> str:
+    terms = context.pod_class.info.spec.required_node_terms
+    is_named = terms and "NodeAffinity" in context.rejection.text
     return f"the pod requires {format_terms(terms or ())}" if is_named else ""
 
 

@@ -52,12 +52,12 @@ def release_devices(
     """Yield the fewest device holders, of any priority, whose removal makes the pod fit."""
     ledger = tables.ledger
     rejections = sorted(
-        tables.refusals(pod_class, below=ledger.count).items(), key=lambda item: item[0].text
+        tables.rejections(pod_class, below=ledger.count).items(), key=lambda item: item[0].text
     )
     holders = (
-        each
+        entry
         for rejection, rows in rejections
-        for each in device_holders(rejection, ledger, rows, evictable.residents)
+        for entry in device_holders(rejection, ledger, rows, evictable.residents)
     )
     evaluator = _DeviceAwareFilter(tables, pod_class, overlay)
     best = _fewest(list(islice(holders, DEPENDENT_ROWS_MAX)), evaluator, evictable)
@@ -68,7 +68,7 @@ def release_devices(
         )
         yield SuggestedChange(
             kind=ChangeKind.RELEASE_DEVICES,
-            text=f"stop {join_truncated([each.key for each in best.pods])} to free devices{budgets}",
+            text=f"stop {join_truncated([pod.key for pod in best.pods])} to free devices{budgets}",
             subject=node,
             node=node,
             pods=best.pods,
@@ -78,10 +78,10 @@ def release_devices(
 def _candidate_rows(
     pod: Pod, pod_class: PodClass, tables: ClassTables, evictable: EvictablePods
 ) -> list[int]:
-    rows = tables.promising(pod_class, below=tables.ledger.count)
+    rows = tables.preemption_candidates(pod_class, below=tables.ledger.count)
     has_victims = evictable.residents.has_below(pod.spec.priority, rows)
-    sees_others = pod_class.framework.spec.neighbours.may_exclude
-    limit = DEPENDENT_ROWS_MAX if sees_others else ROWS_MAX
+    depends_on_pods = pod_class.info.spec.neighbours.may_exclude
+    limit = DEPENDENT_ROWS_MAX if depends_on_pods else ROWS_MAX
     candidates: list[int] = rows[has_victims][:limit].tolist()
     return candidates
 
@@ -91,14 +91,14 @@ def _fewest(
     evaluator: "_DeviceAwareFilter",
     evictable: EvictablePods,
 ) -> NodeVictims | None:
-    groups = [removable] if evaluator.is_by_row else [[each] for each in removable]
-    found = [
+    groups = [removable] if evaluator.is_by_row else [[entry] for entry in removable]
+    candidates = [
         victims
         for group in filter(None, groups)
         for victims in find_victims(evaluator, group, budgets=evictable.budgets)
         if isinstance(victims, NodeVictims) and victims.pods
     ]
-    return min(found, key=_cost, default=None)
+    return min(candidates, key=_cost, default=None)
 
 
 def _cost(victims: NodeVictims) -> tuple[int, int, int]:
@@ -108,8 +108,8 @@ def _cost(victims: NodeVictims) -> tuple[int, int, int]:
 
 def _change(pod: Pod, victims: NodeVictims, node: str) -> SuggestedChange:
     pods = victims.pods
-    priority = max(each.spec.priority for each in pods)
-    names = join_truncated([each.key for each in pods])
+    priority = max(victim.spec.priority for victim in pods)
+    names = join_truncated([victim.key for victim in pods])
     budgets = (
         f", violating {format_counted(victims.broken, 'disruption budget')}"
         if victims.broken
@@ -140,22 +140,22 @@ class _DeviceAwareFilter:
         """Return whether rows can be evaluated independently."""
         table = self._tables.table(self._class)
         prepared = table.prepared
-        if prepared is None or table.asks != self._class.asks:
+        if prepared is None or table.requests != self._class.device_requests:
             # A limiting quota depends on usage on all nodes.
             return prepared is None
-        return prepared.lasts_by_row and not prepared.cluster_checks
+        return prepared.is_row_local and not prepared.cluster_checks
 
-    def verdicts_now(self, rows: Rows) -> FilterResults:
+    def filter_rows(self, rows: Rows) -> FilterResults:
         results = [self._tables.place(self._class, row) for row in rows.tolist()]
-        rejected = np.array([isinstance(each, Rejection) for each in results], np.bool_)
+        rejected = np.array([isinstance(result, Rejection) for result in results], np.bool_)
         return FilterResults(
             rule=np.where(rejected, _REJECTS, PASSES).astype(np.uint8),
             detail=rows.astype(np.uint64),
             unresolvable=np.zeros(len(rows), np.bool_),
         )
 
-    def told(self, verdicts: FilterResults, index: int) -> Rejection | None:
+    def rejection_at(self, results: FilterResults, index: int) -> Rejection | None:
         """Return the rejection at `index`, or None if the row passes."""
-        if verdicts.rule[index] == PASSES:
+        if results.rule[index] == PASSES:
             return None
-        return self._tables.refusal(self._class, int(verdicts.detail[index]))
+        return self._tables.rejection(self._class, int(results.detail[index]))

@@ -46,7 +46,7 @@ def suggest_reductions(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
     """Yield a change for each request whose reduction makes the pod fit."""
     families = trial.tables.families
     for family in families.values():
-        for request in family.wishes(pod):
+        for request in family.reducible_requests(pod):
             yield from _reduce_device_request(pod, family, request, trial)
     managed = {name for family in families.values() for name in family.resource_names()}
     for name in _requested_names(pod):
@@ -64,21 +64,21 @@ def _reduce_device_request(
     value = _largest(request, fits, _free_of_devices(family.name, request, trial.tables.ledger))
     changed = None if value is None else _readmit(reduce_request(pod, request, value), trial)
     if value is not None and changed is not None:
-        formatted = str(request.asked), str(value)
-        yield _change(request.resource, (request.asked, value), formatted, changed, trial)
+        formatted = str(request.requested), str(value)
+        yield _change(request.resource, (request.requested, value), formatted, changed, trial)
 
 
 def _largest(request: ReducibleRequest, fits: Fits, free: Sequence[int]) -> int | None:
     # Search linearly: counts are small, and the valid ones need not be contiguous.
-    if request.kind is ReducibleKind.DEVICES and request.asked <= _DEVICES_MAX:
-        smaller = range(request.asked - 1, request.least - 1, -1)
+    if request.kind is ReducibleKind.DEVICES and request.requested <= _DEVICES_MAX:
+        smaller = range(request.requested - 1, request.minimum - 1, -1)
         return next((count for count in smaller if fits(count)), None)
-    return largest_fitting(request.least, request.asked, fits, hints=free)
+    return largest_fitting(request.minimum, request.requested, fits, hints=free)
 
 
 def _readmit(pod: Pod, trial: PodTrial) -> Pod | None:
     """Return the pod as admission would store it, None if it would be denied."""
-    if not trial.class_of(pod).framework.device_model.requires_hami:
+    if not trial.class_of(pod).info.device_model.requires_hami:
         return pod
     result = admit_pod(pod, trial.tables.families)
     return None if isinstance(result, Rejection) else result
@@ -109,8 +109,8 @@ def _free(columns: DeviceColumns, request: ReducibleRequest) -> Amounts:
 
 
 def _distinct(amounts: Amounts) -> list[int]:
-    found: list[int] = sorted_unique(amounts.ravel()).tolist()
-    return found
+    values: list[int] = sorted_unique(amounts.ravel()).tolist()
+    return values
 
 
 def _reduce_node_request(pod: Pod, name: str, trial: PodTrial) -> Iterator[SuggestedChange]:
@@ -130,7 +130,7 @@ def _reduce_node_request(pod: Pod, name: str, trial: PodTrial) -> Iterator[Sugge
 
 def _free_of_nodes(name: str, step: int, ledger: Ledger) -> list[int]:
     resources = ledger.resources
-    index = resources.known(name)
+    index = resources.find(name)
     if index is None:
         return []
     free = resources.allocatable[index, : ledger.count] - resources.used[index, : ledger.count]
@@ -178,7 +178,7 @@ def _largest_request(pod: Pod, name: str) -> int:
 def _amounts(pod: Pod, name: str) -> Iterable[int]:
     spec = pod.spec
     requested: list[Resources] = [spec.requests]
-    requested += [each.requests for each in (*spec.init_containers, *spec.containers)]
+    requested += [container.requests for container in (*spec.init_containers, *spec.containers)]
     return (
         amount(name, quantity)
         for resources in requested
@@ -203,15 +203,17 @@ def _capped(pod: Pod, name: str, maximum: int) -> Pod:
     return replace(changed, spec=replace(changed.spec, requests=lower(changed.spec.requests)))
 
 
-def largest_fitting(least: int, asked: int, fits: Fits, *, hints: Iterable[int] = ()) -> int | None:
-    """Return the largest amount in [least, asked) that fits, or None.
+def largest_fitting(
+    minimum: int, requested: int, fits: Fits, *, hints: Iterable[int] = ()
+) -> int | None:
+    """Return the largest amount in [minimum, requested) that fits, or None.
 
     `fits` must be monotonic. `hints` are likely boundaries, such as free amounts; they shorten the
     binary search without changing its result.
     """
-    if least >= asked or not fits(least):
+    if minimum >= requested or not fits(minimum):
         return None
-    low, high = _bracket(least, asked, fits, sorted(set(hints)))
+    low, high = _bracket(minimum, requested, fits, sorted(set(hints)))
     if low + 1 < high and not fits(low + 1):
         return low
     while low + 1 < high:

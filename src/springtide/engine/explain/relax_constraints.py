@@ -45,13 +45,13 @@ def _with_spec(pod: Pod, spec: PodSpec) -> Pod:
 def _selector(pod: Pod) -> Iterator[Relaxation]:
     selector = pod.spec.node_selector
     for key, value in selector:
-        left = tuple(item for item in selector if item[0] != key)
+        remaining = tuple(item for item in selector if item[0] != key)
         label = f"{key}={value}"
         yield (
             ChangeKind.DROP_NODE_SELECTOR,
             label,
             f"drop {label} from the node selector",
-            _with_spec(pod, replace(pod.spec, node_selector=left)),
+            _with_spec(pod, replace(pod.spec, node_selector=remaining)),
         )
 
 
@@ -61,67 +61,67 @@ def _node_affinity(pod: Pod) -> Iterator[Relaxation]:
     if terms is None:
         return
     for index, term in enumerate(terms):
-        for condition, left in _with_one_less(term):
-            others = (*terms[:index], left, *terms[index + 1 :])
+        for condition, remaining in _without_each_requirement(term):
+            others = (*terms[:index], remaining, *terms[index + 1 :])
             yield (
                 ChangeKind.DROP_AFFINITY,
                 condition,
                 f"drop {condition} from the required node affinity",
                 _with_spec(pod, replace(pod.spec, required_node_terms=others)),
             )
-    every = format_terms(terms)
+    formatted = format_terms(terms)
     yield (
         ChangeKind.DROP_AFFINITY,
-        every or "no term",
-        f"drop the required node affinity ({every or 'it is empty and matches no node'})",
+        formatted or "no term",
+        f"drop the required node affinity ({formatted or 'it is empty and matches no node'})",
         _with_spec(pod, replace(pod.spec, required_node_terms=None)),
     )
 
 
-def _with_one_less(term: NodeSelectorTerm) -> Iterator[tuple[str, NodeSelectorTerm]]:
+def _without_each_requirement(term: NodeSelectorTerm) -> Iterator[tuple[str, NodeSelectorTerm]]:
     # An empty term matches nothing, so keep the last requirement.
-    if len(_all_of(term)) < 2:  # noqa: PLR2004
+    if len(_requirements(term)) < 2:  # noqa: PLR2004
         return
-    for each in term.expressions:
-        left = tuple(other for other in term.expressions if other is not each)
-        yield format_requirement(each), replace(term, expressions=left)
-    for each in term.fields:
-        left = tuple(other for other in term.fields if other is not each)
-        yield format_requirement(each), replace(term, fields=left)
+    for dropped in term.expressions:
+        remaining = tuple(other for other in term.expressions if other is not dropped)
+        yield format_requirement(dropped), replace(term, expressions=remaining)
+    for dropped in term.fields:
+        remaining = tuple(other for other in term.fields if other is not dropped)
+        yield format_requirement(dropped), replace(term, fields=remaining)
 
 
-def _all_of(term: NodeSelectorTerm) -> Sequence[NodeSelectorRequirement]:
+def _requirements(term: NodeSelectorTerm) -> Sequence[NodeSelectorRequirement]:
     return (*term.expressions, *term.fields)
 
 
 def _inter_pod_constraints(pod: Pod) -> Iterator[Relaxation]:
     constraints = pod.spec.neighbours
     for constraint in constraints.hard_spread:
-        left = tuple(each for each in constraints.spread if each is not constraint)
+        remaining = tuple(other for other in constraints.spread if other is not constraint)
         key = constraint.topology_key
         yield (
             ChangeKind.DROP_AFFINITY,
             f"topology spread over {key}",
             f"drop the topology spread constraint over {key}, or set it to ScheduleAnyway",
-            _with_spec(pod, replace(pod.spec, neighbours=replace(constraints, spread=left))),
+            _with_spec(pod, replace(pod.spec, neighbours=replace(constraints, spread=remaining))),
         )
     for name, terms in (
         ("affinity", constraints.affinity),
         ("anti_affinity", constraints.anti_affinity),
     ):
-        word = f"pod {name.replace('_', '-')}"
+        label = f"pod {name.replace('_', '-')}"
         for term in terms:
-            kept = tuple(each for each in terms if each is not term)
-            neighbours = replace(constraints, **{name: kept})
+            remaining_terms = tuple(other for other in terms if other is not term)
+            neighbours = replace(constraints, **{name: remaining_terms})
             yield (
                 ChangeKind.DROP_AFFINITY,
-                f"{word} over {term.topology_key}",
-                f"drop the required {word} over {term.topology_key}{_about(term)}",
+                f"{label} over {term.topology_key}",
+                f"drop the required {label} over {term.topology_key}{_format_selector(term)}",
                 _with_spec(pod, replace(pod.spec, neighbours=neighbours)),
             )
 
 
-def _about(term: AffinityTerm) -> str:
+def _format_selector(term: AffinityTerm) -> str:
     labels = [] if term.selector is None else [f"{k}={v}" for k, v in term.selector.match_labels]
     return f" to pods with {', '.join(labels)}" if labels else ""
 
@@ -129,12 +129,12 @@ def _about(term: AffinityTerm) -> str:
 def _annotations(pod: Pod, trial: PodTrial) -> Iterator[Relaxation]:
     """Yield the pod without each of the annotations that the families read."""
     families = trial.tables.families.values()
-    read = sorted({name for family in families for name in family.relevant_annotations()})
-    for name in read:
+    relevant = sorted({name for family in families for name in family.relevant_annotations()})
+    for name in relevant:
         if name in pod.annotations:
-            left = {key: value for key, value in pod.annotations.items() if key != name}
+            remaining = {key: value for key, value in pod.annotations.items() if key != name}
             text = f"drop the annotation {name}: {pod.annotations[name]}"
-            yield ChangeKind.DROP_ANNOTATION, name, text, replace(pod, annotations=left)
+            yield ChangeKind.DROP_ANNOTATION, name, text, replace(pod, annotations=remaining)
 
 
 def _with_types(text: str, row: int, trial: PodTrial) -> str:
@@ -146,12 +146,12 @@ def _with_types(text: str, row: int, trial: PodTrial) -> str:
 
 def _ports(pod: Pod) -> Iterator[Relaxation]:
     containers = (*pod.spec.init_containers, *pod.spec.containers)
-    for port in dict.fromkeys(port for each in containers for port in each.host_ports):
+    for port in dict.fromkeys(port for container in containers for port in container.host_ports):
         subject = f"{port.protocol or 'TCP'} {port.port}"
         changed = edit_containers(pod, partial(_without_port, port=port))
         yield ChangeKind.DROP_HOST_PORT, subject, f"drop the host port {subject}", changed
 
 
 def _without_port(container: Container, *, port: HostPort) -> Container:
-    left = tuple(each for each in container.host_ports if each != port)
-    return replace(container, host_ports=left)
+    remaining = tuple(other for other in container.host_ports if other != port)
+    return replace(container, host_ports=remaining)

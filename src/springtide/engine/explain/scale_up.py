@@ -24,18 +24,18 @@ LIMIT = Rejection(rule="limit", reasons=("max node group size reached",), is_unr
 
 
 class NewNodeResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result for one new node of a group; `refusal` is None if the pod fits.
+    """The result for one new node of a group; `rejection` is None if the pod fits.
 
-    `start` is None if the group has no template, is closed, or a shared limit forbids the node.
+    `context` is None if the group has no template, is closed, or a shared limit forbids the node.
     """
 
     group: SizedGroup
-    refusal: Rejection | None
-    start: EstimationContext | None = None
+    rejection: Rejection | None
+    context: EstimationContext | None = None
 
     @property
-    def may_grow(self) -> bool:
-        return self.start is not None and self.group.size < self.group.group.max_size
+    def can_scale_up(self) -> bool:
+        return self.context is not None and self.group.size < self.group.group.max_size
 
 
 def evaluate_groups(
@@ -47,70 +47,79 @@ def evaluate_groups(
     overlay: Overlay,
     clock: Clock,
 ) -> list[NewNodeResult]:
-    templates = [each.template for each in groups if isinstance(each.template, NodeTemplate)]
-    starts = {
-        start.template.group.name: start
-        for start in prepare_estimates(templates, tables, overlay, [pod_class])
+    templates = [sized.template for sized in groups if isinstance(sized.template, NodeTemplate)]
+    contexts = {
+        context.template.group.name: context
+        for context in prepare_estimates(templates, tables, overlay, [pod_class])
     }
     batch = PodBatch(pod_class, (pod,))
-    tracker = build_tracker(overlay.ledger, shared_quotas(each.group for each in groups))
+    tracker = build_tracker(overlay.ledger, shared_quotas(sized.group for sized in groups))
     results = []
-    for each in groups:
-        start = starts.get(each.group.name)
-        if start is None:
-            assert isinstance(each.template, Rejection)
-            results.append(NewNodeResult(group=each, refusal=each.template))
-        elif each.closed is not None:
-            reason = start.verdicts[pod_class] or each.closed
-            results.append(NewNodeResult(group=each, refusal=reason))
-        elif not (allowance := tracker.allowed(start.template, 1)).count:
-            reason = start.verdicts[pod_class] or allowance.refusal
-            results.append(NewNodeResult(group=each, refusal=reason))
+    for sized in groups:
+        context = contexts.get(sized.group.name)
+        if context is None:
+            assert isinstance(sized.template, Rejection)
+            results.append(NewNodeResult(group=sized, rejection=sized.template))
+        elif sized.blocked_by is not None:
+            reason = context.rejections[pod_class] or sized.blocked_by
+            results.append(NewNodeResult(group=sized, rejection=reason))
+        elif not (allowance := tracker.allowed(context.template, 1)).count:
+            reason = context.rejections[pod_class] or allowance.rejection
+            results.append(NewNodeResult(group=sized, rejection=reason))
         else:
-            rejection = _rejection(each, start, batch, overlay=overlay, clock=clock)
-            results.append(NewNodeResult(group=each, refusal=rejection, start=start))
+            rejection = _rejection(sized, context, batch, overlay=overlay, clock=clock)
+            results.append(NewNodeResult(group=sized, rejection=rejection, context=context))
     return results
 
 
 def _rejection(
-    item: SizedGroup, start: EstimationContext, batch: PodBatch, *, overlay: Overlay, clock: Clock
+    sized: SizedGroup,
+    context: EstimationContext,
+    batch: PodBatch,
+    *,
+    overlay: Overlay,
+    clock: Clock,
 ) -> Rejection | None:
-    rejection = start.verdicts[batch.pod_class]
+    rejection = context.rejections[batch.pod_class]
     if rejection is not None:
         return rejection
     with overlay.trial():
-        found = estimate([batch], start, EstimationLimiter([EstimationThreshold(nodes=1)], clock))
-    if not found.placed:
+        result = estimate(
+            [batch], context, EstimationLimiter([EstimationThreshold(nodes=1)], clock)
+        )
+    if not result.placed:
         return Rejection(rule="limit", reasons=("one node is not enough",))
-    return LIMIT if item.size >= item.group.max_size else None
+    return LIMIT if sized.size >= sized.group.max_size else None
 
 
 def new_node_name(group: str) -> str:
     return f"a new node of {group}"
 
 
-def add_template_nodes(answers: Sequence[NewNodeResult]) -> dict[int, str]:
+def add_template_nodes(results: Sequence[NewNodeResult]) -> dict[int, str]:
     """Add a node for each group that can scale up; return their display names by row."""
     return {
-        each.start.add(each.start.template.node.name): new_node_name(each.group.group.name)
-        for each in answers
-        if each.may_grow and each.start is not None
+        result.context.add(result.context.template.node.name): new_node_name(
+            result.group.group.name
+        )
+        for result in results
+        if result.can_scale_up and result.context is not None
     }
 
 
-def suggest_scale_ups(answers: Sequence[NewNodeResult]) -> Iterator[SuggestedChange]:
+def suggest_scale_ups(results: Sequence[NewNodeResult]) -> Iterator[SuggestedChange]:
     """Yield a scale-up for each group that fits the pod, cheapest first."""
-    for result in sorted(answers, key=_price):
-        if result.refusal is None:
-            yield _addition(result.group)
+    for result in sorted(results, key=_price):
+        if result.rejection is None:
+            yield _add_node(result.group)
     # A higher limit is worth proposing only if no group helps within its own.
-    if all(each.refusal is not None for each in answers):
-        full = (each for each in sorted(answers, key=_price) if each.refusal == LIMIT)
-        yield from (_higher_limit(each.group) for each in full)
+    if all(item.rejection is not None for item in results):
+        full = (item for item in sorted(results, key=_price) if item.rejection == LIMIT)
+        yield from (_higher_limit(item.group) for item in full)
 
 
-def _higher_limit(item: SizedGroup) -> SuggestedChange:
-    group, after = item.group, item.size + 1
+def _higher_limit(sized: SizedGroup) -> SuggestedChange:
+    group, after = sized.group, sized.size + 1
     return SuggestedChange(
         kind=ChangeKind.RAISE_MAX_SIZE,
         text=f"raise maxSize of group {group.name} from {group.max_size} to {after}",
@@ -127,16 +136,16 @@ def _price(result: NewNodeResult) -> float:
     return math.inf if price is None else price
 
 
-def _addition(item: SizedGroup) -> SuggestedChange:
-    group = item.group
-    count = group.max_size - item.size if group.is_zero_or_max else 1
-    after = item.size + count
-    what = "1 more node" if count == 1 else f"all {count} nodes (zero-or-max scaling)"
+def _add_node(sized: SizedGroup) -> SuggestedChange:
+    group = sized.group
+    count = group.max_size - sized.size if group.is_zero_or_max else 1
+    after = sized.size + count
+    nodes = "1 more node" if count == 1 else f"all {count} nodes (zero-or-max scaling)"
     return SuggestedChange(
         kind=ChangeKind.ADD_NODE,
-        text=f"add {what} to group {group.name} ({item.size} → {after})",
+        text=f"add {nodes} to group {group.name} ({sized.size} → {after})",
         subject=group.name,
-        before=str(item.size),
+        before=str(sized.size),
         after=str(after),
         node=new_node_name(group.name),
         size=float(count),

@@ -37,12 +37,12 @@ def suggest_tolerations(pod: Pod, trial: PodTrial) -> Iterator[SuggestedChange]:
     """Yield the smallest set of tolerations that helps, and the easiest node to restore."""
     groups = _taint_groups(pod, trial)
     for is_condition in (False, True):
-        found = (
+        changes = (
             _change(pod, group, trial)
             for group in groups
             if _has_condition_taint(group.missing) is is_condition
         )
-        change = next((each for each in found if each is not None), None)
+        change = next((item for item in changes if item is not None), None)
         if change is not None:
             yield change
 
@@ -78,7 +78,7 @@ def _with_tolerations(pod: Pod, more: tuple[Toleration, ...]) -> Pod:
 def _change(pod: Pod, group: _TaintGroup, trial: PodTrial) -> SuggestedChange | None:
     taints = sorted(group.missing, key=lambda taint: (taint.key, taint.value, taint.effect))
     changed = _with_tolerations(pod, tuple(map(_toleration, taints)))
-    row = next((row for row in group.rows if trial.takes(changed, row)), None)
+    row = next((row for row in group.rows if trial.fits_row(changed, row)), None)
     if row is None:
         return None
     names = " and ".join(map(format_taint, taints))

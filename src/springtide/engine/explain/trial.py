@@ -25,16 +25,16 @@ class PodTrial:
         self.tables = tables
         self.new = new
         self._classifier = classifier
-        self._taken: dict[PodClass, int | None] = {}
+        self._first_rows: dict[PodClass, int | None] = {}
 
     def row(self, pod: Pod) -> int | None:
         """Return the first row that fits the pod, or None."""
         pod_class = self._classifier.classify(pod)
-        if pod_class not in self._taken:
+        if pod_class not in self._first_rows:
             rows = self.tables.candidates(pod_class).tolist()
             placed = self.tables.first_fit(pod_class, rows)
-            self._taken[pod_class] = None if placed is None else placed.row
-        return self._taken[pod_class]
+            self._first_rows[pod_class] = None if placed is None else placed.row
+        return self._first_rows[pod_class]
 
     def class_of(self, pod: Pod) -> PodClass:
         return self._classifier.classify(pod)
@@ -46,7 +46,7 @@ class PodTrial:
         """Return the rows that pass the vectorized filters, in ascending order."""
         return self.tables.candidates(self._classifier.classify(pod))
 
-    def takes(self, pod: Pod, row: int) -> bool:
+    def fits_row(self, pod: Pod, row: int) -> bool:
         """Return whether the pod fits this row."""
         result = self.tables.place(self._classifier.classify(pod), row)
         return isinstance(result, Placement)

@@ -48,7 +48,7 @@ def admit(
     unannotated = replace(mutated, annotations=pod.annotations)
     added = [family.additions(unannotated) for family in families.values()]
     rejection = (
-        _check_pod(submitted, mutated, settings, is_taken=any(each.is_taken for each in added))
+        _check_pod(submitted, mutated, settings, is_claimed=any(item.is_claimed for item in added))
         or _check_requests(mutated, families)
         or quota_denial(mutated, families, quotas=quotas)
     )
@@ -63,29 +63,29 @@ def _mutate(
     settings: DeviceSchedulerSettings,
     added: Sequence[AdmissionAdditions],
 ) -> AdmissionDecision:
-    is_taken = any(each.is_taken for each in added)
+    is_claimed = any(item.is_claimed for item in added)
     return AdmissionDecision(
         is_allowed=True,
         spec=None if mutated.spec == submitted.pod.spec else mutated.spec,
-        scheduler_name=settings.scheduler_name if is_taken else "",
+        scheduler_name=settings.scheduler_name if is_claimed else "",
         runtime_class="" if submitted.has_runtime_class else _runtime_class(added),
-        environment=tuple(each for addition in added for each in addition.environment),
-        default_environment=tuple(each for item in added for each in item.default_environment),
-        annotations=tuple(each for addition in added for each in addition.annotations),
+        environment=tuple(entry for addition in added for entry in addition.environment),
+        default_environment=tuple(entry for item in added for entry in item.default_environment),
+        annotations=tuple(entry for addition in added for entry in addition.annotations),
     )
 
 
 def _runtime_class(added: Sequence[AdmissionAdditions]) -> str:
-    return next((each.runtime_class for each in added if each.runtime_class), "")
+    return next((item.runtime_class for item in added if item.runtime_class), "")
 
 
 def _check_pod(
-    submitted: SubmittedPod, mutated: Pod, settings: DeviceSchedulerSettings, *, is_taken: bool
+    submitted: SubmittedPod, mutated: Pod, settings: DeviceSchedulerSettings, *, is_claimed: bool
 ) -> Rejection | None:
     """Reject a device pod that is privileged or already has a node."""
-    if is_taken and submitted.privileged:
+    if is_claimed and submitted.privileged:
         return _rejection(f"container {submitted.privileged} is privileged")
-    if is_taken and mutated.node_name and settings.scheduler_name:
+    if is_claimed and mutated.node_name and settings.scheduler_name:
         return _rejection("pod has node assigned")
     return None
 
@@ -95,9 +95,9 @@ def _check_requests(mutated: Pod, families: Families) -> Rejection | None:
 
     Malformed annotations are allowed, because unlike requests they can be fixed later.
     """
-    results = (family.ask(mutated) for family in families.values())
-    found = (each for each in results if isinstance(each, Rejection) and not each.is_fault)
-    invalid = next(found, None)
+    results = (family.parse_pod_request(mutated) for family in families.values())
+    rejections = (item for item in results if isinstance(item, Rejection) and not item.is_error)
+    invalid = next(rejections, None)
     if invalid is None:
         return None
     return _rejection(". ".join(part for part in (invalid.text, invalid.detail) if part))
@@ -111,12 +111,12 @@ def _reserved_annotation(pod: Pod, families: Families) -> str:
     """Return the pod's first scheduler-owned annotation, or an empty string."""
     if not pod.annotations:
         return ""
-    written = (name for each in families.values() for name in each.written_annotations())
-    found = pod.annotations.keys() & SCHEDULER_ANNOTATIONS.union(written)
-    if found and all(family.ask(pod) is None for family in families.values()):
+    written = (name for family in families.values() for name in family.written_annotations())
+    reserved = pod.annotations.keys() & SCHEDULER_ANNOTATIONS.union(written)
+    if reserved and all(family.parse_pod_request(pod) is None for family in families.values()):
         # Other schedulers use names such as `predicate-time` too, which are harmless without devices.
-        found = {name for name in found if name.startswith("hami.io/")}
-    return min(found, default="")
+        reserved = {name for name in reserved if name.startswith("hami.io/")}
+    return min(reserved, default="")
 
 
 def _is_other_scheduler(name: str, settings: DeviceSchedulerSettings) -> bool:

@@ -26,7 +26,7 @@ class PodAllocation(msgspec.Struct, frozen=True, kw_only=True):
     namespace: str
     node: str
     allocations: tuple[Allocation, ...] = ()
-    closures: BlockedFamilies = ()
+    blocked: BlockedFamilies = ()
 
 
 class AllocationStore:
@@ -35,55 +35,55 @@ class AllocationStore:
     def __init__(self, ledger: Ledger, families: Mapping[str, DeviceFamily]) -> None:
         self.ledger = ledger
         self._families = families
-        self._held: dict[str, PodAllocation] = {}
-        self._on: dict[str, set[str]] = {}
+        self._by_uid: dict[str, PodAllocation] = {}
+        self._by_node: dict[str, set[str]] = {}
 
     def __contains__(self, uid: str) -> bool:
-        return uid in self._held
+        return uid in self._by_uid
 
     def get(self, uid: str) -> PodAllocation | None:
-        return self._held.get(uid)
+        return self._by_uid.get(uid)
 
     def all(self) -> Iterable[PodAllocation]:
-        return self._held.values()
+        return self._by_uid.values()
 
     def on(self, node: str) -> Iterable[str]:
         """Return the UIDs of the pods that hold devices of a node."""
-        return self._on.get(node, ())
+        return self._by_node.get(node, ())
 
-    def hold(self, held: PodAllocation) -> None:
+    def hold(self, entry: PodAllocation) -> None:
         """Add the allocation of a pod that has none."""
-        assert held.uid not in self._held, held.uid
-        self._held[held.uid] = held
-        self._on.setdefault(held.node, set()).add(held.uid)
-        self._book(held)
+        assert entry.uid not in self._by_uid, entry.uid
+        self._by_uid[entry.uid] = entry
+        self._by_node.setdefault(entry.node, set()).add(entry.uid)
+        self._charge(entry)
 
-    def update(self, held: PodAllocation) -> None:
+    def update(self, entry: PodAllocation) -> None:
         """Set a pod's allocation. The ledger is untouched if the usage stays the same, as at a bind."""
-        before, booked = self._held.get(held.uid), self.ledger.holdings.get(held.uid)
+        before, holding = self._by_uid.get(entry.uid), self.ledger.holdings.get(entry.uid)
         if (
             before is not None
-            and booked is not None
-            and (before.node, before.closures) == (held.node, held.closures)
-            and booked == self._holding(held, booked.row)
+            and holding is not None
+            and (before.node, before.blocked) == (entry.node, entry.blocked)
+            and holding == self._holding(entry, holding.row)
         ):
-            self._held[held.uid] = held
+            self._by_uid[entry.uid] = entry
         else:
-            self.release(held.uid)
-            self.hold(held)
+            self.release(entry.uid)
+            self.hold(entry)
 
     def release(self, uid: str) -> PodAllocation | None:
         """Remove and return a pod's allocation, if any."""
-        held = self._held.pop(uid, None)
-        if held is not None:
-            own = self._on[held.node]
-            own.discard(uid)
-            if not own:
-                del self._on[held.node]
-            self._unbook(held)
-        return held
+        entry = self._by_uid.pop(uid, None)
+        if entry is not None:
+            uids = self._by_node[entry.node]
+            uids.discard(uid)
+            if not uids:
+                del self._by_node[entry.node]
+            self._uncharge(entry)
+        return entry
 
-    def exceeded(self, uid: str) -> str:
+    def overcommitted_device(self, uid: str) -> str:
         """Return the ID of an overcommitted device of the pod, or an empty string."""
         holding = self.ledger.holdings.get(uid)
         if holding is None:
@@ -98,80 +98,82 @@ class AllocationStore:
                     return device.id
         return ""
 
-    def seat(
-        self, node: Node, inventories: Mapping[str, Inventory], closed: BlockedFamilies
+    def set_node(
+        self, node: Node, inventories: Mapping[str, Inventory], blocked: BlockedFamilies
     ) -> None:
         """Set a node's inventories and blocked families, and reapply its allocations."""
-        pods = self._unbooked(node.name)
+        pods = self._uncharge_node(node.name)
         row = self.ledger.rows.get(node.name)
-        if not inventories and not closed:
+        if not inventories and not blocked:
             if row is not None:
                 self.ledger.vacate(row)
         elif row is not None or self.ledger.vacant:
-            place = min(self.ledger.vacant) if row is None else row
-            self.ledger.renew_node(place, node, inventories)
+            target_row = min(self.ledger.vacant) if row is None else row
+            self.ledger.replace_node(target_row, node, inventories)
         else:
             self.ledger.add_node(node, inventories)
-        for family, reason in closed:
+        for family, reason in blocked:
             self.ledger.close(self.ledger.rows[node.name], family, "", reason)
-        for held in pods:
-            self._book(held)
+        for entry in pods:
+            self._charge(entry)
 
-    def unseat(self, node: str) -> None:
+    def remove_node(self, node: str) -> None:
         """Remove a node's devices."""
-        self.seat(Node(name=node), {}, ())
+        self.set_node(Node(name=node), {}, ())
 
-    def _unbooked(self, node: str) -> list[PodAllocation]:
-        pods = [self._held[uid] for uid in sorted(self._on.get(node, ()))]
-        for held in pods:
-            self._unbook(held)
+    def _uncharge_node(self, node: str) -> list[PodAllocation]:
+        pods = [self._by_uid[uid] for uid in sorted(self._by_node.get(node, ()))]
+        for entry in pods:
+            self._uncharge(entry)
         return pods
 
-    def _book(self, held: PodAllocation) -> None:
-        row = self.ledger.rows.get(held.node)
+    def _charge(self, entry: PodAllocation) -> None:
+        row = self.ledger.rows.get(entry.node)
         if row is None:
-            self.ledger.quotas.stand(held.namespace, self.charges(held.allocations))
-            self.ledger.log_quotas()
+            self.ledger.quotas.add_on_unknown_node(entry.namespace, self.charges(entry.allocations))
+            self.ledger.mark_quotas_changed()
             return
-        self.ledger.hold(self._holding(held, row))
-        for family, reason in held.closures:
-            self.ledger.close(row, family, held.uid, reason)
+        self.ledger.hold(self._holding(entry, row))
+        for family, reason in entry.blocked:
+            self.ledger.close(row, family, entry.uid, reason)
 
-    def _holding(self, held: PodAllocation, row: int) -> Holding:
+    def _holding(self, entry: PodAllocation, row: int) -> Holding:
         return Holding(
-            uid=held.uid,
+            uid=entry.uid,
             row=row,
-            shares=self._shares(held.allocations, row),
-            namespace=held.namespace,
-            charges=self.charges(held.allocations),
+            shares=self._shares(entry.allocations, row),
+            namespace=entry.namespace,
+            charges=self.charges(entry.allocations),
         )
 
-    def _unbook(self, held: PodAllocation) -> None:
-        if held.uid not in self.ledger.holdings:
-            self.ledger.quotas.unstand(held.namespace, self.charges(held.allocations))
-            self.ledger.log_quotas()
+    def _uncharge(self, entry: PodAllocation) -> None:
+        if entry.uid not in self.ledger.holdings:
+            self.ledger.quotas.remove_on_unknown_node(
+                entry.namespace, self.charges(entry.allocations)
+            )
+            self.ledger.mark_quotas_changed()
             return
-        row = self.ledger.release(held.uid).row
-        for family, _ in held.closures:
-            self.ledger.reopen(row, family, held.uid)
+        row = self.ledger.release(entry.uid).row
+        for family, _ in entry.blocked:
+            self.ledger.reopen(row, family, entry.uid)
 
     def _shares(
         self, allocations: Iterable[Allocation], row: int
     ) -> tuple[tuple[str, tuple[DeviceShare, ...]], ...]:
         inventories = self.ledger.inventories_at(row)
         return tuple(
-            (each.family, self._families[each.family].shares(each, inventories[each.family]))
-            for each in allocations
-            if each.family in inventories
+            (item.family, self._families[item.family].shares(item, inventories[item.family]))
+            for item in allocations
+            if item.family in inventories
         )
 
     def charges(self, allocations: Iterable[Allocation]) -> AmountList:
         """Return the quota charges of these allocations."""
         return tuple(
-            pair for each in allocations for pair in self._families[each.family].charges(each)
+            pair for item in allocations for pair in self._families[item.family].charges(item)
         )
 
 
-def blocked_family(family: str, refusal: Rejection) -> tuple[str, str]:
+def blocked_family(family: str, rejection: Rejection) -> tuple[str, str]:
     """Block a family because an allocation cannot be decoded."""
-    return family, refusal.text
+    return family, rejection.text

@@ -8,21 +8,21 @@ from springtide.model.pod import Pod
 
 
 class BindChecks:
-    """Pre-bind checks. `leads` returns whether this replica is the leader."""
+    """Checks that run before a bind."""
 
     def __init__(
-        self, tracking: PodTracker, holders: AllocationStore, *, leads: Callable[[], bool]
+        self, pods: PodTracker, allocations: AllocationStore, *, is_leader: Callable[[], bool]
     ) -> None:
-        self._reservations = tracking
-        self._holders = holders
-        self._leads = leads
+        self._pods = pods
+        self._allocations = allocations
+        self._is_leader = is_leader
 
-    def foreign(self, pod: Pod, scheduler_name: str) -> str:
+    def check_scheduler(self, pod: Pod, scheduler_name: str) -> str:
         """Return an error if the pod belongs to a scheduler that does not use this extender.
 
         The name alone cannot decide: all profiles of a kube-scheduler share its extenders.
         """
-        is_filtered = pod.uid in self._reservations.filtered
+        is_filtered = pod.uid in self._pods.filtered
         if is_filtered or scheduler_name in {"", pod.spec.scheduler_name}:
             return ""
         return (
@@ -30,9 +30,9 @@ class BindChecks:
             "and has not passed this extender's filter"
         )
 
-    def unreserved(self, pod: Pod, node: str) -> str:
+    def check_reserved(self, pod: Pod, node: str) -> str:
         """Return an error unless the pod has a reservation on this node."""
-        reserved = self._reservations.reservations.get(pod.uid)
+        reserved = self._pods.reservations.get(pod.uid)
         if reserved is None:
             return f"pod {pod.key} has no devices reserved on node {node}; it will be rescheduled"
         if reserved.node != node:
@@ -42,17 +42,17 @@ class BindChecks:
             )
         return ""
 
-    def outdated(self, uid: str) -> str:
+    def check_still_valid(self, uid: str) -> str:
         """Return an error if an unwritten reservation is no longer valid."""
-        reserved = self._reservations.reservations.get(uid)
+        reserved = self._pods.reservations.get(uid)
         if reserved is None or not reserved.is_unwritten:
             return ""
-        if not self._leads():
+        if not self._is_leader():
             return "this replica is no longer the leader; the pod will be rescheduled"
-        exceeded = self._holders.exceeded(uid)
-        if exceeded:
+        device_id = self._allocations.overcommitted_device(uid)
+        if device_id:
             return (
-                f"device {exceeded} of node {reserved.node} was allocated to another pod; the "
+                f"device {device_id} of node {reserved.node} was allocated to another pod; the "
                 "pod will be rescheduled"
             )
         return ""

@@ -30,52 +30,54 @@ FinishedBinds = list[BindState]
 
 
 class BindQueues:
-    def __init__(self, stock: NodeCache, rules: BindPolicy) -> None:
-        self._stock = stock
-        self._rules = rules
+    def __init__(self, nodes: NodeCache, policy: BindPolicy) -> None:
+        self._nodes = nodes
+        self._policy = policy
         self._binds: dict[str, BindState] = {}
-        self._lines: dict[str, deque[str]] = {}
-        self._next: list[str] = []
+        self._queues: dict[str, deque[str]] = {}
+        self._ready_nodes: list[str] = []
 
     def __contains__(self, uid: str) -> bool:
         return uid in self._binds
 
     def is_full(self, node: str) -> bool:
-        return len(self._lines.get(node, ())) >= QUEUE_MAX
+        return len(self._queues.get(node, ())) >= QUEUE_MAX
 
     def begin(self, bind: BindState, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
         """Start or enqueue a bind."""
         assert bind.uid not in self._binds, bind.uid
         self._binds[bind.uid] = bind
         if not bind.locks:
-            command = self._after(bind, binding.begin_without_lock(bind, now_s=now_s))
+            command = self._apply_step(bind, binding.begin_without_lock(bind, now_s=now_s))
             return [command] if command else [], []
-        queue = self._lines.setdefault(bind.node, deque())
+        queue = self._queues.setdefault(bind.node, deque())
         queue.append(bind.uid)
         if queue[0] != bind.uid:
-            self._let_owner_first(self._binds[queue[0]])
-            return self._feed(bind.uid, TimePassed(), now_s=now_s)
-        return self._feed(bind.uid, self._lock_of(bind.node), now_s=now_s)
+            self._move_owner_to_front(self._binds[queue[0]])
+            return self._deliver(bind.uid, TimePassed(), now_s=now_s)
+        return self._deliver(bind.uid, self._lock_of(bind.node), now_s=now_s)
 
-    def outcome(
-        self, uid: str, outcome: CommandResult, *, now_s: float
+    def on_result(
+        self, uid: str, result: CommandResult, *, now_s: float
     ) -> tuple[list[Command], FinishedBinds]:
         """Resume a bind with the result of its command."""
-        return self._feed(uid, outcome, now_s=now_s)
+        return self._deliver(uid, result, now_s=now_s)
 
-    def lock_seen(self, node: str, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
+    def on_lock_change(self, node: str, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
         """Resume the first bind of a node whose lock may have changed."""
-        queue = self._lines.get(node)
+        queue = self._queues.get(node)
         if not queue:
             return [], []
-        return self._feed(queue[0], self._lock_of(node), now_s=now_s)
+        return self._deliver(queue[0], self._lock_of(node), now_s=now_s)
 
-    def pass_time(self, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
+    def tick(self, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
         """Send a tick to all waiting binds."""
-        waiting = [uid for uid, bind in self._binds.items() if bind.waits]
-        return self._feed_all(waiting, now_s=now_s)
+        waiting = [uid for uid, bind in self._binds.items() if bind.is_waiting]
+        return self._tick_binds(waiting, now_s=now_s)
 
-    def owner_gone(self, owner: LockOwner, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
+    def on_owner_deleted(
+        self, owner: LockOwner, *, now_s: float
+    ) -> tuple[list[Command], FinishedBinds]:
         """Resume the binds that wait for the lock of a finished or deleted pod."""
         text = ",".join(owner)
         waiting = [
@@ -85,13 +87,13 @@ class BindQueues:
             and bind.lock is not None
             and bind.lock.endswith(text)
         ]
-        return self._feed_all(waiting, now_s=now_s)
+        return self._tick_binds(waiting, now_s=now_s)
 
     def is_in_flight(self, uid: str) -> bool:
         """Return whether the pod's bind is waiting for a response from the API server."""
-        return uid in self._binds and not self._binds[uid].waits
+        return uid in self._binds and not self._binds[uid].is_waiting
 
-    def pod_ended(self, uid: str, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
+    def on_pod_ended(self, uid: str, *, now_s: float) -> tuple[list[Command], FinishedBinds]:
         """Cancel a deleted pod's bind. One with a request in flight fails by itself."""
         bind = self._binds.get(uid)
         if bind is None:
@@ -104,62 +106,62 @@ class BindQueues:
         A bind with a request in flight continues, because that request may still succeed.
         """
         bind = self._binds.get(uid)
-        if bind is None or not bind.waits:
+        if bind is None or not bind.is_waiting:
             return [], []
         ended = replace(bind, phase=BindPhase.ENDED, error=error)
-        self._after(bind, (ended, None))
-        commands, others = self._feed_all([], now_s=now_s)
+        self._apply_step(bind, (ended, None))
+        commands, others = self._tick_binds([], now_s=now_s)
         return commands, [ended, *others]
 
-    def _feed(
+    def _deliver(
         self, uid: str, event: BindEvent, *, now_s: float
     ) -> tuple[list[Command], FinishedBinds]:
         """Deliver an event to a bind, and start any binds that it unblocks."""
-        return self._happened([(uid, event)], now_s=now_s)
+        return self._process([(uid, event)], now_s=now_s)
 
-    def _feed_all(self, uids: list[str], *, now_s: float) -> tuple[list[Command], FinishedBinds]:
-        return self._happened([(uid, TimePassed()) for uid in uids], now_s=now_s)
+    def _tick_binds(self, uids: list[str], *, now_s: float) -> tuple[list[Command], FinishedBinds]:
+        return self._process([(uid, TimePassed()) for uid in uids], now_s=now_s)
 
-    def _happened(
+    def _process(
         self, events: list[tuple[str, BindEvent]], *, now_s: float
     ) -> tuple[list[Command], FinishedBinds]:
         commands: list[Command] = []
         ended: FinishedBinds = []
         due = deque(events)
-        while due or self._next:
-            if self._next:
-                node = self._next.pop()
-                due.appendleft((self._lines[node][0], self._lock_of(node)))
+        while due or self._ready_nodes:
+            if self._ready_nodes:
+                node = self._ready_nodes.pop()
+                due.appendleft((self._queues[node][0], self._lock_of(node)))
             uid, event = due.popleft()
             before = self._binds.get(uid)
             if before is None:
                 continue
-            step = binding.step(before, event, self._rules, now_s=now_s)
-            command = self._after(before, step)
+            step = binding.step(before, event, self._policy, now_s=now_s)
+            command = self._apply_step(before, step)
             if command is not None:
                 commands.append(command)
             if step[0].is_ended:
                 ended.append(step[0])
         return commands, ended
 
-    def _after(self, before: BindState, step: BindStep) -> Command | None:
+    def _apply_step(self, before: BindState, step: BindStep) -> Command | None:
         """Store a step's state and return its command."""
         bind, command = step
-        self._note_lock(before, bind)
+        self._cache_lock(before, bind)
         if bind.is_ended:
             del self._binds[bind.uid]
-            self._leave(bind)
+            self._dequeue(bind)
         else:
             self._binds[bind.uid] = bind
-            self._let_owner_first(bind)
+            self._move_owner_to_front(bind)
         return command
 
-    def _let_owner_first(self, bind: BindState) -> None:
+    def _move_owner_to_front(self, bind: BindState) -> None:
         """Move the lock owner to the front of the queue to avoid a deadlock.
 
         Its lock was left by a killed process or an abandoned bind.
         """
-        queue = self._lines.get(bind.node)
+        queue = self._queues.get(bind.node)
         if bind.phase is not BindPhase.WAITING or not queue or queue[0] != bind.uid:
             return
         owner = next((uid for uid in queue if is_own(bind.lock, self._binds[uid].owner)), None)
@@ -167,29 +169,29 @@ class BindQueues:
             queue.remove(owner)
             queue.appendleft(owner)
             self._binds[bind.uid] = replace(bind, phase=BindPhase.QUEUED)
-            self._next.append(bind.node)
+            self._ready_nodes.append(bind.node)
 
-    def _leave(self, bind: BindState) -> None:
+    def _dequeue(self, bind: BindState) -> None:
         """Dequeue a bind and, if it was first, schedule the next one."""
-        queue = self._lines.get(bind.node)
+        queue = self._queues.get(bind.node)
         if queue is None or bind.uid not in queue:
             return
         was_first = queue[0] == bind.uid
         queue.remove(bind.uid)
         if not queue:
-            del self._lines[bind.node]
+            del self._queues[bind.node]
         elif was_first:
-            self._next.append(bind.node)
+            self._ready_nodes.append(bind.node)
 
     def _lock_of(self, node: str) -> NodeLockSeen:
-        cached = self._stock.get(node)
+        cached = self._nodes.get(node)
         if cached is None:
             return NodeLockSeen(values={}, version="")
         return NodeLockSeen(values=cached.locks, version=cached.version)
 
-    def _note_lock(self, before: BindState, after: BindState) -> None:
+    def _cache_lock(self, before: BindState, after: BindState) -> None:
         """Cache the lock state that a bind observed, to save the next bind a read."""
-        cached = self._stock.get(after.node)
+        cached = self._nodes.get(after.node)
         if cached is None:
             return
         if after.phase is BindPhase.READING:
@@ -204,4 +206,4 @@ class BindQueues:
             BindPhase.PROBING,
         }
         if has_locked or has_released or has_read:
-            cached.locks, cached.version = after.seen, after.version
+            cached.locks, cached.version = after.observed, after.version

@@ -38,7 +38,7 @@ from springtide.engine.extender.commands import (
 from springtide.engine.extender.node_lock import LockOwner, LockStatus, MalformedLock, NodeLock
 
 ATTEMPTS_MAX: Final = 5
-FIRST_PAUSE_S: Final = 0.1
+FIRST_BACKOFF_S: Final = 0.1
 RECHECK_S: Final = 1.0
 ALLOCATION_TIMEOUT_FACTOR: Final = 4
 """A lock lasts this many times longer while its owner still waits for the device plugin."""
@@ -55,7 +55,7 @@ class BindPhase(Enum):
     MARKING = "marking the pod"
     CREATING = "creating the binding"
     CHECKING = "looking whether the binding was created after all"
-    LOOKING = "looking at the lock to release it"
+    READING_TO_RELEASE = "looking at the lock to release it"
     RELEASING = "releasing the lock"
     ENDED = "ended"
 
@@ -64,27 +64,27 @@ class BindPolicy(msgspec.Struct, frozen=True, kw_only=True):
     """The lock timeout, and callbacks into scheduler state.
 
     - `is_alive`: a lock owner exists and may still need the node.
-    - `is_meant_elsewhere`: an unbound owner has a reservation on another node.
+    - `is_reserved_elsewhere`: an unbound owner has a reservation on another node.
     - `is_allocating`: an owner is bound to the node and waits for the device plugin.
-    - `objection`: why the pod with this UID must not be bound; called once the node is locked.
+    - `bind_error`: why the pod with this UID must not be bound; called once the node is locked.
     - `pod_version`: the precondition of a Binding with annotations; empty to patch separately.
     """
 
     lock_timeout_s: float
     is_alive: Callable[[LockOwner, str], bool]
-    is_meant_elsewhere: Callable[[LockOwner, str], bool]
+    is_reserved_elsewhere: Callable[[LockOwner, str], bool]
     is_allocating: Callable[[LockOwner, str], bool]
-    objection: Callable[[str], str]
+    bind_error: Callable[[str], str]
     pod_version: Callable[[str], str] = lambda _uid: ""
 
 
 class BindState(msgspec.Struct, frozen=True, kw_only=True):
     """One bind. It takes all `locks` in one patch, and waits until `deadline_s`.
 
-    `annotations` and `labels` are written on the pod as it is marked as being bound, `marked_s` is when.
-    `attempts` counts the changes of the lock that were tried, and `error` is why the bind has failed.
-    `seen` has the node's locks at resource version `version`, and `written` those it last wrote.
-    `is_combined` means that the last Binding carried the annotations.
+    `annotations` and `labels` are written on the pod when it is marked as being bound, at
+    `marked_s`. `attempts` counts the attempted lock updates, and `error` is why the bind failed.
+    `observed` has the node's locks at resource version `version`, and `written` those it last
+    wrote. `is_combined` means that the last Binding carried the annotations.
     """
 
     uid: str
@@ -92,7 +92,7 @@ class BindState(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     node: str
     locks: tuple[NodeLockSpec, ...]
-    begun_s: float
+    started_s: float
     deadline_s: float
     annotations: MetadataPatch = {}
     labels: MetadataPatch = {}
@@ -101,14 +101,14 @@ class BindState(msgspec.Struct, frozen=True, kw_only=True):
     is_combined: bool = False
     attempts: int = 0
     error: str = ""
-    seen: Mapping[str, str] = {}
+    observed: Mapping[str, str] = {}
     written: Mapping[str, str] = {}
     version: str = ""
 
     @property
     def lock(self) -> str | None:
         """Return the value of the lock that names its owner, if the bind needs it and it is set."""
-        return next((self.seen.get(each.key) for each in self.locks if each.names_owner), None)
+        return next((self.observed.get(spec.key) for spec in self.locks if spec.names_owner), None)
 
     @property
     def owner(self) -> LockOwner:
@@ -120,7 +120,7 @@ class BindState(msgspec.Struct, frozen=True, kw_only=True):
         return self.phase is BindPhase.ENDED
 
     @property
-    def waits(self) -> bool:
+    def is_waiting(self) -> bool:
         """Return whether the bind is waiting with no request in flight."""
         return self.phase in {BindPhase.QUEUED, BindPhase.WAITING}
 
@@ -140,19 +140,19 @@ BindEvent = CommandResult | NodeLockSeen | TimePassed
 BindStep = tuple[BindState, Command | None]
 
 
-def step(bind: BindState, event: BindEvent, rules: BindPolicy, *, now_s: float) -> BindStep:
+def step(bind: BindState, event: BindEvent, policy: BindPolicy, *, now_s: float) -> BindStep:
     """Handle one event and return the new state with the next command."""
     match event:
         case NodeLockSeen(values=values, version=version):
-            return _with_lock(bind, values, version, rules, now_s=now_s)
+            return _with_lock(bind, values, version, policy, now_s=now_s)
         case TimePassed():
-            return _on_tick(bind, rules, now_s=now_s)
+            return _on_tick(bind, policy, now_s=now_s)
         case NodeRead(annotations=annotations, version=version):
-            return _on_node_read(bind, annotations, version, rules, now_s=now_s)
+            return _on_node_read(bind, annotations, version, policy, now_s=now_s)
         case PodRead():
-            return _on_pod_read(bind, event, rules, now_s=now_s)
+            return _on_pod_read(bind, event, policy, now_s=now_s)
         case CommandSucceeded(version=version):
-            return _on_success(bind, version, rules, now_s=now_s)
+            return _on_success(bind, version, policy, now_s=now_s)
         case CommandFailed():
             return _on_failure(bind, event, now_s)
 
@@ -169,57 +169,57 @@ def _with_lock(
     bind: BindState, values: Mapping[str, str], version: str, policy: BindPolicy, *, now_s: float
 ) -> BindStep:
     """Continue with the cached lock, or read it if it is unknown."""
-    if not bind.waits:
+    if not bind.is_waiting:
         return bind, None
     if not version:
         return _read_lock(bind, BindPhase.READING)
-    return _evaluate_lock(replace(bind, seen=values, version=version), policy, now_s=now_s)
+    return _evaluate_lock(replace(bind, observed=values, version=version), policy, now_s=now_s)
 
 
 def _evaluate_lock(bind: BindState, policy: BindPolicy, *, now_s: float) -> BindStep:
     """Acquire, wait for or clear the lock, depending on its value."""
     # Locks without an owner come first: probing an owner may end in taking all locks.
     for spec in sorted(bind.locks, key=lambda spec: spec.names_owner):
-        found = node_lock.parse(bind.seen[spec.key]) if spec.key in bind.seen else None
-        if isinstance(found, MalformedLock):
+        lock = node_lock.parse(bind.observed[spec.key]) if spec.key in bind.observed else None
+        if isinstance(lock, MalformedLock):
             # The next bind finds the node unlocked; this one reports the value.
-            return _release(replace(bind, error=found.fault), [spec.key])
-        if found is None or _owns(bind, spec):
+            return _release(replace(bind, error=lock.error), [spec.key])
+        if lock is None or _owns(bind, spec):
             continue
         timeout_s = spec.timeout_s or policy.lock_timeout_s
-        if found.owner and policy.is_allocating(found.owner, bind.node):
+        if lock.owner and policy.is_allocating(lock.owner, bind.node):
             timeout_s *= ALLOCATION_TIMEOUT_FACTOR
         if (
-            node_lock.status(found, bind.owner, now_s=now_s, timeout_s=timeout_s)
+            node_lock.status(lock, bind.owner, now_s=now_s, timeout_s=timeout_s)
             is LockStatus.OTHERS
         ):
-            return _on_contention(bind, found, policy, now_s=now_s)
-    if bind.written and bind.written.items() <= bind.seen.items():
+            return _on_contention(bind, lock, policy, now_s=now_s)
+    if bind.written and bind.written.items() <= bind.observed.items():
         # This bind wrote the locks, and the response was lost. Older locks are renewed.
         return _mark_locked(bind, policy, now_s=now_s)
     return _lock(bind, now_s)
 
 
 def _owns(bind: BindState, spec: NodeLockSpec) -> bool:
-    value = bind.seen.get(spec.key)
+    value = bind.observed.get(spec.key)
     return node_lock.is_own(value, bind.owner) or (spec.key, value) in bind.written.items()
 
 
 def _on_contention(
-    bind: BindState, found: NodeLock, policy: BindPolicy, *, now_s: float
+    bind: BindState, lock: NodeLock, policy: BindPolicy, *, now_s: float
 ) -> BindStep:
     """Wait for the owner, or check whether it still exists. An ownerless lock must expire."""
     if now_s >= bind.deadline_s:
         return _fail(bind, _contention_error(bind, policy, now_s))
-    if found.owner is None or policy.is_alive(found.owner, bind.node):
+    if lock.owner is None or policy.is_alive(lock.owner, bind.node):
         return _wait(bind)
-    namespace, name = found.owner
+    namespace, name = lock.owner
     probing = replace(bind, phase=BindPhase.PROBING)
     return probing, ReadPod(namespace=namespace, name=name, bind=bind.uid)
 
 
 def _on_tick(bind: BindState, policy: BindPolicy, *, now_s: float) -> BindStep:
-    if not bind.waits:
+    if not bind.is_waiting:
         return bind, None
     if now_s >= bind.deadline_s:
         return _fail(bind, _contention_error(bind, policy, now_s))
@@ -229,11 +229,11 @@ def _on_tick(bind: BindState, policy: BindPolicy, *, now_s: float) -> BindStep:
 
 
 def _contention_error(bind: BindState, policy: BindPolicy, now_s: float) -> str:
-    if now_s > bind.begun_s:
-        waited = _go_duration(bind.deadline_s - bind.begun_s)
+    if now_s > bind.started_s:
+        waited = _go_duration(bind.deadline_s - bind.started_s)
         return f"timed out after {waited} waiting for node {bind.node} to be unlocked: {CONTENTION}"
     for spec in bind.locks:
-        if spec.timeout_s and spec.key in bind.seen:
+        if spec.timeout_s and spec.key in bind.observed:
             return f"node {bind.node} has been locked within {spec.timeout_s / 60:g} minutes"
     return f"node {bind.node} has been locked within {_go_duration(policy.lock_timeout_s)}: {CONTENTION}"
 
@@ -256,10 +256,10 @@ def _is_abandoned(bind: BindState, owner: PodRead, policy: BindPolicy) -> bool:
     """
     if owner.is_finished or owner.node:
         return owner.is_finished or owner.node != bind.node
-    found = None if bind.lock is None else node_lock.parse(bind.lock)
-    if not isinstance(found, NodeLock) or found.owner is None:
+    lock = None if bind.lock is None else node_lock.parse(bind.lock)
+    if not isinstance(lock, NodeLock) or lock.owner is None:
         return False
-    return policy.is_meant_elsewhere(found.owner, bind.node)
+    return policy.is_reserved_elsewhere(lock.owner, bind.node)
 
 
 def _wait(bind: BindState) -> BindStep:
@@ -272,14 +272,16 @@ def _lock(bind: BindState, now_s: float) -> BindStep:
         for spec in bind.locks
     }
     locking = replace(bind, phase=BindPhase.LOCKING, attempts=bind.attempts + 1)
-    return replace(locking, seen={**bind.seen, **annotations}, written=annotations), _patch(
+    return replace(locking, observed={**bind.observed, **annotations}, written=annotations), _patch(
         bind, annotations
     )
 
 
 def _release(bind: BindState, keys: list[str]) -> BindStep:
-    rest = {key: value for key, value in bind.seen.items() if key not in keys}
-    return replace(bind, phase=BindPhase.RELEASING, seen=rest), _patch(bind, dict.fromkeys(keys))
+    rest = {key: value for key, value in bind.observed.items() if key not in keys}
+    return replace(bind, phase=BindPhase.RELEASING, observed=rest), _patch(
+        bind, dict.fromkeys(keys)
+    )
 
 
 def _patch(bind: BindState, annotations: Mapping[str, str | None]) -> PatchNode:
@@ -288,8 +290,8 @@ def _patch(bind: BindState, annotations: Mapping[str, str | None]) -> PatchNode:
 
 def _read_lock(bind: BindState, phase: BindPhase) -> BindStep:
     """Read the lock, with backoff after a failed update."""
-    pause_s = backoff_delay(bind.attempts - 1, FIRST_PAUSE_S) if bind.attempts else 0.0
-    command = ReadNode(name=bind.node, after_s=pause_s, bind=bind.uid)
+    delay_s = backoff_delay(bind.attempts - 1, FIRST_BACKOFF_S) if bind.attempts else 0.0
+    command = ReadNode(name=bind.node, after_s=delay_s, bind=bind.uid)
     return replace(bind, phase=phase), command
 
 
@@ -301,12 +303,12 @@ def _on_node_read(
     *,
     now_s: float,
 ) -> BindStep:
-    seen = replace(bind, seen=annotations, version=version)
+    updated = replace(bind, observed=annotations, version=version)
     if bind.phase is BindPhase.READING:
-        return _evaluate_lock(seen, policy, now_s=now_s)
-    assert bind.phase is BindPhase.LOOKING
-    owned = [spec.key for spec in bind.locks if _owns(seen, spec)]
-    return _release(replace(seen, attempts=bind.attempts + 1), owned) if owned else _end(seen)
+        return _evaluate_lock(updated, policy, now_s=now_s)
+    assert bind.phase is BindPhase.READING_TO_RELEASE
+    owned = [spec.key for spec in bind.locks if _owns(updated, spec)]
+    return _release(replace(updated, attempts=bind.attempts + 1), owned) if owned else _end(updated)
 
 
 # Binding
@@ -314,8 +316,8 @@ def _on_node_read(
 
 def _mark_locked(bind: BindState, policy: BindPolicy, *, now_s: float) -> BindStep:
     """Annotate the pod, unless its reservation became invalid while it waited."""
-    if objection := policy.objection(bind.uid):
-        return _undo(bind, objection)
+    if error := policy.bind_error(bind.uid):
+        return _undo(bind, error)
     marking, patch = _mark(bind, now_s)
     annotations, labels = _additions(patch.annotations), _additions(patch.labels)
     version = policy.pod_version(bind.uid)
@@ -372,7 +374,7 @@ def _on_failure(bind: BindState, failure: CommandFailed, now_s: float) -> BindSt
             return _lock(bind, now_s)
         case BindPhase.LOCKING:
             return _on_lock_failure(bind, failure)
-        case BindPhase.LOOKING | BindPhase.RELEASING:
+        case BindPhase.READING_TO_RELEASE | BindPhase.RELEASING:
             return _on_release_failure(bind, failure)
         case BindPhase.CREATING | BindPhase.CHECKING if failure.fault is not FailureKind.NOT_FOUND:
             return _check(bind, failure)
@@ -397,7 +399,7 @@ def _check(bind: BindState, failure: CommandFailed) -> BindStep:
 def _undo(bind: BindState, error: str) -> BindStep:
     """Release the lock, if any, and then fail the bind."""
     failed = replace(bind, error=error, attempts=0)
-    return _read_lock(failed, BindPhase.LOOKING) if bind.locks else _end(failed)
+    return _read_lock(failed, BindPhase.READING_TO_RELEASE) if bind.locks else _end(failed)
 
 
 def _on_lock_failure(bind: BindState, failure: CommandFailed) -> BindStep:
@@ -411,7 +413,7 @@ def _on_lock_failure(bind: BindState, failure: CommandFailed) -> BindStep:
 def _on_release_failure(bind: BindState, failure: CommandFailed) -> BindStep:
     """Retry the release. If that fails too, the lock is left to expire."""
     if failure.fault is not FailureKind.NOT_FOUND and bind.attempts < ATTEMPTS_MAX:
-        return _read_lock(replace(bind, attempts=bind.attempts + 1), BindPhase.LOOKING)
+        return _read_lock(replace(bind, attempts=bind.attempts + 1), BindPhase.READING_TO_RELEASE)
     return _end(replace(bind, version=""))
 
 

@@ -23,7 +23,7 @@ class CombinedBindings:
         """Return the Binding's precondition, or an empty string if the pod must be patched."""
         return self._versions.get(uid, "") if self._copies_labels else ""
 
-    def pod_seen(self, pod: Pod, version: str) -> Commands:
+    def on_pod(self, pod: Pod, version: str) -> Commands:
         """Handle a pod event, and return the patch for a missing label."""
         if not self._is_enabled:
             return ()

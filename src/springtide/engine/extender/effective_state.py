@@ -24,7 +24,7 @@ def effective_node(known: CachedNode, families: Mapping[str, DeviceFamily]) -> N
     changes: dict[str, str | None] = {}
     for family in families.values():
         for kind in family.registrations():
-            cached = known.kinds.get(kind.word)
+            cached = known.kinds.get(kind.common_word)
             if cached is not None:
                 changes |= _registration_annotations(cached, kind)
                 if cached.inventory is not None and down_since(kind, node) is not None:
@@ -43,7 +43,7 @@ def _registration_annotations(
 ) -> dict[str, str | None]:
     if cached.inventory is not None:
         return dict(zip(kind.annotations, cached.texts, strict=False))
-    return {} if cached.fault else dict.fromkeys(kind.annotations)
+    return {} if cached.error else dict.fromkeys(kind.annotations)
 
 
 def effective_pods(live: DeviceScheduler, *, apart_from: Iterable[str] = ()) -> dict[str, Pod]:
@@ -53,25 +53,25 @@ def effective_pods(live: DeviceScheduler, *, apart_from: Iterable[str] = ()) -> 
     is in progress.
     """
     excluded = set(apart_from)
-    tracking, found = live.tracking, {}
-    for uid, pod in tracking.waiting.items():
-        reserved = tracking.reservations.get(uid)
+    tracker, pods = live.pods, {}
+    for uid, pod in tracker.pending.items():
+        reserved = tracker.reservations.get(uid)
         if reserved is not None and (uid not in excluded or reserved.is_binding):
-            found[uid] = _with_reservation(live, pod, reserved)
-        elif NODE in pod.annotations and uid not in live.holders:
-            found[uid] = replace(pod, annotations=_merge_annotations(pod.annotations, {NODE: None}))
-    return found
+            pods[uid] = _with_reservation(live, pod, reserved)
+        elif NODE in pod.annotations and uid not in live.allocations:
+            pods[uid] = replace(pod, annotations=_merge_annotations(pod.annotations, {NODE: None}))
+    return pods
 
 
-def _with_reservation(live: DeviceScheduler, pod: Pod, reserved: Reservation) -> Pod:
-    held = live.holders.get(pod.uid)
+def _with_reservation(scheduler: DeviceScheduler, pod: Pod, reserved: Reservation) -> Pod:
+    entry = scheduler.allocations.get(pod.uid)
     annotations: dict[str, str | None] = {
         NODE: reserved.node,
         RESERVED_AT: str(reserved.stamp),
         BIND_PHASE: None,
     }
-    for each in () if held is None else held.allocations:
-        annotations |= live.families[each.family].encode(each, at_s=reserved.stamp)
+    for allocation in () if entry is None else entry.allocations:
+        annotations |= scheduler.families[allocation.family].encode(allocation, at_s=reserved.stamp)
     # The condition from an earlier attempt would make readers ignore the reservation.
     return replace(
         pod, annotations=_merge_annotations(pod.annotations, annotations), scheduled_reason=""

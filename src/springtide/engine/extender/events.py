@@ -16,18 +16,18 @@ NAMES_MAX: Final = 16
 """Maximum node names per event, to stay within the 1 KiB message limit."""
 
 
-def no_node_fits(pod: Pod, refusals: Mapping[str, str], *, asked: int) -> tuple[RecordEvent, ...]:
+def no_node_fits(pod: Pod, rejections: Mapping[str, str], *, total: int) -> tuple[RecordEvent, ...]:
     """Return one event per rejection reason, followed by a summary."""
     by_reason: dict[str, list[str]] = {}
-    reasons = {text: tuple(parse_reasons(text)) for text in set(refusals.values())}
-    for name, text in refusals.items():
+    reasons = {text: tuple(parse_reasons(text)) for text in set(rejections.values())}
+    for name, text in rejections.items():
         for reason in reasons[text]:
             by_reason.setdefault(reason, []).append(name)
     messages = [
-        f"{len(names)} nodes {reason}({_listed(sorted(names))})"
+        f"{len(names)} nodes {reason}({_format_names(sorted(names))})"
         for reason, names in sorted(by_reason.items())
     ]
-    messages.append(f"no available node, {asked} nodes do not meet")
+    messages.append(f"no available node, {total} nodes do not meet")
     return tuple(filtering_failed(pod, text) for text in messages)
 
 
@@ -36,12 +36,12 @@ def filtering_failed(pod: Pod, message: str) -> RecordEvent:
 
 
 def filtering_succeeded(
-    pod: Pod, node: str, scores: Sequence[tuple[str, float]], *, asked: int, fits: int
+    pod: Pod, node: str, scores: Sequence[tuple[str, float]], *, total: int, fits: int
 ) -> RecordEvent:
     """Return the success event; `scores` has all feasible nodes, ascending, or the best."""
     best = ",".join(f"{name}:{score:.2f}" for name, score in scores)
     listed = best if len(scores) == fits else f"...,{best}"
-    text = f"find fit node({node}), {asked - fits} nodes not fit, {fits} nodes fit({listed})"
+    text = f"find fit node({node}), {total - fits} nodes not fit, {fits} nodes fit({listed})"
     return _event(pod, FILTERING_SUCCEED, text)
 
 
@@ -84,6 +84,6 @@ def _event(pod: Pod, reason: str, message: str, *, is_warning: bool = False) -> 
     )
 
 
-def _listed(names: Iterable[str]) -> str:
-    named = list(names)
-    return ",".join(named if len(named) <= NAMES_MAX else [*named[:NAMES_MAX], "..."])
+def _format_names(names: Iterable[str]) -> str:
+    items = list(names)
+    return ",".join(items if len(items) <= NAMES_MAX else [*items[:NAMES_MAX], "..."])

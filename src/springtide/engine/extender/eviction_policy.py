@@ -18,11 +18,11 @@ class EvictionPolicy:
     """
 
     def __init__(
-        self, tracking: PodTracker, holders: AllocationStore, settings: DeviceSchedulerSettings
+        self, pods: PodTracker, allocations: AllocationStore, settings: DeviceSchedulerSettings
     ) -> None:
-        self._reservations = tracking
-        self._bound = tracking.bound
-        self._holders = holders
+        self._pods = pods
+        self._bound = pods.bound
+        self._allocations = allocations
         self._is_enabled = settings.evicts
         self._leaving_since: dict[str, float] = {}
         self._stuck_before_s = -inf
@@ -35,7 +35,7 @@ class EvictionPolicy:
 
     def is_confirmed(self, pod: Pod) -> bool:
         """Return whether the informer has delivered the pod: a filter call alone evicts nothing."""
-        return self._reservations.is_watched(pod.uid)
+        return self._pods.is_watched(pod.uid)
 
     def lowest_priority(self) -> float:
         """Return the lowest priority of any pod that holds devices."""
@@ -45,7 +45,7 @@ class EvictionPolicy:
         """Return the preemptor's possible victims on a node, before disruption budgets."""
         if not self.may_preempt(preemptor):
             return []
-        pods = (self._bound.get(uid) for uid in sorted(self._holders.on(node)))
+        pods = (self._bound.get(uid) for uid in sorted(self._allocations.on(node)))
         return [
             pod
             for pod in pods
@@ -59,7 +59,7 @@ class EvictionPolicy:
         """Return the UIDs of a node's pods that are leaving or listed in `also`."""
         return [
             uid
-            for uid in self._holders.on(node)
+            for uid in self._allocations.on(node)
             if uid in also or self._leaving_since.get(uid, -inf) > self._stuck_before_s
         ]
 

@@ -22,20 +22,20 @@ class DeviceFilter:
     def __init__(
         self,
         families: Mapping[str, DeviceFamily],
-        choosing: NodePicker,
-        tracking: PodTracker,
+        picker: NodePicker,
+        pods: PodTracker,
         *,
-        offering: NodeCandidates | None,
+        candidates: NodeCandidates | None,
         records_success: bool = True,
     ) -> None:
-        """With `offering`, return all feasible nodes instead of choosing one."""
+        """With `candidates`, return all feasible nodes instead of choosing one."""
         self._families = families
-        self._selector = choosing
-        self._reservations = tracking
-        self._offering = offering
+        self._picker = picker
+        self._pods = pods
+        self._candidates = candidates
         self._records_success = records_success
 
-    def answer(
+    def filter(
         self,
         pod: Pod,
         pod_class: PodClass,
@@ -48,63 +48,63 @@ class DeviceFilter:
 
         The node of `hint`, which must be among the names, is chosen if the pod fits it.
         """
-        if pod_class.refusal is not None:
-            return self._senseless(pod, names)
-        planned = self._selector.planned(pod_class, hint)
+        if pod_class.rejection is not None:
+            return self._reject_invalid(pod, names)
+        planned = self._picker.planned(pod_class, hint)
         if hint and planned:
             names = [hint.node]
-        if self._offering is not None:
-            return self._offered(pod, pod_class, names, self._offering)
-        placement = planned or self._selector.best(pod_class, names)
+        if self._candidates is not None:
+            return self._filter_feasible(pod, pod_class, names, self._candidates)
+        placement = planned or self._picker.best(pod_class, names)
         if placement is None:
-            return self._reject(pod, self._selector.refusals(pod_class, names), len(names))
+            return self._reject(pod, self._picker.rejections(pod_class, names), len(names))
         recorded = (
             (self._success_event(pod, pod_class, placement, names),)
             if self._records_success
             else ()
         )
-        node = self._selector.ledger.names[placement.row]
-        patch = self._reservations.reserve(pod, node, placement.allocations, now_s=now_s)
+        node = self._picker.ledger.names[placement.row]
+        patch = self._pods.reserve(pod, node, placement.allocations, now_s=now_s)
         return FilterDecision(node=node, patch=patch, events=recorded)
 
     def reject(self, pod: Pod, names: Sequence[str], reason: str) -> FilterDecision:
         return self._reject(pod, dict.fromkeys(names, reason), len(names))
 
-    def _offered(
-        self, pod: Pod, pod_class: PodClass, names: Sequence[str], offering: NodeCandidates
+    def _filter_feasible(
+        self, pod: Pod, pod_class: PodClass, names: Sequence[str], candidates: NodeCandidates
     ) -> FilterDecision:
-        nodes = offering.taking(pod_class, names)
+        nodes = candidates.feasible(pod_class, names)
         if not nodes:
-            return self._reject(pod, self._selector.refusals(pod_class, names), len(names))
+            return self._reject(pod, self._picker.rejections(pod_class, names), len(names))
         # Remove the annotations of an earlier attempt before the bind writes new ones.
-        return FilterDecision(nodes=nodes, patch=self._reservations.clearing(pod))
+        return FilterDecision(nodes=nodes, patch=self._pods.clear_patch(pod))
 
     def _success_event(
         self, pod: Pod, pod_class: PodClass, placement: Placement, names: Sequence[str]
     ) -> RecordEvent:
-        node_names = self._selector.ledger.names
-        fits, best = self._selector.fitting(pod_class, names, placement.row, most=events.NAMES_MAX)
-        named = [node_names[row] for row in best.rows.tolist()]
+        node_names = self._picker.ledger.names
+        fits, best = self._picker.fitting(pod_class, names, placement.row, limit=events.NAMES_MAX)
+        best_names = [node_names[row] for row in best.rows.tolist()]
         # The sign only encodes the policy's direction.
-        scores = list(zip(named, map(abs, best.scores), strict=True))
+        scores = list(zip(best_names, map(abs, best.scores), strict=True))
         return events.filtering_succeeded(
-            pod, node_names[placement.row], scores, asked=len(names), fits=fits
+            pod, node_names[placement.row], scores, total=len(names), fits=fits
         )
 
-    def _reject(self, pod: Pod, refusals: Mapping[str, str], asked: int) -> FilterDecision:
-        recorded = events.no_node_fits(pod, refusals, asked=asked)
-        return FilterDecision(refusals=refusals, events=(*self._reservations.clear(pod), *recorded))
+    def _reject(self, pod: Pod, rejections: Mapping[str, str], total: int) -> FilterDecision:
+        recorded = events.no_node_fits(pod, rejections, total=total)
+        return FilterDecision(refusals=rejections, events=(*self._pods.clear(pod), *recorded))
 
-    def _senseless(self, pod: Pod, names: Sequence[str]) -> FilterDecision:
+    def _reject_invalid(self, pod: Pod, names: Sequence[str]) -> FilterDecision:
         """Reject a pod whose device requests are invalid."""
         rejection = self._rejection(pod)
-        if not rejection.is_fault:
+        if not rejection.is_error:
             return self.reject(pod, names, rejection.text)
         error = f"calcScore failed {rejection.text} for pod {pod.name}"
         recorded = events.filtering_failed(pod, error)
-        return FilterDecision(error=error, events=(*self._reservations.clear(pod), recorded))
+        return FilterDecision(error=error, events=(*self._pods.clear(pod), recorded))
 
     def _rejection(self, pod: Pod) -> Rejection:
         """Parse the request again, so that the error has the pod's own container names."""
-        results = (family.ask(pod) for family in self._families.values())
+        results = (family.parse_pod_request(pod) for family in self._families.values())
         return next(result for result in results if isinstance(result, Rejection))

@@ -23,12 +23,12 @@ AnnotationValues = tuple[str | None, ...]
 class CachedRegistration(msgspec.Struct):
     """The health and the last valid registration of one device kind on one node."""
 
-    seen: PluginHealth = PluginHealth()
+    health: PluginHealth = PluginHealth()
     texts: AnnotationValues = ()
     inventory: Inventory | None = None
-    fault: str = ""
+    error: str = ""
     parse_error: str = ""
-    asked_s: float = float("-inf")
+    requested_s: float = float("-inf")
 
 
 class CachedNode(msgspec.Struct):
@@ -40,7 +40,7 @@ class CachedNode(msgspec.Struct):
     version: str = ""
     until_s: float | None = None
     inventories: Mapping[str, Inventory] = {}
-    closed: BlockedFamilies = ()
+    blocked: BlockedFamilies = ()
 
 
 class NodeCache:
@@ -50,11 +50,13 @@ class NodeCache:
         self,
         families: Mapping[str, DeviceFamily],
         settings: DeviceSchedulerSettings,
-        holders: AllocationStore,
+        allocations: AllocationStore,
     ) -> None:
-        self._kinds = [(each, kind) for each in families.values() for kind in each.registrations()]
+        self._kinds = [
+            (family, kind) for family in families.values() for kind in family.registrations()
+        ]
         self._settings = settings
-        self._holders = holders
+        self._allocations = allocations
         self._nodes: dict[str, CachedNode] = {}
 
     def __contains__(self, name: str) -> bool:
@@ -72,7 +74,7 @@ class NodeCache:
             cached.parse_error for cached in self._nodes[name].kinds.values() if cached.parse_error
         ]
 
-    def see(self, node: Node, *, version: str, now_s: float) -> dict[str, str | None]:
+    def update(self, node: Node, *, version: str, now_s: float) -> dict[str, str | None]:
         """Add or update a node, and return the annotations to write on it."""
         entry = self._nodes.get(node.name)
         if entry is None or entry.node.uid != node.uid:
@@ -80,11 +82,11 @@ class NodeCache:
         entry.node = node
         if not _is_older(version, entry.version):
             entry.locks, entry.version = node.annotations, version
-        return self.judge(entry, now_s=now_s)
+        return self.recheck(entry, now_s=now_s)
 
     def forget(self, name: str) -> None:
         if self._nodes.pop(name, None) is not None:
-            self._holders.unseat(name)
+            self._allocations.remove_node(name)
 
     def overdue(self, now_s: float) -> tuple[CachedNode, ...]:
         """Return the nodes whose handshake deadline has passed."""
@@ -94,75 +96,77 @@ class NodeCache:
             if entry.until_s is not None and entry.until_s <= now_s
         )
 
-    def judge(self, known: CachedNode, *, now_s: float) -> dict[str, str | None]:
+    def recheck(self, entry: CachedNode, *, now_s: float) -> dict[str, str | None]:
         """Recheck a node's devices, and return the annotations to write on it."""
         patch: dict[str, str | None] = {}
         deadlines: list[float] = []
         for family, kind in self._kinds:
-            health = self._check_health(known, family, kind, now_s=now_s)
-            if health is None:
+            result = self._check_health(entry, family, kind, now_s=now_s)
+            if result is None:
                 continue
-            needs_handshake, until_s = health
+            needs_handshake, until_s = result
             if needs_handshake:
                 patch[kind.handshake] = handshake_request(
                     now_s, offset_s=self._settings.utc_offset_s
                 )
             if until_s is not None:
                 deadlines.append(until_s)
-        known.until_s = min(deadlines, default=None)
-        self._settle(known)
+        entry.until_s = min(deadlines, default=None)
+        self._sync_inventories(entry)
         return patch
 
     def _check_health(
         self, entry: CachedNode, family: DeviceFamily, kind: DeviceRegistration, *, now_s: float
     ) -> tuple[bool, float | None] | None:
         """Check one device kind; return whether to request a handshake, and when to recheck."""
-        cached = entry.kinds.get(kind.word)
+        cached = entry.kinds.get(kind.common_word)
         if cached is None:
             if not kind.is_on(entry.node):
                 return None
-            cached = entry.kinds[kind.word] = CachedRegistration()
+            cached = entry.kinds[kind.common_word] = CachedRegistration()
         settings = self._settings
-        health = check_health(
+        result = check_health(
             kind,
             entry.node,
-            cached.seen,
+            cached.health,
             now_s=now_s,
             timeout_s=settings.handshake_timeout_s,
             offset_s=settings.utc_offset_s,
         )
-        cached.seen, cached.parse_error = health.seen, ""
-        if health.seen.is_in and self._is_selected(entry.node):
+        cached.health, cached.parse_error = result.health, ""
+        if result.health.is_available and self._is_selected(entry.node):
             _read(cached, family, kind, entry.node)
         else:
-            cached.texts, cached.inventory, cached.fault = (), None, ""
-        if not health.seen.is_in:
-            cached.asked_s = float("-inf")
+            cached.texts, cached.inventory, cached.error = (), None, ""
+        if not result.health.is_available:
+            cached.requested_s = float("-inf")
         # Do not repeat a request that the informer may not have delivered yet.
-        needs_handshake = health.asks and now_s - cached.asked_s >= settings.handshake_again_s
+        needs_handshake = (
+            result.needs_handshake and now_s - cached.requested_s >= settings.handshake_again_s
+        )
         if needs_handshake:
-            cached.asked_s = now_s
-        return needs_handshake, health.until_s
+            cached.requested_s = now_s
+        return needs_handshake, result.until_s
 
     def _is_selected(self, node: Node) -> bool:
         return all(
             node.labels.get(key) == value for key, value in self._settings.node_selector.items()
         )
 
-    def _settle(self, entry: CachedNode) -> None:
+    def _sync_inventories(self, entry: CachedNode) -> None:
         """Forward the node's inventories to the allocation store if they changed."""
         devices: dict[str, tuple[Device, ...]] = {}
-        closed: list[tuple[str, str]] = []
+        blocked: list[tuple[str, str]] = []
         for family, kind in self._kinds:
-            if cached := entry.kinds.get(kind.word):
+            if cached := entry.kinds.get(kind.common_word):
                 if cached.inventory is not None:
                     devices[family.name] = devices.get(family.name, ()) + cached.inventory.devices
-                if cached.fault:
-                    closed.append((family.name, cached.fault))
-        inventories = {name: Inventory(name, each) for name, each in devices.items() if each}
-        if inventories != entry.inventories or tuple(closed) != entry.closed:
-            entry.inventories, entry.closed = inventories, tuple(closed)
-            self._holders.seat(entry.node, inventories, entry.closed)
+                if cached.error:
+                    blocked.append((family.name, cached.error))
+        inventories = {name: Inventory(name, items) for name, items in devices.items() if items}
+        if inventories != entry.inventories or tuple(blocked) != entry.blocked:
+            entry.inventories, entry.blocked = inventories, tuple(blocked)
+            self._allocations.set_node(entry.node, inventories, entry.blocked)
 
 
 def _read(
@@ -176,21 +180,21 @@ def _read(
         # A valid registration is the only sign that this device plugin is alive.
         cached.texts, cached.inventory = (), None
     pairs = zip(kind.annotations, texts, strict=False)
-    own = {name: text for name, text in pairs if text is not None}
-    result = family.inventory(replace(node, annotations=own))
+    annotations = {name: text for name, text in pairs if text is not None}
+    result = family.inventory(replace(node, annotations=annotations))
     if isinstance(result, Rejection):
         cached.parse_error = result.text
     if isinstance(result, Inventory):
-        cached.texts, cached.inventory, cached.fault = texts, result, ""
+        cached.texts, cached.inventory, cached.error = texts, result, ""
     elif result is not None and cached.inventory is None:
-        cached.fault = result.text
+        cached.error = result.text
     elif result is None:
-        cached.fault = ""
+        cached.error = ""
         # As in HAMi, an empty list is treated as an error for kubelet-counted devices.
         if kind.is_on(node) and kind.allows_empty and not kind.is_counted:
             cached.texts, cached.inventory = texts, None
 
 
-def _is_older(version: str, entry: str) -> bool:
+def _is_older(version: str, cached: str) -> bool:
     """Return whether a resource version is older than the cached one."""
-    return version.isdecimal() and entry.isdecimal() and int(version) < int(entry)
+    return version.isdecimal() and cached.isdecimal() and int(version) < int(cached)

@@ -20,14 +20,14 @@ _PARTS = 3
 class NodeLock(msgspec.Struct, frozen=True, kw_only=True):
     """A held lock. The legacy format has no owner."""
 
-    taken_s: float
+    acquired_s: float
     owner: LockOwner | None = None
 
 
 class MalformedLock(msgspec.Struct, frozen=True):
     """An unparsable value, which has no owner and would never expire."""
 
-    fault: str
+    error: str
 
 
 class LockStatus(Enum):
@@ -50,16 +50,16 @@ def parse(value: str) -> NodeLock | MalformedLock:
         error = f"malformed lock annotation: expected 3 parts, got {len(parts)} from {value}"
         return MalformedLock(error)
     try:
-        moment = datetime.fromisoformat(parts[0])
+        timestamp = datetime.fromisoformat(parts[0])
     except ValueError:
-        moment = None
-    if moment is None or moment.tzinfo is None:
+        timestamp = None
+    if timestamp is None or timestamp.tzinfo is None:
         return MalformedLock(
             f'parsing time "{parts[0]}" as "2006-01-02T15:04:05Z07:00": '
             f'cannot parse "{parts[0]}" as "2006"'
         )
     owner = (parts[1], parts[2]) if len(parts) == _PARTS else None
-    return NodeLock(taken_s=moment.timestamp(), owner=owner)
+    return NodeLock(acquired_s=timestamp.timestamp(), owner=owner)
 
 
 def is_own(value: str | None, owner: LockOwner) -> bool:
@@ -75,4 +75,4 @@ def status(
         return LockStatus.FREE
     if lock.owner == owner:
         return LockStatus.OWN
-    return LockStatus.EXPIRED if now_s - lock.taken_s > timeout_s else LockStatus.OTHERS
+    return LockStatus.EXPIRED if now_s - lock.acquired_s > timeout_s else LockStatus.OTHERS

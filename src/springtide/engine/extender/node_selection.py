@@ -47,7 +47,7 @@ class NodePicker:
         self._policies = policies
         framework = Framework(FrameworkConfig(filters=(), pre_filters=frozenset()))
         self.tables = ClassTables(
-            ledger, framework, families, policies=policies, answers_max=CACHED_FITS_MAX
+            ledger, framework, families, policies=policies, cached_fits_max=CACHED_FITS_MAX
         )
         self._layout = -1
         self._order: Int64 = np.zeros(0, np.int64)
@@ -55,14 +55,14 @@ class NodePicker:
         self._names: Sequence[str] = ()
         self._rows: Rows = np.zeros(0, np.intp)
 
-    def consider(self, pod_class: PodClass) -> None:
+    def observe(self, pod_class: PodClass) -> None:
         """Report a pod to policies that learn from demand."""
         if self._policies is not None:
-            self._policies.see(pod_class)
+            self._policies.record_demand(pod_class)
 
     def best(self, pod_class: PodClass, names: Sequence[str]) -> Placement | None:
         """Return the placement on the best node; the smallest name wins ties."""
-        self.consider(pod_class)
+        self.observe(pod_class)
         rows = self.rows_of(names)
         return best_among(pod_class, self.tables, rows, order=self._order)
 
@@ -79,75 +79,75 @@ class NodePicker:
 
     def fits(self, pod_class: PodClass, rows: Rows) -> bool:
         """Return whether any of these rows takes the pod; policies do not count this as demand."""
-        rank = self.tables.table(pod_class).rank.take(rows)
+        rank = self.tables.table(pod_class).score.take(rows)
         return self.tables.first_fit(pod_class, rows[rank > -np.inf]) is not None
 
     def fitting(
-        self, pod_class: PodClass, names: Sequence[str], best: int, *, most: int
+        self, pod_class: PodClass, names: Sequence[str], best: int, *, limit: int
     ) -> tuple[int, FeasibleRows]:
         """Return the number of feasible nodes, and the rows to report with their scores.
 
-        Up to `most` nodes are confirmed exactly and returned, best last. Beyond that, only `best`
+        Up to `limit` nodes are confirmed exactly and returned, best last. Beyond that, only `best`
         is returned and the count is an upper bound.
         """
         rows = self.rows_of(names)
         table = self.tables.table(pod_class)
-        fits = table.rank.take(rows) > -np.inf
+        fits = table.score.take(rows) > -np.inf
         count = int(np.count_nonzero(fits))
-        if count > most:
-            return count, FeasibleRows(rows=np.array([best]), scores=(float(table.rank[best]),))
+        if count > limit:
+            return count, FeasibleRows(rows=np.array([best]), scores=(float(table.score[best]),))
         feasible = [
             row
             for row in rows[fits].tolist()
             if isinstance(self.tables.place(pod_class, row), Placement)
         ]
         rows = np.array(feasible, np.intp)
-        rank = table.rank.take(rows)
+        rank = table.score.take(rows)
         order = np.lexsort((-self._order.take(rows), rank))
         return len(rows), FeasibleRows(rows=rows[order], scores=tuple(rank[order].tolist()))
 
-    def refusals(self, pod_class: PodClass, names: Sequence[str]) -> dict[str, str]:
+    def rejections(self, pod_class: PodClass, names: Sequence[str]) -> dict[str, str]:
         """Return each node's rejection reason. None of the nodes may be feasible."""
         count = self.ledger.count
-        which = np.zeros(count + 1, np.intp)
+        text_index = np.zeros(count + 1, np.intp)
         texts = [NODE_UNREGISTERED]
-        for rejection, rows in self.tables.refusals(pod_class, below=count).items():
-            which[rows] = len(texts)
+        for rejection, rows in self.tables.rejections(pod_class, below=count).items():
+            text_index[rows] = len(texts)
             texts.append(rejection.text)
-        reasons = map(texts.__getitem__, which[self.places_of(names)].tolist())
+        reasons = map(texts.__getitem__, text_index[self.row_per_name(names)].tolist())
         return dict(zip(names, reasons, strict=True))
 
     def rows_of(self, names: Sequence[str]) -> Rows:
         """Return the rows of the known names, in request order."""
-        if not self._has_moved() and names == self._names:
+        if not self._refresh_index() and names == self._names:
             return self._rows
-        self._names, self._rows = names, self._found(names)
+        self._names, self._rows = names, self._known_rows(names)
         return self._rows
 
-    def places_of(self, names: Sequence[str]) -> Rows:
+    def row_per_name(self, names: Sequence[str]) -> Rows:
         """Return each name's row; unknown names map to `ledger.count`."""
-        self._has_moved()
+        self._refresh_index()
         unknown = _code(self.ledger.count)
         return _rows(map(self._codes.get, names, repeat(unknown)))
 
-    def _has_moved(self) -> bool:
+    def _refresh_index(self) -> bool:
         """Refresh the name index and return whether it changed."""
-        layout = self.ledger.named
+        layout = self.ledger.names_version
         if layout == self._layout:
             return False
         self._layout = layout
-        self._order = self._ordered()
+        self._order = self._name_order()
         self._codes = {name: _code(row) for name, row in self.ledger.rows.items()}
         return True
 
-    def _found(self, names: Sequence[str]) -> Rows:
+    def _known_rows(self, names: Sequence[str]) -> Rows:
         """Return the rows of the names that are known."""
         if len(names) > 1:
             with suppress(KeyError):
                 return _rows(itemgetter(*names)(self._codes))
         return _rows(map(self._codes.get, names, repeat(b"")))
 
-    def _ordered(self) -> Int64:
+    def _name_order(self) -> Int64:
         """Return each row's rank in name order."""
         order = np.empty(self.ledger.count, np.int64)
         names = self.ledger.names

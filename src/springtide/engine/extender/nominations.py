@@ -25,24 +25,24 @@ class Nomination(msgspec.Struct, frozen=True, kw_only=True):
 class Nominations:
     """All nominations, by the preemptor's UID."""
 
-    def __init__(self, holders: AllocationStore) -> None:
-        self._holders = holders
+    def __init__(self, allocations: AllocationStore) -> None:
+        self._allocations = allocations
         self.by_uid: dict[str, Nomination] = {}
 
     @contextmanager
     def applied_to(self, pod: Pod) -> Iterator[None]:
         """Hold the shares that this pod must not take."""
         shares = [
-            each.share
-            for uid, each in self.by_uid.items()
+            other.share
+            for uid, other in self.by_uid.items()
             if uid != pod.uid
-            and each.pod.spec.priority >= pod.spec.priority
-            and uid not in self._holders
+            and other.pod.spec.priority >= pod.spec.priority
+            and uid not in self._allocations
         ]
         for share in shares:
-            self._holders.hold(share)
+            self._allocations.hold(share)
         try:
             yield
         finally:
             for share in shares:
-                self._holders.release(share.uid)
+                self._allocations.release(share.uid)

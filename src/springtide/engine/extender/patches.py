@@ -33,13 +33,13 @@ class ReservationPatches:
             name for family in families.values() for name in family.written_annotations()
         )
 
-    def reserving(
+    def reserve(
         self, pod: Pod, node: str, allocations: Iterable[Allocation], *, at_s: int
     ) -> PatchPod:
         """Return the patch that records a reservation made at `at_s`."""
         annotations: dict[str, str | None] = {NODE: node, RESERVED_AT: str(at_s)}
-        for each in allocations:
-            annotations |= self._encode(each, pod, node, at_s)
+        for allocation in allocations:
+            annotations |= self._encode(allocation, pod, node, at_s)
         # Annotations from an earlier attempt would make this one look failed or finished.
         stale = (pod.annotations.keys() & self._written) - annotations.keys()
         if pod.annotations.get(BIND_PHASE) == BIND_FAILED:
@@ -55,11 +55,11 @@ class ReservationPatches:
             labels=labels,
         )
 
-    def clearing(self, pod: Pod, allocations: Iterable[Allocation]) -> PatchPod:
+    def clear(self, pod: Pod, allocations: Iterable[Allocation]) -> PatchPod:
         """Return the patch that removes a reservation, including these allocations' keys."""
         written = pod.annotations.keys() & self._written
-        for each in allocations:
-            written |= self._encode(each, pod, "any", 0).keys()
+        for allocation in allocations:
+            written |= self._encode(allocation, pod, "any", 0).keys()
         annotations = dict.fromkeys((NODE, RESERVED_AT, *sorted(written)))
         labels = {NODE: None}
         return PatchPod(
@@ -71,6 +71,8 @@ class ReservationPatches:
         )
 
     def _encode(self, allocation: Allocation, pod: Pod, node: str, at_s: int) -> dict[str, str]:
-        names = tuple([each.name for each in pod.spec.init_containers + pod.spec.containers])
+        names = tuple(
+            [container.name for container in pod.spec.init_containers + pod.spec.containers]
+        )
         named = replace(allocation, node=node, container_names=names, sequence=next(self._sequence))
         return self._families[allocation.family].encode(named, at_s=at_s)

@@ -22,21 +22,21 @@ from springtide.model.resources import lookup
 class PluginHealth(msgspec.Struct, frozen=True, kw_only=True):
     """The health of one device kind on one node.
 
-    `is_in` means that the devices are schedulable, and `has_vanished` that the kubelet's count
-    dropped to zero.
+    `is_available` means that the devices are schedulable, and `has_vanished` that the kubelet's
+    count dropped to zero.
     """
 
     count: int = 0
     registered: str | None = None
-    is_in: bool = False
+    is_available: bool = False
     has_vanished: bool = False
 
 
 class PluginHealthResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The new health, whether to request a handshake (`asks`), and when to check again."""
+    """The new health, whether to request a handshake, and when to check again."""
 
-    seen: PluginHealth
-    asks: bool = False
+    health: PluginHealth
+    needs_handshake: bool = False
     until_s: float | None = None
 
 
@@ -51,7 +51,7 @@ class _HandshakeStatus(msgspec.Struct, frozen=True, kw_only=True):
 def check_health(
     kind: DeviceRegistration,
     node: Node,
-    seen: PluginHealth,
+    previous: PluginHealth,
     *,
     now_s: float,
     timeout_s: float,
@@ -63,24 +63,26 @@ def check_health(
     """
     if not kind.handshake:
         capacity = lookup(node.capacity, kind.count)
-        is_in = not kind.is_counted or (capacity is not None and capacity.nano > 0)
-        return PluginHealthResult(seen=PluginHealth(is_in=is_in))
+        is_available = not kind.is_counted or (capacity is not None and capacity.nano > 0)
+        return PluginHealthResult(health=PluginHealth(is_available=is_available))
     handshake = _handshake_status(kind, node, now_s=now_s, timeout_s=timeout_s, offset_s=offset_s)
     registered = node.annotations.get(kind.annotations[0])
     if kind.is_counted:
         after = _health_from_count(
-            seen, handshake, count=kubelet_count(kind, node), registered=registered
+            previous, handshake, count=kubelet_count(kind, node), registered=registered
         )
     else:
-        after = PluginHealth(registered=registered, is_in=_is_available(seen, handshake))
+        after = PluginHealth(registered=registered, is_available=_is_available(previous, handshake))
     # kube-scheduler may have seen the devices return first and retried its pods too early. A
     # handshake request updates the node, which triggers another retry.
-    is_back = after.is_in and not seen.is_in and seen.registered is not None
+    is_back = after.is_available and not previous.is_available and previous.registered is not None
     needs_handshake = (
         (handshake.is_new or is_back) and registered is not None and not after.has_vanished
     )
     return PluginHealthResult(
-        seen=after, asks=needs_handshake, until_s=handshake.until_s if after.is_in else None
+        health=after,
+        needs_handshake=needs_handshake,
+        until_s=handshake.until_s if after.is_available else None,
     )
 
 
@@ -105,19 +107,19 @@ def _handshake_status(
     )
 
 
-def _is_available(seen: PluginHealth, handshake: _HandshakeStatus) -> bool:
-    return handshake.is_alive and (seen.is_in or handshake.is_new)
+def _is_available(previous: PluginHealth, handshake: _HandshakeStatus) -> bool:
+    return handshake.is_alive and (previous.is_available or handshake.is_new)
 
 
 def _health_from_count(
-    seen: PluginHealth, handshake: _HandshakeStatus, *, count: int, registered: str | None
+    previous: PluginHealth, handshake: _HandshakeStatus, *, count: int, registered: str | None
 ) -> PluginHealth:
     if count:
-        return PluginHealth(count=count, registered=registered, is_in=True)
-    is_same = seen.registered == registered
-    has_vanished = bool(seen.count) or (seen.has_vanished and is_same)
+        return PluginHealth(count=count, registered=registered, is_available=True)
+    is_same = previous.registered == registered
+    has_vanished = bool(previous.count) or (previous.has_vanished and is_same)
     if has_vanished:
         return PluginHealth(registered=registered, has_vanished=True)
-    is_new = handshake.is_new or seen.has_vanished
-    is_available = handshake.is_alive and (seen.is_in or is_new)
-    return PluginHealth(registered=registered, is_in=is_available)
+    is_new = handshake.is_new or previous.has_vanished
+    is_available = handshake.is_alive and (previous.is_available or is_new)
+    return PluginHealth(registered=registered, is_available=is_available)

@@ -89,7 +89,7 @@ class DevicePreemption:
             self._suspended_until[pod.uid] = now_s + SCHEDULER_WAIT_S
         return nodes
 
-    def rejected(self, pod: Pod, names: Sequence[str], *, now_s: float) -> None:
+    def on_rejected(self, pod: Pod, names: Sequence[str], *, now_s: float) -> None:
         """Queue a search for a pod that these nodes rejected, unless its nomination still holds."""
         self._retries.add(pod, names)
         if not self._policy.may_preempt(pod) or self._is_nominated(pod, names):
@@ -102,7 +102,7 @@ class DevicePreemption:
         search.pod, search.rejected_s = pod, now_s
         search.due_s = min(search.due_s, now_s)
 
-    def accepted(self, uid: str) -> None:
+    def on_accepted(self, uid: str) -> None:
         """Stop searching and evicting for a pod. Its nomination stays, in case the bind fails."""
         self._retries.discard(uid)
         self._searches.pop(uid, None)
@@ -112,7 +112,7 @@ class DevicePreemption:
 
     def forget(self, uid: str) -> None:
         """Forget a pod that is no longer pending."""
-        self.accepted(uid)
+        self.on_accepted(uid)
         self._cancel(uid)
 
     def tick(self, *, now_s: float) -> Commands:
@@ -125,42 +125,44 @@ class DevicePreemption:
         commands: list[Command] = []
         lowest = self._policy.lowest_priority() if self._searches else 0
         due = [
-            each
-            for each in self._searches.values()
-            if each.due_s <= now_s and each.pod.spec.priority > lowest
+            item
+            for item in self._searches.values()
+            if item.due_s <= now_s and item.pod.spec.priority > lowest
         ]
         self._steps = 0
-        for search in sorted(due, key=lambda each: (each.is_stale(now_s), each.due_s)):
+        for search in sorted(due, key=lambda item: (item.is_stale(now_s), item.due_s)):
             if self._steps < STEPS_PER_TICK and self._policy.is_confirmed(search.pod):
                 commands += self._continue(search, now_s)
         return tuple(commands)
 
-    def outcome(
-        self, uid: str, outcome: CommandResult, *, may_evict: bool, now_s: float
+    def on_result(
+        self, uid: str, result: CommandResult, *, may_evict: bool, now_s: float
     ) -> Commands:
         """Evict the preemptor's next victim, or give up the nomination if an eviction failed."""
         pod, victim = self._in_flight.pop(uid)
-        if isinstance(outcome, CommandFailed) and outcome.fault is not FailureKind.NOT_FOUND:
+        if isinstance(result, CommandFailed) and result.fault is not FailureKind.NOT_FOUND:
             self._policy.protect(victim.uid, until_s=now_s + RETRY_S)
             self._cancel(uid)
             self._retries.force(uid)
-            return (events.eviction_failed(pod, victim, outcome.message),)
+            return (events.eviction_failed(pod, victim, result.message),)
         if not may_evict:
             self._cancel(uid)
-        if isinstance(outcome, CommandFailed):
+        if isinstance(result, CommandFailed):
             return self._evict_next(pod)
         self.evicted += 1
         return (events.preempted(victim, pod), *self._evict_next(pod))
 
-    def _trial(self, pod: Pod, node: str, gone: Collection[str] = ()) -> NodeTrial:
-        leaving = self._policy.leaving(node, gone)
-        return NodeTrial(self._tables, self._classes.of(pod), self._ledger.rows[node], leaving)
+    def _trial(self, pod: Pod, node: str, evicted: Collection[str] = ()) -> NodeTrial:
+        leaving = self._policy.leaving(node, evicted)
+        return NodeTrial(
+            self._tables, self._classes.classify(pod), self._ledger.rows[node], leaving
+        )
 
     def _helps(self, pod: Pod, node: str, victims: Collection[str]) -> bool:
         """Return whether the devices fit without these victims and those that we could add."""
         if node not in self._ledger.rows:
             return False
-        others = [each for each in self._policy.evictable(pod, node) if each.uid not in victims]
+        others = [other for other in self._policy.evictable(pod, node) if other.uid not in victims]
         with self._trial(pod, node, victims) as trial:
             return trial.place(self._policy.budgets.permitted(others)) is not None
 
@@ -220,7 +222,7 @@ class DevicePreemption:
 
     def _search(self, search: _Search, nodes: Sequence[str]) -> NodeVictims | None:
         """Return the best victims among the nodes that one tick has time for."""
-        found: list[NodeVictims] = []
+        candidates: list[NodeVictims] = []
         limit = self._steps + STEPS_PER_TICK
         while search.position < len(nodes) and self._steps < limit:
             node = nodes[search.position]
@@ -228,9 +230,9 @@ class DevicePreemption:
             pods = self._policy.evictable(search.pod, node)
             with self._trial(search.pod, node) as trial:
                 if victims := trial.smallest(pods, self._policy.budgets):
-                    found.append(victims)
+                    candidates.append(victims)
             self._steps += 1 + trial.steps + len(pods) // _PODS_PER_STEP
-        return fewest(found)
+        return fewest(candidates)
 
     def _nominate(self, pod: Pod, victims: NodeVictims, now_s: float) -> Commands:
         node = self._ledger.names[victims.row]

@@ -23,35 +23,35 @@ class QuotaCache:
             for family in families.values()
             for name, factor in family.quota_factors().items()
         }
-        self._seen: dict[tuple[str, str], NamespaceQuota] = {}
+        self._quotas: dict[tuple[str, str], NamespaceQuota] = {}
 
-    def see(self, quota: NamespaceQuota) -> bool:
+    def update(self, quota: NamespaceQuota) -> bool:
         """Add or update a quota, and return whether its limits changed."""
         key = quota.namespace, quota.name
-        before = self._seen.get(key)
+        before = self._quotas.get(key)
         if before is not None and before.limits == quota.limits:
             return False
-        self._seen.pop(key, None)
-        self._seen[key] = quota
+        self._quotas.pop(key, None)
+        self._quotas[key] = quota
         return True
 
     def forget(self, namespace: str, name: str) -> bool:
         """Remove a quota, and return whether it was cached."""
-        return self._seen.pop((namespace, name), None) is not None
+        return self._quotas.pop((namespace, name), None) is not None
 
     def all(self) -> tuple[NamespaceQuota, ...]:
-        return tuple(self._seen.values())
+        return tuple(self._quotas.values())
 
     def limits(self) -> NamespaceLimits:
         """Return the effective limits, in device units."""
-        found: dict[str, dict[str, int]] = {}
-        for quota in self._seen.values():
+        limits: dict[str, dict[str, int]] = {}
+        for quota in self._quotas.values():
             for resource, quantity in quota.limits:
                 amount = _whole(quantity)
                 if amount is not None and resource in self._factors:
-                    own = found.setdefault(quota.namespace, {})
-                    own[resource] = amount * self._factors[resource]
-        return MappingProxyType(found)
+                    by_resource = limits.setdefault(quota.namespace, {})
+                    by_resource[resource] = amount * self._factors[resource]
+        return MappingProxyType(limits)
 
 
 def _whole(quantity: Quantity) -> int | None:

@@ -12,7 +12,7 @@ class FilterDecision(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a filter request.
 
     - `node`: devices are reserved there. The caller writes `patch`, and on failure runs the
-      commands of `DeviceScheduler.take_back`. Without a patch, the bind writes the reservation.
+      commands of `DeviceScheduler.roll_back`. Without a patch, the bind writes the reservation.
     - `nodes`: kube-scheduler chooses among these; nothing is reserved.
     - `passes`: the pod requests no devices, so all nodes pass.
     - `refusals`: no node fits; the reason for each.

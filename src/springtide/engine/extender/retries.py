@@ -43,10 +43,10 @@ class PodRetries:
     """The pods whose last filter call found no node; they are checked round-robin."""
 
     def __init__(
-        self, choosing: NodePicker, classes: DeviceClassifier, nominations: Nominations
+        self, picker: NodePicker, classes: DeviceClassifier, nominations: Nominations
     ) -> None:
-        self._selector = choosing
-        self._ledger = choosing.ledger
+        self._picker = picker
+        self._ledger = picker.ledger
         self._classes = classes
         self._nominations = nominations
         self._rejected: OrderedDict[str, _Rejection] = OrderedDict()
@@ -54,9 +54,9 @@ class PodRetries:
     def add(self, pod: Pod, names: Sequence[str]) -> None:
         """Record that all of these nodes rejected the pod."""
         mask = np.zeros(self._ledger.count, np.bool_)
-        mask[self._selector.rows_of(names)] = True
+        mask[self._picker.rows_of(names)] = True
         self._rejected[pod.uid] = _Rejection(
-            pod=pod, candidates=np.packbits(mask).tobytes(), layout=self._ledger.named
+            pod=pod, candidates=np.packbits(mask).tobytes(), layout=self._ledger.names_version
         )
 
     def discard(self, uid: str) -> None:
@@ -71,19 +71,19 @@ class PodRetries:
     def candidates(self, uid: str) -> Rows | None:
         """Return the rows that rejected a pod, or None if nodes have been added or removed since."""
         rejection = self._rejected[uid]
-        if rejection.layout != self._ledger.named:
+        if rejection.layout != self._ledger.names_version:
             return None
         return np.flatnonzero(np.unpackbits(np.frombuffer(rejection.candidates, np.uint8)))
 
     def fits(self, pod: Pod) -> bool:
         """Return whether a rejected pod would get a node now."""
-        rows, pod_class = self.candidates(pod.uid), self._classes.of(pod)
+        rows, pod_class = self.candidates(pod.uid), self._classes.classify(pod)
         if rows is None:
             rows = np.arange(self._ledger.count)
-        if not self._selector.fits(pod_class, rows):
+        if not self._picker.fits(pod_class, rows):
             return False
         with self._nominations.applied_to(pod):
-            return self._selector.fits(pod_class, rows)
+            return self._picker.fits(pod_class, rows)
 
     def wake(self, *, now_s: float) -> Commands:
         """Return patches for pods that fit now, highest priority first.
@@ -91,14 +91,14 @@ class PodRetries:
         The patch is repeated with exponential backoff until the pod is filtered again.
         """
         batch = list(islice(self._rejected.values(), CHECKS_PER_TICK))
-        for each in batch:
-            self._rejected.move_to_end(each.pod.uid)
+        for entry in batch:
+            self._rejected.move_to_end(entry.pod.uid)
         due = (
-            each
-            for each in sorted(batch, key=lambda each: -each.pod.spec.priority)
-            if each.not_before_s <= now_s and (each.is_forced or self.fits(each.pod))
+            entry
+            for entry in sorted(batch, key=lambda entry: -entry.pod.spec.priority)
+            if entry.not_before_s <= now_s and (entry.is_forced or self.fits(entry.pod))
         )
-        return tuple(_wake(each, now_s) for each in islice(due, WAKES_PER_TICK))
+        return tuple(_wake(entry, now_s) for entry in islice(due, WAKES_PER_TICK))
 
 
 def _wake(rejection: _Rejection, now_s: float) -> PatchPod:

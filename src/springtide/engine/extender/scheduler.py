@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from springtide._compat.members import deprecated_aliases
 from springtide.engine.devices.family import DeviceFamily, NodeLockSpec
 from springtide.engine.extender import admission, events
 from springtide.engine.extender.allocations import AllocationStore
@@ -50,6 +51,20 @@ SUPERSEDED = "the bind was cancelled because the pod is being scheduled again"
 BindProgress = tuple[list[Command], FinishedBinds]
 
 
+@deprecated_aliases(
+    node_seen="update_node",
+    node_gone="delete_node",
+    pod_seen="update_pod",
+    pod_gone="delete_pod",
+    quota_seen="update_quota",
+    quota_gone="delete_quota",
+    take_back="roll_back",
+    restrict="set_quota_limits",
+    holders="allocations",
+    tracking="pods",
+    stock="nodes",
+    choosing="picker",
+)
 class DeviceScheduler:
     """The devices and allocations of one cluster. Single-threaded, without I/O or a clock.
 
@@ -74,99 +89,99 @@ class DeviceScheduler:
         self.is_leading = True
         self.is_entitled = True
         self.ledger = Ledger()
-        self.holders = AllocationStore(self.ledger, families)
-        self.tracking = PodTracker(families, settings, self.holders)
-        self.stock = NodeCache(families, settings, self.holders)
-        self.choosing = NodePicker(self.ledger, families, policies)
-        self._offering = NodeCandidates(self.choosing, self.tracking)
-        offering = self._offering if settings.leaves_choice else None
-        self._filtering = DeviceFilter(
+        self.allocations = AllocationStore(self.ledger, families)
+        self.pods = PodTracker(families, settings, self.allocations)
+        self.nodes = NodeCache(families, settings, self.allocations)
+        self.picker = NodePicker(self.ledger, families, policies)
+        self._candidates = NodeCandidates(self.picker, self.pods)
+        candidates = self._candidates if settings.leaves_choice else None
+        self._filter = DeviceFilter(
             families,
-            self.choosing,
-            self.tracking,
-            offering=offering,
+            self.picker,
+            self.pods,
+            candidates=candidates,
             records_success=settings.records_success,
         )
         self._classes = DeviceClassifier(families, self.ledger)
-        self._limiting = QuotaCache(families)
+        self._quota_cache = QuotaCache(families)
         self._unsupported = settings.unsupported_resources
-        self.nominations = Nominations(self.holders)
-        self._retries = PodRetries(self.choosing, self._classes, self.nominations)
-        self.eviction_policy = EvictionPolicy(self.tracking, self.holders, settings)
+        self.nominations = Nominations(self.allocations)
+        self._retries = PodRetries(self.picker, self._classes, self.nominations)
+        self.eviction_policy = EvictionPolicy(self.pods, self.allocations, settings)
         self.preemption = DevicePreemption(
-            self.choosing.tables,
+            self.picker.tables,
             self._classes,
             policy=self.eviction_policy,
             nominations=self.nominations,
             retries=self._retries,
         )
-        self._names: dict[LockOwner, str] = {}
-        self._keys: dict[str, LockOwner] = {}
-        self._objecting = BindChecks(self.tracking, self.holders, leads=self._may_write)
+        self._uid_by_key: dict[LockOwner, str] = {}
+        self._key_by_uid: dict[str, LockOwner] = {}
+        self._checks = BindChecks(self.pods, self.allocations, is_leader=self._may_write)
         self._combined = CombinedBindings(
             is_enabled=settings.annotates_in_binding and settings.writes_at_bind
         )
         policy = BindPolicy(
             lock_timeout_s=settings.lock_timeout_s,
-            is_alive=self._is_awaited,
-            is_meant_elsewhere=self._is_meant_elsewhere,
+            is_alive=self._is_owner_alive,
+            is_reserved_elsewhere=self._is_reserved_elsewhere,
             is_allocating=self._is_allocating,
-            objection=self._objecting.outdated,
+            bind_error=self._checks.check_still_valid,
             pod_version=self._combined.version,
         )
-        self._queues = BindQueues(self.stock, policy)
+        self._queues = BindQueues(self.nodes, policy)
 
     # Informer events
 
-    def node_seen(self, node: Node, *, now_s: float, version: str = "") -> Commands:
+    def update_node(self, node: Node, *, now_s: float, version: str = "") -> Commands:
         """Handle a node add or update; `version` is its resource version."""
-        wanted = self.stock.see(node, version=version, now_s=now_s)
-        progress = self._queues.lock_seen(node.name, now_s=now_s)
-        return (*self._patch_node(node.name, wanted), *self._went_on(progress))
+        annotations = self.nodes.update(node, version=version, now_s=now_s)
+        progress = self._queues.on_lock_change(node.name, now_s=now_s)
+        return (*self._patch_node(node.name, annotations), *self._advance_binds(progress))
 
-    def node_gone(self, name: str, *, now_s: float) -> Commands:
-        self.stock.forget(name)
-        return self._went_on(self._queues.lock_seen(name, now_s=now_s))
+    def delete_node(self, name: str, *, now_s: float) -> Commands:
+        self.nodes.forget(name)
+        return self._advance_binds(self._queues.on_lock_change(name, now_s=now_s))
 
-    def pod_seen(self, pod: Pod, *, now_s: float, version: str = "") -> Commands:
-        found = self.tracking.see(pod, now_s=now_s)
+    def update_pod(self, pod: Pod, *, now_s: float, version: str = "") -> Commands:
+        commands = self.pods.update(pod, now_s=now_s)
         if pod.is_finished:
-            return (*self._led(found), *self._ended(pod.uid, now_s=now_s))
+            return (*self._if_leading(commands), *self._on_pod_ended(pod.uid, now_s=now_s))
         if pod.node_name or pod.is_terminating:
             self.preemption.forget(pod.uid)
         if pod.is_terminating:
             self.eviction_policy.mark_leaving(pod.uid, now_s=now_s)
-        if pod.uid in self.tracking.waiting or pod.uid in self.holders:
-            self._know(pod)
-        return self._led((*found, *self._combined.pod_seen(pod, version)))
+        if pod.uid in self.pods.pending or pod.uid in self.allocations:
+            self._index_pod(pod)
+        return self._if_leading((*commands, *self._combined.on_pod(pod, version)))
 
-    def pod_gone(self, uid: str, *, now_s: float) -> Commands:
+    def delete_pod(self, uid: str, *, now_s: float) -> Commands:
         """Handle a pod that was deleted or is missing from a relist."""
-        self.tracking.forget(uid)
-        return self._ended(uid, now_s=now_s)
+        self.pods.forget(uid)
+        return self._on_pod_ended(uid, now_s=now_s)
 
-    def quota_seen(self, quota: NamespaceQuota) -> None:
-        if self._limiting.see(quota):
-            self.restrict(self._limiting.limits())
+    def update_quota(self, quota: NamespaceQuota) -> None:
+        if self._quota_cache.update(quota):
+            self.set_quota_limits(self._quota_cache.limits())
 
-    def quota_gone(self, namespace: str, name: str) -> None:
-        if self._limiting.forget(namespace, name):
-            self.restrict(self._limiting.limits())
+    def delete_quota(self, namespace: str, name: str) -> None:
+        if self._quota_cache.forget(namespace, name):
+            self.set_quota_limits(self._quota_cache.limits())
 
     def lead(self, *, is_leading: bool, now_s: float) -> Commands:
         """Handle a change of leadership."""
         self.is_leading = is_leading
-        return self._recheck_health(self.stock.all(), now_s=now_s) if is_leading else ()
+        return self._recheck_health(self.nodes.all(), now_s=now_s) if is_leading else ()
 
     def tick(self, *, now_s: float) -> Commands:
         """Process timeouts. Call about once a second; the interval is their resolution."""
         changes = self.ledger.changes
         if changes.position - changes.start > LOG_MAX:
-            changes.forget(changes.position - LOG_KEPT)
-        handshakes = self._recheck_health(self.stock.overdue(now_s), now_s=now_s)
-        expired = self._led(self.tracking.expire(now_s=now_s))
-        binds = self._went_on(self._queues.pass_time(now_s=now_s))
-        commands = (*handshakes, *expired, *binds, *self.tracking.lookups(now_s=now_s))
+            changes.discard(changes.position - LOG_KEPT)
+        handshakes = self._recheck_health(self.nodes.overdue(now_s), now_s=now_s)
+        expired = self._if_leading(self.pods.expire(now_s=now_s))
+        binds = self._advance_binds(self._queues.tick(now_s=now_s))
+        commands = (*handshakes, *expired, *binds, *self.pods.lookups(now_s=now_s))
         if not self._may_write():
             return commands
         return (*commands, *self.preemption.tick(now_s=now_s), *self._retries.wake(now_s=now_s))
@@ -177,38 +192,38 @@ class DeviceScheduler:
         """Reserve devices on the best node or, with `leaves_choice`, list the feasible nodes."""
         pod_class = self.class_of(pod)
         unsupported = unsupported_error(pod, self._unsupported)
-        if not pod_class.asks and pod_class.refusal is None and not unsupported:
-            self.tracking.hear_of(pod, now_s=now_s)
+        if not pod_class.device_requests and pod_class.rejection is None and not unsupported:
+            self.pods.record_filtered(pod, now_s=now_s)
             return FilterDecision(passes=True)
-        held = self.holders.get(pod.uid)
-        if held is not None and not pod.node_name and pod.uid not in self.tracking.reservations:
+        entry = self.allocations.get(pod.uid)
+        if entry is not None and not pod.node_name and pod.uid not in self.pods.reservations:
             # The caller's view is stale. Do not release the devices of a bound pod.
-            return FilterDecision(error=f"pod {pod.key} is already bound to node {held.node}")
+            return FilterDecision(error=f"pod {pod.key} is already bound to node {entry.node}")
         if self._queues.is_in_flight(pod.uid):
             return FilterDecision(error=f"pod {pod.key} is already being bound")
-        self.tracking.release(pod, now_s=now_s)
-        cancelled = self._went_on(self._queues.cancel(pod.uid, SUPERSEDED, now_s=now_s))
-        self._know(pod)
+        self.pods.release(pod, now_s=now_s)
+        cancelled = self._advance_binds(self._queues.cancel(pod.uid, SUPERSEDED, now_s=now_s))
+        self._index_pod(pod)
         if unsupported:
-            return replace(self._filtering.reject(pod, names, unsupported), commands=cancelled)
+            return replace(self._filter.reject(pod, names, unsupported), commands=cancelled)
         return replace(self._filter_devices(pod, pod_class, names, now_s), commands=cancelled)
 
     def _filter_devices(
         self, pod: Pod, pod_class: PodClass, names: Sequence[str], now_s: float
     ) -> FilterDecision:
-        hint = active_hint(pod, now_s) if pod_class.refusal is None else None
-        if hint and not (hint.node in names and self.choosing.has_devices(hint.node)):
+        hint = active_hint(pod, now_s) if pod_class.rejection is None else None
+        if hint and not (hint.node in names and self.picker.has_devices(hint.node)):
             # Capacity is on its way, so nothing is preempted for this pod.
-            self.preemption.accepted(pod.uid)
+            self.preemption.on_accepted(pod.uid)
             if hint.node:
                 self._retries.add(pod, [hint.node])
-            return self._filtering.reject(pod, names, AWAITING_PLANNED_NODE)
+            return self._filter.reject(pod, names, AWAITING_PLANNED_NODE)
         with self.nominations.applied_to(pod):
-            result = self._filtering.answer(pod, pod_class, names, now_s=now_s, hint=hint)
-        if result.refusals and pod_class.refusal is None:
-            self.preemption.rejected(pod, names, now_s=now_s)
+            result = self._filter.filter(pod, pod_class, names, now_s=now_s, hint=hint)
+        if result.refusals and pod_class.rejection is None:
+            self.preemption.on_rejected(pod, names, now_s=now_s)
         else:
-            self.preemption.accepted(pod.uid)
+            self.preemption.on_accepted(pod.uid)
         return result
 
     def preempt(
@@ -216,46 +231,46 @@ class DeviceScheduler:
     ) -> list[str]:
         """Return the nodes on which kube-scheduler may evict its victims, given by node and UID."""
         pod_class = self.class_of(pod)
-        if pod_class.refusal is not None or unsupported_error(pod, self._unsupported):
+        if pod_class.rejection is not None or unsupported_error(pod, self._unsupported):
             return []
-        if not pod_class.asks:
+        if not pod_class.device_requests:
             return list(victims)
         return self.preemption.review(pod, victims, now_s=now_s)
 
     def prioritize(self, pod: Pod, names: Sequence[str], *, most: int) -> dict[str, int]:
         """Score the nodes from 0 to `most`, which only the best nodes get."""
-        reserved = self.tracking.reservations.get(pod.uid)
+        reserved = self.pods.reservations.get(pod.uid)
         if reserved is not None:
             return {name: most if name == reserved.node else 0 for name in names}
         pod_class = self.class_of(pod)
-        if not pod_class.asks or pod_class.refusal is not None:
+        if not pod_class.device_requests or pod_class.rejection is not None:
             return dict.fromkeys(names, 0)
-        return self._offering.scores(pod_class, names, most=most)
+        return self._candidates.scores(pod_class, names, max_score=most)
 
-    def take_back(self, uid: str) -> Commands:
+    def roll_back(self, uid: str) -> Commands:
         """Roll back a reservation whose patch failed, and clear any that is on the pod."""
-        self.tracking.give_up(uid)
-        pod = self.tracking.waiting.get(uid)
-        return () if pod is None else self._led(self.tracking.clear(pod))
+        self.pods.dismiss(uid)
+        pod = self.pods.pending.get(uid)
+        return () if pod is None else self._if_leading(self.pods.clear(pod))
 
     def bind(self, *, uid: str, namespace: str, name: str, node: str, now_s: float) -> Commands:
         """Start a bind. Its `AnswerBind` is among these commands or later ones."""
-        pod = self.tracking.waiting.get(uid)
-        if pod is None or (uid in self.holders and uid not in self.tracking.reservations):
-            return self._unknown(uid, name, node)
+        pod = self.pods.pending.get(uid)
+        if pod is None or (uid in self.allocations and uid not in self.pods.reservations):
+            return self._respond_not_pending(uid, name, node)
         if uid in self._queues:
             return (AnswerBind(uid=uid, error=f"pod {pod.key} is already being bound"),)
-        if node not in self.stock:
+        if node not in self.nodes:
             event = events.binding_failed(pod, f"failed to get node {node}")
             return self._fail_bind(pod, f'node "{node}" not found', event)
         has_devices, locks = self._requests_devices(pod), self._locks_of(pod)
         error = self._prepare_bind(pod, node, has_devices=has_devices, now_s=now_s)
         if has_devices and not locks:
             # Other binds are checked once they hold their locks.
-            error = error or self._objecting.outdated(uid)
+            error = error or self._checks.check_still_valid(uid)
         if error:
             return self._fail_bind(pod, error, events.binding_failed(pod, error))
-        writes = self.tracking.begin_binding(uid) if has_devices else None
+        writes = self.pods.begin_binding(uid) if has_devices else None
         wait_s = self.settings.lock_wait_s if pod.gang_links else self.settings.single_wait_s
         bind = BindState(
             uid=uid,
@@ -263,22 +278,22 @@ class DeviceScheduler:
             name=name,
             node=node,
             locks=locks,
-            begun_s=now_s,
+            started_s=now_s,
             deadline_s=now_s + wait_s,
             annotations={} if writes is None else writes.annotations,
             labels={} if writes is None else writes.labels,
         )
-        return self._went_on(self._queues.begin(bind, now_s=now_s))
+        return self._advance_binds(self._queues.begin(bind, now_s=now_s))
 
     def outcome(self, bind: str, outcome: CommandResult, *, now_s: float) -> Commands:
         """Handle the result of the last command issued under this key."""
         if bind in self._queues:
-            return self._went_on(self._queues.outcome(bind, outcome, now_s=now_s))
+            return self._advance_binds(self._queues.on_result(bind, outcome, now_s=now_s))
         if bind.startswith(EVICTION):
             uid = bind.removeprefix(EVICTION)
-            return self.preemption.outcome(uid, outcome, may_evict=self._may_write(), now_s=now_s)
+            return self.preemption.on_result(uid, outcome, may_evict=self._may_write(), now_s=now_s)
         uid = bind.removeprefix(LOOKUP)
-        return self.pod_gone(uid, now_s=now_s) if self.tracking.is_obsolete(uid, outcome) else ()
+        return self.delete_pod(uid, now_s=now_s) if self.pods.is_obsolete(uid, outcome) else ()
 
     def admit(self, submitted: SubmittedPod) -> AdmissionDecision:
         """Mutate or deny a pod."""
@@ -289,42 +304,42 @@ class DeviceScheduler:
         )
 
     def class_of(self, pod: Pod) -> PodClass:
-        return self._classes.of(pod)
+        return self._classes.classify(pod)
 
     def quotas(self) -> tuple[NamespaceQuota, ...]:
-        return self._limiting.all()
+        return self._quota_cache.all()
 
     # Binding
 
-    def _is_meant_elsewhere(self, owner: LockOwner, node: str) -> bool:
+    def _is_reserved_elsewhere(self, owner: LockOwner, node: str) -> bool:
         """Return whether an unbound pod has a reservation on another node."""
-        reserved = self.tracking.reservations.get(self._names.get(owner, ""))
+        reserved = self.pods.reservations.get(self._uid_by_key.get(owner, ""))
         return reserved is not None and reserved.node != node
 
-    def _is_awaited(self, owner: LockOwner, node: str) -> bool:
+    def _is_owner_alive(self, owner: LockOwner, node: str) -> bool:
         """Return whether a lock owner exists and may still need this node."""
-        uid = self._names.get(owner)
-        if uid is None or self._is_meant_elsewhere(owner, node):
+        uid = self._uid_by_key.get(owner)
+        if uid is None or self._is_reserved_elsewhere(owner, node):
             return False
-        held = self.holders.get(uid)
-        return uid in self.tracking.waiting or held is None or held.node in {"", node}
+        entry = self.allocations.get(uid)
+        return uid in self.pods.pending or entry is None or entry.node in {"", node}
 
     def _is_allocating(self, owner: LockOwner, node: str) -> bool:
-        return self.tracking.is_allocating(self._names.get(owner, ""), node)
+        return self.pods.is_allocating(self._uid_by_key.get(owner, ""), node)
 
     def _requests_devices(self, pod: Pod) -> bool:
         pod_class = self.class_of(pod)
-        return bool(pod_class.asks) or pod_class.refusal is not None
+        return bool(pod_class.device_requests) or pod_class.rejection is not None
 
     def _locks_of(self, pod: Pod) -> tuple[NodeLockSpec, ...]:
-        families = (self.families[request.family] for request in self.class_of(pod).asks)
-        locks = (each.lock for family in families for each in family.registrations())
+        families = (self.families[request.family] for request in self.class_of(pod).device_requests)
+        locks = (kind.lock for family in families for kind in family.registrations())
         return tuple(dict.fromkeys(filter(None, locks)))
 
-    def _unknown(self, uid: str, name: str, node: str) -> Commands:
+    def _respond_not_pending(self, uid: str, name: str, node: str) -> Commands:
         """Respond to a bind for a pod that is deleted or already bound."""
-        held = self.holders.get(uid)
-        if held is not None and held.node == node:
+        entry = self.allocations.get(uid)
+        if entry is not None and entry.node == node:
             return (AnswerBind(uid=uid),)
         return (AnswerBind(uid=uid, error=f'pod "{name}" not found'),)
 
@@ -335,30 +350,30 @@ class DeviceScheduler:
         if self._queues.is_full(node):
             return f"too many pods are waiting for node {node} to be unlocked: node lock contention"
         if has_devices and not self.settings.leaves_choice:
-            return self._objecting.unreserved(pod, node)
-        error = self._objecting.foreign(pod, self.settings.scheduler_name)
+            return self._checks.check_reserved(pod, node)
+        error = self._checks.check_scheduler(pod, self.settings.scheduler_name)
         if error or not has_devices:
             return error
         with self.nominations.applied_to(pod):
-            return self._offering.reserve(pod, self.class_of(pod), node, now_s=now_s)
+            return self._candidates.reserve(pod, self.class_of(pod), node, now_s=now_s)
 
     def _fail_bind(self, pod: Pod, error: str, event: Command) -> Commands:
         """Fail a bind before it starts, and release its reservation."""
-        withdrawn = self.tracking.withdraw(pod.uid)
-        return (event, *self._led(withdrawn), AnswerBind(uid=pod.uid, error=error))
+        withdrawn = self.pods.withdraw(pod.uid)
+        return (event, *self._if_leading(withdrawn), AnswerBind(uid=pod.uid, error=error))
 
-    def _went_on(self, progress: BindProgress) -> Commands:
+    def _advance_binds(self, progress: BindProgress) -> Commands:
         """Return the binds' commands, with responses for those that finished."""
         commands, ended = progress
         for bind in ended:
-            commands += self._answered(bind)
+            commands += self._finish_bind(bind)
         return tuple(commands)
 
-    def _answered(self, bind: BindState) -> Commands:
-        clearing = self.tracking.end_binding(
+    def _finish_bind(self, bind: BindState) -> Commands:
+        patches = self.pods.end_binding(
             bind.uid, is_bound=not bind.error, is_marked=bool(bind.marked_s)
         )
-        pod = self.tracking.waiting.get(bind.uid) or self._nominal(bind)
+        pod = self.pods.pending.get(bind.uid) or self._placeholder_pod(bind)
         event = (
             events.binding_failed(pod, bind.error)
             if bind.error
@@ -367,53 +382,58 @@ class DeviceScheduler:
         # After a change of leader, the annotations may already be the new leader's.
         return (
             *((event,) if bind.error or self.settings.records_success else ()),
-            *(clearing if self._may_write() else ()),
+            *(patches if self._may_write() else ()),
             AnswerBind(uid=bind.uid, error=bind.error),
         )
 
-    def _nominal(self, bind: BindState) -> Pod:
+    def _placeholder_pod(self, bind: BindState) -> Pod:
         """Return a placeholder for a pod that is no longer pending."""
         return Pod(namespace=bind.namespace, name=bind.name, uid=bind.uid, spec=PodSpec())
 
     # Bookkeeping
 
-    def _know(self, pod: Pod) -> None:
+    def _index_pod(self, pod: Pod) -> None:
         key = pod.namespace, pod.name
-        self._names[key], self._keys[pod.uid] = pod.uid, key
+        self._uid_by_key[key], self._key_by_uid[pod.uid] = pod.uid, key
 
-    def _ended(self, uid: str, *, now_s: float) -> Commands:
+    def _on_pod_ended(self, uid: str, *, now_s: float) -> Commands:
         """Cancel a finished pod's bind, and resume the binds that wait for its lock."""
         self.preemption.forget(uid)
         self.eviction_policy.spare(uid)
         self._combined.forget(uid)
-        key = self._keys.pop(uid, None)
+        key = self._key_by_uid.pop(uid, None)
         if key is None:
             return ()
-        if self._names.get(key) == uid:
-            del self._names[key]
-        own = self._queues.pod_ended(uid, now_s=now_s)
-        return (*self._went_on(own), *self._went_on(self._queues.owner_gone(key, now_s=now_s)))
+        if self._uid_by_key.get(key) == uid:
+            del self._uid_by_key[key]
+        cancelled = self._queues.on_pod_ended(uid, now_s=now_s)
+        return (
+            *self._advance_binds(cancelled),
+            *self._advance_binds(self._queues.on_owner_deleted(key, now_s=now_s)),
+        )
 
-    def restrict(self, limits: NamespaceLimits) -> None:
+    def set_quota_limits(self, limits: NamespaceLimits) -> None:
         """Set the quota limits and invalidate the results that depend on them."""
         self.ledger.quotas.limits = limits
-        self._classes.renew()
-        self.ledger.log_quotas()
+        self._classes.reset()
+        self.ledger.mark_quotas_changed()
 
     # Writes
 
     def _may_write(self) -> bool:
         return self.is_leading and self.is_entitled
 
-    def _led(self, commands: Commands) -> Commands:
+    def _if_leading(self, commands: Commands) -> Commands:
         return commands if self.is_leading else ()
 
-    def _patch_node(self, name: str, wanted: Mapping[str, str | None]) -> Commands:
-        return self._led((PatchNode(name=name, annotations=wanted),) if wanted else ())
+    def _patch_node(self, name: str, annotations: Mapping[str, str | None]) -> Commands:
+        return self._if_leading(
+            (PatchNode(name=name, annotations=annotations),) if annotations else ()
+        )
 
     def _recheck_health(self, nodes: Sequence[CachedNode], *, now_s: float) -> Commands:
         return tuple(
             command
-            for known in nodes
-            for command in self._patch_node(known.node.name, self.stock.judge(known, now_s=now_s))
+            for entry in nodes
+            for command in self._patch_node(entry.node.name, self.nodes.recheck(entry, now_s=now_s))
         )

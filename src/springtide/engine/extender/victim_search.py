@@ -65,20 +65,20 @@ class NodeTrial:
         if not pods or not self.place(pods):
             return None
         pools = self._pools(sorted(pods, key=importance, reverse=True))
-        found: list[Sequence[Pod]] = []
+        solutions: list[Sequence[Pod]] = []
         for pool in pools:
-            if (self.steps < STEPS_PER_NODE or not found) and (
+            if (self.steps < STEPS_PER_NODE or not solutions) and (
                 victims := self._greedy(pool, budgets)
             ):
-                found.append(victims)
+                solutions.append(victims)
         size = 1
-        while size <= min(map(len, found), default=len(pods)):
-            found += [each for pool in pools if (each := self._first(pool, size, budgets))]
+        while size <= min(map(len, solutions), default=len(pods)):
+            solutions += [subset for pool in pools if (subset := self._first(pool, size, budgets))]
             size += 1
         return fewest(
             [
-                NodeVictims(row=self._row, pods=tuple(sorted(each, key=importance)), broken=0)
-                for each in found
+                NodeVictims(row=self._row, pods=tuple(sorted(subset, key=importance)), broken=0)
+                for subset in solutions
             ]
         )
 
@@ -87,8 +87,8 @@ class NodeTrial:
         cards = sorted(self._by_card(pods), key=len)
         for count in range(1, len(cards)):
             chosen = islice(combinations(cards, count), POOLS_MAX)
-            uids = ({pod.uid for card in each for pod in card} for each in chosen)
-            pools = ([pod for pod in pods if pod.uid in each] for each in uids)
+            uids = ({pod.uid for card in combo for pod in card} for combo in chosen)
+            pools = ([pod for pod in pods if pod.uid in pool_uids] for pool_uids in uids)
             if enough := [pool for pool in pools if self.place(pool)]:
                 return enough
         return [pods]
@@ -142,5 +142,5 @@ class NodeTrial:
 
 def fewest(candidates: Sequence[NodeVictims]) -> NodeVictims | None:
     """Return the smallest set; kube-scheduler's criteria break ties."""
-    size = min((len(each.pods) for each in candidates), default=0)
-    return best_candidate(each for each in candidates if len(each.pods) == size) if size else None
+    size = min((len(item.pods) for item in candidates), default=0)
+    return best_candidate(item for item in candidates if len(item.pods) == size) if size else None

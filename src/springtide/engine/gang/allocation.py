@@ -24,167 +24,167 @@ ATTEMPTS_MAX: Final = 2
 
 
 class GangAllocation(msgspec.Struct, frozen=True):
-    """Unplaced pods in priority order, and unmet gangs, whose pods are not in `left`."""
+    """Unplaced pods in priority order, and unmet gangs, whose pods are not in `unplaced`."""
 
-    left: tuple[Pod, ...]
+    unplaced: tuple[Pod, ...]
     unmet: tuple[Gang, ...] = ()
 
 
 def allocate_gangs(
-    pods: Sequence[Pod], gangs: Sequence[Gang], ground: PlacementTarget
+    pods: Sequence[Pod], gangs: Sequence[Gang], target: PlacementTarget
 ) -> GangAllocation:
     """Place the pods, giving each gang at least its minimum or nothing."""
     if not gangs:
-        return GangAllocation(ground.place(pods))
-    ground.fork()
-    left = ground.place(pods)
-    uids = {pod.uid for pod in left}
+        return GangAllocation(target.place(pods))
+    target.fork()
+    unplaced = target.place(pods)
+    uids = {pod.uid for pod in unplaced}
     # A colocated gang may have caused a scale-up in one domain although it fits another.
     unmet = [gang for gang in gangs if not is_met(gang, uids) or colocated(gang)]
     if not unmet:
-        ground.commit()
-        return GangAllocation(left)
-    ground.revert()
-    return _GangAllocator(pods, gangs, ground).run(unmet)
+        target.commit()
+        return GangAllocation(unplaced)
+    target.revert()
+    return _GangAllocator(pods, gangs, target).run(unmet)
 
 
-def retry_gangs(settled: GangAllocation, ground: PlacementTarget) -> GangAllocation:
+def retry_gangs(previous: GangAllocation, target: PlacementTarget) -> GangAllocation:
     """Retry the unmet gangs after capacity was added."""
-    left, unmet = settled.left, []
-    for gang in settled.unmet:
-        others = try_gang(gang, ground)
+    unplaced, unmet = previous.unplaced, []
+    for gang in previous.unmet:
+        others = try_gang(gang, target)
         if others is None:
             unmet.append(gang)
         else:
-            left = (*left, *ground.place(others))
-    return GangAllocation(left, tuple(unmet))
+            unplaced = (*unplaced, *target.place(others))
+    return GangAllocation(unplaced, tuple(unmet))
 
 
-def _unmet(gangs: Iterable[Gang], left: Iterable[Pod]) -> list[Gang]:
-    uids = {pod.uid for pod in left}
+def _unmet(gangs: Iterable[Gang], unplaced: Iterable[Pod]) -> list[Gang]:
+    uids = {pod.uid for pod in unplaced}
     return [gang for gang in gangs if not is_met(gang, uids)]
 
 
 class _GangAllocator:
     """Finds the gangs that must be placed atomically."""
 
-    def __init__(self, pods: Sequence[Pod], gangs: Sequence[Gang], ground: PlacementTarget) -> None:
-        self.ground = ground
+    def __init__(self, pods: Sequence[Pod], gangs: Sequence[Gang], target: PlacementTarget) -> None:
+        self.target = target
         self.gangs = gangs
         self.ordered = sorted(pods, key=lambda pod: -pod.spec.priority)
-        self.of_pod = {pod.uid: gang for gang in gangs for pod in gang.pods}
+        self.gang_by_uid = {pod.uid: gang for gang in gangs for pod in gang.pods}
 
     def run(self, unmet: Sequence[Gang]) -> GangAllocation:
-        infeasible = self._hopeless(unmet)
+        infeasible = self._infeasible(unmet)
         atomic = {gang.identity for gang in unmet} - infeasible
         feasible = {gang.identity for gang in self.gangs} - infeasible
         for _ in range(ATTEMPTS_MAX):
-            self.ground.fork()
+            self.target.fork()
             result = _AllocationPass(self, infeasible, atomic).run()
             newly_unmet = {gang.identity for gang in result.unmet} - infeasible - atomic
             if not newly_unmet:
-                self.ground.commit()
+                self.target.commit()
                 return result
-            self.ground.revert()
+            self.target.revert()
             atomic |= newly_unmet
         return _AllocationPass(self, infeasible, feasible).run()
 
-    def _hopeless(self, unmet: Sequence[Gang]) -> set[GangId]:
+    def _infeasible(self, unmet: Sequence[Gang]) -> set[GangId]:
         """Return the gangs that would not get their minimum even if they came first."""
-        known: dict[Hashable, bool] = {}
-        found: set[GangId] = set()
+        is_infeasible: dict[Hashable, bool] = {}
+        infeasible: set[GangId] = set()
         for gang in unmet:
-            key = equivalence_key(gang, self.ground)
-            if key not in known:
-                with trial(self.ground):
-                    known[key] = try_gang(gang, self.ground) is None
-            if known[key]:
-                found.add(gang.identity)
-        return found
+            key = equivalence_key(gang, self.target)
+            if key not in is_infeasible:
+                with trial(self.target):
+                    is_infeasible[key] = try_gang(gang, self.target) is None
+            if is_infeasible[key]:
+                infeasible.add(gang.identity)
+        return infeasible
 
 
 class _AllocationPass:
-    """One pass over all pods and gangs. Gangs in `by_turns` are placed atomically."""
+    """One pass over all pods and gangs."""
 
     def __init__(
-        self, settling: _GangAllocator, hopeless: set[GangId], by_turns: set[GangId]
+        self, allocator: _GangAllocator, infeasible: set[GangId], atomic: set[GangId]
     ) -> None:
-        self.settling = settling
-        self.ground = settling.ground
-        self.hopeless = hopeless
-        self.by_turns = by_turns
-        self.waiting: list[Pod] = []
-        self.left: list[Pod] = []
+        self.allocator = allocator
+        self.target = allocator.target
+        self.infeasible = infeasible
+        self.atomic = atomic
+        self.pending: list[Pod] = []
+        self.unplaced: list[Pod] = []
         self.failed: set[Hashable] = set()
-        self.refused: list[Gang] = []
+        self.rejected: list[Gang] = []
 
     def run(self) -> GangAllocation:
         seen: set[GangId] = set()
-        for pod in self.settling.ordered:
-            gang = self.settling.of_pod.get(pod.uid)
+        for pod in self.allocator.ordered:
+            gang = self.allocator.gang_by_uid.get(pod.uid)
             if gang is None:
-                self.waiting.append(pod)
+                self.pending.append(pod)
             elif gang.identity not in seen:
                 seen.add(gang.identity)
-                self._take(gang)
-        self._place_waiting()
-        if self.ground.is_moving:
+                self._add_gang(gang)
+        self._place_pending()
+        if self.target.has_cross_node_effects:
             # Later placements may have made a rejected gang feasible.
-            again, self.refused = self.refused, []
-            for gang in again:
-                self._take_turn(gang)
-            self._place_waiting()
-        return self._answer()
+            retries, self.rejected = self.rejected, []
+            for gang in retries:
+                self._place_atomically(gang)
+            self._place_pending()
+        return self._result()
 
-    def _take(self, gang: Gang) -> None:
-        if gang.identity in self.hopeless:
-            self.refused.append(gang)
-        elif gang.identity in self.by_turns:
-            self._take_turn(gang)
+    def _add_gang(self, gang: Gang) -> None:
+        if gang.identity in self.infeasible:
+            self.rejected.append(gang)
+        elif gang.identity in self.atomic:
+            self._place_atomically(gang)
         else:
-            self.waiting.extend(gang.pods)
+            self.pending.extend(gang.pods)
 
-    def _take_turn(self, gang: Gang) -> None:
-        self._place_waiting()
-        key = equivalence_key(gang, self.ground)
-        left = None if key in self.failed else try_gang(gang, self.ground)
-        if left is not None:
-            self.waiting.extend(left)
+    def _place_atomically(self, gang: Gang) -> None:
+        self._place_pending()
+        key = equivalence_key(gang, self.target)
+        unplaced = None if key in self.failed else try_gang(gang, self.target)
+        if unplaced is not None:
+            self.pending.extend(unplaced)
             return
-        self.refused.append(gang)
-        if not self.ground.is_moving:
+        self.rejected.append(gang)
+        if not self.target.has_cross_node_effects:
             # Placements only consume capacity, so equivalent gangs will fail too.
             self.failed.add(key)
 
-    def _place_waiting(self) -> None:
-        if self.waiting:
-            self.left.extend(self.ground.place(self.waiting))
-            self.waiting = []
+    def _place_pending(self) -> None:
+        if self.pending:
+            self.unplaced.extend(self.target.place(self.pending))
+            self.pending = []
 
-    def _answer(self) -> GangAllocation:
-        rejected = {gang.identity for gang in self.refused}
-        others = (gang for gang in self.settling.gangs if gang.identity not in rejected)
-        unmet = rejected.union(gang.identity for gang in _unmet(others, self.left))
-        left = {pod.uid for pod in self.left}
+    def _result(self) -> GangAllocation:
+        rejected = {gang.identity for gang in self.rejected}
+        others = (gang for gang in self.allocator.gangs if gang.identity not in rejected)
+        unmet = rejected.union(gang.identity for gang in _unmet(others, self.unplaced))
+        unplaced = {pod.uid for pod in self.unplaced}
         return GangAllocation(
-            left=tuple(pod for pod in self.settling.ordered if pod.uid in left),
-            unmet=tuple(gang for gang in self.settling.gangs if gang.identity in unmet),
+            unplaced=tuple(pod for pod in self.allocator.ordered if pod.uid in unplaced),
+            unmet=tuple(gang for gang in self.allocator.gangs if gang.identity in unmet),
         )
 
 
-def try_gang(gang: Gang, ground: PlacementTarget) -> tuple[Pod, ...] | None:
+def try_gang(gang: Gang, target: PlacementTarget) -> tuple[Pod, ...] | None:
     """Place a gang's minimum and return its other pods, or roll back and return None."""
     needed = required_pods(gang)
-    for place in alternatives(gang, ground):
+    for place in alternatives(gang, target):
         others = without(gang.pods, needed)
-        ground.fork()
-        left = place(needed)
-        if left and others:
+        target.fork()
+        unplaced = place(needed)
+        if unplaced and others:
             # Surplus pods may fit where the first choices did not.
             others = place(others)
-        left = (*left, *others)
-        if is_met(gang, {pod.uid for pod in left}):
-            ground.commit()
-            return left
-        ground.revert()
+        unplaced = (*unplaced, *others)
+        if is_met(gang, {pod.uid for pod in unplaced}):
+            target.commit()
+            return unplaced
+        target.revert()
     return None

@@ -31,16 +31,18 @@ def upper_bounds(
         )
         for pod in pods
     )
-    walks = ExactHeadroom(tables)
+    exact = ExactHeadroom(tables)
     # Classes with equal requests, such as a leader and its workers, compete for one headroom.
     headroom: dict[object, Int64] = {}
-    wanted = Counter[object]()
-    for pod_class, count in Counter(map(classifier.found, relaxed)).items():
+    demand = Counter[object]()
+    for pod_class, count in Counter(map(classifier.class_of, relaxed)).items():
         if not is_node_local(pod_class, tables):
             return [len(pods)] * len(domains)
-        requests = (pod_class.amounts, pod_class.asks, pod_class.ports)
-        counts = vectorized_headroom(without_quota(pod_class), tables, walks).counts
+        requests = (pod_class.amounts, pod_class.device_requests, pod_class.ports)
+        counts = vectorized_headroom(without_quota(pod_class), tables, exact).counts
         headroom[requests] = np.maximum(counts, headroom.get(requests, 0))
-        wanted[requests] += count
-    limits = [(wanted[requests], counts) for requests, counts in headroom.items()]
-    return [sum(min(most, int(counts[rows].sum())) for most, counts in limits) for rows in domains]
+        demand[requests] += count
+    limits = [(demand[requests], counts) for requests, counts in headroom.items()]
+    return [
+        sum(min(limit, int(counts[rows].sum())) for limit, counts in limits) for rows in domains
+    ]

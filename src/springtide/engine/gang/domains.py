@@ -92,10 +92,10 @@ def placers(gang: Gang, target: DomainTarget) -> Iterator[Placer]:
         domains = target.domains(key)
         within = partial(_place_within, target, uids)
         tied = [pod for pod in gang.pods if pod.uid in uids]
-        needed = gang.minimum - gang.standing - (len(gang.waiting) - len(tied))
+        needed = gang.minimum - gang.scheduled_count - (len(gang.pending) - len(tied))
         for rows in _existing(domains, tied, target, needed=needed):
             yield partial(within, TopologyDomain(rows))
-        scale_ups += [partial(within, each) for each in domains if each.groups]
+        scale_ups += [partial(within, domain) for domain in domains if domain.groups]
     yield target.place
     yield from scale_ups
 
@@ -104,7 +104,7 @@ def _existing(
     domains: Sequence[TopologyDomain], pods: Sequence[Pod], target: DomainTarget, *, needed: int
 ) -> list[Rows]:
     """Return the rows of the domains that may take enough pods, or else of the largest one."""
-    existing = [each.rows for each in domains if len(each.rows)]
+    existing = [domain.rows for domain in domains if len(domain.rows)]
     if len(existing) <= 1:
         return existing
     capacities = target.capacities(pods, existing)
@@ -121,6 +121,8 @@ def _place_within(
 ) -> tuple[Pod, ...]:
     # A pod without affinity of its own is one that the others follow, so it goes first.
     tied = [pod for pod in pods if pod.uid in uids]
-    left = target.place(sorted(tied, key=lambda pod: bool(pod.spec.neighbours.affinity)), domain)
+    unplaced = target.place(
+        sorted(tied, key=lambda pod: bool(pod.spec.neighbours.affinity)), domain
+    )
     free = [pod for pod in pods if pod.uid not in uids]
-    return (*left, *target.place(free)) if free else left
+    return (*unplaced, *target.place(free)) if free else unplaced

@@ -15,43 +15,43 @@ ResultT = TypeVar("ResultT")
 
 
 class GangShortfall(msgspec.Struct, frozen=True, kw_only=True):
-    """A partial placement. `left` has the pods that do not fit, required ones first."""
+    """A partial placement. `unplaced` has the pods that do not fit, required ones first."""
 
     tally: GangTally
-    left: tuple[Pod, ...]
+    unplaced: tuple[Pod, ...]
 
 
-def shortfall(gang: Gang, ground: PlacementTarget) -> GangShortfall:
+def shortfall(gang: Gang, target: PlacementTarget) -> GangShortfall:
     """Return the gang's shortfall, leaving the target unchanged."""
-    return explain_shortfall(gang, ground, lambda result: result)
+    return explain_shortfall(gang, target, lambda result: result)
 
 
 def explain_shortfall(
-    gang: Gang, ground: PlacementTarget, explain: Callable[[GangShortfall], ResultT]
+    gang: Gang, target: PlacementTarget, explain: Callable[[GangShortfall], ResultT]
 ) -> ResultT:
     """Call `explain` while the gang is partially placed, then roll back."""
-    with trial(ground):
-        return explain(place_partially(gang, ground))
+    with trial(target):
+        return explain(place_partially(gang, target))
 
 
-def place_partially(gang: Gang, ground: PlacementTarget) -> GangShortfall:
+def place_partially(gang: Gang, target: PlacementTarget) -> GangShortfall:
     """Place as many of the gang's pods as fit, required ones first."""
-    place = _best_placer(gang, ground)
-    left = _place(gang, place)
-    if left and place != ground.place:
+    place = _best_placer(gang, target)
+    unplaced = _place(gang, place)
+    if unplaced and place != target.place:
         # Explanations need pods that fit nowhere, not only nowhere in that domain.
-        left = ground.place(left)
-    return GangShortfall(tally=tally(gang, {pod.uid for pod in left}), left=left)
+        unplaced = target.place(unplaced)
+    return GangShortfall(tally=tally(gang, {pod.uid for pod in unplaced}), unplaced=unplaced)
 
 
-def _best_placer(gang: Gang, ground: PlacementTarget) -> Placer:
+def _best_placer(gang: Gang, target: PlacementTarget) -> Placer:
     """Return the first placer with the fewest missing pods."""
-    options = list(alternatives(gang, ground))
+    options = list(alternatives(gang, target))
     if len(options) == 1:
         return options[0]
     missing: list[int] = []
     for place in options:
-        with trial(ground):
+        with trial(target):
             missing.append(tally(gang, {pod.uid for pod in _place(gang, place)}).missing)
         if not missing[-1]:
             break
@@ -60,6 +60,6 @@ def _best_placer(gang: Gang, ground: PlacementTarget) -> Placer:
 
 def _place(gang: Gang, place: Placer) -> tuple[Pod, ...]:
     needed = required_pods(gang)
-    left = place(needed)
+    unplaced = place(needed)
     others = without(gang.pods, needed)
-    return (*left, *place(others)) if others else left
+    return (*unplaced, *place(others)) if others else unplaced

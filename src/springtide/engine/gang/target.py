@@ -24,13 +24,13 @@ from springtide.model.pod import Pod
 class PlacementTarget(Protocol):
     """Places pods, with nested fork, revert and commit.
 
-    `is_moving` means that a placement can make other pods feasible, as with pod affinity.
+    With `has_cross_node_effects`, a placement can make other pods feasible, as with pod affinity.
     """
 
     @property
-    def is_moving(self) -> bool: ...
+    def has_cross_node_effects(self) -> bool: ...
 
-    def likeness(self, pod: Pod) -> Hashable:
+    def equivalence_key(self, pod: Pod) -> Hashable:
         """Return a key shared by pods that fit the same nodes."""
 
     def place(self, pods: Sequence[Pod]) -> tuple[Pod, ...]:
@@ -47,29 +47,29 @@ class PlacementTarget(Protocol):
 
 
 @contextmanager
-def trial(ground: PlacementTarget) -> Iterator[None]:
+def trial(target: PlacementTarget) -> Iterator[None]:
     """Fork, and always revert on exit."""
-    ground.fork()
+    target.fork()
     try:
         yield
     finally:
-        ground.revert()
+        target.revert()
 
 
-def alternatives(gang: Gang, ground: PlacementTarget) -> Iterable[Placer]:
+def alternatives(gang: Gang, target: PlacementTarget) -> Iterable[Placer]:
     """Return the ways to place a gang, the preferred one first."""
-    return placers(gang, ground) if isinstance(ground, DomainTarget) else (ground.place,)
+    return placers(gang, target) if isinstance(target, DomainTarget) else (target.place,)
 
 
-def equivalence_key(gang: Gang, ground: PlacementTarget) -> Hashable:
+def equivalence_key(gang: Gang, target: PlacementTarget) -> Hashable:
     """Return a key shared by gangs that get the same result on this target."""
     tasks = {task.name for task in gang.tasks}
     return (
-        gang.minimum - gang.standing,
+        gang.minimum - gang.scheduled_count,
         gang.tasks,
         tuple(
-            (ground.likeness(member.pod), member.task if member.task in tasks else "")
-            for member in gang.waiting
+            (target.equivalence_key(member.pod), member.task if member.task in tasks else "")
+            for member in gang.pending
         ),
     )
 
@@ -83,10 +83,10 @@ class ExistingNodes:
         self._classifier = classifier
 
     @property
-    def is_moving(self) -> bool:
-        return self._classifier.has_rules_between or self._tables.has_shared_devices
+    def has_cross_node_effects(self) -> bool:
+        return self._classifier.has_inter_pod_rules or self._tables.has_shared_devices
 
-    def likeness(self, pod: Pod) -> Hashable:
+    def equivalence_key(self, pod: Pod) -> Hashable:
         return self._classifier.classify(pod)
 
     def capacities(self, pods: Sequence[Pod], domains: Sequence[Rows]) -> list[int]:
@@ -98,7 +98,7 @@ class ExistingNodes:
 
     def place(self, pods: Sequence[Pod], domain: TopologyDomain | None = None) -> tuple[Pod, ...]:
         among = None if domain is None else domain.rows
-        return fill_nodes(pods, self._tables, self._overlay, self._classifier, among=among).left
+        return fill_nodes(pods, self._tables, self._overlay, self._classifier, among=among).unplaced
 
     def fork(self) -> None:
         self._overlay.fork()

@@ -10,11 +10,11 @@ from springtide.model.gang_job import NO_RANK, Job
 
 
 class AffinityCache:
-    """Maps owner and rank to a node name. `touched` is when each owner was last seen."""
+    """Maps owner and rank to a node name."""
 
     def __init__(self) -> None:
         self.committed: dict[str, dict[int, str]] = {}
-        self.touched: dict[str, float] = {}
+        self.last_seen_s: dict[str, float] = {}
         self._tentative: dict[str, dict[int, str]] = {}
         self._pending_s: dict[str, dict[int, float]] = {}
 
@@ -25,14 +25,14 @@ class AffinityCache:
     def observe(self, jobs: Iterable[Job], *, now_s: float, ttl_s: float) -> None:
         """Begin a cycle: drop tentative entries and expired owners, and commit bound pods."""
         self._tentative.clear()
-        for owner in [each for each, seen in self.touched.items() if now_s - seen > ttl_s]:
-            del self.committed[owner], self.touched[owner]
+        for owner in [key for key, seen_s in self.last_seen_s.items() if now_s - seen_s > ttl_s]:
+            del self.committed[owner], self.last_seen_s[owner]
             self._pending_s.pop(owner, None)
         for job in jobs:
             if not job.owner or not job.resource:
                 continue
             nodes = self.committed.setdefault(job.owner, {})
-            self.touched[job.owner] = now_s
+            self.last_seen_s[job.owner] = now_s
             for task in (*job.terminating, *job.failed):
                 if task.pod.node_name:
                     nodes.setdefault(task.rank, task.pod.node_name)
@@ -50,10 +50,10 @@ class AffinityCache:
                 if rank in times and (owner, rank) not in present:
                     yield node, times[rank]
 
-    def restore(self, owner: str, nodes: Mapping[int, str], *, touched_s: float) -> None:
+    def restore(self, owner: str, nodes: Mapping[int, str], *, last_seen_s: float) -> None:
         """Add entries from an earlier process. Entries that are already known take precedence."""
         self.committed[owner] = {**nodes, **self.committed.get(owner, {})}
-        self.touched.setdefault(owner, touched_s)
+        self.last_seen_s.setdefault(owner, last_seen_s)
 
     def record(self, owner: str, rank: int, node: str) -> None:
         """Note an allocation of the current cycle."""

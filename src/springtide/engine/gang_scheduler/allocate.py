@@ -39,7 +39,7 @@ def pending_jobs(session: Session) -> list[Job]:
             session.waiting[job.key] = problem
         else:
             jobs.append(job)
-    jobs.sort(key=lambda job: job.order)
+    jobs.sort(key=lambda job: job.sort_key)
     return _returning_first(session, jobs) if session.config.prefer_previous_node else jobs
 
 
@@ -89,7 +89,7 @@ def allocate_job(
 
 def allocate_best(session: Session, job: Job, task: Task, scores: Float64) -> Assignment | None:
     """Assign a task to the row with the highest score that takes it."""
-    order = session.wanted.order(job)
+    order = session.contention.order(job)
     scores = scores.take(order)
     while len(scores) and scores.item(best := scores.argmax()) > NO_FIT:
         if assignment := session.allocate(job, task, order.item(best)):
@@ -109,10 +109,12 @@ def missing_pods(job: Job, added: Sequence[Task]) -> int:
 
 def explain_shortage(session: Session, job: Job) -> Waiting:
     """Return how many of a job's pending tasks are assigned, and why the next one is not."""
-    left = [task for task in job.pending if task.pod.uid not in session.assignments]
-    message = f"{len(job.pending) - len(left)} of {len(job.pending)} pending pods fit"
-    if left:
-        message += f"; {left[0].pod.name} does not: {session.evaluate(job, left[0]).summary()}"
+    unassigned = [task for task in job.pending if task.pod.uid not in session.assignments]
+    message = f"{len(job.pending) - len(unassigned)} of {len(job.pending)} pending pods fit"
+    if unassigned:
+        message += (
+            f"; {unassigned[0].pod.name} does not: {session.evaluate(job, unassigned[0]).summary()}"
+        )
     return Waiting(WaitReason.RESOURCES, message)
 
 
@@ -126,12 +128,12 @@ def _returning_first(session: Session, jobs: Sequence[Job]) -> list[Job]:
         job = jobs[index]
         return not all(session.can_return(job, task) for task in job.pending if task.count)
 
-    places: dict[tuple[int, str], list[int]] = defaultdict(list)
+    positions: dict[tuple[int, str], list[int]] = defaultdict(list)
     for index, job in enumerate(jobs):
         if session.preference(job).rows:
-            places[job.priority, job.queue].append(index)
+            positions[job.priority, job.queue].append(index)
     moved: dict[int, int] = {}
-    for indexes in places.values():
+    for indexes in positions.values():
         moved.update(zip(indexes, sorted(indexes, key=is_displaced), strict=True))
     return [jobs[moved.get(index, index)] for index in range(len(jobs))]
 
@@ -173,7 +175,7 @@ def _wait_for_previous_node(
     session: Session, job: Job, placed: Sequence[Assignment]
 ) -> Waiting | None:
     """Delay a placement that misses a busy node, as `return-hold` and `return-wait` allow."""
-    busy = {each.previous_node for each in placed if each.miss is MissReason.NODE_BUSY}
+    busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
     if busy and job.owner in session.history.evicted_s:
         message = f"previous node {min(busy)} is busy, and return-hold has not expired"
         return Waiting(WaitReason.RETURN_WAIT, message)

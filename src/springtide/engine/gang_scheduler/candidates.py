@@ -45,8 +45,8 @@ class Candidates:
         scores = self.filters.scores()
         return scores.copy() if self.chips is None else scores + self.chips.scores()
 
-    def slots(self, most: int) -> Int64:
-        """Return how many such tasks each row takes, up to `most`.
+    def slots(self, limit: int) -> Int64:
+        """Return how many such tasks each row takes, up to `limit`.
 
         It is at most one for tasks with a chip rule or with constraints between pods.
         """
@@ -54,7 +54,7 @@ class Candidates:
         pod_class, tables = without_quota(self.filters.pod_class), self._tables
         if self.chips is None and is_node_local(pod_class, tables):
             counts = vectorized_headroom(pod_class, tables, ExactHeadroom(tables)).counts
-            slots *= counts.clip(max=most)
+            slots *= counts.clip(max=limit)
         return slots
 
     def fits(self, row: int) -> bool:
@@ -73,7 +73,7 @@ class Candidates:
         """Return why a row does not fit, or '' if it does."""
         pod_class = self.filters.pod_class
         if self._tables.table(pod_class).code[row] != FITS:
-            return self._tables.refusal(pod_class, row).text
+            return self._tables.rejection(pod_class, row).text
         fit = "" if self.chips is None else self.chips.fit(row)
         return self._closed.get(row, fit if isinstance(fit, str) else "")
 
@@ -82,7 +82,7 @@ class Candidates:
         ledger, pod_class = self._tables.ledger, self.filters.pod_class
         if self._summary[0] != ledger.changes.position:
             counts = Counter(map(self.rejection, self._tables.candidates(pod_class).tolist()))
-            for rejection, rows in self._tables.refusals(pod_class, below=ledger.count).items():
+            for rejection, rows in self._tables.rejections(pod_class, below=ledger.count).items():
                 counts[rejection.text] += len(set(rows) - ledger.vacant)
             parts = [
                 f"{text} ({count} {'node' if count == 1 else 'nodes'})"
@@ -127,8 +127,8 @@ class CandidateCache:
             strategy,
             job.excluded,
         )
-        found = self._candidates.get(key)
-        if found is None:
+        candidates = self._candidates.get(key)
+        if candidates is None:
             if len(self._candidates) * len(self._npu) > _CELLS_MAX:
                 self._candidates.clear()
                 self._chips.clear()
@@ -142,8 +142,8 @@ class CandidateCache:
                 self._tables, self.changes, pod, pod_class, packed=packed, closed=mask
             )
             chips = None if rule is None else self._chip_column(rule, job.resource, task.count)
-            found = self._candidates[key] = Candidates(self._tables, filters, chips, closed)
-        return found
+            candidates = self._candidates[key] = Candidates(self._tables, filters, chips, closed)
+        return candidates
 
     def _chip_column(self, rule: ChipRule, resource: str, count: int) -> ChipColumn:
         key = (rule, resource, count)

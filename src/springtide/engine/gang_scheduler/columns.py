@@ -28,7 +28,7 @@ SCORE_LIMIT: Final = 10_000.0
 _SCALAR_ROWS_MAX: Final = 32
 # The plugins that spread by CPU and memory are left out because they would fragment accelerators.
 _PLUGINS: Final = {"TaintToleration", "NodeAffinity", "PodTopologySpread", "InterPodAffinity"}
-_SCORING: Final = ScoringConfig(weights=tuple(each for each in WEIGHTS if each[0] in _PLUGINS))
+_SCORING: Final = ScoringConfig(weights=tuple(pair for pair in WEIGHTS if pair[0] in _PLUGINS))
 
 
 class RowChanges:
@@ -71,24 +71,24 @@ class FilterColumn:
         self._closed = closed
         self._resources = resources = tables.ledger.resources
         self._amounts = [(resources.index(name), size) for name, size in pod_class.amounts if size]
-        self._packed = resources.index(packed) if packed and not pod_class.asks else None
+        self._packed = resources.index(packed) if packed and not pod_class.device_requests else None
         self._scoring = build_scoring_info(pod)
         self._runner = ScoreRunner(_SCORING)
         self._scores_by_pods = bool(
             pod.preferences.near or pod.preferences.away or pod.spec.neighbours.spread
         )
         self._is_simple = not (
-            pod_class.asks
+            pod_class.device_requests
             or pod_class.ports
             or pod.spec.volumes
-            or pod_class.framework.reads_others
+            or pod_class.info.has_pod_constraints
             or self._scores_by_pods
             or tables.claims_devices(pod_class)
         )
         self._plugins = self._plugin_scores()
         self._scores = self._score_all()
-        self._settled = tables.table(pod_class).settled
-        self._seen = len(changes.rows)
+        self._settled = tables.table(pod_class).permanent
+        self._position = len(changes.rows)
 
     def is_settled(self, row: int) -> bool:
         """Return whether a filter rejects the node regardless of the pods on it."""
@@ -96,12 +96,14 @@ class FilterColumn:
 
     def scores(self) -> Float64:
         """Return the current scores by row. The caller must not change them."""
-        changes, seen = self._changes, self._seen
-        self._seen = len(changes.rows)
-        if seen == self._seen:
+        changes, start = self._changes, self._position
+        self._position = len(changes.rows)
+        if start == self._position:
             return self._scores
-        if self._is_simple and seen >= max(changes.monotone_from, self._seen - _SCALAR_ROWS_MAX):
-            for row in changes.rows[seen:]:
+        if self._is_simple and start >= max(
+            changes.monotone_from, self._position - _SCALAR_ROWS_MAX
+        ):
+            for row in changes.rows[start:]:
                 if self._scores.item(row) > NO_FIT:
                     self._scores[row] = self._score_row(row)
         else:
@@ -136,8 +138,8 @@ class FilterColumn:
         count, resources = len(self._closed), self._resources
         table = self._tables.table(self.pod_class)
         scores = self._plugins.copy()
-        if self.pod_class.asks:
-            scores += table.rank[:count].clip(-SCORE_LIMIT, SCORE_LIMIT)
+        if self.pod_class.device_requests:
+            scores += table.score[:count].clip(-SCORE_LIMIT, SCORE_LIMIT)
         elif (packed := self._packed) is not None:
             scores += resources.used[packed, :count] - resources.allocatable[packed, :count]
         scores[(table.code[:count] != FITS) | self._closed] = NO_FIT
@@ -176,7 +178,7 @@ class ChipColumn:
         self._rule = rule
         self._resource = resource
         self._count = count
-        self._seen = len(changes.rows)
+        self._position = len(changes.rows)
         self._fits: list[ChipFit | str] = [""] * len(nodes)
         self._scores: Float64 = np.empty(len(nodes))
         for row in range(len(nodes)):
@@ -185,10 +187,10 @@ class ChipColumn:
     def scores(self) -> Float64:
         """Return the current scores by row. The caller must not change them."""
         rows = self._changes.rows
-        if self._seen < len(rows):
-            for row in set(rows[self._seen :]):
+        if self._position < len(rows):
+            for row in set(rows[self._position :]):
                 self._evaluate(row)
-            self._seen = len(rows)
+            self._position = len(rows)
         return self._scores
 
     def fit(self, row: int) -> ChipFit | str:
@@ -205,14 +207,14 @@ class ChipColumn:
             self._rule.fit(node, (), self._count), str
         )
 
-    def capacity(self, row: int, most: int) -> int:
-        """Return how many such requests the chips of a row can serve, up to `most`."""
-        node, held = self._nodes[row], list(self._grants[row].values())
-        for count in range(most):
-            if node is None or isinstance(fit := self._rule.fit(node, held, self._count), str):
+    def capacity(self, row: int, limit: int) -> int:
+        """Return how many such requests the chips of a row can serve, up to `limit`."""
+        node, grants = self._nodes[row], list(self._grants[row].values())
+        for count in range(limit):
+            if node is None or isinstance(fit := self._rule.fit(node, grants, self._count), str):
                 return count
-            held.append(fit.grant)
-        return most
+            grants.append(fit.grant)
+        return limit
 
     def _evaluate(self, row: int) -> None:
         node, score = self._nodes[row], NO_FIT

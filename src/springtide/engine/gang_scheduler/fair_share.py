@@ -58,7 +58,7 @@ class FairShare:
         self.reservations.observe(session)
         cycle = _Cycle(session, self.reservations, self.evicts_for)
         cycle.allocate()
-        cycle.make_room()
+        cycle.free_capacity()
         if session.config.starvation_s:
             hold_for_starved_gangs(session)
         self.accounts = cycle.shares.accounts[1:]
@@ -84,11 +84,11 @@ class _Cycle:
         self._withdrawn: list[str] = []
         self._displaced: set[str] = set()
         self._victims_on: dict[str, set[str]] = defaultdict(set)
-        for each in reservations.evictions.values():
-            self._victims_on[each.task.pod.node_name].add(each.job)
-        for each in session.evictions:
-            if each.preemptor:
-                self.shares.charge(session.jobs[each.job], (each.task,), -1)
+        for eviction in reservations.evictions.values():
+            self._victims_on[eviction.task.pod.node_name].add(eviction.job)
+        for eviction in session.evictions:
+            if eviction.preemptor:
+                self.shares.charge(session.jobs[eviction.job], (eviction.task,), -1)
 
     def allocate(self) -> None:
         session, shares = self._session, self.shares
@@ -106,9 +106,11 @@ class _Cycle:
                 session.waiting[job.key] = waiting
                 if job.minimum > 1 and session.preference(job).rows:
                     lost = sum(not session.can_return(job, t) for t in job.pending if t.count)
-                    session.wanted.claim_substitutes(session.candidates(job, job.pending[-1]), lost)
+                    session.contention.claim_substitutes(
+                        session.candidates(job, job.pending[-1]), lost
+                    )
 
-    def make_room(self) -> None:
+    def free_capacity(self) -> None:
         session, reservations = self._session, self._reservations
         jobs = [
             unplaced(session, job)
@@ -133,7 +135,7 @@ class _Cycle:
                 yield job  # A partial gang holds devices that it cannot use yet.
             else:
                 queues[job.queue].append(job)
-        heap = sorted((self.shares.order(each[0]), name) for name, each in queues.items())
+        heap = sorted((self.shares.order(queue[0]), name) for name, queue in queues.items())
         while heap:
             _, name = heapq.heappop(heap)
             yield queues[name].popleft()
@@ -149,7 +151,7 @@ class _Cycle:
         placed = allocate_job(self._session, admitted)
         if isinstance(placed, Waiting):
             return placed
-        self.shares.charge(job, [each.task for each in placed])
+        self.shares.charge(job, [item.task for item in placed])
         if len(placed) < len(admitted.pending):
             return explain_shortage(self._session, job)
         return Waiting(WaitReason.QUEUE, limit) if limit else None
@@ -158,12 +160,15 @@ class _Cycle:
         """Trade a reservation for capacity that is free now, unless fewer ranks would return."""
         session, plan = self._session, self._reservations.plans[job.key]
         session.fork()
-        for each in plan:
-            session.release(each.task.pod.uid)
-        tasks = sorted((each.task for each in plan), key=lambda task: task.rank)
+        for item in plan:
+            session.release(item.task.pod.uid)
+        tasks = sorted((item.task for item in plan), key=lambda task: task.rank)
         reserved = replace(unplaced(session, job), pending=tuple(tasks))
-        now = allocate_job(session, reserved, explain=False)
-        if isinstance(now, Waiting) or PreemptionPlan(now).quality < PreemptionPlan(plan).quality:
+        immediate = allocate_job(session, reserved, explain=False)
+        if (
+            isinstance(immediate, Waiting)
+            or PreemptionPlan(immediate).quality < PreemptionPlan(plan).quality
+        ):
             session.revert()
         else:
             session.commit()
@@ -175,9 +180,9 @@ class _Cycle:
         search = VictimSearch(
             session, self.shares, collect_victims(session, excluded | self._binding)
         )
-        hopeless: set[Hashable] = set()
+        infeasible: set[Hashable] = set()
         for job in self._in_order(jobs):
-            if job.key in self._displaced or (shape := self._shape(job)) in hopeless:
+            if job.key in self._displaced or (shape := self._shape(job)) in infeasible:
                 continue
             is_freeing = self._reservations.leaving or self._displaced
             best = search.attempt(job) if is_freeing else PreemptionPlan()
@@ -188,15 +193,15 @@ class _Cycle:
             if best.assignments:
                 self._reserve(job, self._with_displaced(job, best, search), search)
             else:
-                hopeless.add(shape)
+                infeasible.add(shape)
 
     def _with_displaced(
         self, job: Job, plan: PreemptionPlan, search: VictimSearch
     ) -> PreemptionPlan:
         """Add the pods just placed elsewhere, if the same evictions let more of them return."""
         session = self._session
-        fresh = filter(None, (session.assignments.get(task.pod.uid) for task in job.running))
-        displaced = [each for each in fresh if each.miss is MissReason.NODE_BUSY]
+        assigned = filter(None, (session.assignments.get(task.pod.uid) for task in job.running))
+        displaced = [item for item in assigned if item.miss is MissReason.NODE_BUSY]
         # The pods that still start now must reach the minimum by themselves.
         if (
             not (displaced and plan.victims)
@@ -204,7 +209,7 @@ class _Cycle:
             or session.policy(job).block_size > 1
         ):
             return plan
-        tasks = [each.task for each in displaced]
+        tasks = [item.task for item in displaced]
         session.fork()
         for task in tasks:
             session.release(task.pod.uid)
@@ -245,13 +250,13 @@ class _Cycle:
                 plans.pop(victim.key, None)
                 session.waiting[victim.key] = Waiting(WaitReason.RESOURCES, message)
         # Capacity that frees up by itself is not reserved: a restarting job may want it back.
-        if plan.victims or any(each.node in self._victims_on for each in plan.assignments):
+        if plan.victims or any(item.node in self._victims_on for item in plan.assignments):
             plans[job.key] = (*plans.get(job.key, ()), *plan.assignments)
         else:
             session.waiting[job.key] = self._describe(plan.assignments)
 
     def _describe(self, plan: Sequence[Assignment]) -> Waiting:
-        nodes = sorted({each.node for each in plan})
+        nodes = sorted({item.node for item in plan})
         victims = sorted({key for node in nodes for key in self._victims_on.get(node, ())})
         pods = f"the evicted pods of {join_truncated(victims)}" if victims else "other pods"
         message = f"waiting for {pods} to leave {join_truncated(nodes)}"

@@ -100,12 +100,12 @@ def _hardware_fault(session: Session, job: Job, task: Task) -> FaultType | None:
     if pod.labels.get(_FAULT_LABEL) == "Separate":
         return FaultType.RELATION
     strategy = job.recovery.subhealth
-    stays = strategy is SubhealthStrategy.IGNORE or (
+    is_tolerated = strategy is SubhealthStrategy.IGNORE or (
         strategy is SubhealthStrategy.HOT_SWITCH
         and pod.annotations.get(_HOT_SWITCH_ANNOTATION) != "delete"
     )
     is_degraded = npu and (npu.is_switch_subhealthy or npu.subhealthy & chips)
-    return FaultType.SUBHEALTH if is_degraded and not stays else None
+    return FaultType.SUBHEALTH if is_degraded and not is_tolerated else None
 
 
 def _begin(

@@ -95,7 +95,7 @@ class History:
                 held += [
                     (self.starved[gang.key], f"held for the starved job {gang.key}")
                     for gang in starved
-                    if gang.queue == job.queue and gang.order < job.order
+                    if gang.queue == job.queue and gang.sort_key < job.sort_key
                 ]
             yield msgspec.structs.replace(job, excluded=(*job.excluded, *held)) if held else job
 
@@ -108,6 +108,6 @@ class History:
             faulty = frozenset(record.faulty)
         if not previous:
             return NO_PREFERENCE
-        known = {rank: rows[name] for rank, name in previous.items() if name in rows}
-        avoid = frozenset([known.pop(rank) for rank in faulty if rank in known])
-        return Preference(rows=known, previous=previous, avoid=avoid, faulty=faulty)
+        by_rank = {rank: rows[name] for rank, name in previous.items() if name in rows}
+        avoid = frozenset([by_rank.pop(rank) for rank in faulty if rank in by_rank])
+        return Preference(rows=by_rank, previous=previous, avoid=avoid, faulty=faulty)

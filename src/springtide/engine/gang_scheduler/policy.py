@@ -39,5 +39,5 @@ class ChipFit(msgspec.Struct, frozen=True, gc=False):
 class ChipRule(Hashable, Protocol):
     """Chooses chips within a node. Equal rules share their results."""
 
-    def fit(self, node: NpuNode, held: Collection[ChipGrant], count: int) -> ChipFit | str:
+    def fit(self, node: NpuNode, grants: Collection[ChipGrant], count: int) -> ChipFit | str:
         """Return the chips for a request of `count`, or why the node has none."""

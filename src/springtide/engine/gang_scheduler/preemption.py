@@ -1,6 +1,6 @@
 """Finds the victims whose eviction lets a job start: preempt within a queue, reclaim across.
 
-The job's own policy judges every trial, so topology and devices count as they do in allocation.
+The job's own policy evaluates every trial, so topology and devices count as they do in allocation.
 Victims are added in order of cost until the job fits, and then spared where it still fits.
 """
 
@@ -36,7 +36,7 @@ class PreemptionPlan(msgspec.Struct, frozen=True):
     @property
     def quality(self) -> tuple[int, int]:
         """Return a key that is greater for more pods, then for more ranks that return."""
-        return len(self.assignments), -sum(each.miss is not None for each in self.assignments)
+        return len(self.assignments), -sum(item.miss is not None for item in self.assignments)
 
 
 class VictimSearch:
@@ -46,7 +46,7 @@ class VictimSearch:
         self._session = session
         self._shares = shares
         self._victims = victims
-        self._queues = {each.job.queue for each in victims}
+        self._queues = {victim.job.queue for victim in victims}
         self._on_row: dict[int, list[Victim]] = defaultdict(list)
         for victim in victims:
             for row in victim.rows:
@@ -86,7 +86,7 @@ class VictimSearch:
         released = self._release(plan.victims)
         for assignment in plan.assignments:
             self._session.hold(assignment)
-        self._shares.charge(job, [each.task for each in plan.assignments])
+        self._shares.charge(job, [item.task for item in plan.assignments])
         self._evicted += self._budgeted(released)
         for order in self._orders.values():
             for victim in plan.victims:
@@ -116,11 +116,11 @@ class VictimSearch:
 
     def _spare(self, job: Job, plan: PreemptionPlan) -> PreemptionPlan:
         def without(spared: set[Victim]) -> PreemptionPlan:
-            smaller = self.attempt(job, [each for each in plan.victims if each not in spared])
+            smaller = self.attempt(job, [victim for victim in plan.victims if victim not in spared])
             return smaller if smaller.quality >= plan.quality else plan
 
-        rows = {each.holding.row for each in plan.assignments}
-        if elsewhere := {each for each in plan.victims if rows.isdisjoint(each.rows)}:
+        rows = {item.holding.row for item in plan.assignments}
+        if elsewhere := {victim for victim in plan.victims if rows.isdisjoint(victim.rows)}:
             plan = without(elsewhere)
         for victim in plan.victims[::-1][: _SPARING_PLACEMENTS_MAX // len(job.pending)]:
             plan = without({victim})
@@ -134,7 +134,7 @@ class VictimSearch:
         kinds = {session.evaluate(job, job.pending[0]), session.evaluate(job, task)}
 
         def is_useful(victim: Victim) -> bool:
-            is_usable = any(not each.is_excluded(row) for row in victim.rows for each in kinds)
+            is_usable = any(not kind.is_excluded(row) for row in victim.rows for kind in kinds)
             return is_usable and any(self._placed([victim]))
 
         if (cheapest := next(filter(is_useful, order), None)) is None:
@@ -142,19 +142,19 @@ class VictimSearch:
         rows = session.preference(job).rows
         size_max = max(
             _RETURN_COST_FACTOR * cheapest.cost.accelerators,
-            sum(each.count for each in job.pending),
+            sum(member.count for member in job.pending),
         )
         # Pods that were placed in this cycle can still trade places with the pending ones.
-        unbound = (each for each in job.running if each.pod.uid in session.assignments)
+        unbound = (member for member in job.running if member.pod.uid in session.assignments)
         rows_held = Counter(
             victim
-            for each in (*job.pending, *unbound)
-            for victim in self._on_row.get(rows.get(each.rank, -1), ())
+            for member in (*job.pending, *unbound)
+            for victim in self._on_row.get(rows.get(member.rank, -1), ())
             if victim in order and victim.cost.accelerators <= size_max
         )
-        on_previous = sorted(rows_held, key=lambda each: (each.cost, -rows_held[each]))
+        on_previous = sorted(rows_held, key=lambda item: (item.cost, -rows_held[item]))
         seen = set()
-        for victim in merge(on_previous, order, key=lambda each: each.cost[:3]):
+        for victim in merge(on_previous, order, key=lambda item: item.cost[:3]):
             if victim not in seen and is_useful(victim):
                 seen.add(victim)
                 yield victim
@@ -169,12 +169,12 @@ class VictimSearch:
         key = (queues, below, resource, amount)
         if key not in self._orders:
             victims = [
-                each
-                for each in self._victims
-                if each.job.queue in queues
-                and each.job.priority < below
-                and any(self._placed([each]))
-                and not self._exceeds_budgets([each])
+                victim
+                for victim in self._victims
+                if victim.job.queue in queues
+                and victim.job.priority < below
+                and any(self._placed([victim]))
+                and not self._exceeds_budgets([victim])
             ]
             order = order_victims(self._session, victims, resource, amount)
             self._orders[key] = dict.fromkeys(order)
@@ -183,13 +183,15 @@ class VictimSearch:
     def _permitted(self, job: Job, victims: Iterable[Victim]) -> Iterator[Victim]:
         """Skip victims once their queue is down to its fair share or a budget is used up."""
         resource = share_resource(job)
-        taken: Counter[str] = Counter()
+        reclaimed: Counter[str] = Counter()
         chosen: list[Victim] = []
         for victim in victims:
             queue = victim.job.queue
-            is_fair = queue == job.queue or taken[queue] < self._shares.borrowed(queue, resource)
+            is_fair = queue == job.queue or reclaimed[queue] < self._shares.borrowed(
+                queue, resource
+            )
             if is_fair and not self._exceeds_budgets([*chosen, victim]):
-                taken[queue] += requested(victim.tasks, resource)
+                reclaimed[queue] += requested(victim.tasks, resource)
                 chosen.append(victim)
                 yield victim
 
@@ -200,12 +202,12 @@ class VictimSearch:
         return len(self._budgets.permitted(pods)) < len(pods)
 
     def _budgeted(self, tasks: Iterable[tuple[Job, Task]]) -> list[Pod]:
-        namespaces = {each.namespace for each in self._session.input.budgets}
+        namespaces = {budget.namespace for budget in self._session.input.budgets}
         return [t.pod for _, t in tasks if t.pod.node_name and t.pod.namespace in namespaces]
 
     def _placed(self, victims: Iterable[Victim]) -> list[tuple[Job, Task]]:
         holdings = self._session.ledger.holdings
-        return [each for uid, each in tasks_of(victims).items() if uid in holdings]
+        return [pair for uid, pair in tasks_of(victims).items() if uid in holdings]
 
     def _release(self, victims: Iterable[Victim]) -> list[tuple[Job, Task]]:
         released = self._placed(victims)

@@ -49,11 +49,11 @@ class QueueShares:
         self, session: Session, pending: Sequence[Job], jobs: Collection[Job] = ()
     ) -> None:
         jobs = jobs or session.jobs.values()
-        queues = {each.name: each for each in session.input.queues}
+        queues = {queue.name: queue for queue in session.input.queues}
         for name in {DEFAULT_QUEUE} if queues else {job.queue for job in jobs}:
             queues.setdefault(name, Queue(name=name))
         self._resources = {share_resource(job) for job in jobs}.union(
-            *({*each.capability, *each.guarantee} for each in queues.values())
+            *({*queue.capability, *queue.guarantee} for queue in queues.values())
         )
         self._children: dict[str, list[QueueAccount]] = defaultdict(list)
         root = self._open_account(queues.pop(ROOT_QUEUE, Queue(name=ROOT_QUEUE)))
@@ -76,7 +76,7 @@ class QueueShares:
             return f"queue {job.queue} or its parent was not found; create it"
         if self._children[job.queue]:
             return f"queue {job.queue} has child queues; submit the job to one of them"
-        closed = [each.queue.name for each in path if not each.queue.is_open]
+        closed = [account.queue.name for account in path if not account.queue.is_open]
         return f"queue {closed[0]} is not open" if closed else ""
 
     def charge(self, job: Job, tasks: Sequence[Task], sign: int = 1) -> None:
@@ -103,8 +103,8 @@ class QueueShares:
     def entitled(self, job: Job) -> Job:
         """Return the job with the pending tasks that fit into its queue's fair share."""
         account, resource = self._paths[job.queue][0], share_resource(job)
-        left = account.fair_share[resource] - account.used[resource]
-        return _cap(job, resource, left + _ROUNDING)
+        remaining = account.fair_share[resource] - account.used[resource]
+        return _cap(job, resource, remaining + _ROUNDING)
 
     def borrowed(self, queue: str, resource: str) -> float:
         """Return how much can be reclaimed from a queue; zero or less if nothing."""
@@ -144,39 +144,44 @@ class QueueShares:
         root.fair_share[resource] = min(capacity, root.limit.get(resource, capacity))
         for parent in self.accounts:
             children = self._children[parent.queue.name]
-            guaranteed = sum(each.queue.guarantee.get(resource, 0) for each in children)
+            guaranteed = sum(child.queue.guarantee.get(resource, 0) for child in children)
             for child in children:
                 own = child.queue.guarantee.get(resource, 0)
                 if guaranteed > own:
-                    left = max(parent.limit.get(resource, capacity) - guaranteed, 0) + own
-                    child.limit[resource] = min(left, child.limit.get(resource, left))
-            _share_out(children, resource, parent.fair_share[resource])
+                    remaining = max(parent.limit.get(resource, capacity) - guaranteed, 0) + own
+                    child.limit[resource] = min(remaining, child.limit.get(resource, remaining))
+            _distribute(children, resource, parent.fair_share[resource])
 
 
-def _share_out(accounts: Sequence[QueueAccount], resource: str, total: float) -> None:
+def _distribute(accounts: Sequence[QueueAccount], resource: str, total: float) -> None:
     """Set fair shares: guarantees first, then deserved amounts, then demands by priority."""
-    queues = {each.queue.name: each.queue for each in accounts}
+    queues = {account.queue.name: account.queue for account in accounts}
     shares = dict.fromkeys(queues, 0.0)
-    wants = {
-        each.queue.name: min(each.demand[resource], each.limit.get(resource, total))
-        for each in accounts
+    demands = {
+        account.queue.name: min(account.demand[resource], account.limit.get(resource, total))
+        for account in accounts
     }
 
     def fill(targets: Mapping[str, float]) -> None:
         gaps = {name: target - shares[name] for name, target in targets.items()}
-        left, weight = total - sum(shares.values()), sum(queues[name].weight for name in gaps)
+        remaining, weight = total - sum(shares.values()), sum(queues[name].weight for name in gaps)
         for name in sorted(gaps, key=lambda name: gaps[name] / queues[name].weight):
-            given = max(min(gaps[name], left * queues[name].weight / weight), 0)
-            shares[name] += given
-            left -= given
+            granted = max(min(gaps[name], remaining * queues[name].weight / weight), 0)
+            shares[name] += granted
+            remaining -= granted
             weight -= queues[name].weight
 
-    fill({name: each.guarantee.get(resource, 0) for name, each in queues.items()})
-    fill({name: min(each.deserved.get(resource, 0), wants[name]) for name, each in queues.items()})
-    for priority in sorted({each.priority for each in queues.values()}, reverse=True):
-        fill({name: wants[name] for name, each in queues.items() if each.priority == priority})
-    for each in accounts:
-        each.fair_share[resource] = shares[each.queue.name]
+    fill({name: queue.guarantee.get(resource, 0) for name, queue in queues.items()})
+    fill(
+        {
+            name: min(queue.deserved.get(resource, 0), demands[name])
+            for name, queue in queues.items()
+        }
+    )
+    for priority in sorted({queue.priority for queue in queues.values()}, reverse=True):
+        fill({name: demands[name] for name, queue in queues.items() if queue.priority == priority})
+    for account in accounts:
+        account.fair_share[resource] = shares[account.queue.name]
 
 
 def _capacity(session: Session, resource: str) -> int:
@@ -184,8 +189,10 @@ def _capacity(session: Session, resource: str) -> int:
     ledger = session.ledger
     index = ledger.resources.index(resource)
     jobs = session.jobs.values()
-    held = (task for job in jobs for task in (*job.running, *job.terminating) if task.pod.node_name)
-    total = requested(held, resource)
+    bound = (
+        task for job in jobs for task in (*job.running, *job.terminating) if task.pod.node_name
+    )
+    total = requested(bound, resource)
     is_accelerator = any(job.resource == resource for job in jobs)
     for row, node in enumerate(ledger.nodes):
         npu = session.npu[row]
@@ -194,15 +201,15 @@ def _capacity(session: Session, resource: str) -> int:
         size = ledger.resources.allocatable.item(index, row)
         # HAMi advertises every device several times.
         if is_accelerator and (inventories := ledger.inventories_at(row)):
-            size = min(size, sum(len(each.devices) for each in inventories.values()))
+            size = min(size, sum(len(item.devices) for item in inventories.values()))
         total += max(size - ledger.resources.used.item(index, row), 0)
     return total
 
 
-def _cap(job: Job, resource: str, left: float) -> Job:
+def _cap(job: Job, resource: str, remaining: float) -> Job:
     for count, task in enumerate(job.pending):
         amount = requested((task,), resource)
-        if amount and amount > left:
+        if amount and amount > remaining:
             return replace(job, pending=job.pending[:count])
-        left -= amount
+        remaining -= amount
     return job

@@ -65,12 +65,12 @@ class Reservations:
             return
         jobs = session.jobs
         running = {task.pod.uid for job in jobs.values() for task in job.running}
-        self._broken &= {each.job for each in self.evictions.values()}
-        self._broken |= {each.job for uid, each in self.evictions.items() if uid not in running}
-        for uid, each in list(self.evictions.items()):
-            if uid in running and not (each.preemptor in jobs and jobs[each.preemptor].pending):
-                victim = jobs.get(each.job)
-                if not (victim and victim.minimum > 1 and each.job in self._broken):
+        self._broken &= {entry.job for entry in self.evictions.values()}
+        self._broken |= {entry.job for uid, entry in self.evictions.items() if uid not in running}
+        for uid, entry in list(self.evictions.items()):
+            if uid in running and not (entry.preemptor in jobs and jobs[entry.preemptor].pending):
+                victim = jobs.get(entry.job)
+                if not (victim and victim.minimum > 1 and entry.job in self._broken):
                     del self.evictions[uid]
 
     def restore(self, session: Session, jobs: Sequence[Job]) -> None:
@@ -106,15 +106,15 @@ def unplaced(session: Session, job: Job) -> Job:
 def replay(session: Session, job: Job, plan: Sequence[Assignment]) -> tuple[Assignment, ...]:
     """Allocate pending pods on the nodes of an earlier plan: for a gang, all of them or none."""
     tasks = {task.pod.uid: task for task in job.pending}
-    plan = [each for each in plan if each.task.pod.uid in tasks]
+    plan = [entry for entry in plan if entry.task.pod.uid in tasks]
     placed = []
     session.fork()
-    for each in plan:
-        task, row = tasks[each.task.pod.uid], session.ledger.rows.get(each.node)
-        if row is not None and (found := session.allocate(job, task, row, block=each.block)):
-            placed.append(found)
+    for entry in plan:
+        task, row = tasks[entry.task.pod.uid], session.ledger.rows.get(entry.node)
+        if row is not None and (assignment := session.allocate(job, task, row, block=entry.block)):
+            placed.append(assignment)
     is_partial = len(placed) < len(plan) and job.minimum > 1
-    if is_partial or missing_pods(job, [each.task for each in placed]):
+    if is_partial or missing_pods(job, [entry.task for entry in placed]):
         session.revert()
         return ()
     session.commit()

@@ -15,7 +15,7 @@ from springtide.engine.gang_scheduler.candidates import CandidateCache, Candidat
 from springtide.engine.gang_scheduler.columns import NO_FIT
 from springtide.engine.gang_scheduler.history import History
 from springtide.engine.gang_scheduler.policy import ChipRule, Preference
-from springtide.engine.gang_scheduler.wanted import WantedRows
+from springtide.engine.gang_scheduler.wanted import RowContention
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.tables import ClassTables
@@ -111,11 +111,11 @@ class Session:
 
     def preference(self, job: Job) -> Preference:
         """Return where a job's ranks ran before this cycle."""
-        found = self._preferences.get(job.key)
-        if found is None:
-            found = self.history.preference(job, self.ledger.rows, self.config)
-            self._preferences[job.key] = found
-        return found
+        preference = self._preferences.get(job.key)
+        if preference is None:
+            preference = self.history.preference(job, self.ledger.rows, self.config)
+            self._preferences[job.key] = preference
+        return preference
 
     def row_of(self, task: Task) -> int | None:
         """Return the row on which a task runs or is assigned."""
@@ -165,13 +165,13 @@ class Session:
         return frozenset(row for row, node in enumerate(self.npu) if node and node.is_subhealthy)
 
     @cached_property
-    def wanted(self) -> WantedRows:
+    def contention(self) -> RowContention:
         """Return the rows that pending and scaled-in ranks want back."""
         absent_s: dict[int, float] = {}
         for node, started_s in self.history.cache.absent(self.jobs.values()):
             if (row := self.ledger.rows.get(node)) is not None:
                 absent_s[row] = max(absent_s.get(row, 0), self.now_s - started_s)
-        return WantedRows(self.jobs.values(), self.preference, absent_s, self.by_name)
+        return RowContention(self.jobs.values(), self.preference, absent_s, self.by_name)
 
     def allocate(self, job: Job, task: Task, row: int, *, block: int = -1) -> Assignment | None:
         """Assign a task to a row and choose its devices. Return None if it does not fit."""
@@ -244,8 +244,10 @@ class Session:
     def _take(self, holding: Holding, grant: ChipGrant | None) -> None:
         if grant is not None:
             self._grants[holding.row][holding.uid] = grant
-        repels = holding.presence is not None and bool(holding.presence.repulsions)
-        self._candidates.changes.add(holding.row, is_monotone=not repels)
+        has_anti_affinity = holding.indexed_pod is not None and bool(
+            holding.indexed_pod.anti_affinity
+        )
+        self._candidates.changes.add(holding.row, is_monotone=not has_anti_affinity)
 
     def _free(self, holding: Holding) -> ChipGrant | None:
         self._candidates.changes.add(holding.row, is_monotone=False)

@@ -49,7 +49,7 @@ def collect_victims(session: Session, excluded: Container[str]) -> list[Victim]:
             is_running = any(task.pod.node_name for task in tasks)
             cost = EvictionCost(is_running, job.priority, stops_job, sum(t.count for t in tasks))
             victims.append(Victim(job=job, tasks=tasks, rows=rows, cost=cost))
-    return sorted(victims, key=lambda each: each.cost)
+    return sorted(victims, key=lambda victim: victim.cost)
 
 
 def order_victims(
@@ -71,18 +71,18 @@ def order_victims(
                     bundles.append(partial.pop(row))
     bundles.sort(key=_bundle_cost)
     # The others may still be in the way through another resource, a port or anti-affinity.
-    return list(dict.fromkeys([*(each for bundle in bundles for each in bundle), *victims]))
+    return list(dict.fromkeys([*(item for bundle in bundles for item in bundle), *victims]))
 
 
 def tasks_of(victims: Iterable[Victim]) -> dict[str, tuple[Job, Task]]:
     """Return the tasks by uid. A gang overlaps with its own surplus pods."""
-    return {task.pod.uid: (each.job, task) for each in victims for task in each.tasks}
+    return {task.pod.uid: (victim.job, task) for victim in victims for task in victim.tasks}
 
 
 def _bundle_cost(bundle: Sequence[Victim]) -> tuple[int, ...]:
-    costs = [each.cost for each in bundle]
-    stopped = sum(each.stops_job for each in costs)
-    return *costs[-1][:3], sum(each.accelerators for each in costs), stopped
+    costs = [victim.cost for victim in bundle]
+    stopped = sum(cost.stops_job for cost in costs)
+    return *costs[-1][:3], sum(cost.accelerators for cost in costs), stopped
 
 
 def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task], bool]]:
@@ -119,5 +119,5 @@ def _is_protected(job: Job, task: Task) -> bool:
     return (
         pod.namespace == "kube-system"
         or pod.spec.priority >= _SYSTEM_CRITICAL_PRIORITY
-        or any(each.get(_PREEMPTABLE, "").lower() in {"false", "f", "0"} for each in marks)
+        or any(mark.get(_PREEMPTABLE, "").lower() in {"false", "f", "0"} for mark in marks)
     )

@@ -13,7 +13,7 @@ from springtide.model.gang_job import Job
 _RANK_WEIGHT: Final = 1e-3
 
 
-class WantedRows:
+class RowContention:
     """The claims of one cycle. `absent_s` is how long ago a scaled-in rank started on a row."""
 
     def __init__(

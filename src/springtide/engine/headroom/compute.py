@@ -25,12 +25,12 @@ def compute_headroom(
     """Return the headroom of a class. `overlay` must wrap the ledger of `tables`."""
     if not is_node_local(pod_class, tables):
         return sequential_headroom(pod_class, tables, overlay)
-    if not pod_class.quota:
+    if not pod_class.quota_namespace:
         return vectorized_headroom(pod_class, tables, walks)
-    found = vectorized_headroom(without_quota(pod_class), tables, walks)
+    headroom = vectorized_headroom(without_quota(pod_class), tables, walks)
     # Add one, because the quota may be what rejects the next pod.
-    is_bound = tables.quotas_bind([(pod_class, int(found.counts.sum()) + 1)])
-    return sequential_headroom(pod_class, tables, overlay) if is_bound else found
+    is_quota_limited = tables.may_exceed_quota([(pod_class, int(headroom.counts.sum()) + 1)])
+    return sequential_headroom(pod_class, tables, overlay) if is_quota_limited else headroom
 
 
 def is_node_local(pod_class: PodClass, tables: ClassTables) -> bool:
@@ -40,14 +40,14 @@ def is_node_local(pod_class: PodClass, tables: ClassTables) -> bool:
     """
     table = tables.table(pod_class)
     assert table.prepared is not None
-    spec = pod_class.framework.spec
+    spec = pod_class.info.spec
     framework = tables.framework_of(pod_class)
-    reads_others = spec.neighbours.may_exclude or bool(framework.config.default_spread)
+    reads_other_nodes = spec.neighbours.may_exclude or bool(framework.config.default_spread)
     return (
-        table.prepared.lasts_by_row
+        table.prepared.is_row_local
         and not (spec.volumes or spec.device_claims or tables.claims_devices(pod_class))
-        and not (pod_class.allows_plain_nodes and len(pod_class.asks) > 1)
-        and not (table.prepared.cluster_checks and reads_others)
+        and not (pod_class.allows_plain_nodes and len(pod_class.device_requests) > 1)
+        and not (table.prepared.cluster_checks and reads_other_nodes)
     )
 
 
@@ -77,8 +77,8 @@ def sequential_headroom(
 
 def _next_placement(pod_class: PodClass, tables: ClassTables, last: int) -> Placement | None:
     rows = tables.candidates(pod_class)
-    if pod_class.asks:
-        scores = tables.table(pod_class).rank[rows]
+    if pod_class.device_requests:
+        scores = tables.table(pod_class).score[rows]
         return tables.first_fit(pod_class, by_score(rows, scores))
     order = np.argsort((rows - last - 1) % tables.ledger.count, kind="stable")
     return tables.first_fit(pod_class, rows[order].tolist())

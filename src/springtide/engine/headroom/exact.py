@@ -24,49 +24,54 @@ class ExactHeadroom:
 
     def __init__(self, tables: ClassTables) -> None:
         self._tables = tables
-        self._alike: dict[str, list[int]] = {}
+        self._codes_by_family: dict[str, list[int]] = {}
 
-    def over(self, pod_class: PodClass, rows: Rows, limits: Int64, counts: Int64) -> RejectedRows:
+    def compute(
+        self, pod_class: PodClass, rows: Rows, limits: Int64, counts: Int64
+    ) -> RejectedRows:
         """Write each row's headroom, up to its limit, to `counts`; yield device rejections."""
         for group in self._groups(pod_class, rows):
-            own = rows[group]
-            views = {ask.family: self._view(ask.family, int(own[0])) for ask in pod_class.asks}
-            taken, rejection = self._walk(pod_class, views, int(limits[group].max()))
-            counts[own] = np.minimum(taken, limits[group])
-            full = own[limits[group] > taken]
+            group_rows = rows[group]
+            views = {
+                request.family: self._view(request.family, int(group_rows[0]))
+                for request in pod_class.device_requests
+            }
+            count, rejection = self._fill(pod_class, views, int(limits[group].max()))
+            counts[group_rows] = np.minimum(count, limits[group])
+            full = group_rows[limits[group] > count]
             if rejection is not None and len(full):
                 yield rejection, full
 
-    def _walk(self, pod_class: PodClass, views: Views, limit: int) -> tuple[int, Rejection | None]:
+    def _fill(self, pod_class: PodClass, views: Views, limit: int) -> tuple[int, Rejection | None]:
         """Return how many pods fit, up to `limit`, and the rejection of the next one."""
-        for taken in range(limit):
-            following = self._step(pod_class, views)
-            if isinstance(following, Rejection):
-                return taken, following
-            views = following
+        for count in range(limit):
+            result = self._place_one(pod_class, views)
+            if isinstance(result, Rejection):
+                return count, result
+            views = result
         return limit, None
 
-    def _step(self, pod_class: PodClass, views: Views) -> Views | Rejection:
+    def _place_one(self, pod_class: PodClass, views: Views) -> Views | Rejection:
         after = dict(views)
-        for ask in pod_class.asks:
-            view = after[ask.family]
-            result = self._tables.place_on(ask, view)
+        for request in pod_class.device_requests:
+            view = after[request.family]
+            result = self._tables.place_on(request, view)
             if isinstance(result, Rejection):
                 return result
-            family = self._tables.families[ask.family]
-            after[ask.family] = view.plus(family.shares(result, view.inventory))
+            family = self._tables.families[request.family]
+            after[request.family] = view.plus(family.shares(result, view.inventory))
         return after
 
     def _groups(self, pod_class: PodClass, rows: Rows) -> Iterator[Rows]:
         """Yield groups of indices into `rows` that have the same device state."""
-        if any(ask.reads_ids for ask in pod_class.asks):
+        if any(request.reads_ids for request in pod_class.device_requests):
             yield from (np.array([index], np.intp) for index in range(len(rows)))
             return
-        states = [self._states(ask.family) for ask in pod_class.asks]
-        found: dict[tuple[int, ...], list[int]] = {}
+        states = [self._states(request.family) for request in pod_class.device_requests]
+        groups: dict[tuple[int, ...], list[int]] = {}
         for index, row in enumerate(rows.tolist()):
-            found.setdefault(tuple(state[row] for state in states), []).append(index)
-        yield from (np.array(group, np.intp) for group in found.values())
+            groups.setdefault(tuple(state[row] for state in states), []).append(index)
+        yield from (np.array(group, np.intp) for group in groups.values())
 
     def _view(self, family: str, row: int) -> DeviceView:
         view = self._tables.ledger.view(row, family)
@@ -75,10 +80,10 @@ class ExactHeadroom:
 
     def _states(self, family: str) -> list[int]:
         """Return a code for each row's device state."""
-        known = self._alike.get(family)
-        if known is None:
-            known = self._alike[family] = _state_codes(self._tables.ledger, family)
-        return known
+        codes = self._codes_by_family.get(family)
+        if codes is None:
+            codes = self._codes_by_family[family] = _state_codes(self._tables.ledger, family)
+        return codes
 
 
 def _state_codes(ledger: Ledger, family: str) -> list[int]:
@@ -91,19 +96,19 @@ def _state_codes(ledger: Ledger, family: str) -> list[int]:
         columns.healthy, columns.cordoned, columns.opaque,
     )  # fmt: skip
     count = ledger.count
-    words = np.concatenate([np.asarray(each[:count], np.int32) for each in cells], axis=1)
+    matrix = np.concatenate([np.asarray(column[:count], np.int32) for column in cells], axis=1)
     states: Interner[object] = Interner()
-    numbers = []
-    for row, word in enumerate(np.ascontiguousarray(words)):
+    codes = []
+    for row, values in enumerate(np.ascontiguousarray(matrix)):
         code = int(columns.inventory[row])
         kind = kind_of[code] if code >= 0 else -1
         occupied = (
-            tuple(columns.occupied.get((row, each), ()) for each in range(columns.width))
+            tuple(columns.occupied.get((row, position), ()) for position in range(columns.width))
             if columns.occupied
             else ()
         )
-        numbers.append(states.code((kind, word.tobytes(), occupied, columns.tenants.get(row))))
-    return numbers
+        codes.append(states.code((kind, values.tobytes(), occupied, columns.tenants.get(row))))
+    return codes
 
 
 def _kind(inventory: Inventory) -> Inventory | None:

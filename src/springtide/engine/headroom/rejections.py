@@ -26,54 +26,55 @@ RejectedRows = Iterator[tuple[Rejection, Rows]]
 
 def current_rejections(pod_class: PodClass, tables: ClassTables) -> RejectedRows:
     """Yield the class's current rejections with their rows."""
-    table = tables.told(pod_class)
+    table = tables.with_device_codes(pod_class)
     code = table.code[: tables.ledger.count]
 
-    def refusal(row: int) -> Rejection:
-        return tables.refusal(pod_class, row)
+    def rejection_at(row: int) -> Rejection:
+        return tables.rejection(pod_class, row)
 
-    own = np.flatnonzero(np.isin(code, (EXACT, DEVICES_INEXACT, CLOSED)))
-    yield from ((refusal(row), np.array([row], np.intp)) for row in own.tolist())
+    per_row = np.flatnonzero(np.isin(code, (EXACT, DEVICES_INEXACT, CLOSED)))
+    yield from ((rejection_at(row), np.array([row], np.intp)) for row in per_row.tolist())
     by_devices = np.flatnonzero(code == DEVICES)
-    yield from _group_rejections(by_devices, _devices_key(table, by_devices), refusal)
+    yield from _group_rejections(by_devices, _devices_key(table, by_devices), rejection_at)
     others = np.flatnonzero((code != FITS) & (code <= UNREGISTERED))
-    yield from _group_rejections(others, _plugins_key(table, others), refusal)
+    yield from _group_rejections(others, _plugins_key(table, others), rejection_at)
 
 
 def plugin_rejections(
-    pod_class: PodClass, tables: ClassTables, verdicts: FilterResults, rows: Rows
+    pod_class: PodClass, tables: ClassTables, results: FilterResults, rows: Rows
 ) -> RejectedRows:
     """Yield the distinct rejections in filter results, with their rows."""
     prepared = tables.table(pod_class).prepared
     assert prepared is not None
     framework = tables.framework_of(pod_class)
-    key = _pack_key(verdicts.rule, verdicts.detail, verdicts.unresolvable)
+    key = _pack_key(results.rule, results.detail, results.unresolvable)
     for first, group in _groups(key):
-        rejection = framework.refusal(
+        rejection = framework.rejection(
             prepared,
-            int(verdicts.rule[first]),
-            int(verdicts.detail[first]),
-            bool(verdicts.unresolvable[first]),
+            int(results.rule[first]),
+            int(results.detail[first]),
+            bool(results.unresolvable[first]),
         )
         yield rejection, rows[group]
 
 
 def device_rejections(
-    ask: PodDeviceRequest, tables: ClassTables, codes: npt.NDArray[np.uint8], rows: Rows
+    request: PodDeviceRequest, tables: ClassTables, codes: npt.NDArray[np.uint8], rows: Rows
 ) -> RejectedRows:
     """Yield the distinct rejections in device check codes, with their rows."""
     ordered = np.sort(codes, axis=1)
-    family = tables.families[ask.family]
+    family = tables.families[request.family]
     yield from (
-        (family.refusal(ask, ordered[first]), rows[group]) for first, group in _groups(ordered)
+        (family.rejection(request, ordered[first]), rows[group])
+        for first, group in _groups(ordered)
     )
 
 
 def _group_rejections(
-    rows: Rows, key: npt.NDArray[np.uint8], rejection: Callable[[int], Rejection]
+    rows: Rows, key: npt.NDArray[np.uint8], rejection_at: Callable[[int], Rejection]
 ) -> RejectedRows:
     for first, group in _groups(key):
-        yield rejection(int(rows[first])), rows[group]
+        yield rejection_at(int(rows[first])), rows[group]
 
 
 def _devices_key(table: ClassTable, rows: Rows) -> npt.NDArray[np.uint8]:
@@ -98,10 +99,12 @@ def _groups(key: npt.NDArray[np.uint8]) -> Iterator[tuple[int, Rows]]:
     """Group equal rows of `key`; yield each group's first index and all its indices."""
     if not len(key):
         return
-    whole = np.ascontiguousarray(key)
-    words = whole.view(f"V{whole.shape[1]}").ravel().tolist()
+    contiguous = np.ascontiguousarray(key)
+    row_keys = contiguous.view(f"V{contiguous.shape[1]}").ravel().tolist()
     numbers: dict[bytes, int] = {}
-    number_of = np.array([numbers.setdefault(word, len(numbers)) for word in words], np.intp)
+    number_of = np.array(
+        [numbers.setdefault(row_key, len(numbers)) for row_key in row_keys], np.intp
+    )
     order = np.argsort(number_of, kind="stable")
     ends = np.cumsum(np.bincount(number_of, minlength=len(numbers))).tolist()
     for start, end in zip([0, *ends], ends, strict=False):

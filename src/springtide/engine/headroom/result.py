@@ -25,7 +25,7 @@ class ClassHeadroom(msgspec.Struct, frozen=True, kw_only=True):
         is_reduced = counts < self.counts
         if not is_reduced.any():
             return self
-        rejections = [(each, rows[~is_reduced[rows]]) for each, rows in self.refusals]
+        rejections = [(existing, rows[~is_reduced[rows]]) for existing, rows in self.refusals]
         rejections.append((rejection, np.flatnonzero(is_reduced)))
         return ClassHeadroom(counts=counts, refusals=rejections, is_cut=self.is_cut)
 
@@ -42,5 +42,5 @@ class ClassHeadroom(msgspec.Struct, frozen=True, kw_only=True):
         """Return the result for these rows only."""
         keep = np.zeros(len(self.counts), np.bool_)
         keep[list(rows)] = True
-        rejections = [(rejection, own[keep[own]]) for rejection, own in self.refusals]
+        rejections = [(rejection, group[keep[group]]) for rejection, group in self.refusals]
         return ClassHeadroom(counts=self.counts * keep, refusals=rejections, is_cut=self.is_cut)

@@ -31,15 +31,15 @@ HEADROOM_MAX: Final = 100_000
 
 
 class _FamilyCounts(msgspec.Struct, frozen=True, kw_only=True):
-    """Device headroom of n rows. `is_walked` marks rows that need exact placement."""
+    """Device headroom of n rows."""
 
     counts: Int64
-    fillings: tuple[DeviceHeadroom, ...]
-    is_walked: Bool
+    by_family: tuple[DeviceHeadroom, ...]
+    needs_exact: Bool
 
 
 def vectorized_headroom(
-    pod_class: PodClass, tables: ClassTables, walks: ExactHeadroom
+    pod_class: PodClass, tables: ClassTables, exact: ExactHeadroom
 ) -> ClassHeadroom:
     rows = tables.candidates(pod_class)
     counts = np.zeros(tables.ledger.count, np.int64)
@@ -52,31 +52,33 @@ def vectorized_headroom(
     counts[rows] = limits
     registered = rows[has_all_families(pod_class, tables.ledger, rows)]
     if len(registered):
-        rejections += _limit_by_devices(pod_class, tables, walks, registered, counts)
-    rejections += _by_plugins(pod_class, tables, rows, counts)
+        rejections += _limit_by_devices(pod_class, tables, exact, registered, counts)
+    rejections += _rejections_by_plugins(pod_class, tables, rows, counts)
     return ClassHeadroom(
         counts=counts, refusals=rejections, is_cut=bool((counts >= HEADROOM_MAX).any())
     )
 
 
 def _limit_by_devices(
-    pod_class: PodClass, tables: ClassTables, walks: ExactHeadroom, rows: Rows, counts: Int64
+    pod_class: PodClass, tables: ClassTables, exact: ExactHeadroom, rows: Rows, counts: Int64
 ) -> RejectedRows:
     """Lower `counts` to what the rows' devices take, and yield why they reject the next pod."""
     limits = counts[rows]
     devices = _device_headroom(pod_class, tables, rows)
-    known = ~devices.is_walked
-    counts[rows[known]] = np.minimum(limits, devices.counts)[known]
-    yield from walks.over(pod_class, rows[~known], limits[~known], counts)
-    yield from _by_devices(pod_class, tables, rows, devices, known & (devices.counts < limits))
+    is_known = ~devices.needs_exact
+    counts[rows[is_known]] = np.minimum(limits, devices.counts)[is_known]
+    yield from exact.compute(pod_class, rows[~is_known], limits[~is_known], counts)
+    yield from _rejections_by_devices(
+        pod_class, tables, rows, devices, is_known & (devices.counts < limits)
+    )
 
 
 def _resource_headroom(pod_class: PodClass, tables: ClassTables, rows: Rows) -> Int64:
     headroom = np.full(len(rows), HEADROOM_MAX, np.int64)
     resources, framework = tables.ledger.resources, tables.framework_of(pod_class)
     for name, quantity in pod_class.amounts:
-        index = resources.known(name)
-        if quantity > 0 and index is not None and framework.counts(name, pod_class.framework):
+        index = resources.find(name)
+        if quantity > 0 and index is not None and framework.checks_resource(name, pod_class.info):
             allocatable = resources.allocatable[index, rows]
             # These rows passed the filter, so their devices provide what they do not list.
             np.minimum(
@@ -90,35 +92,35 @@ def _resource_headroom(pod_class: PodClass, tables: ClassTables, rows: Rows) -> 
 
 def _port_headroom(pod_class: PodClass, tables: ClassTables) -> int:
     """Return 1 if the pod uses host ports, otherwise no limit."""
-    is_enabled = tables.framework_of(pod_class).judges("NodePorts")
+    is_enabled = tables.framework_of(pod_class).is_filter_enabled("NodePorts")
     return 1 if pod_class.ports and is_enabled else HEADROOM_MAX
 
 
 def _device_headroom(pod_class: PodClass, tables: ClassTables, rows: Rows) -> _FamilyCounts:
     counts = np.full(len(rows), HEADROOM_MAX, np.int64)
-    is_walked = np.zeros(len(rows), np.bool_)
-    fillings = []
-    for ask in pod_class.asks:
-        columns = tables.ledger.devices[ask.family]
-        headroom = tables.families[ask.family].fill(ask, columns, rows)
-        fillings.append(headroom)
+    needs_exact = np.zeros(len(rows), np.bool_)
+    by_family = []
+    for request in pod_class.device_requests:
+        columns = tables.ledger.devices[request.family]
+        headroom = tables.families[request.family].headroom(request, columns, rows)
+        by_family.append(headroom)
         np.minimum(counts, headroom.counts, out=counts)
-        is_walked |= ~headroom.is_known
-    return _FamilyCounts(counts=counts, fillings=tuple(fillings), is_walked=is_walked)
+        needs_exact |= ~headroom.is_known
+    return _FamilyCounts(counts=counts, by_family=tuple(by_family), needs_exact=needs_exact)
 
 
-def _by_plugins(
+def _rejections_by_plugins(
     pod_class: PodClass, tables: ClassTables, rows: Rows, counts: Int64
 ) -> RejectedRows:
     """Yield the filter plugins' rejections once the rows are filled."""
     table = tables.table(pod_class)
     assert table.prepared is not None
-    held = rows[counts[rows] > 0]
-    ledger = _with_pods(tables.ledger, pod_class, held, counts[held])
-    verdicts = tables.framework_of(pod_class).evaluate_usage(table.prepared, ledger, held)
-    rejected = verdicts.rule != PASSES
+    filled_rows = rows[counts[rows] > 0]
+    ledger = _with_pods(tables.ledger, pod_class, filled_rows, counts[filled_rows])
+    results = tables.framework_of(pod_class).evaluate_usage(table.prepared, ledger, filled_rows)
+    rejected = results.rule != PASSES
     yield from plugin_rejections(
-        pod_class, tables, mask_results(verdicts, rejected), held[rejected]
+        pod_class, tables, mask_results(results, rejected), filled_rows[rejected]
     )
 
 
@@ -127,28 +129,28 @@ def _with_pods(ledger: Ledger, pod_class: PodClass, rows: Rows, counts: Int64) -
     filled, resources = copy.copy(ledger), copy.copy(ledger.resources)
     resources.used = resources.used.copy()
     for name, quantity in pod_class.amounts:
-        index = resources.known(name)
+        index = resources.find(name)
         if index is not None:
             resources.used[index, rows] += quantity * counts
     filled.resources = resources
     if pod_class.ports:
-        taken = dict.fromkeys(pod_class.ports, 1)
+        ports = dict.fromkeys(pod_class.ports, 1)
         filled.ports = {**ledger.ports}
         for row in rows.tolist():
-            filled.ports[row] = {**ledger.ports.get(row, {}), **taken}
+            filled.ports[row] = {**ledger.ports.get(row, {}), **ports}
     return filled
 
 
-def _by_devices(
+def _rejections_by_devices(
     pod_class: PodClass, tables: ClassTables, rows: Rows, devices: _FamilyCounts, is_full: Bool
 ) -> RejectedRows:
     """Yield the rejections of the first family that is full on each row."""
-    left = is_full
-    for ask, headroom in zip(pod_class.asks, devices.fillings, strict=True):
-        own = left & (headroom.counts == devices.counts)
-        left = left & ~own
-        if own.any():
-            family, full_rows = tables.families[ask.family], rows[own]
-            codes = family.evaluate(ask, headroom.after, full_rows).codes
-            yield from device_rejections(ask, tables, codes, full_rows)
-    assert not left.any()
+    remaining = is_full
+    for request, headroom in zip(pod_class.device_requests, devices.by_family, strict=True):
+        is_limiting = remaining & (headroom.counts == devices.counts)
+        remaining = remaining & ~is_limiting
+        if is_limiting.any():
+            family, full_rows = tables.families[request.family], rows[is_limiting]
+            codes = family.evaluate(request, headroom.after, full_rows).codes
+            yield from device_rejections(request, tables, codes, full_rows)
+    assert not remaining.any()

@@ -40,14 +40,14 @@ def quota_denial(pod: Pod, families: Families, *, quotas: QuotaTracker) -> Rejec
 
     Percentage requests are not checked, because their size depends on the device.
     """
-    if not quotas.limited(pod.namespace):
+    if not quotas.limits_of(pod.namespace):
         return None
     for name, family in families.items():
-        declared = family.stated(pod)
+        declared = family.declared_charges(pod)
         if not any(amount for _, amount in declared):
             continue
-        short = shortages(pod.namespace, declared, quotas=quotas, families=families)
-        if short:
-            detail = "; ".join(each.text for each in short)
+        exceeded = shortages(pod.namespace, declared, quotas=quotas, families=families)
+        if exceeded:
+            detail = "; ".join(shortage.text for shortage in exceeded)
             return Rejection(rule=name, reasons=(EXCEEDED,), is_unresolvable=True, detail=detail)
     return None

@@ -19,15 +19,15 @@ def best_fit(pod_class: PodClass, tables: ClassTables) -> Placement | None:
     count = tables.ledger.count
     if not count:
         return None
-    rank = tables.ranks(pod_class)[:count]
-    row = int(rank.argmax())
-    if rank[row] == -np.inf:
+    scores = tables.scores(pod_class)[:count]
+    row = int(scores.argmax())
+    if scores[row] == -np.inf:
         return None
     placement = tables.place(pod_class, row)
     if isinstance(placement, Placement):
         return placement
-    left = np.flatnonzero(rank > -np.inf)
-    return tables.first_fit(pod_class, by_score(left, rank[left]))
+    feasible = np.flatnonzero(scores > -np.inf)
+    return tables.first_fit(pod_class, by_score(feasible, scores[feasible]))
 
 
 def best_among(
@@ -38,11 +38,11 @@ def best_among(
     `order` ranks all ledger rows; the lowest rank wins ties.
     """
     while len(rows):
-        rank = tables.table(pod_class).rank.take(rows)
-        best = rank.max()
+        scores = tables.table(pod_class).score.take(rows)
+        best = scores.max()
         if best == -np.inf:
             return None
-        tied = rows[rank == best]
+        tied = rows[scores == best]
         row = int(tied[order.take(tied).argmin()])
         placement = tables.place(pod_class, row)
         if isinstance(placement, Placement):

@@ -46,53 +46,53 @@ PODS_MAX: Final = 262_144
 class PodClass(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
     """The hashable requirements of a set of interchangeable pods.
 
-    - `asks`: one device request per family, in family order.
-    - `refusal`: set if a request is invalid, so that no node fits.
+    - `device_requests`: one per family, in family order.
+    - `rejection`: set if a request is invalid, so that no node fits.
     - `amounts`: resource requests, including `pods: 1`.
-    - `presence`: what inter-pod constraints see of a placed pod; None if there are none.
-    - `unstated`: the non-zero request defaults used for scoring.
-    - `appearance`: identifies the pod as sent to scheduler extenders; empty without any.
-    - `quota`: the namespace, if it has a quota on the requested devices.
+    - `indexed_pod`: what inter-pod constraints see of a placed pod; None if there are none.
+    - `default_requests`: the non-zero defaults used for scoring.
+    - `extender_key`: identifies the pod as sent to scheduler extenders; empty without any.
+    - `quota_namespace`: set if the namespace has a quota on the requested devices.
     """
 
-    framework: PodInfo
-    asks: tuple[PodDeviceRequest, ...] = ()
-    refusal: Rejection | None = None
+    info: PodInfo
+    device_requests: tuple[PodDeviceRequest, ...] = ()
+    rejection: Rejection | None = None
     amounts: tuple[tuple[str, int], ...] = ()
     ports: tuple[HostPort, ...] = ()
     claims: tuple[str, ...] = ()
     disks: tuple[DiskVolume, ...] = ()
-    presence: IndexedPod | None = None
-    unstated: ScoringDefaults | None = None
-    appearance: str = ""
-    quota: str = ""
+    indexed_pod: IndexedPod | None = None
+    default_requests: ScoringDefaults | None = None
+    extender_key: str = ""
+    quota_namespace: str = ""
 
     @property
     def allows_plain_nodes(self) -> bool:
-        """Return whether `asks` apply only on HAMi nodes, while other nodes count resources."""
-        return bool(self.framework.device_model.per_node)
+        """Return whether device requests apply only on HAMi nodes; other nodes count resources."""
+        return bool(self.info.device_model.per_node)
 
     @property
     def names_devices(self) -> bool:
         """Return whether the pods require devices by id, which no future node can have."""
-        return any(ask.names_devices for ask in self.asks)
+        return any(request.names_devices for request in self.device_requests)
 
 
 _Key = tuple[PodInfo, tuple[tuple[str, str], ...], str, str]
-"""Pod info, device annotations, appearance and quota namespace."""
+"""Pod info, device annotations, extender key and quota namespace."""
 
 
 def without_quota(pod_class: PodClass) -> PodClass:
-    return replace(pod_class, quota="")
+    return replace(pod_class, quota_namespace="")
 
 
 class PodClassifier:
     """Maps pods to interned classes.
 
     `keys` are the labels used by inter-pod constraints; with None, namespaces and labels do not
-    split classes. `devices` resolves DRA claims. `appearance` identifies a pod for scheduler
-    extenders, which are not called without it. `defaults` supplies default spread selectors.
-    `device_model` selects each pod's device model; the default is HAMi's.
+    split classes. `devices` resolves DRA claims. Without `extender_key`, scheduler extenders are
+    not called. `defaults` supplies default spread selectors. `device_model` selects each pod's
+    device model; the default is HAMi's.
     """
 
     def __init__(
@@ -101,7 +101,7 @@ class PodClassifier:
         *,
         keys: frozenset[str] | None = None,
         devices: DraObjects | None = None,
-        appearance: Callable[[Pod], str] | None = None,
+        extender_key: Callable[[Pod], str] | None = None,
         defaults: DefaultSelectors | None = None,
         quotas: QuotaTracker = NO_QUOTAS,
         device_model: Callable[[Pod], DeviceModel] | None = None,
@@ -111,77 +111,77 @@ class PodClassifier:
         self._quotas = quotas
         self._devices = devices
         self._keys = keys
-        self._appearance = appearance
+        self._extender_key = extender_key
         self._defaults = defaults
         self._annotations = sorted(
             {name for family in families.values() for name in family.relevant_annotations()}
         )
         self._classes: dict[_Key, PodClass] = {}
-        self._equal: dict[PodClass, PodClass] = {}
+        self._interned: dict[PodClass, PodClass] = {}
         self._by_uid: dict[str, tuple[Pod, PodClass]] = {}
 
     def classify(self, pod: Pod) -> PodClass:
         """Return the pod's class, cached by UID."""
-        known = self._by_uid.get(pod.uid)
-        if known is not None and known[0] is pod:
-            return known[1]
-        found = self.found(pod)
+        cached = self._by_uid.get(pod.uid)
+        if cached is not None and cached[0] is pod:
+            return cached[1]
+        pod_class = self.class_of(pod)
         # A plan repeats the same pods, but a long-running process keeps seeing new ones.
         if len(self._by_uid) >= PODS_MAX:
             self._by_uid.clear()
-        self._by_uid[pod.uid] = (pod, found)
-        return found
+        self._by_uid[pod.uid] = (pod, pod_class)
+        return pod_class
 
-    def found(self, pod: Pod) -> PodClass:
+    def class_of(self, pod: Pod) -> PodClass:
         """Return the pod's class without retaining the pod."""
         annotations = pod.annotations
-        read = self._read_by_families(annotations) if annotations else ()
-        ask = build_pod_info(
+        relevant = self._relevant_annotations(annotations) if annotations else ()
+        info = build_pod_info(
             pod,
-            with_identity=self.has_rules_between,
+            with_identity=self.has_inter_pod_rules,
             keys=self._keys,
             devices=self._devices,
             default_selector=None if self._defaults is None else self._defaults.of(pod),
             device_model=HAMI_MODEL if self._device_model is None else self._device_model(pod),
         )
-        appearance = "" if self._appearance is None else self._appearance(pod)
-        quota = pod.namespace if self._quotas.limited(pod.namespace) else ""
-        key = (ask, read, appearance, quota)
-        found = self._classes.get(key)
-        if found is None:
-            found = self._build(pod, ask, appearance)
+        extender_key = "" if self._extender_key is None else self._extender_key(pod)
+        quota = pod.namespace if self._quotas.limits_of(pod.namespace) else ""
+        key = (info, relevant, extender_key, quota)
+        pod_class = self._classes.get(key)
+        if pod_class is None:
+            pod_class = self._build(pod, info, extender_key)
             if self._quotas.limits:
                 # Pods that no quota limits share a class across namespaces.
-                found = self._equal.setdefault(found, found)
-            self._classes[key] = found
-        return found
+                pod_class = self._interned.setdefault(pod_class, pod_class)
+            self._classes[key] = pod_class
+        return pod_class
 
-    def _read_by_families(self, annotations: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
+    def _relevant_annotations(self, annotations: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
         return tuple(
             [(name, annotations[name]) for name in self._annotations if name in annotations]
         )
 
     @property
-    def has_rules_between(self) -> bool:
+    def has_inter_pod_rules(self) -> bool:
         """Return whether any pod has inter-pod constraints."""
         return self._keys is not None
 
-    def _build(self, pod: Pod, ask: PodInfo, appearance: str) -> PodClass:
-        asks, rejection = self._device_requests(pod, ask.device_model)
+    def _build(self, pod: Pod, info: PodInfo, extender_key: str) -> PodClass:
+        requests, rejection = self._device_requests(pod, info.device_model)
         return PodClass(
-            framework=ask,
-            asks=tuple(asks),
-            refusal=rejection,
+            info=info,
+            device_requests=tuple(requests),
+            rejection=rejection,
             amounts=held_amounts(pod.spec),
             ports=pod_host_ports(pod.spec),
             claims=held_claims(pod),
             disks=named_disks(pod.spec.volumes),
-            presence=make_indexed_pod(ask.namespace, ask.labels, ask.spec)
-            if self.has_rules_between
+            indexed_pod=make_indexed_pod(info.namespace, info.labels, info.spec)
+            if self.has_inter_pod_rules
             else None,
-            unstated=nonzero_surplus(pod.spec),
-            appearance=appearance,
-            quota=self._quota_of(pod, asks),
+            default_requests=nonzero_surplus(pod.spec),
+            extender_key=extender_key,
+            quota_namespace=self._quota_of(pod, requests),
         )
 
     def _device_requests(
@@ -192,18 +192,18 @@ class PodClassifier:
         # The webhook's defaults apply on HAMi nodes only, so they are not in the pod's spec.
         if model.per_node and isinstance(mutated := admit_pod(pod, self._families), Pod):
             pod = mutated
-        asks: list[PodDeviceRequest] = []
+        requests: list[PodDeviceRequest] = []
         rejection: Rejection | None = None
         for family in self._families.values():
-            result = family.ask(pod)
+            result = family.parse_pod_request(pod)
             if isinstance(result, Rejection):
                 rejection = rejection or result
             elif result is not None:
-                asks.append(result)
-        return asks, rejection
+                requests.append(result)
+        return requests, rejection
 
-    def _quota_of(self, pod: Pod, asks: Sequence[PodDeviceRequest]) -> str:
-        families = (self._families[ask.family] for ask in asks)
+    def _quota_of(self, pod: Pod, requests: Sequence[PodDeviceRequest]) -> str:
+        families = (self._families[request.family] for request in requests)
         return pod.namespace if is_limited(families, pod.namespace, quotas=self._quotas) else ""
 
 
@@ -225,13 +225,13 @@ def bound_holding(
     row: int,
     *,
     shares: tuple[tuple[str, tuple[DeviceShare, ...]], ...] = (),
-    presence: IndexedPod | None = None,
+    indexed_pod: IndexedPod | None = None,
     charges: AmountList = (),
 ) -> Holding:
-    """Return a bound pod's holding, with the given shares, presence and quota charges."""
+    """Return a bound pod's holding, with the given shares, index entry and quota charges."""
     if pod.resize is None and not pod.spec.volumes and not charges:
         return replace(
-            _plain_holding(pod.spec), uid=pod.uid, row=row, shares=shares, presence=presence
+            _plain_holding(pod.spec), uid=pod.uid, row=row, shares=shares, indexed_pod=indexed_pod
         )
     return Holding(
         uid=pod.uid,
@@ -241,8 +241,8 @@ def bound_holding(
         shares=shares,
         claims=held_claims(pod) if pod.spec.volumes else (),
         disks=named_disks(pod.spec.volumes) if pod.spec.volumes else (),
-        presence=presence,
-        unstated=nonzero_surplus(pod.spec, pod.resize),
+        indexed_pod=indexed_pod,
+        default_requests=nonzero_surplus(pod.spec, pod.resize),
         namespace=pod.namespace if charges else "",
         charges=charges,
     )
@@ -251,5 +251,9 @@ def bound_holding(
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def _plain_holding(spec: PodSpec) -> Holding:
     """Return the part of a holding that all pods of a spec share."""
-    amounts, ports, unstated = held_amounts(spec), pod_host_ports(spec), nonzero_surplus(spec)
-    return Holding(uid="", row=0, amounts=amounts, ports=ports, unstated=unstated)
+    amounts, ports, default_requests = (
+        held_amounts(spec),
+        pod_host_ports(spec),
+        nonzero_surplus(spec),
+    )
+    return Holding(uid="", row=0, amounts=amounts, ports=ports, default_requests=default_requests)

@@ -28,11 +28,11 @@ class PlacementContext(msgspec.Struct, frozen=True, kw_only=True):
     def framework_of(self, pod_class: PodClass) -> Framework:
         if not self.by_scheduler:
             return self.framework
-        return self.by_scheduler.get(pod_class.framework.spec.scheduler_name, self.framework)
+        return self.by_scheduler.get(pod_class.info.spec.scheduler_name, self.framework)
 
-    def asks_of(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
+    def capped_requests(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
         """Return the class's device requests, constrained by the remaining quota."""
-        if not pod_class.quota:
-            return pod_class.asks
-        quota, families = pod_class.quota, self.families
-        return cap_requests(pod_class.asks, quota, ledger=self.ledger, families=families)
+        if not pod_class.quota_namespace:
+            return pod_class.device_requests
+        quota, families = pod_class.quota_namespace, self.families
+        return cap_requests(pod_class.device_requests, quota, ledger=self.ledger, families=families)

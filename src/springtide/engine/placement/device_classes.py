@@ -29,34 +29,36 @@ class DeviceClassifier:
         self._names = frozenset(
             name for family in families.values() for name in family.resource_names()
         )
-        self._bare: dict[PodSpec, PodSpec] = {}
+        self._device_specs: dict[PodSpec, PodSpec] = {}
         self._count = 0
         self._classifier = PodClassifier(families, quotas=ledger.quotas)
 
-    def of(self, pod: Pod) -> PodClass:
+    def classify(self, pod: Pod) -> PodClass:
         if self._count >= CLASSIFIED_MAX:
-            self.renew()
+            self.reset()
         self._count += 1
-        return self._classifier.found(replace(pod, spec=self._bare_of(pod.spec), node_name=""))
+        return self._classifier.class_of(
+            replace(pod, spec=self._device_spec(pod.spec), node_name="")
+        )
 
-    def renew(self) -> None:
+    def reset(self) -> None:
         """Clear the cache. Required when quota limits change."""
         self._count = 0
         self._classifier = PodClassifier(self._families, quotas=self._ledger.quotas)
 
-    def _bare_of(self, spec: PodSpec) -> PodSpec:
+    def _device_spec(self, spec: PodSpec) -> PodSpec:
         """Return the spec reduced to its device resources."""
-        bare = self._bare.get(spec)
-        if bare is None:
-            if len(self._bare) >= SPECS_MAX:
-                self._bare.clear()
-            bare = self._bare[spec] = PodSpec(
-                containers=tuple(map(self._bare_container, spec.containers)),
-                init_containers=tuple(map(self._bare_container, spec.init_containers)),
+        reduced = self._device_specs.get(spec)
+        if reduced is None:
+            if len(self._device_specs) >= SPECS_MAX:
+                self._device_specs.clear()
+            reduced = self._device_specs[spec] = PodSpec(
+                containers=tuple(map(self._device_container, spec.containers)),
+                init_containers=tuple(map(self._device_container, spec.init_containers)),
             )
-        return bare
+        return reduced
 
-    def _bare_container(self, container: Container) -> Container:
+    def _device_container(self, container: Container) -> Container:
         return Container(
             name="",
             requests=self._managed(container.requests),

@@ -15,32 +15,34 @@ CACHED_FITS_MAX: Final = 65_536
 class ExactFit:
     """Calls `DeviceFamily.place` with the policy's device order, and caches the result."""
 
-    def __init__(self, grounds: PlacementContext, *, answers_max: int = CACHED_FITS_MAX) -> None:
-        self._ledger = grounds.ledger
-        self._families = grounds.families
-        self._policies = grounds.policies
-        self._answers_max = answers_max
-        self._answers: dict[tuple[PodDeviceRequest, DeviceView, Ranks], Allocation | Rejection] = {}
+    def __init__(
+        self, context: PlacementContext, *, cached_fits_max: int = CACHED_FITS_MAX
+    ) -> None:
+        self._ledger = context.ledger
+        self._families = context.families
+        self._policies = context.policies
+        self._cached_fits_max = cached_fits_max
+        self._cache: dict[tuple[PodDeviceRequest, DeviceView, Ranks], Allocation | Rejection] = {}
 
     def on_row(
-        self, ask: PodDeviceRequest, row: int, preferred: tuple[int, ...] = ()
+        self, request: PodDeviceRequest, row: int, preferred: tuple[int, ...] = ()
     ) -> Allocation | Rejection:
         """Return the placement on a row as it is now; its devices must be registered."""
-        view = self._ledger.view(row, ask.family)
+        view = self._ledger.view(row, request.family)
         assert view is not None
         if preferred:
-            ranks = tuple(int(each not in preferred) for each in range(len(view.uses)))
-            return self._families[ask.family].place(ask, view, ranks=ranks)
-        return self.on(ask, view)
+            ranks = tuple(int(position not in preferred) for position in range(len(view.usages)))
+            return self._families[request.family].place(request, view, ranks=ranks)
+        return self.on_view(request, view)
 
-    def on(self, ask: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
-        policy = self._policies.for_devices(ask)
-        ranks = () if policy is None else policy.ranks(ask, view)
-        key = (ask, view, ranks)
-        result = self._answers.get(key)
+    def on_view(self, request: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
+        policy = self._policies.for_devices(request)
+        ranks = () if policy is None else policy.ranks(request, view)
+        key = (request, view, ranks)
+        result = self._cache.get(key)
         if result is None:
-            if len(self._answers) >= self._answers_max:
-                self._answers.clear()
-            result = self._families[ask.family].place(ask, view, ranks=ranks)
-            self._answers[key] = result
+            if len(self._cache) >= self._cached_fits_max:
+                self._cache.clear()
+            result = self._families[request.family].place(request, view, ranks=ranks)
+            self._cache[key] = result
         return result

@@ -26,13 +26,13 @@ RESULTS_MAX: Final = 1 << 21
 
 
 class ExtenderQuery(msgspec.Struct, frozen=True, kw_only=True):
-    """One filter request: a pod, identified by `appearance`, and its candidate nodes."""
+    """One filter request: a pod, identified by `extender_key`, and its candidate nodes."""
 
-    appearance: str
+    extender_key: str
     nodes: tuple[str, ...]
 
 
-class ExtenderVerdict(msgspec.Struct, frozen=True, kw_only=True):
+class ExtenderResult(msgspec.Struct, frozen=True, kw_only=True):
     """The nodes that an extender keeps, and its reasons for the others.
 
     `kept` overrides both maps, and `unresolvable` overrides `failed`.
@@ -44,10 +44,10 @@ class ExtenderVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ExtenderFailure(msgspec.Struct, frozen=True, kw_only=True):
-    """A failed call. `is_answer` means that the extender itself returned the error."""
+    """A failed call. `is_reported` means that the extender itself returned the error."""
 
     text: str
-    is_answer: bool = False
+    is_reported: bool = False
 
 
 class FilterExtender(Protocol):
@@ -68,8 +68,8 @@ class FilterExtender(Protocol):
         ...
 
     def filter(
-        self, questions: Sequence[ExtenderQuery]
-    ) -> Sequence[ExtenderVerdict | ExtenderFailure]:
+        self, queries: Sequence[ExtenderQuery]
+    ) -> Sequence[ExtenderResult | ExtenderFailure]:
         """Return one result per query. The queries are independent."""
         ...
 
@@ -82,81 +82,85 @@ class ExtenderChain:
     """Extenders in call order, with cached results. `failures` counts errors per extender."""
 
     def __init__(self, members: Iterable[FilterExtender]) -> None:
-        self.members = tuple(sorted(members, key=lambda each: each.is_ignorable))
+        self.members = tuple(sorted(members, key=lambda extender: extender.is_ignorable))
         self.failures: dict[FilterExtender, Counter[ExtenderFailure]] = {
-            each: Counter() for each in self.members
+            extender: Counter() for extender in self.members
         }
-        self._answers: dict[tuple[str, str], Rejection | None] = {}
+        self._results: dict[tuple[str, str], Rejection | None] = {}
         self._failed: dict[str, Rejection] = {}
 
-    def answers(self, pod_class: PodClass, nodes: Sequence[str]) -> list[Rejection | None]:
+    def filter(self, pod_class: PodClass, nodes: Sequence[str]) -> list[Rejection | None]:
         """Return each node's rejection, or None where it passes."""
-        self.learn([(pod_class, nodes)])
-        appearance = pod_class.appearance
-        failed = self._failed.get(appearance)
+        self.prefetch([(pod_class, nodes)])
+        extender_key = pod_class.extender_key
+        failed = self._failed.get(extender_key)
         if failed is not None:
             return [failed] * len(nodes)
-        return [self._answers[appearance, node] for node in nodes]
+        return [self._results[extender_key, node] for node in nodes]
 
-    def learn(self, asked: ClassNodes) -> None:
+    def prefetch(self, candidates: ClassNodes) -> None:
         """Fetch and cache all missing results."""
-        left = [(pod_class, self._unknown(pod_class, nodes)) for pod_class, nodes in asked]
-        count = sum(len(nodes) for _, nodes in left)
+        remaining = [
+            (pod_class, self._uncached(pod_class, nodes)) for pod_class, nodes in candidates
+        ]
+        count = sum(len(nodes) for _, nodes in remaining)
         if not count:
             return
-        if count + len(self._answers) > RESULTS_MAX:
-            self._answers.clear()
-            left = [(pod_class, self._unknown(pod_class, nodes)) for pod_class, nodes in asked]
+        if count + len(self._results) > RESULTS_MAX:
+            self._results.clear()
+            remaining = [
+                (pod_class, self._uncached(pod_class, nodes)) for pod_class, nodes in candidates
+            ]
         for extender in self.members:
-            left = self._through(extender, left)
-        for pod_class, nodes in left:
+            remaining = self._run_extender(extender, remaining)
+        for pod_class, nodes in remaining:
             for node in nodes:
-                self._answers[pod_class.appearance, node] = None
+                self._results[pod_class.extender_key, node] = None
 
-    def _unknown(self, pod_class: PodClass, nodes: Iterable[str]) -> tuple[str, ...]:
-        appearance = pod_class.appearance
-        if appearance in self._failed:
+    def _uncached(self, pod_class: PodClass, nodes: Iterable[str]) -> tuple[str, ...]:
+        extender_key = pod_class.extender_key
+        if extender_key in self._failed:
             return ()
-        results = self._answers
-        return tuple(dict.fromkeys(node for node in nodes if (appearance, node) not in results))
+        results = self._results
+        return tuple(dict.fromkeys(node for node in nodes if (extender_key, node) not in results))
 
-    def _through(
-        self, extender: FilterExtender, left: Sequence[tuple[PodClass, tuple[str, ...]]]
+    def _run_extender(
+        self, extender: FilterExtender, remaining: Sequence[tuple[PodClass, tuple[str, ...]]]
     ) -> list[tuple[PodClass, tuple[str, ...]]]:
         """Return the nodes of each class that pass one extender."""
         queried = [
             index
-            for index, (pod_class, nodes) in enumerate(left)
-            if nodes and extender.is_interested(pod_class.framework.spec)
+            for index, (pod_class, nodes) in enumerate(remaining)
+            if nodes and extender.is_interested(pod_class.info.spec)
         ]
         queries = [
-            ExtenderQuery(appearance=pod_class.appearance, nodes=nodes)
-            for pod_class, nodes in (left[index] for index in queried)
+            ExtenderQuery(extender_key=pod_class.extender_key, nodes=nodes)
+            for pod_class, nodes in (remaining[index] for index in queried)
         ]
-        through = list(left)
+        passed = list(remaining)
         for index, query, result in zip(
             queried, queries, extender.filter(queries) if queries else (), strict=True
         ):
-            through[index] = (left[index][0], self._taken(extender, query, result))
-        return through
+            passed[index] = (remaining[index][0], self._record_result(extender, query, result))
+        return passed
 
-    def _taken(
+    def _record_result(
         self,
         extender: FilterExtender,
         query: ExtenderQuery,
-        result: ExtenderVerdict | ExtenderFailure,
+        result: ExtenderResult | ExtenderFailure,
     ) -> tuple[str, ...]:
         """Cache a response and return the remaining nodes, in query order."""
         result = _validate(extender.name, query, result)
         if isinstance(result, ExtenderFailure):
-            return self._without(extender, query, result)
+            return self._record_failure(extender, query, result)
         kept = frozenset(result.kept)
         for node in query.nodes:
             if node not in kept:
-                self._answers[query.appearance, node] = _rejection(extender.name, node, result)
+                self._results[query.extender_key, node] = _rejection(extender.name, node, result)
         return tuple(node for node in query.nodes if node in kept)
 
-    def _without(
+    def _record_failure(
         self, extender: FilterExtender, query: ExtenderQuery, result: ExtenderFailure
     ) -> tuple[str, ...]:
         """Record a failure; return all nodes if the extender is ignorable, otherwise none."""
@@ -165,15 +169,15 @@ class ExtenderChain:
         if extender.is_ignorable:
             return query.nodes
         detail = "" if name in result.text else f"from extender {name}"
-        self._failed[query.appearance] = Rejection(
+        self._failed[query.extender_key] = Rejection(
             rule=FAILURE, reasons=(result.text,), detail=detail
         )
         return ()
 
 
 def _validate(
-    name: str, query: ExtenderQuery, result: ExtenderVerdict | ExtenderFailure
-) -> ExtenderVerdict | ExtenderFailure:
+    name: str, query: ExtenderQuery, result: ExtenderResult | ExtenderFailure
+) -> ExtenderResult | ExtenderFailure:
     """Turn a response with unknown or duplicate nodes into a failure."""
     if isinstance(result, ExtenderFailure):
         return result
@@ -191,7 +195,7 @@ def _validate(
     return result
 
 
-def _rejection(name: str, node: str, result: ExtenderVerdict) -> Rejection:
+def _rejection(name: str, node: str, result: ExtenderResult) -> Rejection:
     is_unresolvable = node in result.unresolvable
     message = (result.unresolvable if is_unresolvable else result.failed).get(node, "")
     if not message:

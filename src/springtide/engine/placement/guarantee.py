@@ -24,18 +24,20 @@ CLASSES_MAX: Final = 256
 def is_resource_only(pod_class: PodClass, tables: ClassTables) -> bool:
     """Return whether pods of this class affect other pods only through their requests."""
     return not (
-        pod_class.asks
+        pod_class.device_requests
         or pod_class.claims
         or pod_class.disks
         or pod_class.ports
-        or pod_class.framework.reads_others
+        or pod_class.info.has_pod_constraints
         or tables.claims_devices(pod_class)
     )
 
 
 def always_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool) -> bool:
     """Return True only if these numbers of pods fit the allowed rows however they are placed."""
-    if len(counts) > CLASSES_MAX or not all(is_resource_only(each, tables) for each in counts):
+    if len(counts) > CLASSES_MAX or not all(
+        is_resource_only(pod_class, tables) for pod_class in counts
+    ):
         return False
     requests, feasible, free = _matrices(counts, tables, allowed)
     largest = np.zeros_like(free)
@@ -59,18 +61,22 @@ def always_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Boo
 def never_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool) -> bool:
     """Return True only if the allowed rows lack the resources for some of these pods."""
     # Other pods can make a row feasible only for a class that has inter-pod constraints.
-    counts = {each: count for each, count in counts.items() if not each.framework.reads_others}
+    counts = {
+        pod_class: count
+        for pod_class, count in counts.items()
+        if not pod_class.info.has_pod_constraints
+    }
     if not counts or len(counts) > CLASSES_MAX:
         return False
     requests, feasible, free = _matrices(counts, tables, allowed)
     demand = requests * np.array(list(counts.values()), np.float64)[:, None]
     for count, rows, request in zip(counts.values(), feasible, requests, strict=True):
-        used, room = request > 0, np.maximum(free[rows], 0)
+        used, available = request > 0, np.maximum(free[rows], 0)
         confined = ~feasible[:, ~rows].any(axis=1)
         if (
             not rows.any()
-            or count > (room[:, used] // request[used]).min(axis=1).sum()
-            or (demand[confined].sum(axis=0) > room.sum(axis=0, dtype=np.float64)).any()
+            or count > (available[:, used] // request[used]).min(axis=1).sum()
+            or (demand[confined].sum(axis=0) > available.sum(axis=0, dtype=np.float64)).any()
         ):
             return True
     return False
@@ -84,16 +90,18 @@ def _matrices(
     requests = np.zeros((len(classes), len(resources.allocatable)), np.int64)
     for position, pod_class in enumerate(classes):
         for name, amount in pod_class.amounts:
-            if (index := resources.known(name)) is not None:
+            if (index := resources.find(name)) is not None:
                 requests[position, index] = amount
-    feasible = np.array([(tables.table(each).code[:size] == FITS) & allowed for each in classes])
+    feasible = np.array(
+        [(tables.table(pod_class).code[:size] == FITS) & allowed for pod_class in classes]
+    )
     return requests, feasible, (resources.allocatable[:, :size] - resources.used[:, :size]).T
 
 
 def cannot_fill(
-    wanted: int, costs: _Floats, sizes: _Floats, counts: Int64, largest: _Floats | None = None
+    node_count: int, costs: _Floats, sizes: _Floats, counts: Int64, largest: _Floats | None = None
 ) -> bool:
-    """Return whether `counts` [K] pods of `sizes` [K, R] are too few to fill `wanted` nodes.
+    """Return whether `counts` [K] pods of `sizes` [K, R] are too few to fill `node_count` nodes.
 
     A node is full once the pods on it take its entry of `costs` [R, N] of any resource.
     `largest` [R, N] is the largest request that fits each node, if not all do.
@@ -102,13 +110,13 @@ def cannot_fill(
     largest = sizes.max(axis=0)[:, None] if largest is None else largest
     costs = np.where(costs > totals[:, None], np.inf, costs)
     # 1. Each resource fills at most the nodes on which it is scarcest.
-    if (np.sort(costs, axis=1).cumsum(axis=1) <= totals[:, None]).sum() < wanted:
+    if (np.sort(costs, axis=1).cumsum(axis=1) <= totals[:, None]).sum() < node_count:
         return True
     # 2. A pod is on one node only, and is no larger than the largest.
     pods = np.ceil(costs / np.maximum(largest, 1)).min(axis=0)
-    if np.sort(pods)[:wanted].sum() > counts.sum():
+    if np.sort(pods)[:node_count].sum() > counts.sum():
         return True
     # 3. The same, with each pod weighed by its largest share of a typical node.
     typical = np.median(np.minimum(costs, totals[:, None] + 1), axis=1)
     shares = (costs / typical[:, None]).min(axis=0)
-    return bool(np.sort(shares)[:wanted].sum() > counts @ (sizes / typical).max(axis=1) + 1e-6)
+    return bool(np.sort(shares)[:node_count].sum() > counts @ (sizes / typical).max(axis=1) + 1e-6)

@@ -19,6 +19,6 @@ def is_plain(ledger: Ledger, family: str, rows: Rows) -> Bool:
 def has_all_families(pod_class: PodClass, ledger: Ledger, rows: Rows) -> Bool:
     """Return which rows register every device family that the class requests."""
     registered = np.ones(len(rows), np.bool_)
-    for ask in pod_class.asks:
-        registered &= ledger.is_registered(ask.family, rows)
+    for request in pod_class.device_requests:
+        registered &= ledger.is_registered(request.family, rows)
     return registered

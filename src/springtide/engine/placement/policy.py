@@ -41,29 +41,29 @@ class PlacementPolicy(Protocol):
 class PolicyTable:
     """Policies by name, in addition to the families' built-in ones.
 
-    `by_default` names the node policy for classes without device requests.
+    `default` names the node policy for classes without device requests.
     """
 
-    def __init__(self, named: Mapping[str, PlacementPolicy], *, by_default: str = "") -> None:
-        self._named = named
-        self._by_default = named.get(by_default)
+    def __init__(self, policies: Mapping[str, PlacementPolicy], *, default: str = "") -> None:
+        self._policies = policies
+        self._default = policies.get(default)
 
     def for_nodes(self, pod_class: PodClass) -> PlacementPolicy | None:
         """Return the class's node policy, or None to use the family's."""
-        if not pod_class.asks:
-            return self._by_default
-        return self._named.get(pod_class.asks[0].node_policy)
+        if not pod_class.device_requests:
+            return self._default
+        return self._policies.get(pod_class.device_requests[0].node_policy)
 
-    def for_devices(self, ask: PodDeviceRequest) -> PlacementPolicy | None:
+    def for_devices(self, request: PodDeviceRequest) -> PlacementPolicy | None:
         """Return the request's device policy, or None to use the family's."""
-        if not self._named:
+        if not self._policies:
             return None
-        for token in ask.device_policy.split(","):
-            if (policy := self._named.get(token.strip())) is not None:
+        for token in request.device_policy.split(","):
+            if (policy := self._policies.get(token.strip())) is not None:
                 return policy
         return None
 
-    def see(self, pod_class: PodClass, count: int = 1) -> None:
+    def record_demand(self, pod_class: PodClass, count: int = 1) -> None:
         """Record demand in every policy."""
-        for policy in self._named.values():
+        for policy in self._policies.values():
             policy.see(pod_class, count)

@@ -63,7 +63,7 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
         return self.is_complete and not self.pending
 
 
-class _Joining(Enum):
+class _JoinTiming(Enum):
     """When the new nodes join."""
 
     BEFORE = auto()
@@ -113,25 +113,25 @@ class SchedulerPredictor:
         """Return the likely outcome: workloads go in order, and the first of tied nodes wins."""
         workloads = self._workloads(pods)
         replay = _Replay(self, workloads, allowed, new_nodes)
-        return replay.run(_batches(workloads, len(pods)), _Joining.AFTER, None)
+        return replay.run(_batches(workloads, len(pods)), _JoinTiming.AFTER, None)
 
     def find_failure(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
     ) -> Prediction | None:
         """Return an outcome that leaves pods pending or is incomplete, or None if all pods fit."""
-        if not pods or self._holds(always_fit, pods, allowed, new_nodes):
+        if not pods or self._check(always_fit, pods, allowed, new_nodes):
             return None
         outcomes = islice(self._replays(pods, allowed, new_nodes), self._replays_max)
-        return next((each for each in outcomes if not each.fits), None)
+        return next((outcome for outcome in outcomes if not outcome.fits), None)
 
     def find_success(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
     ) -> Prediction | None:
         """Return an outcome in which every pod gets a node, or None if a short search finds none."""
-        if self._holds(never_fit, pods, allowed, new_nodes):
+        if self._check(never_fit, pods, allowed, new_nodes):
             return None
         outcomes = islice(self._replays(pods, allowed, new_nodes), QUICK_REPLAYS)
-        return next((each for each in outcomes if each.fits), None)
+        return next((outcome for outcome in outcomes if outcome.fits), None)
 
     def _replays(
         self, pods: Sequence[Pod], allowed: Bool | None, new_nodes: Sequence[AddNode]
@@ -139,24 +139,24 @@ class SchedulerPredictor:
         workloads, cycles_before = self._workloads(pods), self.cycles_left
         replay = _Replay(self, workloads, allowed, new_nodes)
         rng = np.random.RandomState(0)
-        joinings = list(_Joining) if new_nodes else [_Joining.BEFORE]
+        timings = list(_JoinTiming) if new_nodes else [_JoinTiming.BEFORE]
         small_first = _small_first(workloads)
         for order in (small_first, small_first[::-1])[: len(workloads)]:
-            for joining in joinings:
-                if joining is not _Joining.MEANWHILE:
-                    yield replay.run(_batches(order, len(pods)), joining, rng)
+            for timing in timings:
+                if timing is not _JoinTiming.MEANWHILE:
+                    yield replay.run(_batches(order, len(pods)), timing, rng)
         # The pods of a single workload differ only in ties, and in when the nodes join.
         count = REPLAYS_PER_POD * (len(pods) - 1)
         for number in range(count if len(workloads) > 1 else min(count, QUICK_REPLAYS)):
             if cycles_before - self.cycles_left > CHECK_CYCLES:
                 return
             batches = _random_order(small_first, len(pods), number, rng)
-            yield replay.run(batches, joinings[number % len(joinings)], rng)
+            yield replay.run(batches, timings[number % len(timings)], rng)
 
     def _workloads(self, pods: Sequence[Pod]) -> list[Workload]:
         return self.scorer.workloads((pod, self._classifier.classify(pod)) for pod in pods)
 
-    def _holds(
+    def _check(
         self,
         condition: Callable[[Mapping[PodClass, int], ClassTables, Bool], bool],
         pods: Sequence[Pod],
@@ -191,29 +191,29 @@ class _Replay:
         self._indexed = 0
 
     def run(
-        self, batches: Sequence[_Batch], joining: _Joining, rng: "np.random.RandomState | None"
+        self, batches: Sequence[_Batch], timing: _JoinTiming, rng: "np.random.RandomState | None"
     ) -> Prediction:
         """Schedule the batches, and retry the pods that do not fit until nothing changes."""
-        joins = self._joins(joining, rng)
+        joins = self._joins(timing, rng)
         queue = self._sorted(batches)
         with self._overlay.trial():
-            if joins and joining in {_Joining.BEFORE, _Joining.MEANWHILE}:
+            if joins and timing in {_JoinTiming.BEFORE, _JoinTiming.MEANWHILE}:
                 # A node takes minutes to join, so the pods that already exist are tried first.
                 queue = [
-                    left
+                    retry
                     for batch in queue
-                    for left in (
+                    for retry in (
                         self._run_pass([batch], [], rng) if batch[1][0].created else [batch]
                     )
                 ]
-            if joining is _Joining.BEFORE:
+            if timing is _JoinTiming.BEFORE:
                 _join(joins)
             while queue and self._predictor.cycles_left > 0:
                 state = (len(self._placed), len(joins))
-                queue = self._run_pass(queue, joins if joining is _Joining.MEANWHILE else [], rng)
+                queue = self._run_pass(queue, joins if timing is _JoinTiming.MEANWHILE else [], rng)
                 if state == (len(self._placed), len(joins)) and not _join(joins):
                     break
-                if rng is not None and joining is _Joining.MEANWHILE:
+                if rng is not None and timing is _JoinTiming.MEANWHILE:
                     # Backoff changes the order of the retries.
                     queue = self._sorted(queue[index] for index in rng.permutation(len(queue)))
             names = self._overlay.ledger.names
@@ -227,12 +227,12 @@ class _Replay:
         return sorted(batches, key=lambda batch: -self._ranks[batch[0]])
 
     def _joins(
-        self, joining: _Joining, rng: "np.random.RandomState | None"
+        self, timing: _JoinTiming, rng: "np.random.RandomState | None"
     ) -> list[Sequence[AddNode]]:
         nodes = self._new_nodes
         if rng is not None:
             nodes = [nodes[index] for index in rng.permutation(len(nodes))]
-        is_at_once = joining in {_Joining.BEFORE, _Joining.AFTER}
+        is_at_once = timing in {_JoinTiming.BEFORE, _JoinTiming.AFTER}
         size = max(1, len(nodes) if is_at_once else -(-len(nodes) // JOINS_MAX))
         return [nodes[start : start + size] for start in range(0, len(nodes), size)]
 
@@ -243,7 +243,7 @@ class _Replay:
         rng: "np.random.RandomState | None",
     ) -> list[_Batch]:
         """Try every batch once while `joins` arrive, and return the pods that do not fit."""
-        left: list[_Batch] = []
+        unplaced: list[_Batch] = []
         blocked: set[Workload] = set()
         for position, (workload, pods) in enumerate(queue):
             if joins and rng is not None and rng.randint(len(queue) - position) < len(joins):
@@ -260,8 +260,8 @@ class _Replay:
                 if not placements:
                     blocked.add(workload)
             if done < len(pods):
-                left.append((workload, pods[done:]))
-        return left
+                unplaced.append((workload, pods[done:]))
+        return unplaced
 
     def _choose(
         self, workload: Workload, count: int, rng: "np.random.RandomState | None"
@@ -274,8 +274,8 @@ class _Replay:
             return []
         self._predictor.cycles_left -= 1
         scores: Float32 | Int64
-        if pod_class.asks:
-            scores = tables.table(pod_class).rank[rows]
+        if pod_class.device_requests:
+            scores = tables.table(pod_class).score[rows]
         elif len(rows) == 1:
             scores = np.zeros(1, np.float32)
         else:
@@ -290,34 +290,36 @@ class _Replay:
 
     def _sample(self, workload: Workload, rows: Rows, rng: "np.random.RandomState") -> Rows:
         """Return the rows in random order; in a large cluster, only those that one search finds."""
-        wanted = nodes_to_find(self._overlay.ledger.count, percentage=workload.config.percentage)
-        if wanted < len(rows):
-            rows = np.roll(rows, -rng.randint(len(rows)))[:wanted]
+        sample_size = nodes_to_find(
+            self._overlay.ledger.count, percentage=workload.config.percentage
+        )
+        if sample_size < len(rows):
+            rows = np.roll(rows, -rng.randint(len(rows)))[:sample_size]
         return rng.permutation(rows)
 
     def _current_index(self) -> PodLabelIndex:
         if self._index is None:
             self._index = self._predictor.scorer.index(self._workloads, len(self._allowed))
         for workload, _, row in self._placed[self._indexed :]:
-            self._index.count(row, workload.presence)
+            self._index.count(row, workload.indexed_pod)
         self._indexed = len(self._placed)
         return self._index
 
     def _reset(self) -> None:
         if self._index is not None:
             for workload, _, row in self._placed[: self._indexed]:
-                self._index.count(row, workload.presence, sign=-1)
+                self._index.count(row, workload.indexed_pod, sign=-1)
         self._placed, self._indexed = [], 0
 
 
 def _queue_ranks(workloads: Sequence[Workload]) -> dict[Workload, int]:
     """Return the priorities that decide the order. A pod that is not queued yet may come last."""
-    lowest = min((each.pods[0].spec.priority for each in workloads), default=0)
+    lowest = min((workload.pods[0].spec.priority for workload in workloads), default=0)
     return {
-        each: each.pods[0].spec.priority
-        if all(pod.scheduled_reason for pod in each.pods)
+        workload: workload.pods[0].spec.priority
+        if all(pod.scheduled_reason for pod in workload.pods)
         else lowest
-        for each in workloads
+        for workload in workloads
     }
 
 
@@ -355,14 +357,16 @@ def _small_first(workloads: Sequence[Workload]) -> list[Workload]:
         largest |= Counter(dict(workload.pod_class.amounts))
     return sorted(
         workloads,
-        key=lambda each: sum(n / largest[name] for name, n in each.pod_class.amounts if n > 0),
+        key=lambda workload: sum(
+            n / largest[name] for name, n in workload.pod_class.amounts if n > 0
+        ),
     )
 
 
 def _random_order(
     small_first: Sequence[Workload], total: int, number: int, rng: "np.random.RandomState"
 ) -> list[_Batch]:
-    """Take turns: workloads in any order, pods in any order, and one workload after all others."""
+    """Alternate: workloads in any order, pods in any order, one workload after all others."""
     shuffled = [small_first[index] for index in rng.permutation(len(small_first))]
     match number % 3:
         case 0:
@@ -371,4 +375,6 @@ def _random_order(
             batches = _batches(shuffled, total)
             return [batches[index] for index in rng.permutation(len(batches))]
         case _:
-            return _batches(sorted(small_first, key=lambda each: each is shuffled[0]), total)
+            return _batches(
+                sorted(small_first, key=lambda workload: workload is shuffled[0]), total
+            )

@@ -30,13 +30,13 @@ class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     resource: str
     used: int
     limit: int
-    asked: int
+    requested: int
     factor: int = 1
 
     @property
-    def enough(self) -> int:
+    def required_quota(self) -> int:
         """Return the smallest sufficient limit, in quota units."""
-        return -(-(self.used + self.asked) // self.factor)
+        return -(-(self.used + self.requested) // self.factor)
 
     @property
     def name(self) -> str:
@@ -44,76 +44,84 @@ class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return f"{LIMITS_PREFIX}{self.resource}"
 
     @property
-    def stated(self) -> int:
+    def current_quota(self) -> int:
         """Return the current limit, in quota units."""
         return self.limit // self.factor
 
     @property
     def text(self) -> str:
         return (
-            f"{self.resource} of namespace {self.namespace}: {self.asked} requested, "
+            f"{self.resource} of namespace {self.namespace}: {self.requested} requested, "
             f"{self.used} of {self.limit} used"
         )
 
 
 def is_limited(families: Iterable[DeviceFamily], namespace: str, *, quotas: QuotaTracker) -> bool:
     """Return whether the namespace limits any resource of these families."""
-    limits = quotas.limited(namespace)
+    limits = quotas.limits_of(namespace)
     return bool(limits) and any(not limits.keys().isdisjoint(f.quota_factors()) for f in families)
 
 
 def cap_requests(
-    asks: Iterable[PodDeviceRequest], namespace: str, *, ledger: Ledger, families: Families
+    requests: Iterable[PodDeviceRequest], namespace: str, *, ledger: Ledger, families: Families
 ) -> tuple[PodDeviceRequest, ...]:
     """Constrain the requests by the namespace's remaining quota."""
-    left = ledger.quotas.left(namespace)
+    remaining = ledger.quotas.remaining(namespace)
     return tuple(
-        _cap_request(ask, families[ask.family], ledger.devices.get(ask.family), left)
-        for ask in asks
+        _cap_request(
+            request, families[request.family], ledger.devices.get(request.family), remaining
+        )
+        for request in requests
     )
 
 
 def _cap_request(
-    ask: PodDeviceRequest,
+    request: PodDeviceRequest,
     family: DeviceFamily,
     columns: DeviceColumns | None,
-    left: Mapping[str, int],
+    remaining: Mapping[str, int],
 ) -> PodDeviceRequest:
     if columns is None:
-        return ask
-    maximum = family.most(ask, columns)
-    short = {name: left[name] for name, amount in maximum if name in left and left[name] < amount}
-    return family.within(ask, short) if short else ask
+        return request
+    maximum = family.max_charges(request, columns)
+    scarce = {
+        name: remaining[name]
+        for name, amount in maximum
+        if name in remaining and remaining[name] < amount
+    }
+    return family.with_quota(request, scarce) if scarce else request
 
 
 def may_exceed(
-    wanted: Iterable[tuple[str, tuple[PodDeviceRequest, ...], int]],
+    demand: Iterable[tuple[str, tuple[PodDeviceRequest, ...], int]],
     *,
     ledger: Ledger,
     families: Families,
 ) -> bool:
     """Return whether these (namespace, requests, pod count) entries may exceed a quota."""
     sums: dict[str, dict[str, int]] = {}
-    for namespace, asks, count in wanted:
-        taken = sums.setdefault(namespace, {})
-        for name, amount in _max_charges(asks, ledger, families).items():
-            taken[name] = taken.get(name, 0) + count * amount
+    for namespace, requests, count in demand:
+        charges = sums.setdefault(namespace, {})
+        for name, amount in _max_charges(requests, ledger, families).items():
+            charges[name] = charges.get(name, 0) + count * amount
     return any(
-        taken.get(name, 0) > left
-        for namespace, taken in sums.items()
-        for name, left in ledger.quotas.left(namespace).items()
-        if name in taken
+        charges.get(name, 0) > remaining
+        for namespace, charges in sums.items()
+        for name, remaining in ledger.quotas.remaining(namespace).items()
+        if name in charges
     )
 
 
 def _max_charges(
-    asks: Iterable[PodDeviceRequest], ledger: Ledger, families: Families
+    requests: Iterable[PodDeviceRequest], ledger: Ledger, families: Families
 ) -> dict[str, int]:
     """Return one pod's largest possible charge on any node, by resource."""
     maximum: dict[str, int] = {}
-    for ask in asks:
-        columns = ledger.devices.get(ask.family)
-        for name, amount in () if columns is None else families[ask.family].most(ask, columns):
+    for request in requests:
+        columns = ledger.devices.get(request.family)
+        for name, amount in (
+            () if columns is None else families[request.family].max_charges(request, columns)
+        ):
             maximum[name] = maximum.get(name, 0) + amount
     return maximum
 
@@ -122,7 +130,7 @@ def shortages(
     namespace: str, charges: AmountList, *, quotas: QuotaTracker, families: Families
 ) -> tuple[QuotaShortage, ...]:
     """Return the resources whose quota these charges would exceed."""
-    limits = quotas.limited(namespace)
+    limits = quotas.limits_of(namespace)
     factors = {
         name: f for family in families.values() for name, f in family.quota_factors().items()
     }
@@ -132,7 +140,7 @@ def shortages(
             resource=name,
             used=used,
             limit=limits[name],
-            asked=amount,
+            requested=amount,
             factor=factors.get(name, 1),
         )
         for name, amount in charges
@@ -140,17 +148,19 @@ def shortages(
     )
 
 
-def is_rejected_by_quota(refusal: Rejection) -> bool:
+def is_rejected_by_quota(rejection: Rejection) -> bool:
     """Return whether a quota contributed to the rejection."""
-    return any(DeviceReason.RESOURCE_QUOTA_NOT_FIT in reason for reason in refusal.reasons)
+    return any(DeviceReason.RESOURCE_QUOTA_NOT_FIT in reason for reason in rejection.reasons)
 
 
 def describe_remaining(
-    asks: Iterable[PodDeviceRequest], namespace: str, *, ledger: Ledger, families: Families
+    requests: Iterable[PodDeviceRequest], namespace: str, *, ledger: Ledger, families: Families
 ) -> str:
     """Describe the remaining quota of the resources that these requests may exceed."""
-    maximum = _max_charges(asks, ledger, families)
-    limits, left = ledger.quotas.limited(namespace), ledger.quotas.left(namespace)
-    short = [name for name, amount in maximum.items() if name in left and left[name] < amount]
-    parts = (f"{max(left[name], 0)} of {limits[name]} {name}" for name in short)
-    return f"namespace {namespace} has {' and '.join(parts)} left" if short else ""
+    maximum = _max_charges(requests, ledger, families)
+    limits, remaining = ledger.quotas.limits_of(namespace), ledger.quotas.remaining(namespace)
+    scarce = [
+        name for name, amount in maximum.items() if name in remaining and remaining[name] < amount
+    ]
+    parts = (f"{max(remaining[name], 0)} of {limits[name]} {name}" for name in scarce)
+    return f"namespace {namespace} has {' and '.join(parts)} left" if scarce else ""

@@ -19,42 +19,48 @@ from springtide.model.resources import AmountList
 
 def quota_shortages(pod_class: PodClass, tables: ClassTables) -> tuple[QuotaShortage, ...]:
     """Return the quota shortages for one more pod, if it would otherwise fit."""
-    found = cheapest_row(pod_class, tables)
-    return () if found is None else found[1]
+    cheapest = cheapest_row(pod_class, tables)
+    return () if cheapest is None else cheapest[1]
 
 
 def cheapest_row(
     pod_class: PodClass, tables: ClassTables
 ) -> tuple[int, tuple[QuotaShortage, ...]] | None:
     """Return the feasible row that needs the least quota, with its shortages."""
-    if not tables.quotas_bind([(pod_class, 1)]):
+    if not tables.may_exceed_quota([(pod_class, 1)]):
         return None
-    free = without_quota(pod_class)
+    unlimited = without_quota(pod_class)
     quotas, families = tables.ledger.quotas, tables.families
     best: tuple[int, tuple[QuotaShortage, ...]] | None = None
-    known: dict[AmountList, tuple[QuotaShortage, ...]] = {}
-    for row in tables.candidates(free).tolist():
-        placement = tables.place(free, row)
+    by_charges: dict[AmountList, tuple[QuotaShortage, ...]] = {}
+    for row in tables.candidates(unlimited).tolist():
+        placement = tables.place(unlimited, row)
         if not isinstance(placement, Placement):
             continue
         charges = tables.charges(placement.allocations)
-        if charges not in known:
-            known[charges] = shortages(pod_class.quota, charges, quotas=quotas, families=families)
-            if best is None or _missing(known[charges]) < _missing(best[1]):
-                best = row, known[charges]
+        if charges not in by_charges:
+            by_charges[charges] = shortages(
+                pod_class.quota_namespace, charges, quotas=quotas, families=families
+            )
+            if best is None or _missing(by_charges[charges]) < _missing(best[1]):
+                best = row, by_charges[charges]
     return best
 
 
 def with_quota_detail(
-    detail: str, refusal: Rejection, *, pod_class: PodClass, tables: ClassTables
+    detail: str, rejection: Rejection, *, pod_class: PodClass, tables: ClassTables
 ) -> str:
     """Append the remaining quota to `detail` if the quota contributed to the rejection."""
-    if not pod_class.quota or not is_rejected_by_quota(refusal):
+    if not pod_class.quota_namespace or not is_rejected_by_quota(rejection):
         return detail
     ledger, families = tables.ledger, tables.families
-    left = describe_remaining(pod_class.asks, pod_class.quota, ledger=ledger, families=families)
-    return "; ".join(part for part in (detail, left) if part)
+    remaining = describe_remaining(
+        pod_class.device_requests, pod_class.quota_namespace, ledger=ledger, families=families
+    )
+    return "; ".join(part for part in (detail, remaining) if part)
 
 
-def _missing(short: tuple[QuotaShortage, ...]) -> tuple[int, int]:
-    return len(short), sum(each.used + each.asked - each.limit for each in short)
+def _missing(exceeded: tuple[QuotaShortage, ...]) -> tuple[int, int]:
+    return len(exceeded), sum(
+        shortage.used + shortage.requested - shortage.limit for shortage in exceeded
+    )

@@ -30,50 +30,50 @@ from springtide.model.rejection import Rejection
 class RejectionBuilder:
     """Builds rejections from tables that are current and have their device codes."""
 
-    def __init__(self, grounds: PlacementContext, exact: ExactFit) -> None:
-        self._context = grounds
+    def __init__(self, context: PlacementContext, exact: ExactFit) -> None:
+        self._context = context
         self._exact = exact
 
-    def of(self, table: ClassTable, row: int) -> Rejection:
+    def build(self, table: ClassTable, row: int) -> Rejection:
         """Return the rejection of an infeasible row."""
         code = int(table.code[row])
         assert code != FITS
-        ask = table.asks[int(table.family[row])] if table.asks else None
+        request = table.requests[int(table.family[row])] if table.requests else None
         match code:
             case _ if code == EXACT:
                 return table.exact[row]
             case _ if code == INVALID_REQUEST:
-                assert table.pod_class.refusal is not None
-                return table.pod_class.refusal
-            case _ if ask is not None and code >= UNREGISTERED:
-                return self._by_devices(table, ask, row)
+                assert table.pod_class.rejection is not None
+                return table.pod_class.rejection
+            case _ if request is not None and code >= UNREGISTERED:
+                return self._by_devices(table, request, row)
             case _:
                 assert table.prepared is not None
-                return self._context.framework_of(table.pod_class).refusal(
+                return self._context.framework_of(table.pod_class).rejection(
                     table.prepared, code, int(table.detail[row]), bool(table.unresolvable[row])
                 )
 
     def grouped(self, table: ClassTable, *, below: int) -> dict[Rejection, list[Rows]]:
         """Return the distinct rejections of the first `below` rows, with their row groups."""
-        found: dict[Rejection, list[Rows]] = {}
+        groups: dict[Rejection, list[Rows]] = {}
         for group in equal_rows(table, below):
-            found.setdefault(self.of(table, int(group[0])), []).append(group)
-        return found
+            groups.setdefault(self.build(table, int(group[0])), []).append(group)
+        return groups
 
-    def _by_devices(self, table: ClassTable, ask: PodDeviceRequest, row: int) -> Rejection:
+    def _by_devices(self, table: ClassTable, request: PodDeviceRequest, row: int) -> Rejection:
         code = int(table.code[row])
-        columns = self._context.ledger.devices.get(ask.family)
+        columns = self._context.ledger.devices.get(request.family)
         if code == UNREGISTERED or columns is None:
-            return unregistered(ask.family)
+            return unregistered(request.family)
         if code == CLOSED:
             return _closed(columns, row)
         if code == DEVICES:
             width = columns.width
-            family = self._context.families[ask.family]
-            return family.refusal(ask, table.device_codes[row, :width])
-        result = self._exact.on_row(ask, row)
+            family = self._context.families[request.family]
+            return family.rejection(request, table.device_codes[row, :width])
+        result = self._exact.on_row(request, row)
         assert isinstance(result, Rejection), "evaluate rejected a row that place accepts"
-        table.refuse(row, result)
+        table.reject(row, result)
         return result
 
 
@@ -85,18 +85,18 @@ def _closed(columns: DeviceColumns, row: int) -> Rejection:
 def equal_rows(table: ClassTable, below: int) -> list[Rows]:
     """Group the rejected rows by stored result, ordered by first row."""
     key = table.code[:below].astype(np.uint16)
-    key += table.lasting(below).astype(np.uint16) << np.uint16(8)
-    found: list[Rows] = []
+    key += table.unresolvable_mask(below).astype(np.uint16) << np.uint16(8)
+    groups: list[Rows] = []
     for rows in _partition(np.arange(below), key) if below else ():
         code = int(table.code[rows[0]])
         if code in {EXACT, DEVICES_INEXACT, CLOSED}:
             # These rejections can differ from row to row.
-            found.extend(rows[:, None])
+            groups.extend(rows[:, None])
         elif code >= UNREGISTERED:
-            found += _partition_by_devices(table, rows)
+            groups += _partition_by_devices(table, rows)
         elif code != FITS:
-            found += _partition(rows, table.detail[rows])
-    return sorted(found, key=lambda rows: int(rows[0]))
+            groups += _partition(rows, table.detail[rows])
+    return sorted(groups, key=lambda rows: int(rows[0]))
 
 
 def _partition_by_devices(table: ClassTable, rows: Rows) -> list[Rows]:

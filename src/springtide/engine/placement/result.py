@@ -28,9 +28,9 @@ def holding_of(uid: str, pod_class: PodClass, placement: Placement) -> Holding:
         shares=placement.shares,
         claims=pod_class.claims,
         disks=pod_class.disks,
-        presence=pod_class.presence,
+        indexed_pod=pod_class.indexed_pod,
         device_claims=placement.device_claims,
-        unstated=pod_class.unstated,
-        namespace=pod_class.quota,
+        default_requests=pod_class.default_requests,
+        namespace=pod_class.quota_namespace,
         charges=placement.charges,
     )

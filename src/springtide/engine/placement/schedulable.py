@@ -22,14 +22,14 @@ from springtide.model.columns import Rows
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 
-_UNWATCHED: Final = NullProgress()
+_NO_PROGRESS: Final = NullProgress()
 
 
 class FillResult(msgspec.Struct, frozen=True):
     """Placed pods with their node names, and unplaced pods; both in priority order."""
 
     placed: tuple[tuple[Pod, str], ...]
-    left: tuple[Pod, ...]
+    unplaced: tuple[Pod, ...]
 
 
 def fill_nodes(
@@ -39,7 +39,7 @@ def fill_nodes(
     classifier: PodClassifier,
     *,
     first_row: int = 0,
-    progress: ProgressReporter = _UNWATCHED,
+    progress: ProgressReporter = _NO_PROGRESS,
     among: Rows | None = None,
 ) -> FillResult:
     """Place pods on the rows from `first_row` on and record them in the overlay.
@@ -52,18 +52,20 @@ def fill_nodes(
     failed_at: dict[PodClass, int] = {}
     last = first_row
     ordered = sorted(pods, key=lambda pod: -pod.spec.priority)
-    tables.ask_ahead(map(classifier.classify, ordered))
+    tables.prefetch(map(classifier.classify, ordered))
     for pod in ordered:
         pod_class = classifier.classify(pod)
         if pod_class in exhausted:
             continue
         key = _failure_key(pod, pod_class)
         # Equivalent pods get the same result until something is placed.
-        is_hopeless = key in failed or failed_at.get(pod_class) == len(placed)
-        placement = None if is_hopeless else _best(pod_class, tables, last, first_row, among=among)
+        is_known_to_fail = key in failed or failed_at.get(pod_class) == len(placed)
+        placement = (
+            None if is_known_to_fail else _best(pod_class, tables, last, first_row, among=among)
+        )
         if placement is None:
             failed.add(key)
-            if not pod_class.framework.reads_others:
+            if not pod_class.info.has_pod_constraints:
                 exhausted.add(pod_class)
             failed_at[pod_class] = len(placed)
             continue
@@ -92,7 +94,7 @@ def _best(
 
 
 def _preferred(pod_class: PodClass, tables: ClassTables, rows: Rows, last: int) -> Iterator[int]:
-    if pod_class.asks:
-        return by_score(rows, tables.table(pod_class).rank[rows])
+    if pod_class.device_requests:
+        return by_score(rows, tables.table(pod_class).score[rows])
     cut = int(np.searchsorted(rows, last, side="right"))
     return iter([*rows[cut:].tolist(), *rows[:cut].tolist()])

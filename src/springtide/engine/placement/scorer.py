@@ -48,7 +48,7 @@ class ScoringInput(msgspec.Struct, frozen=True, kw_only=True):
 
     configs: Mapping[str, ScoringConfig] = {}
     selectors: PodSelectors = PodSelectors()
-    residents: PodsByNode = PodsByNode()
+    running_pods: PodsByNode = PodsByNode()
 
 
 class Workload(msgspec.Struct, frozen=True, kw_only=True, eq=False):
@@ -56,7 +56,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
     pod_class: PodClass
     info: ScoringPodInfo
-    presence: IndexedPod
+    indexed_pod: IndexedPod
     config: ScoringConfig
     pods: list[Pod]
 
@@ -68,7 +68,7 @@ class PodScorer:
         self._tables = tables
         self._scoring = scoring
         self._runners: dict[str, ScoreRunner] = {}
-        self._presences: dict[str, IndexedPod] = {}
+        self._indexed_pods: dict[str, IndexedPod] = {}
 
     def workloads(self, pods: Iterable[tuple[Pod, PodClass]]) -> list[Workload]:
         """Group pods by class and controller, in the order of their first pods."""
@@ -83,42 +83,42 @@ class PodScorer:
 
     def index(self, workloads: Iterable[Workload], rows_max: int) -> PodLabelIndex:
         """Index the running pods that affect the scores of these workloads."""
-        by_namespace, with_terms = self._residents
+        by_namespace, with_terms = self._running_pods
         namespaces: set[str] = set()
-        leaving: set[str] = set()
+        excluded: set[str] = set()
         for workload in workloads:
-            leaving.update(pod.uid for pod in workload.pods)
+            excluded.update(pod.uid for pod in workload.pods)
             namespaces.update(_counted_namespaces(workload, by_namespace))
         pods = (*with_terms, *(pod for name in namespaces for pod in by_namespace.get(name, ())))
         index, holdings = PodLabelIndex(rows_max), self._tables.ledger.holdings
         for pod in pods:
-            if pod.uid in holdings and pod.uid not in leaving:
-                if pod.uid not in self._presences:
-                    self._presences[pod.uid] = to_indexed_pod(pod, with_leanings=True)
-                index.count(holdings[pod.uid].row, self._presences[pod.uid])
+            if pod.uid in holdings and pod.uid not in excluded:
+                if pod.uid not in self._indexed_pods:
+                    self._indexed_pods[pod.uid] = to_indexed_pod(pod, with_weighted_terms=True)
+                index.count(holdings[pod.uid].row, self._indexed_pods[pod.uid])
         return index
 
     def scores(self, workload: Workload, rows: Rows, index: PodLabelIndex) -> Int64:
         """Return the total score of each feasible row; all are equal if a plugin fails."""
         ledger = self._tables.ledger
-        for_filters, ledger.presences = ledger.presences, index
+        filter_index, ledger.pod_index = ledger.pod_index, index
         try:
             scores = self._runner(workload).score(workload.info, ledger, rows)
         finally:
-            ledger.presences = for_filters
+            ledger.pod_index = filter_index
         return np.zeros(len(rows), np.int64) if scores.error else scores.totals
 
     def _workload(self, pod: Pod, pod_class: PodClass) -> Workload:
         info = replace(
-            pod_class.framework,
+            pod_class.info,
             namespace=pod.namespace,
             labels=select_labels(pod, None),
             default_selector=self._default_selector(pod),
         )
         return Workload(
             pod_class=pod_class,
-            info=ScoringPodInfo(framework=info, preferences=pod.preferences),
-            presence=to_indexed_pod(pod, with_leanings=True),
+            info=ScoringPodInfo(base=info, preferences=pod.preferences),
+            indexed_pod=to_indexed_pod(pod, with_weighted_terms=True),
             config=self._scoring.configs.get(pod.spec.scheduler_name, _DEFAULT_CONFIG),
             pods=[],
         )
@@ -132,22 +132,22 @@ class PodScorer:
         return None if selector.is_empty else selector
 
     def _runner(self, workload: Workload) -> ScoreRunner:
-        name = workload.info.framework.spec.scheduler_name
+        name = workload.info.base.spec.scheduler_name
         if name not in self._runners:
             framework = self._tables.framework_of(workload.pod_class)
-            devices = DynamicResourcesScore(framework.device_rule)
+            devices = DynamicResourcesScore(framework.dra_plugin)
             self._runners[name] = ScoreRunner(
-                workload.config, framework.storage, others={devices.name: devices}
+                workload.config, framework.storage, overrides={devices.name: devices}
             )
         return self._runners[name]
 
     @cached_property
-    def _residents(self) -> tuple[Mapping[str, list[Pod]], list[Pod]]:
+    def _running_pods(self) -> tuple[Mapping[str, list[Pod]], list[Pod]]:
         """Return the running pods without scoring terms by namespace, and those with such terms."""
         by_namespace: dict[str, list[Pod]] = defaultdict(list)
         with_terms: list[Pod] = []
         for row in range(self._tables.ledger.count):
-            for pod in self._scoring.residents.on(row):
+            for pod in self._scoring.running_pods.on(row):
                 if pod.preferences.near or pod.preferences.away or pod.spec.neighbours.affinity:
                     with_terms.append(pod)
                 else:
@@ -155,13 +155,13 @@ class PodScorer:
         return by_namespace, with_terms
 
 
-def _counted_namespaces(workload: Workload, known: Iterable[str]) -> Iterator[str]:
+def _counted_namespaces(workload: Workload, namespaces: Iterable[str]) -> Iterator[str]:
     """Yield the namespaces whose pods the workload's spreading and preferred terms may count."""
-    pod, preferences = workload.info.framework, workload.info.preferences
+    pod, preferences = workload.info.base, workload.info.preferences
     if pod.default_selector is not None or pod.spec.neighbours.spread:
         yield pod.namespace
     for preferred in (*preferences.near, *preferences.away):
         term = preferred.term
         yield from (
-            (term.namespaces or (pod.namespace,)) if term.namespace_selector is None else known
+            (term.namespaces or (pod.namespace,)) if term.namespace_selector is None else namespaces
         )

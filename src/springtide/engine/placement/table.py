@@ -1,8 +1,8 @@
 """The cached results of one pod class, as arrays indexed by row.
 
-`code` is `FITS`, a plugin code or one of the codes below. `rank` is the score of feasible rows and
--inf elsewhere. Per-device codes are computed on demand. A refresh writes scattered rows, so it
-touches as few arrays as possible.
+`code` is `FITS`, a plugin code or one of the codes below. `score` is -inf on rejected rows.
+Per-device codes are computed on demand. A refresh writes scattered rows, so it touches as few
+arrays as possible.
 """
 
 from typing import Final
@@ -31,9 +31,10 @@ DEVICES: Final = 252
 DEVICES_INEXACT: Final = 253
 EXACT: Final = 254
 
-_NOWHERE: Final = np.float32(-np.inf)
+_NO_SCORE: Final = np.float32(-np.inf)
 _PER_ROW: Final = (
-    "agreed", "code", "detail", "family", "proved", "settled", "told", "unresolvable",
+    "extender_passed", "code", "detail", "family", "confirmed", "permanent",
+    "device_codes_valid", "unresolvable",
 )  # fmt: skip
 
 
@@ -42,14 +43,12 @@ class ClassTable:
 
     - `detail`, `unresolvable`: valid where a filter plugin rejects the row.
     - `family`: index of the rejected device request.
-    - `device_codes`: per-device check codes, valid where `told`.
     - `exact`: rejections from exact placement or an extender.
-    - `agreed`: rows accepted by the extenders.
-    - `proved`: rows confirmed by exact placement.
-    - `settled`: rejections that no placement can change.
-    - `covered`: results overridden by cluster-scoped plugins.
-    - `asks`, `screens`: the quota-constrained requests and their fast filters.
-    - `scored_by`: the policy version behind `rank`.
+    - `confirmed`: rows confirmed by exact placement.
+    - `permanent`: rejections that no placement can change.
+    - `overridden`: results overridden by cluster-scoped plugins.
+    - `requests`: constrained by the remaining quota.
+    - `policy_version`: the version behind `score`.
     """
 
     def __init__(
@@ -57,90 +56,90 @@ class ClassTable:
     ) -> None:
         self.pod_class = pod_class
         self.policy = policy
-        self.scored_by = -1
-        self.asks: tuple[PodDeviceRequest, ...] = pod_class.asks
-        self.screens: tuple[FastFilter | None, ...] = ()
+        self.policy_version = -1
+        self.requests: tuple[PodDeviceRequest, ...] = pod_class.device_requests
+        self.fast_filters: tuple[FastFilter | None, ...] = ()
         self.prepared: PreFilterState | None = None
         self.position = -1
-        self.asked_at = -1
-        self.has_families = len(pod_class.asks) > 1
-        self.has_settled = False
-        self.has_told = False
+        self.extenders_position = -1
+        self.is_multi_family = len(pod_class.device_requests) > 1
+        self.has_permanent = False
+        self.has_device_codes = False
         self.has_unexplained = False
-        self.settled: Bool = np.zeros(rows, np.bool_)
-        self.agreed: Bool = np.zeros(rows, np.bool_)
-        self.has_proved = False
-        self.proved: Bool = np.zeros(rows, np.bool_)
+        self.permanent: Bool = np.zeros(rows, np.bool_)
+        self.extender_passed: Bool = np.zeros(rows, np.bool_)
+        self.has_confirmed = False
+        self.confirmed: Bool = np.zeros(rows, np.bool_)
         self.code: npt.NDArray[np.uint8] = np.zeros(rows, np.uint8)
         self.detail: npt.NDArray[np.uint64] = np.zeros(rows, np.uint64)
         self.unresolvable: Bool = np.zeros(rows, np.bool_)
         self.family: npt.NDArray[np.uint8] = np.zeros(rows, np.uint8)
-        self.rank: Float32 = np.full(rows, _NOWHERE, np.float32)
-        self.told: Bool = np.zeros(rows, np.bool_)
+        self.score: Float32 = np.full(rows, _NO_SCORE, np.float32)
+        self.device_codes_valid: Bool = np.zeros(rows, np.bool_)
         self.device_codes: npt.NDArray[np.uint8] = np.zeros((0, 0), np.uint8)
         self.exact: dict[int, Rejection] = {}
-        self.covered: _SavedRows | None = None
+        self.overridden: _SavedRows | None = None
 
     def grow(self, rows: int) -> None:
         """Extend the arrays to this many rows."""
         for name in _PER_ROW:
             setattr(self, name, grow_array(getattr(self, name), rows))
-        known = len(self.rank)
-        self.rank = grow_array(self.rank, rows)
-        self.rank[known:] = _NOWHERE
+        old_size = len(self.score)
+        self.score = grow_array(self.score, rows)
+        self.score[old_size:] = _NO_SCORE
 
     @property
     def is_scored(self) -> bool:
         """Return whether the scores match the policy's current version."""
-        return self.policy is None or self.scored_by == self.policy.version
+        return self.policy is None or self.policy_version == self.policy.version
 
-    def judge(self, rows: Rows, verdicts: FilterResults) -> Rows:
+    def store_results(self, rows: Rows, results: FilterResults) -> Rows:
         """Store filter results and return the rows that pass."""
-        self.rank[rows] = _NOWHERE
-        passes = verdicts.rule == PASSES
+        self.score[rows] = _NO_SCORE
+        passes = results.rule == PASSES
         if np.count_nonzero(passes) == len(rows):
             self.code[rows] = FITS
             return rows
-        self.code[rows] = verdicts.rule
-        self.detail[rows] = verdicts.detail
-        self.unresolvable[rows] = verdicts.unresolvable
-        left: Rows = rows[passes]
-        return left
+        self.code[rows] = results.rule
+        self.detail[rows] = results.detail
+        self.unresolvable[rows] = results.unresolvable
+        passing: Rows = rows[passes]
+        return passing
 
     def reject_unexplained(self, rows: Rows) -> None:
         """Reject these rows, leaving their reasons to a later refresh."""
-        self.forget_exact(rows)
-        self.forget_told(rows)
+        self.invalidate_exact(rows)
+        self.invalidate_device_codes(rows)
         self.code[rows] = UNEXPLAINED
-        self.rank[rows] = _NOWHERE
+        self.score[rows] = _NO_SCORE
         self.has_unexplained = True
 
-    def lasting(self, below: int) -> Bool:
+    def unresolvable_mask(self, below: int) -> Bool:
         """Return which of the first `below` rows a plugin rejects as unresolvable."""
         code = self.code[:below]
-        found: Bool = self.unresolvable[:below] & (code != FITS) & (code < INVALID_REQUEST)
-        return found
+        mask: Bool = self.unresolvable[:below] & (code != FITS) & (code < INVALID_REQUEST)
+        return mask
 
-    def refuse(self, row: int, refusal: Rejection) -> None:
+    def reject(self, row: int, rejection: Rejection) -> None:
         """Store a rejection from exact placement or an extender."""
         self.code[row] = EXACT
-        self.exact[row] = refusal
-        self.rank[row] = _NOWHERE
+        self.exact[row] = rejection
+        self.score[row] = _NO_SCORE
 
-    def prove(self, row: int) -> None:
+    def confirm(self, row: int) -> None:
         """Mark a row as confirmed by exact placement."""
-        self.has_proved = True
-        self.proved[row] = True
+        self.has_confirmed = True
+        self.confirmed[row] = True
 
-    def forget_exact(self, rows: Rows) -> None:
+    def invalidate_exact(self, rows: Rows) -> None:
         """Invalidate the exact results of these rows."""
-        if self.has_proved:
-            self.proved[rows] = False
+        if self.has_confirmed:
+            self.confirmed[rows] = False
         if self.exact:
             for row in self.exact.keys() & set(rows.tolist()):
                 del self.exact[row]
 
-    def tell(self, rows: Rows, codes: npt.NDArray[np.uint8]) -> None:
+    def store_device_codes(self, rows: Rows, codes: npt.NDArray[np.uint8]) -> None:
         """Store the devices' codes [rows, width] of these rows."""
         width, before = codes.shape[1], self.device_codes.shape[1]
         table = grow_array(self.device_codes, len(self.code))
@@ -149,44 +148,44 @@ class ClassTable:
         self.device_codes[:, before:] = ABSENT
         self.device_codes[rows, :width] = codes
         self.device_codes[rows, width:] = ABSENT
-        self.told[rows] = True
-        self.has_told = True
+        self.device_codes_valid[rows] = True
+        self.has_device_codes = True
 
-    def forget_told(self, rows: Rows) -> None:
+    def invalidate_device_codes(self, rows: Rows) -> None:
         """Invalidate the device codes of these rows."""
-        if self.has_told:
-            self.told[rows] = False
+        if self.has_device_codes:
+            self.device_codes_valid[rows] = False
 
-    def cover(self, rows: Rows, verdicts: FilterResults) -> None:
-        """Override the rows' results until `uncover` is called."""
-        self.covered = _SavedRows(
+    def override(self, rows: Rows, results: FilterResults) -> None:
+        """Override the rows' results until `restore` is called."""
+        self.overridden = _SavedRows(
             rows=rows,
             code=self.code[rows],
             detail=self.detail[rows],
             unresolvable=self.unresolvable[rows],
-            rank=self.rank[rows],
+            score=self.score[rows],
         )
-        self.code[rows] = verdicts.rule
-        self.detail[rows] = verdicts.detail
-        self.unresolvable[rows] = verdicts.unresolvable
-        self.rank[rows] = _NOWHERE
+        self.code[rows] = results.rule
+        self.detail[rows] = results.detail
+        self.unresolvable[rows] = results.unresolvable
+        self.score[rows] = _NO_SCORE
 
-    def uncover(self) -> None:
+    def restore(self) -> None:
         """Restore the overridden results."""
-        if self.covered is not None:
-            rows = self.covered.rows
-            self.code[rows] = self.covered.code
-            self.detail[rows] = self.covered.detail
-            self.unresolvable[rows] = self.covered.unresolvable
-            self.rank[rows] = self.covered.rank
-            self.covered = None
+        if self.overridden is not None:
+            rows = self.overridden.rows
+            self.code[rows] = self.overridden.code
+            self.detail[rows] = self.overridden.detail
+            self.unresolvable[rows] = self.overridden.unresolvable
+            self.score[rows] = self.overridden.score
+            self.overridden = None
 
 
 class _SavedRows(msgspec.Struct, frozen=True, kw_only=True):
-    """The results that `cover` overrode."""
+    """The results that `override` overrode."""
 
     rows: Rows
     code: npt.NDArray[np.uint8]
     detail: npt.NDArray[np.uint64]
     unresolvable: Bool
-    rank: Float32
+    score: Float32

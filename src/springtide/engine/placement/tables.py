@@ -50,22 +50,22 @@ class ClassTables:
         by_scheduler: Mapping[str, Framework] = MappingProxyType({}),
         extenders: ExtenderChain | None = None,
         policies: PolicyTable | None = None,
-        is_kept: bool = True,
+        is_incremental: bool = True,
         is_strict: bool = False,
         cells_max: int = CELLS_MAX,
-        answers_max: int = CACHED_FITS_MAX,
+        cached_fits_max: int = CACHED_FITS_MAX,
     ) -> None:
         """Use `by_scheduler` for a pod's schedulerName, falling back to `framework`.
 
-        `cells_max` bounds the total rows, but at least `TABLES_MIN` tables are kept. `answers_max`
-        bounds the cached exact placements. Without `is_kept`, every ledger change rebuilds the
-        tables. With `is_strict`, node scores count the devices of all families, as in HAMi.
+        `cells_max` bounds the total rows, but at least `TABLES_MIN` tables are kept. Without
+        `is_incremental`, every ledger change rebuilds the tables. With `is_strict`, node scores
+        count the devices of all families, as in HAMi.
         """
         self.ledger = ledger
         self.framework = framework
         self.families = families
         self._extenders = extenders
-        self._is_kept = is_kept
+        self._is_incremental = is_incremental
         self._cells_max = cells_max
         self._tables: OrderedDict[PodClass, ClassTable] = OrderedDict()
         self._context = PlacementContext(
@@ -77,28 +77,28 @@ class ClassTables:
             is_strict=is_strict,
         )
         self._refresher = TableRefresher(self._context)
-        self._exact = ExactFit(self._context, answers_max=answers_max)
+        self._exact = ExactFit(self._context, cached_fits_max=cached_fits_max)
         self._rejections = RejectionBuilder(self._context, self._exact)
 
     def framework_of(self, pod_class: PodClass) -> Framework:
         return self._context.framework_of(pod_class)
 
-    def asks_of(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
+    def capped_requests(self, pod_class: PodClass) -> tuple[PodDeviceRequest, ...]:
         """Return the class's device requests, constrained by the remaining quota."""
-        return self._context.asks_of(pod_class)
+        return self._context.capped_requests(pod_class)
 
     def claims_devices(self, pod_class: PodClass) -> bool:
         """Return whether the class needs a DRA allocation."""
-        return self.framework_of(pod_class).device_rule.is_asked(pod_class.framework)
+        return self.framework_of(pod_class).dra_plugin.needs_allocation(pod_class.info)
 
     @property
     def has_shared_devices(self) -> bool:
         """Return whether any DRA device is accessible from several nodes."""
-        return self.framework.device_rule.has_shared_devices
+        return self.framework.dra_plugin.has_shared_devices
 
-    def reads_elsewhere(self, pod_class: PodClass) -> bool:
+    def reads_other_nodes(self, pod_class: PodClass) -> bool:
         """Return whether a DRA allocation can affect the class on other nodes."""
-        return self.framework_of(pod_class).device_rule.reads_elsewhere(pod_class.framework)
+        return self.framework_of(pod_class).dra_plugin.reads_other_nodes(pod_class.info)
 
     # Queries
 
@@ -108,22 +108,26 @@ class ClassTables:
         self._refresher.explain(table)
         return table
 
-    def ranks(self, pod_class: PodClass) -> Float32:
-        """Return the table's `rank`, without finding out why the other rows are rejected."""
-        return self._feasible(pod_class).rank
+    def scores(self, pod_class: PodClass) -> Float32:
+        """Return the table's `score`, without finding out why the other rows are rejected."""
+        return self._feasible(pod_class).score
 
     def _feasible(self, pod_class: PodClass, *, with_reasons: bool = False) -> ClassTable:
         table = self._refreshed(pod_class, with_reasons=with_reasons)
-        if self._extenders is not None and pod_class.appearance:
+        if self._extenders is not None and pod_class.extender_key:
             self._run_extenders(table, self._extenders)
         return table
 
-    def ask_ahead(self, classes: Iterable[PodClass]) -> None:
+    def prefetch(self, classes: Iterable[PodClass]) -> None:
         """Prefetch extender results for these classes in one batch."""
         if self._extenders is None:
             return
-        tables = [self._refreshed(each) for each in dict.fromkeys(classes) if each.appearance]
-        self._extenders.learn(
+        tables = [
+            self._refreshed(pod_class)
+            for pod_class in dict.fromkeys(classes)
+            if pod_class.extender_key
+        ]
+        self._extenders.prefetch(
             [(table.pod_class, self._nodes(self._unchecked_rows(table))) for table in tables]
         )
 
@@ -133,7 +137,7 @@ class ClassTables:
         position = self.ledger.changes.position
         if table is not None and table.position == position and table.is_scored:
             return table
-        if table is None or not self._is_kept:
+        if table is None or not self._is_incremental:
             table = self._new(pod_class)
         else:
             self._tables.move_to_end(pod_class)
@@ -142,17 +146,17 @@ class ClassTables:
 
     def _new(self, pod_class: PodClass) -> ClassTable:
         policy = self._context.policies.for_nodes(pod_class)
-        table = ClassTable(pod_class, len(self.ledger.born), policy=policy)
+        table = ClassTable(pod_class, len(self.ledger.added_at), policy=policy)
         self._tables[pod_class] = table
-        self._refresher.bind(table)
-        while len(self._tables) > max(self._cells_max // len(self.ledger.born), TABLES_MIN):
+        self._refresher.apply_quota(table)
+        while len(self._tables) > max(self._cells_max // len(self.ledger.added_at), TABLES_MIN):
             self._tables.popitem(last=False)
         return table
 
-    def told(self, pod_class: PodClass) -> ClassTable:
+    def with_device_codes(self, pod_class: PodClass) -> ClassTable:
         """Return the class's table with its per-device codes filled in."""
         table = self.table(pod_class)
-        self._refresher.tell(table)
+        self._refresher.fill_device_codes(table)
         return table
 
     def candidates(self, pod_class: PodClass) -> Rows:
@@ -172,10 +176,10 @@ class ClassTables:
         """Return the exact placement on a row, or the rejection."""
         table = self._feasible(pod_class)
         if table.code[row] != FITS:
-            return self.refusal(pod_class, row)
+            return self.rejection(pod_class, row)
         result = self.allocate(pod_class, row)
         if isinstance(result, Rejection):
-            table.refuse(row, result)
+            table.reject(row, result)
         return result
 
     def place_preferring(
@@ -188,59 +192,67 @@ class ClassTables:
                 return result
         return self.place(pod_class, row)
 
-    def prove(self, pod_class: PodClass, rows: Rows) -> None:
+    def confirm(self, pod_class: PodClass, rows: Rows) -> None:
         """Confirm or reject these rows by exact placement, and cache the results."""
         table = self.table(pod_class)
         for row in rows.tolist():
             if isinstance(self.place(pod_class, row), Placement):
-                table.prove(row)
+                table.confirm(row)
 
     def allocate(
         self, pod_class: PodClass, row: int, preferred: tuple[int, ...] = ()
     ) -> Placement | Rejection:
         """Allocate devices on a row without running the other filters."""
-        claims = self._claimed(pod_class, row)
+        claims = self._allocate_claims(pod_class, row)
         if isinstance(claims, Rejection):
             return claims
         allocations: list[Allocation] = []
         shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
-        for ask in self.asks_of(pod_class):
-            if pod_class.allows_plain_nodes and ask.family not in self.ledger.inventories_at(row):
+        for request in self.capped_requests(pod_class):
+            if pod_class.allows_plain_nodes and request.family not in self.ledger.inventories_at(
+                row
+            ):
                 continue
-            result = self._exact.on_row(ask, row, preferred)
+            result = self._exact.on_row(request, row, preferred)
             if isinstance(result, Rejection):
                 return result
-            inventory = self.ledger.devices[ask.family].inventory_at(row)
+            inventory = self.ledger.devices[request.family].inventory_at(row)
             assert inventory is not None
             allocations.append(result)
-            shares.append((ask.family, self.families[ask.family].shares(result, inventory)))
+            shares.append((request.family, self.families[request.family].shares(result, inventory)))
         return Placement(
             row=row,
             allocations=tuple(allocations),
             shares=tuple(shares),
             device_claims=claims,
-            charges=self.charges(allocations) if pod_class.quota else (),
+            charges=self.charges(allocations) if pod_class.quota_namespace else (),
         )
 
-    def quotas_bind(self, wanted: Iterable[tuple[PodClass, int]]) -> bool:
+    def may_exceed_quota(self, demand: Iterable[tuple[PodClass, int]]) -> bool:
         """Return whether these (class, pod count) pairs may exceed a namespace quota."""
-        pods = [(each.quota, each.asks, count) for each, count in wanted if each.quota]
+        pods = [
+            (pod_class.quota_namespace, pod_class.device_requests, count)
+            for pod_class, count in demand
+            if pod_class.quota_namespace
+        ]
         return bool(pods) and may_exceed(pods, ledger=self.ledger, families=self.families)
 
     def charges(self, allocations: Iterable[Allocation]) -> AmountList:
         """Return the quota charges of these allocations."""
         return tuple(
-            pair for each in allocations for pair in self.families[each.family].charges(each)
+            pair
+            for allocation in allocations
+            for pair in self.families[allocation.family].charges(allocation)
         )
 
-    def _claimed(self, pod_class: PodClass, row: int) -> tuple[HeldClaim, ...] | Rejection:
-        plugin = self.framework_of(pod_class).device_rule
-        if not plugin.is_asked(pod_class.framework):
+    def _allocate_claims(self, pod_class: PodClass, row: int) -> tuple[HeldClaim, ...] | Rejection:
+        plugin = self.framework_of(pod_class).dra_plugin
+        if not plugin.needs_allocation(pod_class.info):
             return ()
         table = self.table(pod_class)
         assert table.prepared is not None
-        found = self.framework_of(pod_class).devices_on(table.prepared, self.ledger, row)
-        return plugin.refusal if found is None else found
+        claims = self.framework_of(pod_class).allocate_claims(table.prepared, self.ledger, row)
+        return plugin.rejection if claims is None else claims
 
     def claims_shortfall(self, pod_class: PodClass, row: int) -> str:
         """Describe the DRA request that a row cannot satisfy."""
@@ -253,25 +265,27 @@ class ClassTables:
         """Return which of the first `below` rows the plugin with this code rejects."""
         return np.flatnonzero(self.table(pod_class).code[:below] == code).tolist()
 
-    def refusal(self, pod_class: PodClass, row: int) -> Rejection:
+    def rejection(self, pod_class: PodClass, row: int) -> Rejection:
         """Return the rejection of an infeasible row."""
-        return self._rejections.of(self.told(pod_class), row)
+        return self._rejections.build(self.with_device_codes(pod_class), row)
 
     def histogram(self, pod_class: PodClass, *, below: int) -> list[tuple[Rejection, int]]:
         """Count the first `below` rows by rejection, most frequent first."""
-        found = self._rejections.grouped(self.told(pod_class), below=below).items()
-        counts = [(rejection, sum(map(len, groups))) for rejection, groups in found]
+        grouped = self._rejections.grouped(self.with_device_codes(pod_class), below=below).items()
+        counts = [(rejection, sum(map(len, groups))) for rejection, groups in grouped]
         return sorted(counts, key=lambda item: (-item[1], item[0].text))
 
-    def refusals(self, pod_class: PodClass, *, below: int) -> dict[Rejection, list[int]]:
+    def rejections(self, pod_class: PodClass, *, below: int) -> dict[Rejection, list[int]]:
         """Group the first `below` rows by rejection, each group in ascending order."""
-        found = self._rejections.grouped(self.told(pod_class), below=below).items()
-        return {rejection: np.sort(np.concatenate(groups)).tolist() for rejection, groups in found}
+        grouped = self._rejections.grouped(self.with_device_codes(pod_class), below=below).items()
+        return {
+            rejection: np.sort(np.concatenate(groups)).tolist() for rejection, groups in grouped
+        }
 
-    def promising(self, pod_class: PodClass, *, below: int) -> Rows:
+    def preemption_candidates(self, pod_class: PodClass, *, below: int) -> Rows:
         """Return the rejected rows before `below` on which preemption might help."""
         table = self.table(pod_class)
-        resolvable = (table.code[:below] != FITS) & ~table.lasting(below)
+        resolvable = (table.code[:below] != FITS) & ~table.unresolvable_mask(below)
         for row, rejection in table.exact.items():
             if rejection.is_unresolvable and row < below and table.code[row] == EXACT:
                 resolvable[row] = False
@@ -281,22 +295,22 @@ class ClassTables:
 
     def _run_extenders(self, table: ClassTable, extenders: ExtenderChain) -> None:
         """Run the extenders on feasible rows that they have not accepted yet."""
-        if table.asked_at == table.position:
+        if table.extenders_position == table.position:
             return
-        table.asked_at = table.position
+        table.extenders_position = table.position
         rows = self._unchecked_rows(table)
         if not len(rows):
             return
-        results = extenders.answers(table.pod_class, self._nodes(rows))
+        results = extenders.filter(table.pod_class, self._nodes(rows))
         for row, result in zip(rows.tolist(), results, strict=True):
             if result is None:
-                table.agreed[row] = True
+                table.extender_passed[row] = True
             else:
-                table.refuse(row, result)
+                table.reject(row, result)
 
     def _unchecked_rows(self, table: ClassTable) -> Rows:
         count = self.ledger.count
-        return np.flatnonzero((table.code[:count] == FITS) & ~table.agreed[:count])
+        return np.flatnonzero((table.code[:count] == FITS) & ~table.extender_passed[:count])
 
     def _nodes(self, rows: Rows) -> list[str]:
         """Return the node names sent to extenders; copies of a template share one."""
@@ -304,5 +318,5 @@ class ClassTables:
 
     # Devices
 
-    def place_on(self, ask: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
-        return self._exact.on(ask, view)
+    def place_on(self, request: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
+        return self._exact.on_view(request, view)

@@ -80,13 +80,13 @@ def quarantine_taint(profile: str) -> Taint:
     return Taint(key=MISMATCH_TAINT, value=value, effect=NO_SCHEDULE)
 
 
-def own_taint(taints: tuple[Taint, ...]) -> Taint | None:
+def managed_taint(taints: tuple[Taint, ...]) -> Taint | None:
     """Return the taint added by the controller, if any."""
     return next(
         (
-            each
-            for each in taints
-            if each.key == MISMATCH_TAINT and each.effect == NO_SCHEDULE and each.value
+            taint
+            for taint in taints
+            if taint.key == MISMATCH_TAINT and taint.effect == NO_SCHEDULE and taint.value
         ),
         None,
     )
@@ -94,4 +94,4 @@ def own_taint(taints: tuple[Taint, ...]) -> Taint | None:
 
 def is_tainted(taints: tuple[Taint, ...]) -> bool:
     """Return whether a mismatch taint is present, regardless of its origin."""
-    return any(each.key == MISMATCH_TAINT and each.effect == NO_SCHEDULE for each in taints)
+    return any(taint.key == MISMATCH_TAINT and taint.effect == NO_SCHEDULE for taint in taints)

@@ -35,30 +35,30 @@ class DeviceDifference(msgspec.Struct, frozen=True, kw_only=True):
     family: str
     field: str
     position: int | None = None
-    promised: str = ""
-    found: str = ""
+    expected: str = ""
+    actual: str = ""
 
     @property
     def text(self) -> str:
-        one = "devices" if self.position is None else f"device {self.position}"
-        if not self.promised and not self.found:
-            return f"{self.family} {one}: {self.field} differs"
-        return f"{self.family} {one}: {self.field} is {self.found}, expected {self.promised}"
+        subject = "devices" if self.position is None else f"device {self.position}"
+        if not self.expected and not self.actual:
+            return f"{self.family} {subject}: {self.field} differs"
+        return f"{self.family} {subject}: {self.field} is {self.actual}, expected {self.expected}"
 
 
 class InventoryComparison(msgspec.Struct, frozen=True, kw_only=True):
-    """The outcome, with the differences that caused it or the parse error (`fault`)."""
+    """The outcome, with the differences that caused it or the parse error."""
 
     outcome: ComparisonOutcome
     differences: tuple[DeviceDifference, ...] = ()
-    fault: str = ""
+    error: str = ""
     missing: tuple[str, ...] = ()
 
     @property
     def text(self) -> str:
         """Summarize the differences, or return an empty string."""
-        if self.fault:
-            return self.fault
+        if self.error:
+            return self.error
         if self.missing:
             return f"no {', '.join(self.missing)} devices are registered"
         if not self.differences:
@@ -69,29 +69,35 @@ class InventoryComparison(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def compare_inventory(
-    promised: FamilyDevices, registered: RegisteredDevices
+    expected: FamilyDevices, registered: RegisteredDevices
 ) -> InventoryComparison:
-    """Compare registered devices with the expected (`promised`) ones."""
-    error = next((each.text for each in registered.values() if isinstance(each, Rejection)), "")
+    """Compare registered devices with the expected ones."""
+    error = next(
+        (result.text for result in registered.values() if isinstance(result, Rejection)), ""
+    )
     if error:
-        return InventoryComparison(outcome=ComparisonOutcome.MALFORMED, fault=error)
-    found = {name: each for name, each in registered.items() if isinstance(each, Inventory)}
-    worse, better = _differences(promised, found)
+        return InventoryComparison(outcome=ComparisonOutcome.MALFORMED, error=error)
+    inventories = {
+        name: result for name, result in registered.items() if isinstance(result, Inventory)
+    }
+    worse, better = _differences(expected, inventories)
     if worse:
         return InventoryComparison(outcome=ComparisonOutcome.MISMATCH, differences=tuple(worse))
-    missing = tuple(family for family, _ in promised if family not in found)
+    missing = tuple(family for family, _ in expected if family not in inventories)
     if missing:
         return InventoryComparison(outcome=ComparisonOutcome.UNREGISTERED, missing=missing)
     outcome = ComparisonOutcome.EXCEEDS if better else ComparisonOutcome.VERIFIED
     return InventoryComparison(outcome=outcome, differences=tuple(better))
 
 
-def is_same(one: FamilyDevices, other: FamilyDevices) -> bool:
+def is_same(left: FamilyDevices, right: FamilyDevices) -> bool:
     """Return whether two device lists are equivalent."""
-    return dict(one).keys() == dict(other).keys() and all(
-        compare_inventory(first, {name: Inventory(name, own) for name, own in second}).outcome
+    return dict(left).keys() == dict(right).keys() and all(
+        compare_inventory(
+            first, {name: Inventory(name, devices) for name, devices in second}
+        ).outcome
         is ComparisonOutcome.VERIFIED
-        for first, second in ((one, other), (other, one))
+        for first, second in ((left, right), (right, left))
     )
 
 
@@ -99,53 +105,61 @@ Differences = list[DeviceDifference]
 
 
 def _differences(
-    promised: FamilyDevices, found: Mapping[str, Inventory]
+    expected: FamilyDevices, inventories: Mapping[str, Inventory]
 ) -> tuple[Differences, Differences]:
     """Return the mismatches, and the fields in which the node exceeds the profile."""
     worse: Differences = []
     better: Differences = []
-    for family, devices in promised:
-        if family in found:
-            own = found[family].devices
-            _count(family, len(devices), len(own), worse, better)
-            for position, (expected, actual) in enumerate(zip(devices, own, strict=False)):
-                _sizes(family, position, (expected, actual), worse, better)
-                worse += _others(family, position, (expected, actual), (devices, own))
-    described = {family for family, _ in promised}
-    for family in sorted(found.keys() - described):
-        _count(family, 0, len(found[family].devices), worse, better)
+    for family, devices in expected:
+        if family in inventories:
+            registered = inventories[family].devices
+            _compare_count(family, len(devices), len(registered), worse, better)
+            for position, (expected_device, device) in enumerate(
+                zip(devices, registered, strict=False)
+            ):
+                _compare_sizes(family, position, (expected_device, device), worse, better)
+                worse += _compare_exact_fields(
+                    family, position, (expected_device, device), (devices, registered)
+                )
+    described = {family for family, _ in expected}
+    for family in sorted(inventories.keys() - described):
+        _compare_count(family, 0, len(inventories[family].devices), worse, better)
     return worse, better
 
 
-def _count(family: str, promised: int, found: int, worse: Differences, better: Differences) -> None:
-    if promised != found:
+def _compare_count(
+    family: str, expected: int, actual: int, worse: Differences, better: Differences
+) -> None:
+    if expected != actual:
         difference = DeviceDifference(
-            family=family, field="count", promised=str(promised), found=str(found)
+            family=family, field="count", expected=str(expected), actual=str(actual)
         )
-        (worse if found < promised else better).append(difference)
+        (worse if actual < expected else better).append(difference)
 
 
 Pair = tuple[Device, Device]
 _SIZES: Final = (("memoryMiB", "memory_mib"), ("cores", "cores"), ("slots", "slots"))
 
 
-def _sizes(family: str, position: int, pair: Pair, worse: Differences, better: Differences) -> None:
+def _compare_sizes(
+    family: str, position: int, pair: Pair, worse: Differences, better: Differences
+) -> None:
     expected, actual = pair
     for field, name in _SIZES:
-        promised, found = getattr(expected, name), getattr(actual, name)
-        if promised != found:
-            (worse if found < promised else better).append(
+        expected_size, actual_size = getattr(expected, name), getattr(actual, name)
+        if expected_size != actual_size:
+            (worse if actual_size < expected_size else better).append(
                 DeviceDifference(
                     family=family,
                     field=field,
                     position=position,
-                    promised=str(promised),
-                    found=str(found),
+                    expected=str(expected_size),
+                    actual=str(actual_size),
                 )
             )
 
 
-def _others(
+def _compare_exact_fields(
     family: str, position: int, pair: Pair, lists: tuple[Sequence[Device], Sequence[Device]]
 ) -> Iterator[DeviceDifference]:
     """Yield the differences in fields that must match exactly."""
@@ -153,7 +167,7 @@ def _others(
     fields: list[tuple[str, str, str]] = []
     if expected.type != actual.type:
         fields.append(("type", expected.type, actual.type))
-    if not _is_mode(expected.mode, actual.mode):
+    if not _mode_matches(expected.mode, actual.mode):
         fields.append(("mode", expected.mode or "none", actual.mode or "none"))
     if has_known_numa(expected) and expected.numa != actual.numa:
         fields.append(("numa", str(expected.numa), str(actual.numa)))
@@ -164,25 +178,31 @@ def _others(
         for name, value in expected.attributes
         if actual.attribute(name) != value
     ]
-    if sorted(expected.mig_profiles, key=_named) != sorted(actual.mig_profiles, key=_named):
+    if sorted(expected.mig_profiles, key=_sort_key) != sorted(actual.mig_profiles, key=_sort_key):
         fields.append(("migGeometries", "", ""))
-    if expected.links and _scores(expected, lists[0]) != _scores(actual, lists[1], len(lists[0])):
+    if expected.links and _link_scores(expected, lists[0]) != _link_scores(
+        actual, lists[1], len(lists[0])
+    ):
         fields.append(("links", "", ""))
-    for field, promised, found in fields:
+    for field, expected_text, actual_text in fields:
         yield DeviceDifference(
-            family=family, field=field, position=position, promised=promised, found=found
+            family=family,
+            field=field,
+            position=position,
+            expected=expected_text,
+            actual=actual_text,
         )
 
 
-def _named(profile: object) -> str:
+def _sort_key(profile: object) -> str:
     return repr(profile)
 
 
-def _is_mode(promised: str, found: str) -> bool:
-    return promised == found or (promised == DEFAULT_MODE and not found)
+def _mode_matches(expected: str, actual: str) -> bool:
+    return expected == actual or (expected == DEFAULT_MODE and not actual)
 
 
-def _scores(device: Device, devices: Sequence[Device], most: int | None = None) -> list[int]:
+def _link_scores(device: Device, devices: Sequence[Device], limit: int | None = None) -> list[int]:
     """Return a device's link scores by peer position, defaulting to 0."""
     scores = dict(device.links)
-    return [0 if other.id == device.id else scores.get(other.id, 0) for other in devices[:most]]
+    return [0 if other.id == device.id else scores.get(other.id, 0) for other in devices[:limit]]

@@ -52,10 +52,10 @@ REASONS: Final = {
 
 
 class NodeVerification(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's state (`standing`), its details, and when to check it again."""
+    """A node's state, its details, and when to check it again."""
 
-    standing: VerificationState
-    why: str = ""
+    state: VerificationState
+    detail: str = ""
     comparison: InventoryComparison | None = None
     due_s: float | None = None
 
@@ -76,20 +76,20 @@ def verify_node(
 ) -> NodeVerification:
     """Verify a node. `ready_since_s` is None if it is not ready."""
     if ready_since_s is None:
-        return NodeVerification(standing=VerificationState.JOINING)
+        return NodeVerification(state=VerificationState.JOINING)
     comparison = compare_inventory(expected_devices(profile), registered)
     if comparison.outcome is not ComparisonOutcome.UNREGISTERED:
         state = _STATES[comparison.outcome]
         return NodeVerification(
-            standing=state, why=_truncate(comparison.text), comparison=comparison
+            state=state, detail=_truncate(comparison.text), comparison=comparison
         )
     due_s = ready_since_s + profile.registration_timeout_s
     if now_s < due_s:
         return NodeVerification(
-            standing=VerificationState.AWAITING, why=comparison.text, due_s=due_s
+            state=VerificationState.AWAITING, detail=comparison.text, due_s=due_s
         )
     detail = f"{comparison.text} {profile.registration_timeout_s:g} s after the node became ready"
-    return NodeVerification(standing=VerificationState.TIMED_OUT, why=detail)
+    return NodeVerification(state=VerificationState.TIMED_OUT, detail=detail)
 
 
 def _truncate(text: str) -> str:

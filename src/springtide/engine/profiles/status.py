@@ -33,7 +33,7 @@ from springtide.model.device_profile import (
 from springtide.model.rejection import Rejection
 
 MISMATCHES_MAX: Final = 32
-_NOTHING: Final[FamilyDevices] = ()
+_NO_DEVICES: Final[FamilyDevices] = ()
 TRUE, FALSE, UNKNOWN = "True", "False", "Unknown"
 _ALL_MATCH: Final = "All registered nodes match the profile."
 
@@ -43,19 +43,19 @@ class ProfileNode(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     registered: RegisteredDevices
-    judgement: NodeVerification
+    verification: NodeVerification
 
 
-def devices_to_adopt(profile: DeviceProfile, members: Sequence[ProfileNode]) -> FamilyDevices | str:
+def devices_to_adopt(profile: DeviceProfile, nodes: Sequence[ProfileNode]) -> FamilyDevices | str:
     """Return the devices common to the nodes, or an error message."""
-    ready = [each for each in members if each.judgement.standing is not VerificationState.JOINING]
-    families = sorted({family for each in ready for family in each.registered})
+    ready = [node for node in nodes if node.verification.state is not VerificationState.JOINING]
+    families = sorted({family for node in ready for family in node.registered})
     devices: FamilyDevices = ()
     for family in families:
         samples = [
-            (each.name, own)
-            for each in ready
-            if isinstance(own := each.registered.get(family), Inventory)
+            (node.name, inventory)
+            for node in ready
+            if isinstance(inventory := node.registered.get(family), Inventory)
         ]
         if not samples:
             continue
@@ -67,11 +67,11 @@ def devices_to_adopt(profile: DeviceProfile, members: Sequence[ProfileNode]) -> 
 
 
 def unusable_status(
-    stored: StoredProfile, reason: ProfileReason, why: str, *, now_s: float
+    stored: StoredProfile, reason: ProfileReason, message: str, *, now_s: float
 ) -> ProfileStatus:
     """Return the status of an unusable profile, keeping its previous observations."""
     values = (
-        (ConditionType.VALID, FALSE, reason, why),
+        (ConditionType.VALID, FALSE, reason, message),
         (ConditionType.VERIFIED, UNKNOWN, ProfileReason.NOT_USED, "The profile is not used."),
         (ConditionType.DEGRADED, FALSE, ProfileReason.NOT_USED, "The profile is not used."),
     )
@@ -83,65 +83,65 @@ def unusable_status(
 
 
 def build_status(
-    stored: StoredProfile, profile: DeviceProfile, members: Sequence[ProfileNode], *, now_s: float
+    stored: StoredProfile, profile: DeviceProfile, nodes: Sequence[ProfileNode], *, now_s: float
 ) -> ProfileStatus:
-    """Return a profile's status. `members` must be sorted by name."""
-    bad = [each for each in members if each.judgement.standing in BAD]
-    good = sum(each.judgement.standing in GOOD for each in members)
-    seen, adoption_error = _last_verified(stored, profile, members, bad)
+    """Return a profile's status. `nodes` must be sorted by name."""
+    bad = [node for node in nodes if node.verification.state in BAD]
+    good = sum(node.verification.state in GOOD for node in nodes)
+    last_verified, adoption_error = _last_verified(stored, profile, nodes, bad)
     values = (
         (ConditionType.VALID, TRUE, ProfileReason.ACCEPTED, "The profile is valid."),
-        (ConditionType.VERIFIED, *_verified(profile, members, bad)),
+        (ConditionType.VERIFIED, *_verified(profile, nodes, bad)),
         (ConditionType.DEGRADED, *_degraded(profile, bad, adoption_error)),
     )
     return ProfileStatus(
         conditions=_conditions(stored, values, now_s=now_s),
         observed_generation=stored.generation,
-        observed_nodes=len(members),
+        observed_nodes=len(nodes),
         verified_nodes=good,
         mismatched_nodes=len(bad),
         mismatches=tuple(
             ProfileMismatch(
-                node=each.name,
-                reason=REASONS[each.judgement.standing],
-                message=f"{each.judgement.why[:1].upper()}{each.judgement.why[1:]}.",
+                node=node.name,
+                reason=REASONS[node.verification.state],
+                message=f"{node.verification.detail[:1].upper()}{node.verification.detail[1:]}.",
             )
-            for each in bad[:MISMATCHES_MAX]
+            for node in bad[:MISMATCHES_MAX]
         ),
-        last_verified=seen,
-        verified_generation=stored.generation if seen else None,
+        last_verified=last_verified,
+        verified_generation=stored.generation if last_verified else None,
     )
 
 
 def _last_verified(
     stored: StoredProfile,
     profile: DeviceProfile,
-    members: Sequence[ProfileNode],
+    nodes: Sequence[ProfileNode],
     bad: Sequence[ProfileNode],
 ) -> tuple[FamilyDevices, str]:
     """Return the devices expected of new nodes, and why adoption failed, if it did."""
-    known = stored.status.last_verified if profile.last_verified else ()
-    states = {each.judgement.standing for each in members}
-    error, wanted = "", _NOTHING
+    previous = stored.status.last_verified if profile.last_verified else ()
+    states = {node.verification.state for node in nodes}
+    error, desired = "", _NO_DEVICES
     if profile.on_mismatch is OnMismatch.ADOPT and VerificationState.MISMATCH in states:
-        result = devices_to_adopt(profile, members)
-        error, wanted = (result, ()) if isinstance(result, str) else ("", result)
+        result = devices_to_adopt(profile, nodes)
+        error, desired = (result, ()) if isinstance(result, str) else ("", result)
     elif states & GOOD and not bad:
-        wanted = expected_devices(profile)
-    if not wanted or (known and is_same(known, wanted)):
-        return known, error
-    return wanted, error
+        desired = expected_devices(profile)
+    if not desired or (previous and is_same(previous, desired)):
+        return previous, error
+    return desired, error
 
 
 ConditionValues = tuple[str, ProfileReason, str]
 
 
 def _verified(
-    profile: DeviceProfile, members: Sequence[ProfileNode], bad: Sequence[ProfileNode]
+    profile: DeviceProfile, nodes: Sequence[ProfileNode], bad: Sequence[ProfileNode]
 ) -> ConditionValues:
     if bad:
-        return FALSE, REASONS[bad[0].judgement.standing], _mismatch_message(bad)
-    states = {each.judgement.standing for each in members}
+        return FALSE, REASONS[bad[0].verification.state], _mismatch_message(bad)
+    states = {node.verification.state for node in nodes}
     if not states:
         return UNKNOWN, ProfileReason.NO_NODES, "The profile selects no nodes."
     if not states & GOOD:
@@ -170,16 +170,16 @@ def _degraded(
             ProfileReason.HETEROGENEOUS,
             f"Cannot adopt the registered devices: {adoption_error}.",
         )
-    degrading = [each for each in bad if _degrades(profile, each)]
+    degrading = [node for node in bad if _degrades(profile, node)]
     if degrading:
-        return TRUE, REASONS[degrading[0].judgement.standing], _mismatch_message(degrading)
+        return TRUE, REASONS[degrading[0].verification.state], _mismatch_message(degrading)
     if bad:
         return FALSE, ProfileReason.MISMATCH, "Mismatched nodes are only reported."
     return FALSE, ProfileReason.AS_PROMISED, "No node differs from the profile."
 
 
-def _degrades(profile: DeviceProfile, member: ProfileNode) -> bool:
-    match member.judgement.standing:
+def _degrades(profile: DeviceProfile, node: ProfileNode) -> bool:
+    match node.verification.state:
         case VerificationState.TIMED_OUT:
             return True
         case VerificationState.MALFORMED:
@@ -190,7 +190,7 @@ def _degrades(profile: DeviceProfile, member: ProfileNode) -> bool:
 
 def _mismatch_message(bad: Sequence[ProfileNode]) -> str:
     more = f" {len(bad) - 1} more differ." if len(bad) > 1 else ""
-    return f"Node {bad[0].name}: {bad[0].judgement.why}.{more}"
+    return f"Node {bad[0].name}: {bad[0].verification.detail}.{more}"
 
 
 def _conditions(
@@ -199,7 +199,9 @@ def _conditions(
     *,
     now_s: float,
 ) -> tuple[ProfileCondition, ...]:
-    known: Mapping[str, ProfileCondition] = {each.type: each for each in stored.status.conditions}
+    previous: Mapping[str, ProfileCondition] = {
+        condition.type: condition for condition in stored.status.conditions
+    }
     return tuple(
         ProfileCondition(
             type=kind,
@@ -207,13 +209,13 @@ def _conditions(
             reason=reason,
             message=message,
             observed_generation=stored.generation,
-            changed=_since(known.get(kind), state, now_s),
+            changed=_transition_time(previous.get(kind), state, now_s),
         )
         for kind, state, reason, message in values
     )
 
 
-def _since(known: ProfileCondition | None, state: str, now_s: float) -> str:
-    if known is not None and known.status == state and known.changed:
-        return known.changed
+def _transition_time(previous: ProfileCondition | None, state: str, now_s: float) -> str:
+    if previous is not None and previous.status == state and previous.changed:
+        return previous.changed
     return format_timestamp(now_s)

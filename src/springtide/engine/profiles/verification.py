@@ -21,7 +21,7 @@ from springtide.engine.profiles.commands import (
     TellNode,
     WriteStatus,
     is_tainted,
-    own_taint,
+    managed_taint,
     quarantine_taint,
 )
 from springtide.engine.profiles.node_status import (
@@ -49,81 +49,85 @@ REWRITE_S: Final = 60.0
 
 
 class ProfileVerifier:
-    """Verifies nodes. `counted` totals the results, and `differing` mismatches by field."""
+    """Verifies nodes, and counts the results and the mismatched fields."""
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
-        self.roster = VerificationCache(families)
+        self.cache = VerificationCache(families)
         self._is_leading = False
-        self.counted: dict[VerificationState, int] = dict.fromkeys(REASONS, 0)
-        self.differing: dict[str, int] = {}
+        self.result_counts: dict[VerificationState, int] = dict.fromkeys(REASONS, 0)
+        self.mismatches_by_field: dict[str, int] = {}
 
-    def lead(self, *, is_leading: bool) -> None:
+    def set_leading(self, *, is_leading: bool) -> None:
         """Handle a change of leadership. A new leader verifies everything again."""
         self._is_leading = is_leading
-        self.roster.begin()
+        self.cache.reset()
 
     def tick(self, *, now_s: float) -> ProfileCommands:
         """Verify the changed objects and return the resulting commands."""
         if not self._is_leading:
             return ()
-        self.roster.settle_contradictions()
-        nodes, self.roster.dirty_nodes = self.roster.dirty_nodes | self._due(now_s), set()
-        commands = [each for name in sorted(nodes) for each in self._verify(name, now_s)]
-        profiles, self.roster.dirty_profiles = self.roster.dirty_profiles, set()
-        commands += [each for name in sorted(profiles) for each in self._update_status(name, now_s)]
-        self.roster.has_begun = True
+        self.cache.refresh_conflicts()
+        nodes, self.cache.dirty_nodes = self.cache.dirty_nodes | self._due(now_s), set()
+        commands = [command for name in sorted(nodes) for command in self._verify(name, now_s)]
+        profiles, self.cache.dirty_profiles = self.cache.dirty_profiles, set()
+        commands += [
+            command for name in sorted(profiles) for command in self._update_status(name, now_s)
+        ]
+        self.cache.has_synced = True
         return tuple(commands)
 
-    def failed(self, command: ProfileCommand) -> None:
+    def on_failure(self, command: ProfileCommand) -> None:
         """Schedule a retry of a failed command."""
         match command:
             case Quarantine(node=name) | Release(node=name):
-                self.roster.dirty_nodes.add(name)
+                self.cache.dirty_nodes.add(name)
             case WriteStatus(profile=name):
-                self.roster.dirty_profiles.add(name)
-                if (cached := self.roster.profiles.get(name)) is not None:
-                    cached.again_s = cached.asked_s + RETRY_S
+                self.cache.dirty_profiles.add(name)
+                if (cached := self.cache.profiles.get(name)) is not None:
+                    cached.resend_at_s = cached.sent_at_s + RETRY_S
             case TellNode():
                 pass
 
     def _due(self, now_s: float) -> set[str]:
         return {
             name
-            for cached in self.roster.profiles.values()
+            for cached in self.cache.profiles.values()
             for name in cached.nodes
-            if (observed := self.roster.nodes.get(name)) is not None
-            and observed.judgement is not None
-            and observed.judgement.due_s is not None
-            and observed.judgement.due_s <= now_s
+            if (observed := self.cache.nodes.get(name)) is not None
+            and observed.verification is not None
+            and observed.verification.due_s is not None
+            and observed.verification.due_s <= now_s
         }
 
     def _verify(self, name: str, now_s: float) -> Iterator[ProfileCommand]:
-        observed = self.roster.nodes.get(name)
+        observed = self.cache.nodes.get(name)
         if observed is None:
             return
-        self._keep_ready(observed, now_s)
-        profile = self.roster.profile_of(observed)
+        self._update_ready_since(observed, now_s)
+        profile = self.cache.profile_of(observed)
         if profile is None:
-            self.roster.leave(observed)
-            observed.profile, observed.judgement, observed.is_old_news = "", None, False
-            if not self.roster.is_held_back(observed.node):
+            self.cache.detach_node(observed)
+            observed.profile, observed.verification, observed.is_from_initial_sync = "", None, False
+            if not self.cache.has_unusable_profile(observed.node):
                 yield from self._release(observed, now_s)
             return
-        before, was = observed.judgement, observed.profile
+        before, previous_profile = observed.verification, observed.profile
         observed.profile = profile.name
-        observed.judgement = verify_node(
+        observed.verification = verify_node(
             profile, observed.registered, ready_since_s=observed.ready_since_s, now_s=now_s
         )
-        if was != profile.name:
-            self.roster.leave(observed, was)
-        self.roster.profiles[profile.name].nodes.add(name)
-        if before != observed.judgement or was != profile.name:
-            self.roster.dirty_profiles.add(profile.name)
-            yield from self._report(observed, profile, before if was == profile.name else None)
-        observed.is_old_news = False
-        yield from self._tainted(observed, profile, now_s)
+        if previous_profile != profile.name:
+            self.cache.detach_node(observed, previous_profile)
+        self.cache.profiles[profile.name].nodes.add(name)
+        if before != observed.verification or previous_profile != profile.name:
+            self.cache.dirty_profiles.add(profile.name)
+            yield from self._report(
+                observed, profile, before if previous_profile == profile.name else None
+            )
+        observed.is_from_initial_sync = False
+        yield from self._reconcile_taint(observed, profile, now_s)
 
-    def _keep_ready(self, observed: ObservedNode, now_s: float) -> None:
+    def _update_ready_since(self, observed: ObservedNode, now_s: float) -> None:
         if not observed.node.is_ready:
             observed.ready_since_s = None
         elif (since_s := unix_s(observed.node.ready_since)) is not None:
@@ -135,16 +139,18 @@ class ProfileVerifier:
         self, observed: ObservedNode, profile: DeviceProfile, before: NodeVerification | None
     ) -> Iterator[ProfileCommand]:
         """Yield a node event, unless the result was already reported."""
-        result = observed.judgement
+        result = observed.verification
         assert result is not None
-        reason = REASONS.get(result.standing)
+        reason = REASONS.get(result.state)
         if reason is None:
             return
-        is_same = before is not None and (before.standing, before.why) == (
-            result.standing,
-            result.why,
+        is_same = before is not None and (before.state, before.detail) == (
+            result.state,
+            result.detail,
         )
-        if is_same or (observed.is_old_news and self._is_reported(observed, profile.name, reason)):
+        if is_same or (
+            observed.is_from_initial_sync and self._is_reported(observed, profile.name, reason)
+        ):
             return
         self._count(result)
         yield TellNode(
@@ -153,30 +159,32 @@ class ProfileVerifier:
             profile=profile.name,
             reason=reason,
             message=event_message(profile, result),
-            is_warning=result.standing in BAD,
+            is_warning=result.state in BAD,
         )
 
-    def _count(self, judgement: NodeVerification) -> None:
-        self.counted[judgement.standing] += 1
-        if judgement.standing is VerificationState.MISMATCH and judgement.comparison is not None:
-            for field in {each.field for each in judgement.comparison.differences}:
-                self.differing[field] = self.differing.get(field, 0) + 1
+    def _count(self, verification: NodeVerification) -> None:
+        self.result_counts[verification.state] += 1
+        if verification.state is VerificationState.MISMATCH and verification.comparison is not None:
+            for field in {difference.field for difference in verification.comparison.differences}:
+                self.mismatches_by_field[field] = self.mismatches_by_field.get(field, 0) + 1
 
     def _is_reported(self, observed: ObservedNode, profile: str, reason: ProfileReason) -> bool:
         """Return whether the profile's status already reflects this node's result."""
-        reported = self.roster.profiles[profile].stored.status
-        result = observed.judgement
+        reported = self.cache.profiles[profile].stored.status
+        result = observed.verification
         assert result is not None
-        if result.standing in GOOD:
+        if result.state in GOOD:
             return reported.verified_nodes > 0
         mismatches: tuple[ProfileMismatch, ...] = reported.mismatches
-        return any(each.node == observed.node.name and each.reason == reason for each in mismatches)
+        return any(
+            entry.node == observed.node.name and entry.reason == reason for entry in mismatches
+        )
 
-    def _tainted(
+    def _reconcile_taint(
         self, observed: ObservedNode, profile: DeviceProfile, now_s: float
     ) -> Iterator[ProfileCommand]:
-        assert observed.judgement is not None
-        state = observed.judgement.standing
+        assert observed.verification is not None
+        state = observed.verification.state
         if state in MISMATCHED and profile.on_mismatch is OnMismatch.QUARANTINE:
             taint = quarantine_taint(profile.name)
             if not is_tainted(observed.node.taints) and self._may_update(observed, now_s):
@@ -185,71 +193,75 @@ class ProfileVerifier:
             yield from self._release(observed, now_s)
 
     def _release(self, observed: ObservedNode, now_s: float) -> Iterator[ProfileCommand]:
-        taint = own_taint(observed.node.taints)
+        taint = managed_taint(observed.node.taints)
         if taint is not None and self._may_update(observed, now_s):
             yield Release(node=observed.node.name, uid=observed.node.uid, taint=taint)
 
     def _may_update(self, observed: ObservedNode, now_s: float) -> bool:
         """Rate-limit taint updates per node, and requeue the node if it is too early."""
-        if now_s - observed.asked_s < RETRY_S:
-            self.roster.dirty_nodes.add(observed.node.name)
+        if now_s - observed.requested_at_s < RETRY_S:
+            self.cache.dirty_nodes.add(observed.node.name)
             return False
-        observed.asked_s = now_s
+        observed.requested_at_s = now_s
         return True
 
     def _update_status(self, name: str, now_s: float) -> Iterator[ProfileCommand]:
-        cached = self.roster.profiles.get(name)
+        cached = self.cache.profiles.get(name)
         if cached is None:
             return
-        wanted = self._status(cached, now_s)
-        if wanted == cached.stored.status:
+        desired = self._status(cached, now_s)
+        if desired == cached.stored.status:
             return
-        if _is_already_requested(wanted, cached.asked) and now_s < cached.again_s:
-            self.roster.dirty_profiles.add(name)
+        if _is_already_requested(desired, cached.sent_status) and now_s < cached.resend_at_s:
+            self.cache.dirty_profiles.add(name)
             return
-        cached.asked, cached.asked_s, cached.again_s = wanted, now_s, now_s + REWRITE_S
+        cached.sent_status, cached.sent_at_s, cached.resend_at_s = desired, now_s, now_s + REWRITE_S
         stored = cached.stored
-        yield WriteStatus(profile=name, uid=stored.uid, version=stored.version, status=wanted)
+        yield WriteStatus(profile=name, uid=stored.uid, version=stored.version, status=desired)
 
     def _status(self, cached: ObservedProfile, now_s: float) -> ProfileStatus:
         stored = cached.stored
-        if stored.profile is None or cached.fault:
+        if stored.profile is None or cached.error:
             reason = (
                 ProfileReason.INVALID if stored.profile is None else ProfileReason.UNKNOWN_VENDOR
             )
-            return unusable_status(stored, reason, cached.fault, now_s=now_s)
-        if detail := self.roster.contrary.get(stored.name):
+            return unusable_status(stored, reason, cached.error, now_s=now_s)
+        if detail := self.cache.conflicts.get(stored.name):
             return unusable_status(stored, ProfileReason.CONTRADICTED, detail, now_s=now_s)
-        members = [
-            ProfileNode(name=each, registered=observed.registered, judgement=observed.judgement)
-            for each in sorted(cached.nodes)
-            if (observed := self.roster.nodes[each]).judgement is not None
+        nodes = [
+            ProfileNode(
+                name=name, registered=observed.registered, verification=observed.verification
+            )
+            for name in sorted(cached.nodes)
+            if (observed := self.cache.nodes[name]).verification is not None
         ]
-        return build_status(stored, stored.profile, members, now_s=now_s)
+        return build_status(stored, stored.profile, nodes, now_s=now_s)
 
-    def standings(self) -> dict[tuple[str, VerificationState], int]:
+    def node_counts(self) -> dict[tuple[str, VerificationState], int]:
         """Count nodes by profile and state."""
-        found: dict[tuple[str, VerificationState], int] = {}
-        for observed in self.roster.nodes.values():
-            if observed.judgement is not None:
-                key = (observed.profile, observed.judgement.standing)
-                found[key] = found.get(key, 0) + 1
-        return found
+        counts: dict[tuple[str, VerificationState], int] = {}
+        for observed in self.cache.nodes.values():
+            if observed.verification is not None:
+                key = (observed.profile, observed.verification.state)
+                counts[key] = counts.get(key, 0) + 1
+        return counts
 
 
-def _is_already_requested(wanted: ProfileStatus, requested: ProfileStatus | None) -> bool:
+def _is_already_requested(desired: ProfileStatus, requested: ProfileStatus | None) -> bool:
     """Return whether this status was already sent, ignoring timestamps."""
-    return requested is not None and _without_timestamps(wanted) == _without_timestamps(requested)
+    return requested is not None and _without_timestamps(desired) == _without_timestamps(requested)
 
 
-def _without_timestamps(each: ProfileStatus) -> ProfileStatus:
-    return replace(each, conditions=tuple(replace(one, changed="") for one in each.conditions))
+def _without_timestamps(status: ProfileStatus) -> ProfileStatus:
+    return replace(
+        status, conditions=tuple(replace(condition, changed="") for condition in status.conditions)
+    )
 
 
-def event_message(profile: DeviceProfile, judgement: NodeVerification) -> str:
+def event_message(profile: DeviceProfile, verification: NodeVerification) -> str:
     """Return the node event's message: the finding and its consequence."""
-    detail = f"{judgement.why[:1].upper()}{judgement.why[1:]}"
-    match judgement.standing:
+    detail = f"{verification.detail[:1].upper()}{verification.detail[1:]}"
+    match verification.state:
         case VerificationState.VERIFIED:
             return f"The registered devices match device profile {profile.name}."
         case VerificationState.EXCEEDS:

@@ -49,17 +49,17 @@ def typical_shapes(pods: Iterable[Pod], classifier: PodClassifier) -> tuple[Weig
     first: dict[_Key, Pod] = {}
     for pod in pods:
         pod_class = classifier.classify(pod)
-        if pod_class.asks and pod_class.refusal is None:
+        if pod_class.device_requests and pod_class.rejection is None:
             key = _key(pod_class)
             counts[key] += 1
             first.setdefault(key, pod)
-    wanted = counts.total() * TYPICAL_PERCENT / 100
-    found: list[WeightedShape] = []
+    target = counts.total() * TYPICAL_PERCENT / 100
+    shapes: list[WeightedShape] = []
     for key, count in counts.most_common(SHAPES_MAX):
-        if sum(shape.count for shape in found) >= wanted:
+        if sum(shape.count for shape in shapes) >= target:
             break
-        found.append(WeightedShape(pod=first[key], count=count))
-    return tuple(found)
+        shapes.append(WeightedShape(pod=first[key], count=count))
+    return tuple(shapes)
 
 
 def measure_fragmentation(
@@ -68,28 +68,33 @@ def measure_fragmentation(
     """Return the fragmentation of each requested family, sorted by name."""
     ledger = tables.ledger
     weighted = [(classifier.classify(shape.pod), shape.count) for shape in typical]
-    found = []
+    results = []
     for family, columns in sorted(ledger.devices.items()):
-        requesting = [(each, count) for each, count in weighted if _requests_family(each, family)]
+        requesting = [
+            (pod_class, count)
+            for pod_class, count in weighted
+            if _requests_family(pod_class, family)
+        ]
         free = _free(columns, ledger.count)
         total = sum(count for _, count in requesting)
         if total and free.size:
             unusable = sum(
-                count * _unusable(each, family, tables, free) for each, count in requesting
+                count * _unusable(pod_class, family, tables, free)
+                for pod_class, count in requesting
             )
-            found.append(
+            results.append(
                 FamilyFragmentation(
                     family=family, free_mib=int(free.sum()), unusable_mib=unusable / total
                 )
             )
-    return tuple(found)
+    return tuple(results)
 
 
 def _key(pod_class: PodClass) -> _Key:
     # Per-pod details, such as claims and priority, are not part of a shape.
-    spec = pod_class.framework.spec
+    spec = pod_class.info.spec
     return (
-        pod_class.asks,
+        pod_class.device_requests,
         pod_class.amounts,
         spec.node_selector,
         spec.required_node_terms,
@@ -98,7 +103,7 @@ def _key(pod_class: PodClass) -> _Key:
 
 
 def _requests_family(pod_class: PodClass, family: str) -> bool:
-    return any(ask.family == family for ask in pod_class.asks)
+    return any(request.family == family for request in pod_class.device_requests)
 
 
 def _free(columns: DeviceColumns, count: int) -> Int64:
@@ -111,11 +116,11 @@ def _free(columns: DeviceColumns, count: int) -> Int64:
 
 def _unusable(pod_class: PodClass, family: str, tables: ClassTables, free: Int64) -> int:
     rows = tables.candidates(pod_class)
-    left = int(free.sum())
-    for ask in pod_class.asks:
-        if ask.family == family and len(rows):
+    unusable_mib = int(free.sum())
+    for request in pod_class.device_requests:
+        if request.family == family and len(rows):
             columns = tables.ledger.devices[family]
-            codes = tables.families[family].evaluate(ask, columns, rows).codes
+            codes = tables.families[family].evaluate(request, columns, rows).codes
             accepts = codes[:, : free.shape[1]] == ACCEPTED
-            left -= int(free[rows, : accepts.shape[1]][accepts].sum())
-    return left
+            unusable_mib -= int(free[rows, : accepts.shape[1]][accepts].sum())
+    return unusable_mib

@@ -8,7 +8,7 @@ import msgspec
 
 from springtide.model.device import DeviceShare
 
-NOWHERE: Final = -1
+NO_ROW: Final = -1
 
 Positions = tuple[tuple[str, tuple[int, ...]], ...]
 """By family, the positions of devices on their node, ascending."""
@@ -24,22 +24,22 @@ class OutcomeChange(StrEnum):
 
 
 class PodOutcome(msgspec.Struct, frozen=True, kw_only=True):
-    """A pod's row, or `NOWHERE`, and its devices."""
+    """A pod's row, or `NO_ROW`, and its devices."""
 
-    row: int = NOWHERE
+    row: int = NO_ROW
     devices: Positions = ()
 
     @property
     def is_placed(self) -> bool:
-        return self.row != NOWHERE
+        return self.row != NO_ROW
 
 
 def pod_outcome(row: int, shares: Sequence[tuple[str, Sequence[DeviceShare]]]) -> PodOutcome:
     """Return the outcome of a pod that holds these shares."""
     devices = (
-        (family, tuple(sorted({share.position for share in taken})))
-        for family, taken in shares
-        if taken
+        (family, tuple(sorted({share.position for share in family_shares})))
+        for family, family_shares in shares
+        if family_shares
     )
     return PodOutcome(row=row, devices=tuple(sorted(devices)))
 

@@ -21,15 +21,15 @@ def build_timeline(
     came_s: Sequence[float], went_s: Sequence[float | None]
 ) -> tuple[TimelineEvent, ...]:
     """Merge arrival and optional departure times into a timeline."""
-    found: list[TimelineEvent] = []
+    events: list[TimelineEvent] = []
     running: list[tuple[float, int]] = []
     for pod, (arrival_s, departure_s) in enumerate(zip(came_s, went_s, strict=True)):
         while running and running[0][0] <= arrival_s:
-            found.append(TimelineEvent(pod=heappop(running)[1], is_departure=True))
-        found.append(TimelineEvent(pod=pod))
+            events.append(TimelineEvent(pod=heappop(running)[1], is_departure=True))
+        events.append(TimelineEvent(pod=pod))
         if departure_s is not None:
             heappush(running, (departure_s, pod))
-    return tuple(found)
+    return tuple(events)
 
 
 def arrivals_only(count: int) -> tuple[TimelineEvent, ...]:

@@ -21,7 +21,7 @@ class FamilyUtilization(msgspec.Struct, frozen=True, kw_only=True):
 
 def measure_usage(ledger: Ledger) -> tuple[FamilyUtilization, ...]:
     """Return the utilization of each family that has devices, sorted by name."""
-    found = []
+    results = []
     for family, columns in sorted(ledger.devices.items()):
         rows = slice(ledger.count)
         slots, memory, cores = (
@@ -30,7 +30,7 @@ def measure_usage(ledger: Ledger) -> tuple[FamilyUtilization, ...]:
             columns.cores_used[rows],
         )
         in_use = (slots > 0) | (memory > 0) | (cores > 0)
-        found.append(
+        results.append(
             FamilyUtilization(
                 family=family,
                 devices=int(columns.count[rows].sum()),
@@ -41,7 +41,7 @@ def measure_usage(ledger: Ledger) -> tuple[FamilyUtilization, ...]:
                 cores_used=int(cores.sum()),
             )
         )
-    return tuple(each for each in found if each.devices)
+    return tuple(usage for usage in results if usage.devices)
 
 
 def rows_in_use(ledger: Ledger, uids: Iterable[str]) -> frozenset[int]:

@@ -80,7 +80,7 @@ class _OrderCheck:
 
     def rejected(self, *, is_gradual: bool) -> dict[str, Unremovable]:
         downgrades = ((name, is_gradual and self._downgrade([name])) for name in self._pods)
-        rejected = {name: why for name, why in downgrades if why}
+        rejected = {name: obstacle for name, obstacle in downgrades if obstacle}
         with self._overlay.trial():
             return rejected | dict(
                 self._accept([name for name in self._pods if name not in rejected])
@@ -97,14 +97,14 @@ class _OrderCheck:
             self._allowed[row] = False
             for index, pods in self._pods[name].items():
                 self._counts[index] += len(pods)
-        why = self._downgrade(names) or self._stranded()
-        if why is None:
+        obstacle = self._downgrade(names) or self._stranded()
+        if obstacle is None:
             self._overlay.commit()
             return
         self._overlay.revert()
         self._allowed, self._counts, self._accepted = before
         if len(names) == 1:
-            yield names[0], why
+            yield names[0], obstacle
             return
         yield from self._accept(names[: len(names) // 2])
         yield from self._accept(names[len(names) // 2 :])
@@ -119,7 +119,9 @@ class _OrderCheck:
         }
         for (index, needed), pod in examples.items():
             rows = self._allowed & self._devices.smaller_rows(needed)
-            if rows.any() and (placement := self._first_fit(self._bounds.bare[index], rows)):
+            if rows.any() and (
+                placement := self._first_fit(self._bounds.unconstrained[index], rows)
+            ):
                 return smaller_device(pod, self._tables.ledger.names[placement.row])
         return None
 
@@ -128,7 +130,7 @@ class _OrderCheck:
         replayed: Bool = np.zeros(len(self._classes), np.bool_)
         indices = np.flatnonzero(self._counts).tolist()
         for index in sorted(indices, key=lambda index: index != self._last_stranded):
-            if pod := self._unproved(index, replayed):
+            if pod := self._pod_at_risk(index, replayed):
                 self._last_stranded = index
                 ((pod_class, _),) = classify_replacements([pod], self._cluster.classifier)
                 fits = self._first_fit(pod_class, self._allowed)
@@ -136,44 +138,48 @@ class _OrderCheck:
                 return Unremovable(UnremovableReason.NO_PLACE, pod, reason)
         return None
 
-    def _unproved(self, index: int, replayed: Bool) -> Pod | None:
+    def _pod_at_risk(self, index: int, replayed: Bool) -> Pod | None:
         """Return a pod at risk, unless the class is safe. Marks the classes that it has replayed."""
         pod_class, others = self._classes[index], self._counts * self._bounds.competes[index]
         others[index] = self._counts[index] - 1
-        if others.sum() == others[index] and not pod_class.framework.reads_others:
+        if others.sum() == others[index] and not pod_class.info.has_pod_constraints:
             return None  # Equal pods fill the nodes alike in every order.
         # These constraints also count pods that are still to be evicted, which no replay shows.
-        constraints = pod_class.framework.spec.neighbours
+        constraints = pod_class.info.spec.neighbours
         needs_proof = constraints.affinity or constraints.hard_spread
         # The packing is already the extender's own choice, in one order.
-        is_trusted = bool(pod_class.asks) and not (pod_class.allows_plain_nodes or needs_proof)
+        is_trusted = bool(pod_class.device_requests) and not (
+            pod_class.allows_plain_nodes or needs_proof
+        )
         if is_trusted and others.sum() >= self._replayed_max:
             return None
         is_replayed = replayed[index] and not needs_proof
-        if is_replayed or self._bounds.has_room(index, others, self._allowed):
+        if is_replayed or self._bounds.always_fits(index, others, self._allowed):
             return None
-        rivals = self._rivals(index)
-        indices = np.flatnonzero(rivals).tolist()
+        competitors = self._competitors(index)
+        indices = np.flatnonzero(competitors).tolist()
         # The predictor does not score plain nodes for pods that may also use HAMi nodes.
         is_mixed = any(self._classes[other].allows_plain_nodes for other in indices)
-        if not (needs_proof or is_mixed) and self._counts[rivals].sum() <= self._replayed_max:
+        if not (needs_proof or is_mixed) and self._counts[competitors].sum() <= self._replayed_max:
             pods = [as_pending(pod) for pod in self._accepted_pods(indices)]
             failure = self._predictor.find_failure(pods, allowed=self._allowed)
             if failure is None:
-                replayed |= rivals
+                replayed |= competitors
                 return None
             if failure.pending:
                 return failure.pending[0]
         return None if is_trusted else next(self._accepted_pods([index]))
 
-    def _rivals(self, index: int) -> Bool:
+    def _competitors(self, index: int) -> Bool:
         """Return the class, and those of evicted pods that compete with it or with one another."""
-        rivals: Bool = np.arange(len(self._classes)) == index
+        competitors: Bool = np.arange(len(self._classes)) == index
         while True:
-            more = rivals | (self._bounds.competes[rivals].any(axis=0) & (self._counts > 0))
-            if more.sum() == rivals.sum():
-                return rivals
-            rivals = more
+            more = competitors | (
+                self._bounds.competes[competitors].any(axis=0) & (self._counts > 0)
+            )
+            if more.sum() == competitors.sum():
+                return competitors
+            competitors = more
 
     def _accepted_pods(self, indices: Sequence[int]) -> Iterator[Pod]:
         for name in self._accepted:

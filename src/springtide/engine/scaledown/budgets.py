@@ -20,11 +20,11 @@ def within_budgets(
     total = options.parallelism_max - len(in_progress)
     drains = options.drain_parallelism_max - _drain_count(in_progress)
     atomic, single = defaultdict(list), []
-    for each in sorted(removals, key=lambda each: bool(each.pods)):
-        if each.group in atomic_groups:
-            atomic[each.group].append(each)
+    for removal in sorted(removals, key=lambda removal: bool(removal.pods)):
+        if removal.group in atomic_groups:
+            atomic[removal.group].append(removal)
         else:
-            single.append([each])
+            single.append([removal])
     chosen: list[NodeRemoval] = []
     for batch in (*atomic.values(), *single):
         needed = _drain_count(batch)
@@ -38,4 +38,4 @@ def within_budgets(
 
 
 def _drain_count(removals: Sequence[NodeRemoval]) -> int:
-    return sum(bool(each.pods) for each in removals)
+    return sum(bool(removal.pods) for removal in removals)

@@ -38,7 +38,7 @@ class Consolidation(msgspec.Struct, frozen=True, kw_only=True):
     """Why cheaper nodes on which the pods would fit are not proposed."""
 
 
-Holds = Callable[[str], Unremovable | None]
+ExtraCheck = Callable[[str], Unremovable | None]
 """Returns what keeps a node that the rules would let go: its pool, or what was not evaluated."""
 
 
@@ -46,7 +46,7 @@ def consolidate(
     cluster: ScaleDownInput,
     options: ScaleDownOptions,
     now_s: float,
-    holds: Holds = lambda _: None,
+    extra_check: ExtraCheck = lambda _: None,
     extend: Callable[[Consolidation, RemovalSimulator], Consolidation] | None = None,
 ) -> Consolidation:
     """Remove the most expensive, then the least used nodes first. The ledger is left unchanged.
@@ -55,33 +55,33 @@ def consolidate(
     """
     ledger = cluster.tables.ledger
     checker = EligibilityChecker(cluster, options, now_s)
-    used = {name: checker.utilization(name) for name in ledger.rows}
-    staying = {name: Unremovable(why) for name in used if (why := checker.check(name))}
-    units = {name: unit for name in used if (unit := atomic_unit(cluster, name))}
+    utilization = {name: checker.utilization(name) for name in ledger.rows}
+    staying = {name: Unremovable(reason) for name in utilization if (reason := checker.check(name))}
+    units = {name: unit for name in utilization if (unit := atomic_unit(cluster, name))}
 
     def order(name: str) -> tuple[object, ...]:
-        return -cluster.price_of(name), used[name], name
+        return -cluster.price_of(name), utilization[name], name
 
-    def partial_units(kept: Mapping[str, Unremovable]) -> dict[str, Unremovable]:
+    def partial_units(obstacles: Mapping[str, Unremovable]) -> dict[str, Unremovable]:
         """Return the nodes that would go without the rest of their unit."""
-        partial = {unit for name, unit in units.items() if name in kept}
-        names = (name for name, unit in units.items() if unit in partial and name not in kept)
+        partial = {unit for name, unit in units.items() if name in obstacles}
+        names = (name for name, unit in units.items() if unit in partial and name not in obstacles)
         atomic = dict.fromkeys(names, Unremovable(UnremovableReason.ATOMIC))
-        return atomic and atomic | {name: kept[name] for name in units if name in kept}
+        return atomic and atomic | {name: obstacles[name] for name in units if name in obstacles}
 
     overlay = Overlay(ledger)
 
     @contextmanager
     def simulate() -> Iterator[tuple[Consolidation, RemovalSimulator]]:
-        candidates = sorted(used.keys() - staying.keys(), key=order)
+        candidates = sorted(utilization.keys() - staying.keys(), key=order)
         with overlay.trial():
             simulator = RemovalSimulator(cluster, overlay, options, now_s, is_simultaneous=True)
-            unremovable = staying | dict(_remove_all(candidates, simulator, holds))
+            unremovable = staying | dict(_remove_all(candidates, simulator, extra_check))
             result = Consolidation(
                 removed=[name for name in candidates if name not in unremovable],
                 destinations=simulator.destinations(),
                 unremovable=unremovable,
-                utilization=used,
+                utilization=utilization,
             )
             yield result, simulator
 
@@ -135,21 +135,21 @@ def unsafe_nodes(
 
 
 def _remove_all(
-    names: Sequence[str], simulator: RemovalSimulator, holds: Holds
+    names: Sequence[str], simulator: RemovalSimulator, extra_check: ExtraCheck
 ) -> Iterator[tuple[str, Unremovable]]:
     """Yield the nodes that cannot be removed."""
     cluster = simulator.cluster
     removed: Counter[str] = Counter()
     for name in names:
         group = cluster.groups[cluster.group_of[name]]
-        check, hold = check_node(simulator, name), holds(name)
+        check, extra_obstacle = check_node(simulator, name), extra_check(name)
         pods = sorted((*check.pods, *simulator.arrivals(name)), key=_size, reverse=True)
         if group.target - removed[group.name] <= group.group.min_size:
             yield name, Unremovable(UnremovableReason.MIN_SIZE)
         elif (
             obstacle := check.obstacle
-            or simulator.evacuate(name, pods, is_dry_run=bool(hold))
-            or hold
+            or simulator.evacuate(name, pods, is_dry_run=bool(extra_obstacle))
+            or extra_obstacle
         ):
             yield name, obstacle
         else:

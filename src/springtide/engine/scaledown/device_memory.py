@@ -100,12 +100,14 @@ class DeviceMemory:
         instance_type = node.labels.get(INSTANCE_TYPE, "")
         slices = self._slices.get(node.name, node.device_slices)
         registered = {
-            (card.type, card.memory_mib, 1) for each in inventories for card in each.devices
+            (card.type, card.memory_mib, 1)
+            for inventory in inventories
+            for card in inventory.devices
         }
         devices = registered or {*self._advertised(node)} or {*_dra_devices(slices)}
         if not devices:
             return None
-        model, memory_mib, replicas = min(devices, key=lambda each: (each[1], each))
+        model, memory_mib, replicas = min(devices, key=lambda device: (device[1], device))
         return DeviceKind(
             model=model, memory_mib=memory_mib, replicas=replicas, instance_type=instance_type
         )
@@ -151,8 +153,10 @@ def _takes_whole_devices(spec: PodSpec) -> bool:
 
 
 def _dra_devices(slices: Iterable[ResourceSlice]) -> Iterator[tuple[str, int, int]]:
-    for each in slices:
-        for device in each.devices if is_accelerator_driver(each.driver) else ():
+    for resource_slice in slices:
+        for device in (
+            resource_slice.devices if is_accelerator_driver(resource_slice.driver) else ()
+        ):
             attributes = {name.rpartition("/")[2]: value for name, value in device.attributes}
             sizes = {item.name.rpartition("/")[2]: item.value for item in device.capacity}
             if attributes.get("type") != "mig":

@@ -107,7 +107,7 @@ class DrainRules:
         self._controllers = cluster.controllers if cluster else None
         self._replacements: ReplacementPolicies = cluster.replacements if cluster else {}
         self._denials = cluster.denials if cluster else {}
-        self._pod_groups = {(each.api, each.namespace, each.name): each for each in pod_groups}
+        self._pod_groups = {(group.api, group.namespace, group.name): group for group in pod_groups}
         self.budgets = EvictionBudgets(budgets)
         self.allowed: Counter[str] = Counter({budget.key: budget.allowed for budget in budgets})
         for key, policy in self._replacements.items():
@@ -154,7 +154,7 @@ class DrainRules:
         """Return the first pod that a budget or Job cannot spare, if all are evicted at once."""
         used: Counter[str] = Counter()
         for pod in pods if self.allowed else ():
-            budgets = [budget.key for budget in self.budgets.charged(pod)]
+            budgets = [budget.key for budget in self.budgets.required_budgets(pod)]
             if len(budgets) > 1:
                 return _blocked_by(pod, BlockingReason.SEVERAL_BUDGETS, ", ".join(budgets))
             for key in (*budgets, *self._retried_job(pod)):
@@ -172,7 +172,7 @@ class DrainRules:
         """Charge evictions to their budgets and Jobs, and return whether all may happen at once."""
         charged: Counter[str] = Counter()
         for pod in pods if self.allowed else ():
-            charged.update(budget.key for budget in self.budgets.charged(pod))
+            charged.update(budget.key for budget in self.budgets.required_budgets(pod))
             charged.update(self._retried_job(pod))
         self.allowed.subtract(charged)
         return all(self.allowed[key] >= 0 for key in charged)
@@ -210,7 +210,7 @@ class DrainRules:
         if DO_NOT_DISRUPT in pod.annotations and self._is_undisruptable(pod):
             return BlockingReason.NOT_SAFE_TO_EVICT
         is_system = pod.namespace == "kube-system" and options.skips_system_pods
-        if is_system and not self.budgets.selecting(pod):
+        if is_system and not self.budgets.matching(pod):
             age_s = self._now_s - (unix_s(pod.created) or self._now_s)
             return None if age_s > options.system_pod_timeout_s else BlockingReason.SYSTEM_POD
         if safety == "false":
@@ -288,4 +288,6 @@ def _is_group_member(pod: Pod) -> bool:
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def _tolerates_drain(spec: PodSpec) -> bool:
-    return any(tolerates(each, taint) for each in spec.tolerations for taint in DRAIN_TAINTS)
+    return any(
+        tolerates(toleration, taint) for toleration in spec.tolerations for taint in DRAIN_TAINTS
+    )

@@ -54,7 +54,7 @@ class EligibilityChecker:
         self._defaults = options
         self._now_s = now_s
         self._accelerators = list(filter(accelerator_family, self._ledger.resources.names.values))
-        self.options = {name: options.for_group(each) for name, each in cluster.groups.items()}
+        self.options = {name: options.for_group(group) for name, group in cluster.groups.items()}
 
     def check(self, name: str) -> UnremovableReason | None:
         """Return why the node is no candidate for removal, or None."""
@@ -66,17 +66,19 @@ class EligibilityChecker:
         options = self.options.get(self._cluster.group_of.get(name, ""))
         if options is None:
             return UnremovableReason.NOT_AUTOSCALED
-        used = self.utilization(name)
-        if used is None:
+        utilization = self.utilization(name)
+        if utilization is None:
             return UnremovableReason.NO_ALLOCATABLE
         if not options.removes_unready and not is_node_ready(node):
             return UnremovableReason.UNREADY_DISABLED
         threshold = (
-            options.gpu_utilization_threshold if used.has_devices else options.utilization_threshold
+            options.gpu_utilization_threshold
+            if utilization.has_devices
+            else options.utilization_threshold
         )
         if is_multi_host_tpu(node):
             threshold = 0.0  # The pods of a slice work only together, and only on one slice.
-        return UnremovableReason.NOT_UNDERUTILIZED if used.fraction > threshold else None
+        return UnremovableReason.NOT_UNDERUTILIZED if utilization.fraction > threshold else None
 
     def utilization(self, name: str) -> Utilization | None:
         """Return the node's utilization, or None if it reports no CPU or memory."""
@@ -121,32 +123,32 @@ class EligibilityChecker:
     @cached_property
     def _device_utilization(self) -> dict[str, list[Utilization]]:
         """By node name: one entry per HAMi device family, and one for DRA accelerators."""
-        found = defaultdict(list)
+        by_node = defaultdict(list)
         for family, columns in self._ledger.devices.items():
             rows = np.flatnonzero(columns.count[: self._ledger.count])
             cells = (columns.memory_total, columns.cores_total, columns.slots_total)
-            totals = np.array([each[rows].sum(axis=1) for each in cells])
+            totals = np.array([column[rows].sum(axis=1) for column in cells])
             fractions = columns.used_sums[:, rows] / np.where(totals > 0, totals, np.inf)
-            for row, own in zip(rows.tolist(), fractions.T.tolist(), strict=True):
-                resource = f"{family} {_DEVICE_DIMENSIONS[own.index(max(own))]}"
-                found[self._ledger.names[row]].append(Utilization(max(own), resource))
+            for row, values in zip(rows.tolist(), fractions.T.tolist(), strict=True):
+                resource = f"{family} {_DEVICE_DIMENSIONS[values.index(max(values))]}"
+                by_node[self._ledger.names[row]].append(Utilization(max(values), resource))
         objects = self._cluster.devices
         claimed = {
-            (each.driver, each.pool, each.device)
+            (result.driver, result.pool, result.device)
             for claim in objects.claims.values()
-            for each in (claim.allocation.devices if claim.allocation else ())
-            if not each.admin_access
+            for result in (claim.allocation.devices if claim.allocation else ())
+            if not result.admin_access
         }
         for name, slices in slices_by_node(objects.slices.values()).items():
             local = {
-                (each.driver, each.pool, device.name)
-                for each in slices
-                if is_accelerator_driver(each.driver)
-                for device in each.devices
+                (resource_slice.driver, resource_slice.pool, device.name)
+                for resource_slice in slices
+                if is_accelerator_driver(resource_slice.driver)
+                for device in resource_slice.devices
             }
             if local:
-                found[name].append(Utilization(len(local & claimed) / len(local), "DRA devices"))
-        return found
+                by_node[name].append(Utilization(len(local & claimed) / len(local), "DRA devices"))
+        return by_node
 
     def _has_recent_deletion_taint(self, node: Node) -> bool:
         return any(

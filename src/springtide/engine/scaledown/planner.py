@@ -72,9 +72,12 @@ class ScaleDownPlanner:
                 key=lambda name: (not _is_empty(cluster, name), name not in self.unneeded)
             )
         self._removals = sorted(
-            self._simulate(cluster, eligible, now_s), key=lambda each: (bool(each.pods), each.node)
+            self._simulate(cluster, eligible, now_s),
+            key=lambda removal: (bool(removal.pods), removal.node),
         )
-        self.unneeded = {each.node: self.unneeded.get(each.node, now_s) for each in self._removals}
+        self.unneeded = {
+            removal.node: self.unneeded.get(removal.node, now_s) for removal in self._removals
+        }
         self._timers = {}
         for name, since_s in self.unneeded.items():
             options = checker.options[cluster.group_of[name]]
@@ -93,50 +96,54 @@ class ScaleDownPlanner:
     def deletable(self, now_s: float, in_progress: Sequence[NodeRemoval] = ()) -> list[NodeRemoval]:
         """Return the removals to start now."""
         due, _ = self.due(now_s, in_progress)
-        atomic = {name for name, each in self._groups.items() if each.group.is_zero_or_max}
+        atomic = {name for name, group in self._groups.items() if group.group.is_zero_or_max}
         return within_budgets(due, in_progress, atomic, self._options)
 
     def due(
         self, now_s: float, in_progress: Sequence[NodeRemoval] = ()
     ) -> tuple[list[NodeRemoval], dict[str, UnremovableReason]]:
         """Return the unneeded nodes that timers and minimums let go, and why the others wait."""
-        started = {each.node for each in in_progress}
-        leaving = Counter(each.group for each in in_progress)
-        remaining = [own for name, own in self._capacity.items() if name not in started]
+        started = {removal.node for removal in in_progress}
+        leaving = Counter(removal.group for removal in in_progress)
+        remaining = [counts for name, counts in self._capacity.items() if name not in started]
         spare = {
-            key: max(0, sum(own.get(key, 0) for own in remaining) - minimum)
+            key: max(0, sum(counts.get(key, 0) for counts in remaining) - minimum)
             for key, minimum in self._options.capacity_min
         }
         due, waiting = [], {}
-        for each in (each for each in self._removals if each.node not in started):
-            group, capacity = self._groups[each.group], self._capacity.get(each.node, {})
-            due_s, too_early = self._timers[each.node]
+        for removal in (removal for removal in self._removals if removal.node not in started):
+            group, capacity = self._groups[removal.group], self._capacity.get(removal.node, {})
+            due_s, too_early = self._timers[removal.node]
             if now_s <= due_s:
-                waiting[each.node] = too_early
-            elif group.target - leaving[each.group] <= group.group.min_size:
-                waiting[each.node] = UnremovableReason.MIN_SIZE
-            elif any(capacity.get(key, 0) > left for key, left in spare.items()):
-                waiting[each.node] = UnremovableReason.MIN_CAPACITY
+                waiting[removal.node] = too_early
+            elif group.target - leaving[removal.group] <= group.group.min_size:
+                waiting[removal.node] = UnremovableReason.MIN_SIZE
+            elif any(capacity.get(key, 0) > amount for key, amount in spare.items()):
+                waiting[removal.node] = UnremovableReason.MIN_CAPACITY
             else:
-                leaving[each.group] += 1
-                spare = {key: left - capacity.get(key, 0) for key, left in spare.items()}
-                due.append(each)
-        waiting |= {each.node: UnremovableReason.ON_COMPLETION for each in due if each.awaited}
-        due = [each for each in due if not each.awaited]
+                leaving[removal.group] += 1
+                spare = {key: amount - capacity.get(key, 0) for key, amount in spare.items()}
+                due.append(removal)
+        waiting |= {
+            removal.node: UnremovableReason.ON_COMPLETION for removal in due if removal.awaited
+        }
+        due = [removal for removal in due if not removal.awaited]
         waiting |= dict.fromkeys(self._partial_groups(due), UnremovableReason.ATOMIC)
-        due.sort(key=lambda each: (self._groups[each.group].group.is_zero_or_max, each.is_risky))
-        return [each for each in due if each.node not in waiting], waiting
+        due.sort(
+            key=lambda removal: (self._groups[removal.group].group.is_zero_or_max, removal.is_risky)
+        )
+        return [removal for removal in due if removal.node not in waiting], waiting
 
     def _partial_groups(self, removals: Sequence[NodeRemoval]) -> list[str]:
         """Return the nodes of atomic groups that would not be removed as a whole."""
-        counts = Counter(each.group for each in removals)
+        counts = Counter(removal.group for removal in removals)
         partial = {
             name
             for name, count in counts.items()
             if self._groups[name].group.is_zero_or_max
             and count not in (self._groups[name].target, self._registered[name])
         }
-        return [each.node for each in removals if each.group in partial]
+        return [removal.node for removal in removals if removal.group in partial]
 
     def _scalable(self, cluster: ScaleDownInput) -> list[str]:
         """Return the started nodes of the groups that are above their minimum size."""
@@ -157,24 +164,24 @@ class ScaleDownPlanner:
         # Finding many more nodes than can be deleted at once would only lengthen the loop.
         per_loop = self._options.parallelism_max
         loops = max(1, int(self._options.unneeded_s / self._interval_s))
-        wanted = min(len(self.unneeded) + 2 * per_loop, (loops + 1) * per_loop)
+        remaining = min(len(self.unneeded) + 2 * per_loop, (loops + 1) * per_loop)
         removals = []
         overlay = Overlay(cluster.tables.ledger)
         with overlay.trial():
             simulator = RemovalSimulator(cluster, overlay, self._options, now_s, self.memory)
             for name in names:
-                if wanted <= 0:
+                if remaining <= 0:
                     break
                 result = simulator.remove(name)
                 if isinstance(result, NodeRemoval):
                     removals.append(result)
-                    wanted -= not cluster.groups[result.group].group.is_zero_or_max
+                    remaining -= not cluster.groups[result.group].group.is_zero_or_max
                     continue
                 self.unremovable[name] = result
                 if result.reason is not UnremovableReason.RESERVED:
                     self._recheck_at_s[name] = now_s + self._options.recheck_s
         self.memory.age()
-        pods_on = {each.node: _own_pods(cluster, each) for each in removals}
+        pods_on = {removal.node: _own_pods(cluster, removal) for removal in removals}
         rejected = order_obstacles(
             cluster,
             overlay,
@@ -185,7 +192,7 @@ class ScaleDownPlanner:
         )
         self.unremovable |= rejected
         self._recheck_at_s |= dict.fromkeys(rejected, now_s + self._options.recheck_s)
-        return [each for each in removals if each.node not in rejected]
+        return [removal for removal in removals if removal.node not in rejected]
 
 
 def _own_pods(cluster: ScaleDownInput, removal: NodeRemoval) -> list[Pod]:

@@ -44,7 +44,7 @@ def cordon(
     cluster: ScaleDownInput, overlay: Overlay, row: int, arrivals: Collection[str] = ()
 ) -> None:
     """Release whatever on this row affects placements on other rows. `arrivals` are holding UIDs."""
-    ledger, has_constraints = overlay.ledger, cluster.classifier.has_rules_between
+    ledger, has_constraints = overlay.ledger, cluster.classifier.has_inter_pod_rules
     is_shared = ledger.quotas.limits or row in ledger.claims or cluster.tables.has_shared_devices
     if has_constraints or is_shared:
         uids = (*(pod.uid for pod in cluster.evictable.residents.on(row)), *arrivals)
@@ -52,7 +52,7 @@ def cordon(
     if has_constraints:
         # While it drains, the node still counts as a topology domain.
         node = ledger.nodes[row]
-        overlay.renew_node(row, replace(node, taints=(*node.taints, *DRAIN_TAINTS)))
+        overlay.replace_node(row, replace(node, taints=(*node.taints, *DRAIN_TAINTS)))
 
 
 class RemovalSimulator:
@@ -106,8 +106,8 @@ class RemovalSimulator:
     def is_reserved(self, name: str) -> bool:
         """Return whether capacity on the node is held for pods that are not there yet."""
         columns = self._ledger.resources
-        held = int(columns.used[columns.index(PODS), self._ledger.rows[name]])
-        return name in self.cluster.kept or held != len(self.pods_on(name))
+        pod_count = int(columns.used[columns.index(PODS), self._ledger.rows[name]])
+        return name in self.cluster.kept or pod_count != len(self.pods_on(name))
 
     def remove(self, name: str) -> NodeRemoval | Unremovable:
         """Remove the node if its pods may be evicted and fit elsewhere."""
@@ -145,7 +145,7 @@ class RemovalSimulator:
                 causes = self._causes(placed, allowed)
             overlay.revert()
             return self._stranded(placed, allowed, causes) if isinstance(placed, Pod) else None
-        if self.cluster.classifier.has_rules_between and not self._is_simultaneous:
+        if self.cluster.classifier.has_inter_pod_rules and not self._is_simultaneous:
             overlay.vacate(row)
         overlay.commit()
         self._remaining = remaining
@@ -174,7 +174,7 @@ class RemovalSimulator:
         """Count the remaining nodes by why they reject a pod, the most frequent causes first."""
         ((pod_class, _),) = self.classify([pod])
         tables, counts = self.cluster.tables, Counter[str]()
-        for rejection, rows in tables.refusals(pod_class, below=len(allowed)).items():
+        for rejection, rows in tables.rejections(pod_class, below=len(allowed)).items():
             counts[rejection.text] += int(allowed[rows].sum())
         counts["needed for other evicted pods"] = int(allowed.sum()) - counts.total()
         return ", ".join(f"{n} {text}" for text, n in (+counts).most_common(_CAUSES_MAX))
@@ -206,5 +206,5 @@ def immovable_nodes(cluster: ScaleDownInput, options: ScaleDownOptions, now_s: f
         return pinned | {
             name
             for name in staying
-            if any(each.asks for each, _ in simulator.classify(workload(name)))
+            if any(pod_class.device_requests for pod_class, _ in simulator.classify(workload(name)))
         }

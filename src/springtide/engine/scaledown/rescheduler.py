@@ -32,7 +32,7 @@ _ALLOCATION_SUFFIXES: Final = (
     "-devices-allocated",
     "-devices-to-allocate",
 )
-_TRAITS: Final = attrgetter("spec", "namespace", "owner", "labels", "annotations")
+_EQUIVALENCE_KEY: Final = attrgetter("spec", "namespace", "owner", "labels", "annotations")
 
 PodRun = tuple[PodClass, list[Pod]]
 """Consecutive pods of one class."""
@@ -52,24 +52,29 @@ class PlacementMemory(msgspec.Struct):
 
 def as_pending(pod: Pod) -> Pod:
     """Return the pod as its controller would recreate it: without a node or allocated devices."""
-    kept = pod.annotations and {
+    retained = pod.annotations and {
         key: value
         for key, value in pod.annotations.items()
         if not key.endswith(_ALLOCATION_SUFFIXES)
     }
     return replace(
-        pod, node_name="", nominated_node="", annotations=kept, made_claims=(), is_init_done=False
+        pod,
+        node_name="",
+        nominated_node="",
+        annotations=retained,
+        made_claims=(),
+        is_init_done=False,
     )
 
 
 def classify_replacements(pods: Iterable[Pod], classifier: PodClassifier) -> Iterator[PodRun]:
     """Yield the pods in order, with the class of their replacements."""
-    for _, alike in groupby(pods, _TRAITS):
-        run = list(alike)
-        first, pod_class = run[0], classifier.found(as_pending(run[0]))
-        if first.spec.volumes or first.spec.device_claims or pod_class.appearance:
+    for _, replicas in groupby(pods, _EQUIVALENCE_KEY):
+        run = list(replicas)
+        first, pod_class = run[0], classifier.class_of(as_pending(run[0]))
+        if first.spec.volumes or first.spec.device_claims or pod_class.extender_key:
             # Claims and extenders may tell replicas apart.
-            yield from ((classifier.found(as_pending(pod)), [pod]) for pod in run)
+            yield from ((classifier.class_of(as_pending(pod)), [pod]) for pod in run)
         else:
             yield pod_class, run
 
@@ -94,13 +99,13 @@ class Rescheduler:
         indices = remaining.cumsum() - 1
         for _, peers in groupby(sorted(runs, key=_precedence), _precedence):
             rest = []
-            for pod_class, same in groupby(peers, lambda each: each[0]):
+            for pod_class, same in groupby(peers, lambda run: run[0]):
                 replicas = [pod for _, pods in same for pod in pods]
                 rows = allowed(replicas)
                 rest.append((pod_class, self._follow_hints(pod_class, replicas, rows), rows))
             for pod_class, replicas, rows in rest:
-                if left := self._search(pod_class, replicas, rows, indices):
-                    stranded = stranded or left[0]
+                if unplaced := self._search(pod_class, replicas, rows, indices):
+                    stranded = stranded or unplaced[0]
                     break
         return stranded or self._placed
 
@@ -113,7 +118,7 @@ class Rescheduler:
         if not usable:
             return pods
         is_local = self._is_node_local(pod_class)
-        left = []
+        unplaced = []
         batch: dict[int, Pod] = {}
         for pod, name in zip(pods, names, strict=True):
             row = usable.get(name)
@@ -121,13 +126,13 @@ class Rescheduler:
                 self._hold_batch(pod_class, batch)
                 batch = {}
             if row is None or self._tables.table(pod_class).code[row] != FITS:
-                left.append(pod)
+                unplaced.append(pod)
             elif is_local:
                 batch[row] = pod
             elif not self._first_fit(pod, pod_class, [row]):
-                left.append(pod)
+                unplaced.append(pod)
         self._hold_batch(pod_class, batch)
-        return left
+        return unplaced
 
     def _search(
         self, pod_class: PodClass, pods: list[Pod], allowed: Bool, indices: Int64
@@ -144,7 +149,7 @@ class Rescheduler:
                 self._hold_batch(pod_class, batch)
                 pods = pods[len(batch) :]
             elif self._first_fit(
-                pods[0], pod_class, by_score(rows, tables.table(pod_class).rank[rows])
+                pods[0], pod_class, by_score(rows, tables.table(pod_class).score[rows])
             ):
                 pods = pods[1:]
             else:
@@ -155,9 +160,9 @@ class Rescheduler:
     def _is_node_local(self, pod_class: PodClass) -> bool:
         """Return whether the table is exact, and a placement changes no other row of it."""
         return not (
-            pod_class.asks
+            pod_class.device_requests
             or pod_class.claims
-            or pod_class.framework.reads_others
+            or pod_class.info.has_pod_constraints
             or self._tables.claims_devices(pod_class)
         )
 
@@ -175,8 +180,8 @@ class Rescheduler:
         """Place one pod on each of these rows."""
         if not batch:
             return
-        model, names = holding_of("", pod_class, Placement(row=0)), self._tables.ledger.names
-        holdings = [replace(model, uid=next(self._uids), row=row) for row in batch]
+        template, names = holding_of("", pod_class, Placement(row=0)), self._tables.ledger.names
+        holdings = [replace(template, uid=next(self._uids), row=row) for row in batch]
         self._overlay.hold_all(holdings)
         self._placed += zip(batch.values(), holdings, strict=True)
         self._memory.hints.update({pod.uid: names[row] for row, pod in batch.items()})

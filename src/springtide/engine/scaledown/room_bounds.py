@@ -32,36 +32,36 @@ _ZONES_MAX: Final = 16
 
 
 class _DomainLimit(msgspec.Struct, frozen=True, kw_only=True):
-    """`rivals` pods may enter a topology's domains, each of which closes after `room` of them.
+    """`competitors` pods may enter a topology's domains; each closes after `slots` of them.
 
     For a spread constraint, one of the `eligible` domains is always open.
     """
 
     codes: Codes
-    room: Int64
-    rivals: int
+    slots: Int64
+    competitors: int
     eligible: Sequence[int] = ()
 
     def closed_rows(self, rows: Rows) -> int:
-        """Return how many of these rows the rivals can close at most."""
-        sizes = np.bincount(self.codes[rows], minlength=len(self.room))
-        costs = np.sort(self.room[sizes > 0]).cumsum()
-        return int(np.sort(sizes)[::-1][: costs.searchsorted(self.rivals, "right")].sum())
+        """Return how many of these rows the competitors can close at most."""
+        sizes = np.bincount(self.codes[rows], minlength=len(self.slots))
+        costs = np.sort(self.slots[sizes > 0]).cumsum()
+        return int(np.sort(sizes)[::-1][: costs.searchsorted(self.competitors, "right")].sum())
 
 
 def _without_constraints(pod_class: PodClass, *names: str) -> PodClass:
     """Return the class without default spreading and the named inter-pod constraints."""
-    info = pod_class.framework
-    if not info.reads_others:
+    info = pod_class.info
+    if not info.has_pod_constraints:
         return pod_class
     spec = replace(info.spec, neighbours=replace(info.spec.neighbours, **dict.fromkeys(names, ())))
-    return replace(pod_class, framework=replace(info, spec=spec, default_selector=None))
+    return replace(pod_class, info=replace(info, spec=spec, default_selector=None))
 
 
 class RoomBounds:
     """Bounds for a fixed list of classes, which methods refer to by index.
 
-    - `bare`: the classes without inter-pod constraints.
+    - `unconstrained`: the classes without inter-pod constraints.
     - `competes` [K, K]: placing one class can take a node from the other.
     """
 
@@ -71,38 +71,55 @@ class RoomBounds:
         self._ledger = ledger = tables.ledger
         self._spread = PodTopologySpread()
         self._matches: dict[PodScope, Bool] = {}
-        self._unspread = [_without_constraints(each, "spread") for each in classes]
-        self.bare = [
-            _without_constraints(each, "spread", "affinity", "anti_affinity") for each in classes
+        self._unspread = [_without_constraints(pod_class, "spread") for pod_class in classes]
+        self.unconstrained = [
+            _without_constraints(pod_class, "spread", "affinity", "anti_affinity")
+            for pod_class in classes
         ]
         cells = [
             (index, ledger.resources.index(name), amount)
-            for index, each in enumerate(classes)
-            for name, amount in each.amounts
+            for index, pod_class in enumerate(classes)
+            for name, amount in pod_class.amounts
         ]
         self._sizes = np.zeros((len(classes), len(ledger.resources.names.values)))
         for index, column, amount in cells:
             self._sizes[index, column] = amount
-        self._volumes = np.array([len(each.claims) + len(each.disks) for each in classes])
+        self._volumes = np.array(
+            [len(pod_class.claims) + len(pod_class.disks) for pod_class in classes]
+        )
         self._exclusive = np.array(
             [
-                (bool(each.ports), bool(each.disks), bool(each.asks), tables.claims_devices(each))
-                for each in classes
+                (
+                    bool(pod_class.ports),
+                    bool(pod_class.disks),
+                    bool(pod_class.device_requests),
+                    tables.claims_devices(pod_class),
+                )
+                for pod_class in classes
             ]
         )
         self._shares_pool = np.array(
-            [bool(each.quota) or tables.reads_elsewhere(each) for each in classes]
+            [
+                bool(pod_class.quota_namespace) or tables.reads_other_nodes(pod_class)
+                for pod_class in classes
+            ]
         )
         self._is_local = ~self._shares_pool
-        self._repels: dict[str, Bool] = defaultdict(lambda: np.zeros((len(classes),) * 2, np.bool_))
+        self._anti_affinity: dict[str, Bool] = defaultdict(
+            lambda: np.zeros((len(classes),) * 2, np.bool_)
+        )
         for index in range(len(classes)):
             self._read_constraints(index)
         reach = np.array(
-            [~tables.table(each).lasting(ledger.count) for each in self.bare], np.float32
+            [
+                ~tables.table(pod_class).unresolvable_mask(ledger.count)
+                for pod_class in self.unconstrained
+            ],
+            np.float32,
         )
         self.competes: Bool = (reach @ reach.T > 0) | np.outer(~self._is_local, ~self._is_local)
 
-    def has_room(self, index: int, others: Int64, allowed: Bool) -> bool:
+    def always_fits(self, index: int, others: Int64, allowed: Bool) -> bool:
         """Return whether a pod is sure to find an allowed row after `others` pods of each class."""
         others = others * self.competes[index]
         if not self._is_provable(index, others):
@@ -112,18 +129,18 @@ class RoomBounds:
         rows = rows[allowed[rows]]
         if self._allocates_shares(index, rows):
             # The table is optimistic about devices, and more rows than this are never needed.
-            self._tables.prove(pod_class, rows := rows[: 2 * int(others.sum()) + 1])
+            self._tables.confirm(pod_class, rows := rows[: 2 * int(others.sum()) + 1])
             rows = np.intersect1d(rows, self._tables.candidates(pod_class))
         limits = [*self._anti_affinity_limits(index, others), *self._spread_limits(index, others)]
-        if self._outlasts(index, others, rows, limits):
+        if self._has_row_left(index, others, rows, limits):
             return True
         return any(
             all(
-                self._outlasts(
+                self._has_row_left(
                     index,
                     others,
                     rows[limit.codes[rows] == domain],
-                    [each for each in limits if each is not limit],
+                    [other for other in limits if other is not limit],
                 )
                 for domain in limit.eligible
             )
@@ -132,7 +149,7 @@ class RoomBounds:
         )
 
     def _is_provable(self, index: int, others: Int64) -> bool:
-        info = self._classes[index].framework
+        info = self._classes[index].info
         if info.default_selector is not None or (
             self._shares_pool[index] and others @ self._shares_pool
         ):
@@ -142,20 +159,20 @@ class RoomBounds:
             self._matching(scope_of(term, info, self._ledger))
             for term in info.spec.neighbours.affinity
         ]
-        return not (matches and all(each[index] and others @ each for each in matches))
+        return not (matches and all(mask[index] and others @ mask for mask in matches))
 
-    def _outlasts(
+    def _has_row_left(
         self, index: int, others: Int64, rows: Rows, limits: Sequence[_DomainLimit]
     ) -> bool:
         for limit in limits:
-            rows = rows[limit.room[limit.codes[rows]] > 0]
-        closed = sum(limit.closed_rows(rows) for limit in limits if limit.rivals)
+            rows = rows[limit.slots[limit.codes[rows]] > 0]
+        closed = sum(limit.closed_rows(rows) for limit in limits if limit.competitors)
         has_port, has_disk, _, has_claim = self._exclusive[index]
         conflicts = has_port, has_disk, self._allocates_shares(index, rows), has_claim
         closed += int(others @ (self._exclusive @ np.array(conflicts)))
         if self._volumes[index]:
             closed += int(
-                others @ self._volumes // max(1, self._volume_room - self._volumes[index] + 1)
+                others @ self._volumes // max(1, self._free_volume_slots - self._volumes[index] + 1)
             )
         if len(rows) <= closed:
             return False
@@ -173,22 +190,27 @@ class RoomBounds:
 
     def _allocates_shares(self, index: int, rows: Rows) -> bool:
         """Return whether the class takes HAMi devices on any of these rows."""
-        asks = self._classes[index].asks
-        return any(self._ledger.is_registered(ask.family, rows).any() for ask in asks)
+        requests = self._classes[index].device_requests
+        return any(self._ledger.is_registered(request.family, rows).any() for request in requests)
 
     def _read_constraints(self, index: int) -> None:
-        info = self._classes[index].framework
-        if not info.reads_others:
+        info = self._classes[index].info
+        if not info.has_pod_constraints:
             return
         constraints = info.spec.neighbours
         scopes = [scope_of(term, info, self._ledger) for term in constraints.affinity]
-        selectors = [spread_selector(each, dict(info.labels)) for each in constraints.hard_spread]
+        selectors = [
+            spread_selector(spread, dict(info.labels)) for spread in constraints.hard_spread
+        ]
         selectors += filter(None, [info.default_selector])
-        scopes += [PodScope(each, frozenset({info.namespace})) for each in selectors]
+        scopes += [PodScope(selector, frozenset({info.namespace})) for selector in selectors]
         for term in constraints.anti_affinity:
-            scope, repels = scope_of(term, info, self._ledger), self._repels[term.topology_key]
-            repels[index] |= self._matching(scope)
-            repels[:, index] |= self._matching(scope)
+            scope, conflicts = (
+                scope_of(term, info, self._ledger),
+                self._anti_affinity[term.topology_key],
+            )
+            conflicts[index] |= self._matching(scope)
+            conflicts[:, index] |= self._matching(scope)
             if term.topology_key != HOSTNAME_LABEL:
                 scopes.append(scope)
         for scope in scopes:
@@ -196,17 +218,17 @@ class RoomBounds:
             self._is_local[index] = False
 
     def _anti_affinity_limits(self, index: int, others: Int64) -> Iterator[_DomainLimit]:
-        for key, repels in self._repels.items():
-            if rivals := int(others @ repels[index]):
+        for key, conflicts in self._anti_affinity.items():
+            if competitors := int(others @ conflicts[index]):
                 codes, count = topology_domains(self._ledger, key)
-                room = np.ones(count, np.int64)
-                room[0] = rivals + 1  # Nodes without the label form no domain.
-                yield _DomainLimit(codes=codes, room=room, rivals=rivals)
+                slots = np.ones(count, np.int64)
+                slots[0] = competitors + 1  # Nodes without the label form no domain.
+                yield _DomainLimit(codes=codes, slots=slots, competitors=competitors)
 
     def _spread_limits(self, index: int, others: Int64) -> Iterator[_DomainLimit]:
-        info, ledger = self._classes[index].framework, self._ledger
+        info, ledger = self._classes[index].info, self._ledger
         constraints = info.spec.neighbours.hard_spread
-        keyed = [topology_domains(ledger, each.topology_key) for each in constraints]
+        keyed = [topology_domains(ledger, spread.topology_key) for spread in constraints]
         labelled = np.all([codes != 0 for codes, _ in keyed], axis=0)
         for constraint, (codes, count) in zip(constraints, keyed, strict=True):
             selector = spread_selector(constraint, dict(info.labels))
@@ -218,23 +240,23 @@ class RoomBounds:
             has_enough = len(domains) >= max(constraint.domains_min, 1)
             # The least count can only grow, which opens domains.
             least = pods[domains].min() if has_enough else 0
-            room = least + constraint.max_skew + 1 - int(matching[index]) - pods
-            room[0] = 0
+            slots = least + constraint.max_skew + 1 - int(matching[index]) - pods
+            slots[0] = 0
             eligible = domains.tolist() if has_enough else []
             yield _DomainLimit(
-                codes=codes, room=room, rivals=int(others @ matching), eligible=eligible
+                codes=codes, slots=slots, competitors=int(others @ matching), eligible=eligible
             )
 
     def _matching(self, scope: PodScope) -> Bool:
         if scope not in self._matches:
-            infos = (each.framework for each in self._classes)
+            infos = (pod_class.info for pod_class in self._classes)
             self._matches[scope] = np.array(
                 [scope.contains(info.namespace, dict(info.labels)) for info in infos]
             )
         return self._matches[scope]
 
     @property
-    def _volume_room(self) -> float:
+    def _free_volume_slots(self) -> float:
         """Return how many more volumes every node can attach."""
         in_use = max(map(len, self._ledger.claims.values()), default=0)
         return self._attach_limit - in_use

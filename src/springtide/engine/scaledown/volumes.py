@@ -11,13 +11,13 @@ from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, StorageObjects, Vo
 def volume_obstacle(pod: Pod, tables: ClassTables) -> BlockingReason | None:
     """Return why the pod's replacement may not get its volumes, or None."""
     storage = tables.framework.storage or StorageObjects()
-    for named in requested_claims(build_pod_info(pod)):
-        if (claim := storage.claims.get(named.key)) is None:
+    for reference in requested_claims(build_pod_info(pod)):
+        if (claim := storage.claims.get(reference.key)) is None:
             continue
-        if named.is_ephemeral and not _is_provisioned_again(claim, storage):
+        if reference.is_ephemeral and not _is_provisioned_again(claim, storage):
             return BlockingReason.EPHEMERAL_VOLUME
         # The scheduler may separate the pods, and the volume attaches to one node only.
-        is_shared = tables.ledger.claimed.get(named.key, 0) > 1
+        is_shared = tables.ledger.claim_users.get(reference.key, 0) > 1
         if is_shared and claim.is_single_node:
             return BlockingReason.SHARED_VOLUME
     return None

@@ -26,12 +26,12 @@ _BULK_PODS_MIN: Final = 16
 
 
 class ApplyContext(msgspec.Struct, frozen=True, kw_only=True):
-    """The state that a decision is applied to. `starts` is keyed by group name."""
+    """The state that a decision is applied to. `estimation_contexts` is keyed by group name."""
 
     tables: ClassTables
     overlay: Overlay
     classifier: PodClassifier
-    starts: Mapping[str, EstimationContext]
+    estimation_contexts: Mapping[str, EstimationContext]
 
 
 class AppliedScaleUp(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,10 +53,10 @@ class AppliedScaleUp(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def apply_decision(
-    growths: Sequence[GroupScaleUp],
+    scale_ups: Sequence[GroupScaleUp],
     decision: ScaleUpDecision,
-    waiting: Sequence[Pod],
-    picture: ApplyContext,
+    pending: Sequence[Pod],
+    context: ApplyContext,
     *,
     together: bool,
 ) -> AppliedScaleUp:
@@ -68,41 +68,43 @@ def apply_decision(
     assert decision.choice is not None
     option = decision.choice.option
     assert option is not None
-    first = picture.overlay.ledger.count
-    names = tuple(map(_names, growths))
+    first = context.overlay.ledger.count
+    names = tuple(map(_names, scale_ups))
     if together:
-        placed = _add_nodes(growths, picture)
-        aside = {pod.uid for node in option.estimate.elsewhere for pod in node.pods}
-        triggered = [pod for pod in decision.triggered if pod.uid not in aside]
-        _fill_up(triggered, first, placed, picture=picture)
+        placed = _add_nodes(scale_ups, context)
+        on_existing = {pod.uid for node in option.estimate.on_existing for pod in node.pods}
+        triggered = [pod for pod in decision.triggered if pod.uid not in on_existing]
+        _fill_up(triggered, first, placed, context=context)
     else:
-        placed = _place_as_estimated(growths, option, picture)
-    moved = _place_on_existing(option.estimate.elsewhere, picture)
+        placed = _place_as_estimated(scale_ups, option, context)
+    moved = _place_on_existing(option.estimate.on_existing, context)
     applied = AppliedScaleUp(names=names, placed=placed, moved=moved)
     if sum(map(len, placed.values())) < len(decision.triggered):
-        _fill_up(_without(decision.triggered, applied), first, placed, picture=picture)
+        _fill_up(_without(decision.triggered, applied), first, placed, context=context)
     if len(placed) > option.estimate.node_count:
-        _fill_up(_without(waiting, applied), first, placed, picture=picture)
+        _fill_up(_without(pending, applied), first, placed, context=context)
     return applied
 
 
 def apply_min_sizes(
-    growths: Sequence[GroupScaleUp], waiting: Sequence[Pod], picture: ApplyContext
+    scale_ups: Sequence[GroupScaleUp], pending: Sequence[Pod], context: ApplyContext
 ) -> AppliedScaleUp:
     """Add the nodes required by minimum sizes, and place any pending pods that fit them."""
-    first = picture.overlay.ledger.count
-    applied = AppliedScaleUp(names=tuple(map(_names, growths)), placed=_add_nodes(growths, picture))
-    _fill_up(waiting, first, applied.placed, picture=picture)
+    first = context.overlay.ledger.count
+    applied = AppliedScaleUp(
+        names=tuple(map(_names, scale_ups)), placed=_add_nodes(scale_ups, context)
+    )
+    _fill_up(pending, first, applied.placed, context=context)
     return applied
 
 
 def apply_layout(
-    growth: GroupScaleUp, nodes: Sequence[Sequence[PodAssignment]], context: ApplyContext
+    scale_up: GroupScaleUp, nodes: Sequence[Sequence[PodAssignment]], context: ApplyContext
 ) -> dict[str, list[PodAssignment]]:
     """Add the nodes, and return by name the pods that pass all filters there."""
     return {
-        name: place_assigned(pods, context.starts[growth.name].add(name), context)
-        for name, pods in zip(_names(growth), nodes, strict=True)
+        name: place_assigned(pods, context.estimation_contexts[scale_up.name].add(name), context)
+        for name, pods in zip(_names(scale_up), nodes, strict=True)
     }
 
 
@@ -111,37 +113,37 @@ def place_assigned(
 ) -> list[PodAssignment]:
     """Place pods on a row, preferring their assigned devices, and return those that fit."""
     placed = []
-    for each in pods:
-        pod_class = context.classifier.classify(each.pod)
-        placement = context.tables.place_preferring(pod_class, row, each.devices)
+    for assignment in pods:
+        pod_class = context.classifier.classify(assignment.pod)
+        placement = context.tables.place_preferring(pod_class, row, assignment.devices)
         if isinstance(placement, Placement):
-            context.overlay.hold(holding_of(each.pod.uid, pod_class, placement))
-            placed.append(each)
+            context.overlay.hold(holding_of(assignment.pod.uid, pod_class, placement))
+            placed.append(assignment)
     return placed
 
 
-def _add_nodes(growths: Sequence[GroupScaleUp], picture: ApplyContext) -> dict[str, list[Pod]]:
+def _add_nodes(scale_ups: Sequence[GroupScaleUp], context: ApplyContext) -> dict[str, list[Pod]]:
     """Add the new nodes and return an empty pod list for each."""
     placed: dict[str, list[Pod]] = {}
-    for growth in growths:
-        for name in _names(growth):
-            picture.starts[growth.name].add(name)
+    for scale_up in scale_ups:
+        for name in _names(scale_up):
+            context.estimation_contexts[scale_up.name].add(name)
             placed[name] = []
     return placed
 
 
 def _place_as_estimated(
-    growths: Sequence[GroupScaleUp], option: ExpansionOption, picture: ApplyContext
+    scale_ups: Sequence[GroupScaleUp], option: ExpansionOption, context: ApplyContext
 ) -> dict[str, list[Pod]]:
     """Add nodes one at a time, each with the pods that the estimate assigned to it."""
     planned = [list(node.pods) for node in option.estimate.nodes]
     placed: dict[str, list[Pod]] = {}
-    for growth in growths:
-        is_own = growth.name == option.group.name
-        for name in _names(growth):
-            row = picture.starts[growth.name].add(name)
+    for scale_up in scale_ups:
+        is_estimated_group = scale_up.name == option.group.name
+        for name in _names(scale_up):
+            row = context.estimation_contexts[scale_up.name].add(name)
             pods = planned.pop(0) if planned else []
-            placed[name] = _place_on_row(pods, row, picture, is_own=is_own)
+            placed[name] = _place_on_row(pods, row, context, is_estimated_group=is_estimated_group)
     return placed
 
 
@@ -155,67 +157,70 @@ def new_node_names(group: str, size_before: int, size_after: int) -> tuple[str, 
     return tuple(f"{group}-new-{number}" for number in range(size_before + 1, size_after + 1))
 
 
-def _names(growth: GroupScaleUp) -> tuple[str, ...]:
-    return new_node_names(growth.name, growth.size_before, growth.size_after)
+def _names(scale_up: GroupScaleUp) -> tuple[str, ...]:
+    return new_node_names(scale_up.name, scale_up.size_before, scale_up.size_after)
 
 
 def _place_on_existing(
-    nodes: Sequence[NewNode], picture: ApplyContext
+    nodes: Sequence[NewNode], context: ApplyContext
 ) -> tuple[tuple[Pod, str], ...]:
     """Place the pods that the estimate assigned to existing nodes, if they still fit."""
-    rows = picture.overlay.ledger.rows
+    rows = context.overlay.ledger.rows
     return tuple(
         (pod, node.name)
         for node in nodes
-        for pod in _place_on_row(node.pods, rows[node.name], picture, is_own=False)
+        for pod in _place_on_row(node.pods, rows[node.name], context, is_estimated_group=False)
     )
 
 
 def _place_on_row(
-    pods: Sequence[Pod], row: int, picture: ApplyContext, *, is_own: bool
+    pods: Sequence[Pod], row: int, context: ApplyContext, *, is_estimated_group: bool
 ) -> list[Pod]:
     """Place pods on a row and return those that fit.
 
-    `is_own` marks a row of the estimated group, on which all pods are expected to fit.
+    `is_estimated_group` marks a row of the estimated group, on which all pods are expected to fit.
     """
-    tables = picture.tables
-    classes = list(map(picture.classifier.classify, pods))
-    if is_own and _is_bulk(classes, tables):
+    tables = context.tables
+    classes = list(map(context.classifier.classify, pods))
+    if is_estimated_group and _is_bulk(classes, tables):
         plain = Placement(row=row)
-        picture.overlay.hold_all(
-            [holding_of(pod.uid, each, plain) for pod, each in zip(pods, classes, strict=True)]
+        context.overlay.hold_all(
+            [
+                holding_of(pod.uid, pod_class, plain)
+                for pod, pod_class in zip(pods, classes, strict=True)
+            ]
         )
         return list(pods)
-    taken = []
+    placed = []
     for pod, pod_class in zip(pods, classes, strict=True):
         # The estimate already ran the filters for its own group; only allocate devices.
-        placement = (tables.allocate if is_own else tables.place)(pod_class, row)
+        placement = (tables.allocate if is_estimated_group else tables.place)(pod_class, row)
         if not isinstance(placement, Placement):
             # Under a quota, the order of the pods can change which cards they may use.
-            is_certain = is_own and not pod_class.quota
+            is_certain = is_estimated_group and not pod_class.quota_namespace
             assert not is_certain, (pod.key, tables.ledger.names[row], placement)
             continue
-        picture.overlay.hold(holding_of(pod.uid, pod_class, placement))
-        taken.append(pod)
-    return taken
+        context.overlay.hold(holding_of(pod.uid, pod_class, placement))
+        placed.append(pod)
+    return placed
 
 
 def _is_bulk(classes: Sequence[PodClass], tables: ClassTables) -> bool:
     """Return whether the pods need no devices and are alike enough to be held in bulk."""
     distinct = set(classes)
     return len(classes) >= _BULK_PODS_MIN * len(distinct) and not any(
-        each.asks or tables.claims_devices(each) for each in distinct
+        pod_class.device_requests or tables.claims_devices(pod_class) for pod_class in distinct
     )
 
 
 def _fill_up(
-    pods: Sequence[Pod], first_row: int, placed: dict[str, list[Pod]], *, picture: ApplyContext
+    pods: Sequence[Pod], first_row: int, placed: dict[str, list[Pod]], *, context: ApplyContext
 ) -> None:
     """Place as many pods as fit on the new rows."""
     if not pods:
         return
     filled = fill_nodes(
-        pods, picture.tables, picture.overlay, picture.classifier, first_row=first_row
+        pods, context.tables, context.overlay, context.classifier, first_row=first_row
     )
     for pod, name in filled.placed:
         placed[name].append(pod)

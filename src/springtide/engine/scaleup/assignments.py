@@ -22,47 +22,49 @@ class PodAssignments:
 
     def __init__(self) -> None:
         self._runs: list[tuple[Sequence[Pod], Indices]] = []
-        self._taken: Counter[int] = Counter()
+        self._placed_counts: Counter[int] = Counter()
 
     def add(self, batch: PodBatch, pods: Sequence[Pod], nodes: Indices) -> None:
         """Assign each pod to the node at the same position."""
         self._runs.append((pods, nodes))
-        self._taken[id(batch)] += len(pods)
+        self._placed_counts[id(batch)] += len(pods)
 
-    def count(
+    def extrapolate(
         self,
         batch: PodBatch,
         pods: Sequence[Pod],
         limiter: EstimationLimiter,
         *,
-        each: int,
+        per_node: int,
         first: int,
     ) -> tuple[int, bool]:
-        """Assign `each` pods per node to extrapolated nodes, numbered from `first`.
+        """Assign `per_node` pods per node to extrapolated nodes, numbered from `first`.
 
         Return the number of nodes, and whether the limiter granted all that were needed.
         """
-        wanted = -(-len(pods) // each)
-        granted = limiter.permit(wanted) if wanted else 0
-        counted = pods[: granted * each]
-        self.add(batch, counted, first + np.arange(len(counted)) // each)
-        return granted, granted == wanted
+        needed = -(-len(pods) // per_node)
+        granted = limiter.permit(needed) if needed else 0
+        assigned = pods[: granted * per_node]
+        self.add(batch, assigned, first + np.arange(len(assigned)) // per_node)
+        return granted, granted == needed
 
     def pods(self) -> tuple[Pod, ...]:
         """Return all placed pods in order."""
         return tuple(pod for pods, _ in self._runs for pod in pods)
 
-    def left(self, items: Sequence[PodBatch]) -> tuple[Pod, ...]:
+    def unplaced(self, batches: Sequence[PodBatch]) -> tuple[Pod, ...]:
         """Return the pods of these batches that were not placed, in order."""
-        return tuple(pod for batch in items for pod in batch.pods[self._taken[id(batch)] :])
+        return tuple(
+            pod for batch in batches for pod in batch.pods[self._placed_counts[id(batch)] :]
+        )
 
     def by_node(self) -> list[tuple[int, tuple[Pod, ...]]]:
         """Return every node that got a pod, ascending, with its pods in order of placement."""
-        found: dict[int, list[Pod]] = {}
+        pods_by_node: dict[int, list[Pod]] = {}
         for pods, nodes in self._runs:
-            for node, own in _split_by_node(pods, nodes):
-                found.setdefault(node, []).extend(own)
-        return [(node, tuple(found[node])) for node in sorted(found)]
+            for node, node_pods in _split_by_node(pods, nodes):
+                pods_by_node.setdefault(node, []).extend(node_pods)
+        return [(node, tuple(pods_by_node[node])) for node in sorted(pods_by_node)]
 
 
 def _split_by_node(pods: Sequence[Pod], nodes: Indices) -> list[tuple[int, Sequence[Pod]]]:

@@ -28,21 +28,21 @@ class PodBatch(msgspec.Struct, frozen=True):
 
 def batch_pods(pods: Iterable[Pod], classifier: PodClassifier) -> list[PodBatch]:
     """Group pods by class, in order of first appearance."""
-    found: dict[PodClass, list[Pod]] = {}
+    by_class: dict[PodClass, list[Pod]] = {}
     for pod in pods:
-        found.setdefault(classifier.classify(pod), []).append(pod)
-    return [PodBatch(pod_class, tuple(members)) for pod_class, members in found.items()]
+        by_class.setdefault(classifier.classify(pod), []).append(pod)
+    return [PodBatch(pod_class, tuple(members)) for pod_class, members in by_class.items()]
 
 
-def sort_by_size(items: Sequence[PodBatch], allocatable: Amounts) -> list[PodBatch]:
+def sort_by_size(batches: Sequence[PodBatch], allocatable: Amounts) -> list[PodBatch]:
     """Sort batches by the fraction of a node that one pod requests, largest first."""
 
     def share(batch: PodBatch) -> float:
-        wanted = dict(batch.pod_class.amounts)
+        requests = dict(batch.pod_class.amounts)
         return sum(
-            wanted.get(name, 0) / allocatable[name]
+            requests.get(name, 0) / allocatable[name]
             for name in (CPU, MEMORY)
             if allocatable.get(name, 0) > 0
         )
 
-    return sorted(items, key=share, reverse=True)
+    return sorted(batches, key=share, reverse=True)

@@ -29,25 +29,27 @@ _NODES_MAX: Final = 256
 _HOLDERS_MAX: Final = 3
 
 
-def constraint_cause(spec: PodSpec, refusal: Rejection, ledger: Ledger, rows: Sequence[int]) -> str:
+def constraint_cause(
+    spec: PodSpec, rejection: Rejection, ledger: Ledger, rows: Sequence[int]
+) -> str:
     """Return the taint or selector that keeps a pod off these rows; empty for other rejections."""
     nodes = [ledger.nodes[row] for row in rows[:_NODES_MAX]]
-    if refusal.rule == "TaintToleration":
+    if rejection.rule == "TaintToleration":
         taints = {
             format_taint(taint) for node in nodes for taint in untolerated(node, spec.tolerations)
         }
         return f"not tolerated: {join_truncated(sorted(taints))}"
-    if _ENFORCED in refusal.reasons:
+    if _ENFORCED in rejection.reasons:
         return (
             f"the profile of scheduler {spec.scheduler_name} adds a node affinity that does "
             "not match"
         )
-    if refusal.rule == "NodeAffinity":
+    if rejection.rule == "NodeAffinity":
         return "; ".join(_unmet_labels(spec, nodes)) or (
             "the labels match no term of the required node affinity: "
             f"{format_terms(spec.required_node_terms or ()) or 'it is empty'}"
         )
-    return "; ".join(_pod_affinity(spec, refusal))
+    return "; ".join(_pod_affinity(spec, rejection))
 
 
 def _unmet_labels(spec: PodSpec, nodes: Sequence[Node]) -> Iterator[str]:
@@ -60,45 +62,47 @@ def _unmet_labels(spec: PodSpec, nodes: Sequence[Node]) -> Iterator[str]:
             )
 
 
-def _pod_affinity(spec: PodSpec, refusal: Rejection) -> Iterator[str]:
+def _pod_affinity(spec: PodSpec, rejection: Rejection) -> Iterator[str]:
     for reason, verb, terms in (
         (AFFINITY_MISMATCH, "needs a pod", spec.neighbours.affinity),
         (ANTI_AFFINITY_MISMATCH, "avoids pods", spec.neighbours.anti_affinity),
     ):
-        for term in terms if reason in refusal.reasons else ():
+        for term in terms if reason in rejection.reasons else ():
             selector = format_label_selector(term.selector)
             yield f"the pod {verb} matching {selector} in the same {term.topology_key}"
 
 
 def device_holders(
-    refusal: Rejection, ledger: Ledger, rows: Sequence[int], residents: PodsByNode
+    rejection: Rejection, ledger: Ledger, rows: Sequence[int], running_pods: PodsByNode
 ) -> Iterator[tuple[int, list[Pod]]]:
     """Yield, by node name, the rows that are short of devices with the pods that hold them."""
-    short = {reason.removeprefix("Insufficient ") for reason in refusal.reasons}
-    short = set(filter(is_extended_resource, short))
-    is_claimed = refusal.rule == DynamicResources.name
-    is_in_use = not refusal.is_unresolvable and (short or refusal.rule in ledger.devices)
+    insufficient = {reason.removeprefix("Insufficient ") for reason in rejection.reasons}
+    insufficient = set(filter(is_extended_resource, insufficient))
+    is_claimed = rejection.rule == DynamicResources.name
+    is_in_use = not rejection.is_unresolvable and (insufficient or rejection.rule in ledger.devices)
     if not is_in_use and not is_claimed:
         return
 
     def holds(pod: Pod) -> bool:
-        held = ledger.holdings.get(pod.uid)
-        return held is not None and (
-            any(family == refusal.rule and shares for family, shares in held.shares)
-            or any(name in short and amount for name, amount in held.amounts)
+        holding = ledger.holdings.get(pod.uid)
+        return holding is not None and (
+            any(family == rejection.rule and shares for family, shares in holding.shares)
+            or any(name in insufficient and amount for name, amount in holding.amounts)
             or (is_claimed and bool(pod.spec.device_claims))
         )
 
     for row in sorted(rows, key=ledger.names.__getitem__):
-        if pods := sorted(filter(holds, residents.on(row)), key=lambda pod: pod.key):
+        if pods := sorted(filter(holds, running_pods.on(row)), key=lambda pod: pod.key):
             yield row, pods
 
 
 def holder_cause(
-    refusal: Rejection, ledger: Ledger, rows: Sequence[int], residents: PodsByNode
+    rejection: Rejection, ledger: Ledger, rows: Sequence[int], running_pods: PodsByNode
 ) -> str:
     """Return which pods hold the devices that these rows lack; empty if there are none."""
-    keys = (pod.key for _, pods in device_holders(refusal, ledger, rows, residents) for pod in pods)
+    keys = (
+        pod.key for _, pods in device_holders(rejection, ledger, rows, running_pods) for pod in pods
+    )
     names = ", ".join(islice(keys, _HOLDERS_MAX))
     return names and f"devices held by {names}{' and others' if any(keys) else ''}"
 

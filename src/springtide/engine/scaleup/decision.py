@@ -29,39 +29,41 @@ class GroupSize(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     max_size: int
 
 
-def balance(rooms: Sequence[GroupSize], count: int) -> list[tuple[str, int]]:
+def balance(groups: Sequence[GroupSize], count: int) -> list[tuple[str, int]]:
     """Distribute new nodes over similar groups and return each group's increase.
 
     As in Cluster Autoscaler, each node goes to the smallest group below its maximum size. Groups of
     equal size take turns.
     """
-    order = sorted((room for room in rooms if room.size != room.max_size), key=lambda r: r.size)
-    left = min(count, sum(max(0, room.max_size - room.size) for room in order))
-    sizes = [room.size for room in order]
+    order = sorted(
+        (entry for entry in groups if entry.size != entry.max_size), key=lambda r: r.size
+    )
+    remaining = min(count, sum(max(0, entry.max_size - entry.size) for entry in order))
+    sizes = [entry.size for entry in order]
     still_open = list(range(len(order)))
-    at = 0
-    while left > 0:
-        group = still_open[at]
+    position = 0
+    while remaining > 0:
+        group = still_open[position]
         if sizes[group] < order[group].max_size:
             sizes[group] += 1
-            left -= 1
+            remaining -= 1
         else:
             # The first group that is still open replaces the full one.
-            still_open[at] = still_open[0]
+            still_open[position] = still_open[0]
             del still_open[0]
-            at -= 1
-        at = _next_group(at, [sizes[index] for index in still_open])
+            position -= 1
+        position = _next_group(position, [sizes[index] for index in still_open])
     return [
-        (room.name, size - room.size)
-        for room, size in zip(order, sizes, strict=True)
-        if size != room.size
+        (entry.name, size - entry.size)
+        for entry, size in zip(order, sizes, strict=True)
+        if size != entry.size
     ]
 
 
-def _next_group(at: int, sizes: Sequence[int]) -> int:
+def _next_group(position: int, sizes: Sequence[int]) -> int:
     """Return the next group if it is now smaller, otherwise the first."""
-    if at + 1 < len(sizes) and (at < 0 or sizes[at] > sizes[at + 1]):
-        return at + 1
+    if position + 1 < len(sizes) and (position < 0 or sizes[position] > sizes[position + 1]):
+        return position + 1
     return 0
 
 
@@ -97,7 +99,7 @@ class UnhelpedBatch(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ScaleUpDecision(msgspec.Struct, frozen=True, kw_only=True):
-    """The chosen scale-ups (`growths`), if any.
+    """The chosen scale-ups, if any.
 
     `triggered` has all pods of the chosen option, even if limits capped it. `awaiting` pods fit
     another group and wait for a later step. `skipped` has the reason for each group that was not
@@ -106,70 +108,70 @@ class ScaleUpDecision(msgspec.Struct, frozen=True, kw_only=True):
 
     options: tuple[ExpansionOption, ...] = ()
     choice: ExpanderChoice | None = None
-    growths: tuple[GroupScaleUp, ...] = ()
+    scale_ups: tuple[GroupScaleUp, ...] = ()
     triggered: tuple[Pod, ...] = ()
     awaiting: tuple[Pod, ...] = ()
     remaining: tuple[UnhelpedBatch, ...] = ()
     skipped: tuple[tuple[str, Rejection], ...] = ()
 
 
-def decide(scene: ScaleUpInput, chain: Sequence[Expander]) -> ScaleUpDecision:
+def decide(inputs: ScaleUpInput, chain: Sequence[Expander]) -> ScaleUpDecision:
     """Choose which groups to scale up for the pending pods."""
-    return _Orchestrator(scene).run(chain)
+    return _Orchestrator(inputs).run(chain)
 
 
-def skip_reason(scene: ScaleUpInput, candidate: CandidateGroup) -> Rejection | None:
+def skip_reason(inputs: ScaleUpInput, candidate: CandidateGroup) -> Rejection | None:
     """Return why a group is not eligible for scale-up, or None."""
     group, size = candidate.group, candidate.size
-    if candidate.closed is not None:
-        return candidate.closed
+    if candidate.blocked_by is not None:
+        return candidate.blocked_by
     if size >= group.max_size:
         detail = f"{size} of at most {group.max_size} nodes"
         return _limit("max node group size reached", detail)
-    least = group.max_size - size if group.is_zero_or_max else 1
-    total_max = scene.bounds.nodes_total_max
-    if group.is_zero_or_max and 0 < total_max < scene.node_count + least:
+    step_min = group.max_size - size if group.is_zero_or_max else 1
+    total_max = inputs.bounds.nodes_total_max
+    if group.is_zero_or_max and 0 < total_max < inputs.node_count + step_min:
         return ATOMIC_EXCEEDS
     if isinstance(candidate.template, Rejection):
         return candidate.template
-    allowance = scene.tracker.allowed(candidate.template, least)
-    return allowance.refusal if allowance.count < least else None
+    allowance = inputs.tracker.allowed(candidate.template, step_min)
+    return allowance.rejection if allowance.count < step_min else None
 
 
 class _Orchestrator:
     """Working state of one decision."""
 
-    def __init__(self, scene: ScaleUpInput) -> None:
-        self.scene = scene
+    def __init__(self, inputs: ScaleUpInput) -> None:
+        self.inputs = inputs
         self.skipped: dict[str, Rejection] = {}
-        self.asked: dict[str, CandidateGroup] = {}
-        for candidate in scene.candidates:
-            reason = skip_reason(scene, candidate)
+        self.eligible: dict[str, CandidateGroup] = {}
+        for candidate in inputs.candidates:
+            reason = skip_reason(inputs, candidate)
             if reason is None:
-                self.asked[candidate.group.name] = candidate
+                self.eligible[candidate.group.name] = candidate
             else:
                 self.skipped[candidate.group.name] = reason
-        self.helped = {
-            name: [batch for batch in scene.waiting if _rejection(candidate, batch) is None]
-            for name, candidate in self.asked.items()
+        self.fitting_batches = {
+            name: [batch for batch in inputs.pending if _rejection(candidate, batch) is None]
+            for name, candidate in self.eligible.items()
         }
-        self.all_or_nothing = scene.manner.is_all_or_nothing
+        self.all_or_nothing = inputs.options.is_all_or_nothing
 
     def run(self, chain: Sequence[Expander]) -> ScaleUpDecision:
-        found = [self._option(candidate) for candidate in self.asked.values()]
-        options = tuple(option for option in found if option is not None)
+        estimated = [self._option(candidate) for candidate in self.eligible.values()]
+        options = tuple(option for option in estimated if option is not None)
         if not options:
-            return self._nothing()
+            return self._no_scale_up()
         choice = choose_option(options, chain)
         if choice.option is None or choice.option.node_count <= 0:
-            return self._nothing(FILTERED_OUT, options=options, choice=choice)
-        growths = self._growths(choice.option)
-        if growths is None:
-            return self._nothing(ALL_OR_NOTHING, options=options, choice=choice)
+            return self._no_scale_up(FILTERED_OUT, options=options, choice=choice)
+        scale_ups = self._scale_ups(choice.option)
+        if scale_ups is None:
+            return self._no_scale_up(ALL_OR_NOTHING, options=options, choice=choice)
         return ScaleUpDecision(
             options=options,
             choice=choice,
-            growths=growths,
+            scale_ups=scale_ups,
             triggered=choice.option.estimate.placed,
             awaiting=self._awaiting(choice.option.group.name),
             remaining=self._remaining(None),
@@ -178,12 +180,12 @@ class _Orchestrator:
 
     def _option(self, candidate: CandidateGroup) -> ExpansionOption | None:
         group = candidate.group
-        helped = self.helped[group.name]
-        if not helped or isinstance(candidate.template, Rejection):
+        fitting_batches = self.fitting_batches[group.name]
+        if not fitting_batches or isinstance(candidate.template, Rejection):
             return None
         similar = self._similar(candidate, candidate.template)
-        result = self.scene.estimator(candidate, helped, similar)
-        pods = sum(len(batch.pods) for batch in self.scene.waiting)
+        result = self.inputs.estimator(candidate, fitting_batches, similar)
+        pods = sum(len(batch.pods) for batch in self.inputs.pending)
         if not result.node_count or (self.all_or_nothing and len(result.placed) < pods):
             return None
         if self.all_or_nothing and group.is_zero_or_max and result.node_count > group.max_size:
@@ -193,67 +195,69 @@ class _Orchestrator:
             template=candidate.template,
             estimate=result,
             size=candidate.size,
-            similar=tuple(each.group.name for each in similar),
+            similar=tuple(other.group.name for other in similar),
         )
 
     def _similar(self, candidate: CandidateGroup, template: NodeTemplate) -> list[CandidateGroup]:
         """Return the similar groups that fit at least the same pods."""
-        similarity = self.scene.manner.similarity
+        similarity = self.inputs.options.similarity
         if similarity is None or candidate.group.is_zero_or_max:
             return []
-        helped = {id(batch) for batch in self.helped[candidate.group.name]}
+        fitting_batches = {id(batch) for batch in self.fitting_batches[candidate.group.name]}
         return [
             other
-            for name, other in self.asked.items()
+            for name, other in self.eligible.items()
             if other is not candidate
             and not other.group.is_zero_or_max
             and isinstance(other.template, NodeTemplate)
-            and helped <= {id(batch) for batch in self.helped[name]}
-            and similarity.holds(template, other.template)
+            and fitting_batches <= {id(batch) for batch in self.fitting_batches[name]}
+            and similarity.is_similar(template, other.template)
         ]
 
     # Limits
 
-    def _growths(self, option: ExpansionOption) -> tuple[GroupScaleUp, ...] | None:
+    def _scale_ups(self, option: ExpansionOption) -> tuple[GroupScaleUp, ...] | None:
         """Return the option's scale-ups, or None if limits defeat an all-or-nothing request."""
-        wanted = option.node_count
-        count = min(wanted, self._cap_to_cluster_limit(wanted))
-        count = self.scene.tracker.allowed(option.template, count).count
-        if self.all_or_nothing and count < wanted:
+        needed = option.node_count
+        count = min(needed, self._cap_to_cluster_limit(needed))
+        count = self.inputs.tracker.allowed(option.template, count).count
+        if self.all_or_nothing and count < needed:
             return None
-        growths = self._shared(option, count)
-        if self.all_or_nothing and sum(scale_up.count for scale_up in growths) < count:
+        scale_ups = self._balance(option, count)
+        if self.all_or_nothing and sum(scale_up.count for scale_up in scale_ups) < count:
             return None
-        return growths
+        return scale_ups
 
-    def _cap_to_cluster_limit(self, wanted: int) -> int:
-        total_max = self.scene.bounds.nodes_total_max
-        return max(0, total_max - self.scene.node_count) if total_max else wanted
+    def _cap_to_cluster_limit(self, needed: int) -> int:
+        total_max = self.inputs.bounds.nodes_total_max
+        return max(0, total_max - self.inputs.node_count) if total_max else needed
 
-    def _shared(self, option: ExpansionOption, count: int) -> tuple[GroupScaleUp, ...]:
+    def _balance(self, option: ExpansionOption, count: int) -> tuple[GroupScaleUp, ...]:
         sizes = [
             GroupSize(
-                name=name, size=self.asked[name].size, max_size=self.asked[name].group.max_size
+                name=name,
+                size=self.eligible[name].size,
+                max_size=self.eligible[name].group.max_size,
             )
             for name in (option.group.name, *option.similar)
         ]
-        tracker = self.scene.tracker.fork()
-        growths = []
+        tracker = self.inputs.tracker.fork()
+        scale_ups = []
         for name, delta in balance(sizes, count):
-            candidate = self.asked[name]
+            candidate = self.eligible[name]
             assert isinstance(candidate.template, NodeTemplate), name
             granted = tracker.allowed(candidate.template, delta).count
             if granted > 0:
                 tracker.consume(candidate.template, granted)
                 before = candidate.size
-                growths.append(
+                scale_ups.append(
                     GroupScaleUp(name=name, size_before=before, size_after=before + granted)
                 )
-        return tuple(growths)
+        return tuple(scale_ups)
 
     # Remaining pods
 
-    def _nothing(
+    def _no_scale_up(
         self,
         reason: Rejection | None = None,
         *,
@@ -270,31 +274,31 @@ class _Orchestrator:
     def _awaiting(self, best: str) -> tuple[Pod, ...]:
         return tuple(
             pod
-            for batch in self.scene.waiting
-            if self._is_helped(batch) and _rejection(self.asked[best], batch) is not None
+            for batch in self.inputs.pending
+            if self._fits_any_group(batch) and _rejection(self.eligible[best], batch) is not None
             for pod in batch.pods
         )
 
-    def _is_helped(self, batch: PodBatch) -> bool:
-        return any(_rejection(candidate, batch) is None for candidate in self.asked.values())
+    def _fits_any_group(self, batch: PodBatch) -> bool:
+        return any(_rejection(candidate, batch) is None for candidate in self.eligible.values())
 
     def _remaining(self, reason: Rejection | None) -> tuple[UnhelpedBatch, ...]:
         """Return the batches that fit no group or, given a reason, all batches."""
         return tuple(
-            self._explained(batch, reason)
-            for batch in self.scene.waiting
-            if reason is not None or not self._is_helped(batch)
+            self._explain(batch, reason)
+            for batch in self.inputs.pending
+            if reason is not None or not self._fits_any_group(batch)
         )
 
-    def _explained(self, batch: PodBatch, reason: Rejection | None) -> UnhelpedBatch:
+    def _explain(self, batch: PodBatch, reason: Rejection | None) -> UnhelpedBatch:
         rejected = {}
-        for name, candidate in self.asked.items():
+        for name, candidate in self.eligible.items():
             rejection = _rejection(candidate, batch) or reason
             if rejection is not None:
                 rejected[name] = rejection
         skipped = dict(self.skipped)
-        if self.scene.manner.asks_skipped:
-            for candidate in self.scene.candidates:
+        if self.inputs.options.checks_skipped:
+            for candidate in self.inputs.candidates:
                 name = candidate.group.name
                 rejection = _rejection(candidate, batch) if name in skipped else None
                 if rejection is not None:
@@ -306,4 +310,4 @@ class _Orchestrator:
 
 
 def _rejection(candidate: CandidateGroup, batch: PodBatch) -> Rejection | None:
-    return candidate.verdicts.get(batch.pod_class)
+    return candidate.rejections.get(batch.pod_class)

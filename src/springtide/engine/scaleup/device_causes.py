@@ -49,11 +49,11 @@ class DeviceCauses:
     """Finds the device faults of the ledger's present nodes, once per resource."""
 
     def __init__(
-        self, ledger: Ledger, residents: PodsByNode, devices: DraObjects | None = None
+        self, ledger: Ledger, running_pods: PodsByNode, devices: DraObjects | None = None
     ) -> None:
         self._ledger = ledger
         self._nodes = tuple(ledger.nodes)
-        self._residents = residents
+        self._running_pods = running_pods
         self._slices = slices_by_node(devices.slices.values() if devices else ())
         self._faults: dict[str, Mapping[int, DeviceFault]] = {}
         self._failing: dict[str, Mapping[int, Sequence[Pod]]] = {}
@@ -63,10 +63,10 @@ class DeviceCauses:
         if NODE_UNREGISTERED in rejection.text:
             family = "Ascend" if rejection.rule.startswith("Ascend") else rejection.rule
             if family not in self._failing:
-                every = (
+                by_row = (
                     (row, self._failing_plugins(row, family)) for row in range(len(self._nodes))
                 )
-                self._failing[family] = {row: pods for row, pods in every if pods}
+                self._failing[family] = {row: pods for row, pods in by_row if pods}
             failing, names = self._failing[family], self._ledger.names
             return _first_causes(
                 [f"on {names[row]}, {_status(failing[row])}" for row in rows if row in failing]
@@ -81,7 +81,9 @@ class DeviceCauses:
     def describe_unadvertised(self) -> str:
         """Return the nodes whose devices appear in no capacity and no ResourceSlice, or ''."""
         faults = (fault for name in WHOLE_DEVICE_RESOURCES for fault in self.faults(name).values())
-        return _first_causes([each.cause for each in faults if each.repair and not each.capacity])
+        return _first_causes(
+            [fault.cause for fault in faults if fault.repair and not fault.capacity]
+        )
 
     def faults(self, resource: str) -> Mapping[int, DeviceFault]:
         """Return, by row, the nodes that offer less of an accelerator resource than they have."""
@@ -106,7 +108,7 @@ class DeviceCauses:
     def _describe_substitutes(self, resource: str, rows: Sequence[int]) -> str:
         substitutes = sorted(self.substitutes(resource, rows).items(), key=lambda item: not item[1])
         names = [f"{name} ({free} free)" for name, free in substitutes]
-        return f"offered instead: {join_truncated(names, most=5)}" if names else ""
+        return f"offered instead: {join_truncated(names, limit=5)}" if names else ""
 
     def _find_faults(self, resource: str) -> Iterator[tuple[int, DeviceFault]]:
         family, resources = accelerator_family(resource), self._ledger.resources
@@ -159,7 +161,7 @@ class DeviceCauses:
         )
 
     def _plugins(self, row: int, family: str) -> list[Pod]:
-        return [pod for pod in self._residents.on(row) if is_device_plugin(pod, family)]
+        return [pod for pod in self._running_pods.on(row) if is_device_plugin(pod, family)]
 
     def _failing_plugins(self, row: int, family: str) -> list[Pod]:
         """Return the failing pods, the driver's first: the toolkit and the plugin wait for it."""

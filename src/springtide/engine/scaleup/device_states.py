@@ -38,10 +38,10 @@ class DeviceStateGraph:
     def __init__(self, inventories: Sequence[tuple[str, Inventory]], tables: ClassTables) -> None:
         self._tables = tables
         fresh = tuple(
-            (family, empty_view(without_device_ids(found))) for family, found in inventories
+            (family, empty_view(without_device_ids(inventory))) for family, inventory in inventories
         )
         self._states: Interner[DeviceState] = Interner((fresh,))
-        self._ways: dict[tuple[int, PodClass], int] = {}
+        self._transitions: dict[tuple[int, PodClass], int] = {}
         self._columns: dict[str, DeviceColumns] = {}
         for family, view in fresh:
             columns = self._columns[family] = DeviceColumns(family, _FIRST_STATES)
@@ -51,15 +51,15 @@ class DeviceStateGraph:
         """Return one device view per family."""
         return tuple(view for _, view in self._states.values[state])
 
-    def takers(self, states: Rows, pod_class: PodClass) -> Bool:
+    def may_fit(self, states: Rows, pod_class: PodClass) -> Bool:
         """Return which states may fit one more pod. Only False is certain."""
-        takes = np.ones(len(states), np.bool_)
-        for ask in self._requests(pod_class):
-            columns = self._columns.get(ask.family)
+        fits = np.ones(len(states), np.bool_)
+        for request in self._requests(pod_class):
+            columns = self._columns.get(request.family)
             if columns is None:
                 return np.zeros(len(states), np.bool_)
-            takes &= self._tables.families[ask.family].evaluate(ask, columns, states).fits
-        return takes
+            fits &= self._tables.families[request.family].evaluate(request, columns, states).fits
+        return fits
 
     def walk(self, state: int, pod_class: PodClass, limit: int) -> list[int]:
         """Return `state` and its successors after placing up to `limit` pods."""
@@ -67,47 +67,47 @@ class DeviceStateGraph:
         if not self._requests(pod_class):
             return states * (limit + 1)
         while len(states) <= limit:
-            following = self._following(states[-1], pod_class)
-            if following == _NO_TRANSITION:
+            next_state = self._next_state(states[-1], pod_class)
+            if next_state == _NO_TRANSITION:
                 break
-            states.append(following)
+            states.append(next_state)
         return states
 
     def _requests(self, pod_class: PodClass) -> Sequence[PodDeviceRequest]:
         """Return the device requests that apply on these nodes."""
         if not pod_class.allows_plain_nodes:
-            return pod_class.asks
-        return [ask for ask in pod_class.asks if ask.family in self._columns]
+            return pod_class.device_requests
+        return [request for request in pod_class.device_requests if request.family in self._columns]
 
-    def _following(self, state: int, pod_class: PodClass) -> int:
+    def _next_state(self, state: int, pod_class: PodClass) -> int:
         key = (state, pod_class)
-        following = self._ways.get(key)
-        if following is None:
-            following = self._ways[key] = self._step(state, pod_class)
-        return following
+        next_state = self._transitions.get(key)
+        if next_state is None:
+            next_state = self._transitions[key] = self._step(state, pod_class)
+        return next_state
 
     def _step(self, state: int, pod_class: PodClass) -> int:
         views = dict(self._states.values[state])
-        taken: FamilyShares = []
-        for ask in self._requests(pod_class):
-            view = views.get(ask.family)
-            result = None if view is None else self._tables.place_on(ask, view)
+        family_shares: FamilyShares = []
+        for request in self._requests(pod_class):
+            view = views.get(request.family)
+            result = None if view is None else self._tables.place_on(request, view)
             if view is None or result is None or isinstance(result, Rejection):
                 return _NO_TRANSITION
-            shares = self._tables.families[ask.family].shares(result, view.inventory)
-            taken.append((ask.family, shares))
-            views[ask.family] = view.plus(shares)
-        return self._numbered(tuple(views.items()), state, taken)
+            shares = self._tables.families[request.family].shares(result, view.inventory)
+            family_shares.append((request.family, shares))
+            views[request.family] = view.plus(shares)
+        return self._intern(tuple(views.items()), state, family_shares)
 
-    def _numbered(self, views: DeviceState, before: int, taken: FamilyShares) -> int:
-        known = self._states.known(views)
-        if known is not None:
-            return known
+    def _intern(self, views: DeviceState, before: int, family_shares: FamilyShares) -> int:
+        existing = self._states.find(views)
+        if existing is not None:
+            return existing
         state = self._states.code(views)
         for columns in self._columns.values():
             if state == len(columns.inventory):
                 columns.grow(2 * state)
             columns.copy_row(before, state)
-        for family, shares in taken:
-            self._columns[family].take(state, shares)
+        for family, shares in family_shares:
+            self._columns[family].add_usage(state, shares)
         return state

@@ -38,17 +38,16 @@ class DeviceTotals(msgspec.Struct, frozen=True, kw_only=True):
 class EstimationContext(msgspec.Struct, frozen=True, kw_only=True):
     """The initial state of an estimate.
 
-    `verdicts` has each class's rejection on an empty new node, or None if it fits. `standing` has
-    the holdings of the template's own pods. New nodes are searched after the ledger's existing
-    rows.
+    `rejections` has each class's rejection on an empty new node, or None if it fits. `holdings` are
+    those of the template's own pods. New nodes are searched after the ledger's existing rows.
     """
 
     template: NodeTemplate
     tables: ClassTables
     overlay: Overlay
     devices: DeviceStateGraph
-    verdicts: Mapping[PodClass, Rejection | None]
-    standing: tuple[Holding, ...]
+    rejections: Mapping[PodClass, Rejection | None]
+    holdings: tuple[Holding, ...]
 
     def name(self, index: int) -> str:
         return f"{self.template.node.name}-e-{index}"
@@ -57,11 +56,11 @@ class EstimationContext(msgspec.Struct, frozen=True, kw_only=True):
         """Add a copy of the template with its pods to the overlay and return its row."""
         template = self.template
         row = self.overlay.add_node(template.node, dict(template.inventories), name=name)
-        for held in self.standing:
-            uses = template.device_uses.get(held.uid, ())
-            claims = tuple(HeldClaim("", copy_allocation(each, name)) for each in uses)
-            own = replace(held, row=row, uid=f"{name}/{held.uid}", device_claims=claims)
-            self.overlay.hold(own)
+        for holding in self.holdings:
+            uses = template.device_uses.get(holding.uid, ())
+            claims = tuple(HeldClaim("", copy_allocation(allocation, name)) for allocation in uses)
+            copied = replace(holding, row=row, uid=f"{name}/{holding.uid}", device_claims=claims)
+            self.overlay.hold(copied)
         return row
 
 
@@ -86,91 +85,95 @@ def prepare_estimates(
 
     All copies are added at once, unless inter-pod constraints would let them affect each other.
     """
-    wanted = list(classes)
-    own = [pod.spec for template in templates for pod in template.pods]
-    is_read = any(each.framework.reads_others for each in wanted) or has_inter_pod_constraints(own)
-    pools: DeviceStateCache = {}
-    starts = [
+    pod_classes = list(classes)
+    template_specs = [pod.spec for template in templates for pod in template.pods]
+    needs_pod_index = any(
+        pod_class.info.has_pod_constraints for pod_class in pod_classes
+    ) or has_inter_pod_constraints(template_specs)
+    cache: DeviceStateCache = {}
+    contexts = [
         EstimationContext(
             template=template,
             tables=tables,
             overlay=overlay,
-            devices=_states(template, tables, pools),
-            verdicts={},
-            standing=_template_holdings(template, is_read=is_read),
+            devices=_states(template, tables, cache),
+            rejections={},
+            holdings=_template_holdings(template, needs_pod_index=needs_pod_index),
         )
         for template in templates
     ]
-    if is_read:
-        return [_evaluate_templates([start], wanted)[0] for start in starts]
-    return _evaluate_templates(starts, wanted)
+    if needs_pod_index:
+        return [_evaluate_templates([context], pod_classes)[0] for context in contexts]
+    return _evaluate_templates(contexts, pod_classes)
 
 
 def _evaluate_templates(
-    starts: Sequence[EstimationContext], classes: Sequence[PodClass]
+    contexts: Sequence[EstimationContext], classes: Sequence[PodClass]
 ) -> list[EstimationContext]:
     """Add one node per template and return the contexts with their filter results."""
-    if not starts:
+    if not contexts:
         return []
-    with starts[0].overlay.trial():
-        rows = [start.add(start.template.node.name) for start in starts]
-        starts[0].tables.ask_ahead(classes)
+    with contexts[0].overlay.trial():
+        rows = [context.add(context.template.node.name) for context in contexts]
+        contexts[0].tables.prefetch(classes)
         evaluated = [
             [
-                (pod_class, _rejection(start, pod_class, row))
-                for start, row in zip(starts, rows, strict=True)
+                (pod_class, _rejection(context, pod_class, row))
+                for context, row in zip(contexts, rows, strict=True)
             ]
             for pod_class in classes
         ]
     return [
-        replace(start, verdicts=dict(each[index] for each in evaluated))
-        for index, start in enumerate(starts)
+        replace(context, rejections=dict(results[index] for results in evaluated))
+        for index, context in enumerate(contexts)
     ]
 
 
-def _template_holdings(template: NodeTemplate, *, is_read: bool) -> tuple[Holding, ...]:
-    """Return the holdings of a template's pods, indexing their labels only if `is_read`."""
+def _template_holdings(template: NodeTemplate, *, needs_pod_index: bool) -> tuple[Holding, ...]:
+    """Return the holdings of a template's pods, indexing their labels only if needed."""
     return tuple(
-        bound_holding(pod, 0, presence=to_indexed_pod(pod) if is_read else None)
+        bound_holding(pod, 0, indexed_pod=to_indexed_pod(pod) if needs_pod_index else None)
         for pod in template.pods
     )
 
 
 def _states(
-    template: NodeTemplate, tables: ClassTables, pools: DeviceStateCache
+    template: NodeTemplate, tables: ClassTables, cache: DeviceStateCache
 ) -> DeviceStateGraph:
     key = tuple(
         (family, without_device_ids(inventory)) for family, inventory in template.inventories
     )
-    if key not in pools:
-        pools[key] = DeviceStateGraph(key, tables)
-    return pools[key]
+    if key not in cache:
+        cache[key] = DeviceStateGraph(key, tables)
+    return cache[key]
 
 
-def _rejection(start: EstimationContext, pod_class: PodClass, row: int) -> Rejection | None:
+def _rejection(context: EstimationContext, pod_class: PodClass, row: int) -> Rejection | None:
     """Return why a new node rejects the class, with details, or None if it fits.
 
     If a family's devices are unknown, the reason comes from the template.
     """
-    result = start.tables.place(pod_class, row)
+    result = context.tables.place(pod_class, row)
     if not isinstance(result, Rejection):
         return None
     if result.rule == NodeResourcesFit.name:
-        free = start.overlay.ledger.resources.free(row)
+        free = context.overlay.ledger.resources.free(row)
         return replace(result, detail=describe_shortage(result, pod_class, free))
     if result.rule == DynamicResources.name:
-        return replace(result, detail=start.tables.claims_shortfall(pod_class, row))
-    ledger, storage = start.overlay.ledger, start.tables.framework.storage
-    cause = volume_cause(pod_class.framework, result, storage, ledger, [row])
-    if cause := cause or constraint_cause(pod_class.framework.spec, result, ledger, [row]):
+        return replace(result, detail=context.tables.claims_shortfall(pod_class, row))
+    ledger, storage = context.overlay.ledger, context.tables.framework.storage
+    cause = volume_cause(pod_class.info, result, storage, ledger, [row])
+    if cause := cause or constraint_cause(pod_class.info.spec, result, ledger, [row]):
         return replace(result, detail=cause)
-    inventory = dict(start.template.inventories).get(result.rule)
-    ask = next((ask for ask in pod_class.asks if ask.family == result.rule), None)
-    if inventory is None or ask is None:
-        return dict(start.template.refusals).get(result.rule, result)
-    detail = start.tables.families[ask.family].detail(ask, inventory, result)
+    inventory = dict(context.template.inventories).get(result.rule)
+    request = next(
+        (request for request in pod_class.device_requests if request.family == result.rule), None
+    )
+    if inventory is None or request is None:
+        return dict(context.template.rejections).get(result.rule, result)
+    detail = context.tables.families[request.family].detail(request, inventory, result)
     return replace(
-        result, detail=with_quota_detail(detail, result, pod_class=pod_class, tables=start.tables)
+        result, detail=with_quota_detail(detail, result, pod_class=pod_class, tables=context.tables)
     )
 
 
@@ -184,9 +187,9 @@ def device_totals(views: Iterable[tuple[DeviceView, int]]) -> tuple[DeviceTotals
         sums[family] = DeviceTotals(
             family=family,
             memory_used_mib=total.memory_used_mib
-            + count * sum(use.memory_mib for use in view.uses),
+            + count * sum(use.memory_mib for use in view.usages),
             memory_total_mib=total.memory_total_mib + count * sum(d.memory_mib for d in devices),
-            cores_used=total.cores_used + count * sum(use.cores for use in view.uses),
+            cores_used=total.cores_used + count * sum(use.cores for use in view.usages),
             cores_total=total.cores_total + count * sum(device.cores for device in devices),
         )
     return tuple(sums.values())

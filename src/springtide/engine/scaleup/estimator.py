@@ -38,14 +38,14 @@ class NewNode(msgspec.Struct, frozen=True):
 class NodeEstimate(msgspec.Struct, frozen=True, kw_only=True):
     """The non-empty new nodes, the placed pods in order, and the pods left over.
 
-    `elsewhere` has existing nodes that received pods because new nodes relaxed a topology spread
+    `on_existing` has existing nodes that received pods because new nodes relaxed a topology spread
     constraint. `is_limited` means that pods are left over because of the limiter.
     """
 
     nodes: tuple[NewNode, ...]
     placed: tuple[Pod, ...]
-    left: tuple[Pod, ...]
-    elsewhere: tuple[NewNode, ...] = ()
+    unplaced: tuple[Pod, ...]
+    on_existing: tuple[NewNode, ...] = ()
     devices: tuple[DeviceTotals, ...] = ()
     is_limited: bool = False
 
@@ -55,55 +55,57 @@ class NodeEstimate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def estimate(
-    items: Sequence[PodBatch],
-    start: EstimationContext,
+    batches: Sequence[PodBatch],
+    context: EstimationContext,
     limiter: EstimationLimiter,
     *,
     fastpath: bool = False,
 ) -> NodeEstimate:
     """Estimate how many copies of the template node the batches need."""
     limiter.reset()
-    order = sort_by_size(items, amounts(start.template.node.allocatable))
+    order = sort_by_size(batches, amounts(context.template.node.allocatable))
     fast: PodBatch | None = None
-    is_bound = start.tables.quotas_bind((batch.pod_class, len(batch.pods)) for batch in items)
-    if fastpath and not is_bound:
-        fast = best_for_fastpath(order, amounts(start.template.node.capacity))
+    is_quota_limited = context.tables.may_exceed_quota(
+        (batch.pod_class, len(batch.pods)) for batch in batches
+    )
+    if fastpath and not is_quota_limited:
+        fast = best_for_fastpath(order, amounts(context.template.node.capacity))
         if fast is not None:
             order = [batch for batch in order if batch is not fast] + [fast]
-    storage = start.tables.framework.storage
-    is_sequential = is_bound or any(
+    storage = context.tables.framework.storage
+    is_sequential = is_quota_limited or any(
         distinguishes_nodes(batch.pod_class)
         or has_exclusive_volumes(batch.pod_class, storage)
-        or start.tables.claims_devices(batch.pod_class)
-        for batch in items
+        or context.tables.claims_devices(batch.pod_class)
+        for batch in batches
     )
     packer: BatchPacker | SequentialPacker = (
-        SequentialPacker(start) if is_sequential else BatchPacker(start)
+        SequentialPacker(context) if is_sequential else BatchPacker(context)
     )
-    is_open = True
+    is_within_limit = True
     for batch in order:
-        rest = packer.onto_added(batch)
-        if not rest or not is_open:
+        rest = packer.place_on_added(batch)
+        if not rest or not is_within_limit:
             continue
         if batch is fast and not reads_node_names(batch.pod_class):
-            is_open = packer.onto_counted(batch, rest, limiter)
+            is_within_limit = packer.place_extrapolated(batch, rest, limiter)
         else:
-            is_open = packer.onto_new(batch, rest, limiter)
-    return _build_estimate(items, packer, is_limited=not is_open)
+            is_within_limit = packer.place_on_new(batch, rest, limiter)
+    return _build_estimate(batches, packer, is_limited=not is_within_limit)
 
 
 def distinguishes_nodes(pod_class: PodClass) -> bool:
     """Return whether node names or other pods make template copies differ for the class."""
-    return reads_node_names(pod_class) or pod_class.framework.reads_others
+    return reads_node_names(pod_class) or pod_class.info.has_pod_constraints
 
 
 def reads_node_names(pod_class: PodClass) -> bool:
     """Return whether the class depends on node names, which rules out extrapolation."""
-    ask = pod_class.framework
-    terms = ask.spec.required_node_terms or ()
+    info = pod_class.info
+    terms = info.spec.required_node_terms or ()
     return (
-        bool(ask.node_name)
-        or any(key == HOSTNAME_LABEL for key, _ in ask.spec.node_selector)
+        bool(info.node_name)
+        or any(key == HOSTNAME_LABEL for key, _ in info.spec.node_selector)
         or any(term.fields for term in terms)
         or any(part.key == HOSTNAME_LABEL for term in terms for part in term.expressions)
     )
@@ -118,46 +120,46 @@ def has_exclusive_volumes(pod_class: PodClass, storage: StorageObjects | None) -
 
 
 def _build_estimate(
-    items: Sequence[PodBatch], packer: BatchPacker | SequentialPacker, *, is_limited: bool
+    batches: Sequence[PodBatch], packer: BatchPacker | SequentialPacker, *, is_limited: bool
 ) -> NodeEstimate:
-    left = packer.placed.left(items)
+    unplaced = packer.placed.unplaced(batches)
     by_node = packer.placed.by_node()
     return NodeEstimate(
         nodes=tuple(NewNode(packer.name(node), pods) for node, pods in by_node if node >= 0),
         placed=packer.placed.pods(),
-        left=left,
-        elsewhere=tuple(NewNode(packer.name(node), pods) for node, pods in by_node if node < 0),
+        unplaced=unplaced,
+        on_existing=tuple(NewNode(packer.name(node), pods) for node, pods in by_node if node < 0),
         devices=packer.device_totals(),
-        is_limited=is_limited and bool(left),
+        is_limited=is_limited and bool(unplaced),
     )
 
 
-def best_for_fastpath(items: Sequence[PodBatch], capacity: Amounts) -> PodBatch | None:
+def best_for_fastpath(batches: Sequence[PodBatch], capacity: Amounts) -> PodBatch | None:
     """Return the eligible batch that saves the most placements; the last one wins ties."""
     best: PodBatch | None = None
-    most = -1
-    for batch in items:
+    saved_max = -1
+    for batch in batches:
         if _can_extrapolate(batch):
             saved = _placements_saved(batch, capacity)
-            if saved >= most:
-                best, most = batch, saved
+            if saved >= saved_max:
+                best, saved_max = batch, saved
     return best
 
 
 def _can_extrapolate(batch: PodBatch) -> bool:
     """Return whether one node is representative, because no constraint spans nodes."""
     constraints = batch.first.spec.neighbours
-    is_apart = all(term.topology_key == HOSTNAME_LABEL for term in constraints.anti_affinity)
-    return not constraints.spread and is_apart
+    is_per_node = all(term.topology_key == HOSTNAME_LABEL for term in constraints.anti_affinity)
+    return not constraints.spread and is_per_node
 
 
 def _placements_saved(batch: PodBatch, capacity: Amounts) -> int:
     count = len(batch.pods)
-    wanted = amounts(batch.first.spec.containers[0].requests)
+    requests = amounts(batch.first.spec.containers[0].requests)
     nodes = max(
         count if _has_self_anti_affinity(batch.first) else 0,
         *(
-            -(-count * wanted.get(name, 0) // capacity[name]) if capacity.get(name) else 0
+            -(-count * requests.get(name, 0) // capacity[name]) if capacity.get(name) else 0
             for name in (CPU, MEMORY)
         ),
     )

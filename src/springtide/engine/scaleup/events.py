@@ -17,18 +17,18 @@ NOT_TRIGGERED: Final = "NotTriggerScaleUp"
 _SHARE: Final = re.compile(r"\b[0-9]+/[0-9]+ ")
 
 
-def triggered_message(growths: Iterable[tuple[GroupScaleUp, int]]) -> str:
+def triggered_message(scale_ups: Iterable[tuple[GroupScaleUp, int]]) -> str:
     """Return the TriggeredScaleUp message; each scale-up comes with its maximum size."""
     parts = (
         f"{{{scale_up.name} {scale_up.size_before}->{scale_up.size_after} (max: {max_size})}}"
-        for scale_up, max_size in growths
+        for scale_up, max_size in scale_ups
     )
     return f"pod triggered scale-up: [{' '.join(parts)}]"
 
 
-def not_triggered_message(refusals: Iterable[Rejection]) -> str:
+def not_triggered_message(rejections: Iterable[Rejection]) -> str:
     """Return the NotTriggerScaleUp message, given one rejection per group."""
-    counts = Counter(reason for rejection in refusals for reason in _kinds(rejection))
+    counts = Counter(reason for rejection in rejections for reason in _kinds(rejection))
     ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
     summary = ", ".join(f"{count} {reason}" for reason, count in ordered)
     return f"pod didn't trigger scale-up: {summary}"

@@ -36,7 +36,7 @@ class OptionVerdict(msgspec.Struct, frozen=True):
 
     option: ExpansionOption
     is_kept: bool
-    why: str
+    reason: str
 
 
 class Expander(Protocol):
@@ -47,7 +47,7 @@ class Expander(Protocol):
         """Return the name used in configuration."""
         ...
 
-    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+    def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         """Return one verdict per option, in order, keeping at least one if any is usable."""
         ...
 
@@ -59,34 +59,34 @@ class ExpanderChoice(msgspec.Struct, frozen=True):
     """
 
     option: ExpansionOption | None
-    why: str
+    reason: str
     rejected: tuple[tuple[ExpansionOption, str], ...]
     equal: tuple[ExpansionOption, ...] = ()
 
 
 def choose_option(options: Sequence[ExpansionOption], chain: Sequence[Expander]) -> ExpanderChoice:
     """Narrow the options by each expander in turn and return the best with the reasons."""
-    left = list(options)
+    remaining = list(options)
     rejected: list[tuple[ExpansionOption, str]] = []
     reasons: dict[str, str] = {}
     for expander in chain:
-        if len(left) <= 1:
+        if len(remaining) <= 1:
             break
-        verdicts = expander.judge(left)
-        left = [verdict.option for verdict in verdicts if verdict.is_kept]
+        verdicts = expander.evaluate(remaining)
+        remaining = [verdict.option for verdict in verdicts if verdict.is_kept]
         for verdict in verdicts:
             if verdict.is_kept:
-                reasons[verdict.option.group.name] = f"{expander.name}: {verdict.why}"
+                reasons[verdict.option.group.name] = f"{expander.name}: {verdict.reason}"
             else:
-                rejected.append((verdict.option, f"{expander.name}: {verdict.why}"))
-    if not left:
+                rejected.append((verdict.option, f"{expander.name}: {verdict.reason}"))
+    if not remaining:
         return ExpanderChoice(None, "", tuple(rejected))
-    if len(left) > 1:
-        left.sort(key=_idle_accelerators)
-    best, *equal = left
+    if len(remaining) > 1:
+        remaining.sort(key=_idle_accelerators)
+    best, *equal = remaining
     rejected += [(option, _tie_reason(option, best)) for option in equal]
-    why = reasons.get(best.group.name, "the only group that helps")
-    return ExpanderChoice(best, why, tuple(rejected), tuple(left))
+    reason = reasons.get(best.group.name, "the only group that helps")
+    return ExpanderChoice(best, reason, tuple(rejected), tuple(remaining))
 
 
 def _tie_reason(option: ExpansionOption, best: ExpansionOption) -> str:
@@ -99,7 +99,11 @@ def _idle_accelerators(option: ExpansionOption) -> float:
     """Return how many plain accelerators of the new nodes no pod requests."""
     node, registered = option.template.node, dict(option.template.inventories)
     idle = 0.0
-    for each, units in plain_accelerators(node.capacity, node.labels, hami_families=registered):
-        used = sum(pod_requests(pod.spec).get(each.resource, 0) for pod in option.estimate.placed)
-        idle += (units * option.node_count - used) / each.replicas
+    for accelerator, units in plain_accelerators(
+        node.capacity, node.labels, hami_families=registered
+    ):
+        used = sum(
+            pod_requests(pod.spec).get(accelerator.resource, 0) for pod in option.estimate.placed
+        )
+        idle += (units * option.node_count - used) / accelerator.replicas
     return idle

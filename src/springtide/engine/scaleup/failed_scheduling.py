@@ -28,44 +28,44 @@ class ExistingRows(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def failed_scheduling_message(
-    pod: Pod, pod_class: PodClass, *, tables: ClassTables, there: ExistingRows
+    pod: Pod, pod_class: PodClass, *, tables: ClassTables, existing: ExistingRows
 ) -> str:
     """Return kube-scheduler's message for a pod that fits none of the rows.
 
     A plugin error or a failure of a required extender replaces the whole message.
     """
-    if not there.below:
+    if not existing.below:
         return NO_NODES
     # The ledger already counts nominated pods.
     framework = tables.framework_of(pod_class)
-    runner = FilterRunner(framework, pod_class.framework, overlay=there.overlay, promised={})
-    rejections = tables.histogram(pod_class, below=there.below)
-    failed = next((text for refusal, _ in rejections if (text := _failure(refusal))), "")
+    runner = FilterRunner(framework, pod_class.info, overlay=existing.overlay, nominated={})
+    rejections = tables.histogram(pod_class, below=existing.below)
+    failed = next((text for cause, _ in rejections if (text := _failure(cause))), "")
     if runner.prepared.error or failed:
         return truncate_event(runner.prepared.error or failed)
     rejection = runner.prepared.rejection
-    after = run_post_filters(
+    post_filter = run_post_filters(
         pod,
         runner,
-        promising=tables.promising(pod_class, below=there.below),
-        evictable=there.evictable,
-        below=there.below,
-        on_claims=deallocation_message(
-            pod, runner, lambda code: tables.with_code(pod_class, code, below=there.below)
+        candidates=tables.preemption_candidates(pod_class, below=existing.below),
+        evictable=existing.evictable,
+        below=existing.below,
+        claims_message=deallocation_message(
+            pod, runner, lambda code: tables.with_code(pod_class, code, below=existing.below)
         ),
     )
     return truncate_event(
         fit_error(
-            there.below,
+            existing.below,
             rejections,
             "" if rejection is None else rejection.text,
-            postfilter_message=after.message,
+            postfilter_message=post_filter.message,
         )
     )
 
 
 def _failure(rejection: Rejection) -> str:
     """Return the error message if the rejection aborts the attempt, else an empty string."""
-    if rejection.is_fault:
+    if rejection.is_error:
         return f'running "{rejection.rule}" filter plugin: {rejection.text}'
     return rejection.text if rejection.rule == FAILURE else ""

@@ -47,69 +47,73 @@ UNLIMITED: Final = Rejection(rule=LIMIT, reasons=())
 class GroupEvaluator:
     """Evaluates pods against node groups, on top of the placements planned so far."""
 
-    def __init__(self, situation: PlanInput, overlay: Overlay, course: PlanState) -> None:
-        self._situation = situation
-        self._tables = situation.tables
+    def __init__(self, inputs: PlanInput, overlay: Overlay, state: PlanState) -> None:
+        self._inputs = inputs
+        self._tables = inputs.tables
         self._overlay = overlay
-        self._course = course
+        self._state = state
         self._existing = overlay.ledger.count
-        self.starts: dict[str, EstimationContext] = {}
+        self.contexts: dict[str, EstimationContext] = {}
         self._estimates: dict[tuple[object, ...], NodeEstimate] = {}
-        classes = Counter(map(situation.classifier.classify, situation.pending))
-        self.is_moving = _reads_others(situation, classes) or self._share_devices(classes)
+        classes = Counter(map(inputs.classifier.classify, inputs.pending))
+        self.has_cross_node_effects = _any_inter_pod_constraints(
+            inputs, classes
+        ) or self._share_devices(classes)
         """Whether one round's placements can change filter results for the remaining pods."""
-        self._limited = {each: count for each, count in classes.items() if each.quota}
-        self.is_counted = bool(self._limited)
+        self._limited = {
+            pod_class: count for pod_class, count in classes.items() if pod_class.quota_namespace
+        }
+        self.is_quota_limited = bool(self._limited)
         """Whether one round's placements can exhaust a quota that the remaining pods need."""
 
     def _share_devices(self, classes: Iterable[PodClass]) -> bool:
         """Return whether a device allocation can affect pods on other nodes."""
         return any(
-            self._tables.reads_elsewhere(each)
-            for each in classes
-            if each.framework.spec.device_claims or self._tables.has_shared_devices
+            self._tables.reads_other_nodes(pod_class)
+            for pod_class in classes
+            if pod_class.info.spec.device_claims or self._tables.has_shared_devices
         )
 
-    def ask(self, pods: Iterable[Pod]) -> None:
+    def evaluate(self, pods: Iterable[Pod]) -> None:
         """Evaluate the pods on each group's template node, unless the results are cached."""
-        classes = dict.fromkeys(map(self._situation.classifier.classify, pods))
-        if self.starts and not (self.is_moving or self.is_counted):
-            known = next(iter(self.starts.values())).verdicts
-            classes = dict.fromkeys(each for each in classes if each not in known)
+        classes = dict.fromkeys(map(self._inputs.classifier.classify, pods))
+        if self.contexts and not (self.has_cross_node_effects or self.is_quota_limited):
+            cached = next(iter(self.contexts.values())).rejections
+            classes = dict.fromkeys(pod_class for pod_class in classes if pod_class not in cached)
             if not classes:
                 return
         templates = [
-            item.template
-            for item in self._situation.groups
-            if isinstance(item.template, NodeTemplate)
+            sized.template
+            for sized in self._inputs.groups
+            if isinstance(sized.template, NodeTemplate)
         ]
-        starts = prepare_estimates(templates, self._tables, self._overlay, list(classes))
-        if self.is_counted and not self.starts:
+        contexts = prepare_estimates(templates, self._tables, self._overlay, list(classes))
+        if self.is_quota_limited and not self.contexts:
             # The device sizes of new nodes are known only at this point.
-            self.is_counted = self._tables.quotas_bind(self._limited.items())
-        for start in starts:
-            name = start.template.group.name
-            known_before = self.starts[name].verdicts if name in self.starts else {}
-            self.starts[name] = replace(start, verdicts={**known_before, **start.verdicts})
+            self.is_quota_limited = self._tables.may_exceed_quota(self._limited.items())
+        for context in contexts:
+            name = context.template.group.name
+            previous = self.contexts[name].rejections if name in self.contexts else {}
+            self.contexts[name] = replace(context, rejections={**previous, **context.rejections})
 
-    def _verdict(self, item: SizedGroup, pod_class: PodClass) -> Rejection | None:
-        if isinstance(item.template, Rejection):
-            return item.template
-        return self.starts[item.group.name].verdicts[pod_class]
+    def _rejection(self, sized: SizedGroup, pod_class: PodClass) -> Rejection | None:
+        if isinstance(sized.template, Rejection):
+            return sized.template
+        return self.contexts[sized.group.name].rejections[pod_class]
 
-    def forget(self) -> None:
+    def clear_estimates(self) -> None:
         """Clear cached estimates, whose keys are unique only within one placement pass."""
         self._estimates.clear()
 
-    def scene(self, remaining: Sequence[PodBatch]) -> ScaleUpInput:
+    def scale_up_input(self, remaining: Sequence[PodBatch]) -> ScaleUpInput:
         return ScaleUpInput(
             candidates=self._candidates(),
-            waiting=remaining,
-            tracker=self._course.tracker,
+            pending=remaining,
+            tracker=self._state.tracker,
             node_count=self._node_count(),
             estimator=self._estimate,
-            bounds=self._situation.bounds,
-            manner=self._situation.manner,
+            bounds=self._inputs.bounds,
+            options=self._inputs.options,
         )
 
     def upcoming_input(self, remaining: Sequence[PodBatch]) -> ScaleUpInput:
@@ -119,121 +123,123 @@ class GroupEvaluator:
         """
         candidates = [
             replace(
-                self._candidate(item),
-                group=replace(item.group, min_size=0, max_size=item.size, is_zero_or_max=False),
-                closed=None,
+                self._candidate(sized),
+                group=replace(sized.group, min_size=0, max_size=sized.size, is_zero_or_max=False),
+                blocked_by=None,
             )
-            for item in self._situation.groups
-            if self._course.sizes[item.group.name] < item.size
+            for sized in self._inputs.groups
+            if self._state.sizes[sized.group.name] < sized.size
         ]
         return ScaleUpInput(
             candidates=candidates,
-            waiting=remaining,
+            pending=remaining,
             tracker=CapacityTracker(()),
             node_count=0,
             estimator=self._estimate_upcoming,
         )
 
     def _estimate_upcoming(
-        self, candidate: CandidateGroup, helped: Sequence[PodBatch], _: Sequence[CandidateGroup]
+        self, candidate: CandidateGroup, batches: Sequence[PodBatch], _: Sequence[CandidateGroup]
     ) -> NodeEstimate:
         unused = EstimationThreshold(candidate.group.max_size - candidate.size)
-        limiter = EstimationLimiter([unused], self._situation.clock)
+        limiter = EstimationLimiter([unused], self._inputs.clock)
         with self._overlay.trial():
-            return estimate(helped, self.starts[candidate.group.name], limiter)
+            return estimate(batches, self.contexts[candidate.group.name], limiter)
 
     def _node_count(self) -> int:
         """Return the size of the cluster, including requested nodes that are not in the ledger."""
-        ledger, sizes = self._overlay.ledger, self._course.sizes
+        ledger, sizes = self._overlay.ledger, self._state.sizes
         requested = sum(
-            item.absent - item.upcoming + max(0, item.size - sizes[item.group.name])
-            for item in self._situation.groups
-            if item.absent
+            sized.absent - sized.upcoming + max(0, sized.size - sizes[sized.group.name])
+            for sized in self._inputs.groups
+            if sized.absent
         )
         return ledger.count - len(ledger.vacant) + requested
 
     def _candidates(self) -> list[CandidateGroup]:
-        return [self._candidate(item) for item in self._situation.groups]
+        return [self._candidate(sized) for sized in self._inputs.groups]
 
-    def _candidate(self, item: SizedGroup) -> CandidateGroup:
-        start = self.starts.get(item.group.name)
+    def _candidate(self, sized: SizedGroup) -> CandidateGroup:
+        context = self.contexts.get(sized.group.name)
         return CandidateGroup(
-            group=item.group,
-            size=self._course.sizes[item.group.name],
-            template=item.template,
-            verdicts={} if start is None else start.verdicts,
-            closed=item.closed,
+            group=sized.group,
+            size=self._state.sizes[sized.group.name],
+            template=sized.template,
+            rejections={} if context is None else context.rejections,
+            blocked_by=sized.blocked_by,
         )
 
     def _estimate(
         self,
         candidate: CandidateGroup,
-        helped: Sequence[PodBatch],
+        batches: Sequence[PodBatch],
         similar: Sequence[CandidateGroup],
     ) -> NodeEstimate:
-        bounds = self._situation.bounds
+        bounds = self._inputs.bounds
         # The same batches and group sizes give the same estimate in every round.
         key = (
-            *((each.group.name, each.size) for each in (candidate, *similar)),
-            *((batch.first.uid, len(batch.pods)) for batch in helped),
+            *((member.group.name, member.size) for member in (candidate, *similar)),
+            *((batch.first.uid, len(batch.pods)) for batch in batches),
         )
-        known = self._estimates.get(key)
-        is_cacheable = not (bounds.nodes_total_max or self.is_moving or self.is_counted)
-        if known is not None and is_cacheable:
-            return known
+        cached = self._estimates.get(key)
+        is_cacheable = not (
+            bounds.nodes_total_max or self.has_cross_node_effects or self.is_quota_limited
+        )
+        if cached is not None and is_cacheable:
+            return cached
         count = self._node_count()
-        bounded = build_limiter(
-            candidate, similar, bounds=bounds, node_count=count, clock=self._situation.clock
+        limiter = build_limiter(
+            candidate, similar, bounds=bounds, node_count=count, clock=self._inputs.clock
         )
         with self._overlay.trial():
-            result = estimate(helped, self.starts[candidate.group.name], bounded)
+            result = estimate(batches, self.contexts[candidate.group.name], limiter)
         self._estimates[key] = result
         return result
 
-    def answers(
+    def group_results(
         self, pod_class: PodClass, limits: Mapping[str, Rejection]
     ) -> list[GroupEvaluation]:
         """Return each group's filter result for the class, with its scale-up limit."""
         return [
             GroupEvaluation(
-                name=item.group.name,
-                template=item.template,
-                refusal=self._verdict(item, pod_class),
-                limit=limits.get(item.group.name, UNLIMITED),
+                name=sized.group.name,
+                template=sized.template,
+                rejection=self._rejection(sized, pod_class),
+                limit=limits.get(sized.group.name, UNLIMITED),
             )
-            for item in self._situation.groups
+            for sized in self._inputs.groups
         ]
 
-    def stuck(self, batch: PodBatch, limits: Mapping[str, Rejection]) -> UnschedulablePods:
+    def explain(self, batch: PodBatch, limits: Mapping[str, Rejection]) -> UnschedulablePods:
         """Explain why a batch fits neither existing nor new nodes."""
-        pod_class, evictable = batch.pod_class, self._situation.evictable
+        pod_class, evictable = batch.pod_class, self._inputs.evictable
         existing = ExistingRows(overlay=self._overlay, below=self._existing, evictable=evictable)
-        found = explain_unschedulable(
+        explained = explain_unschedulable(
             batch,
-            self.answers(pod_class, limits),
+            self.group_results(pod_class, limits),
             self._tables.histogram(pod_class, below=self._existing),
             message=failed_scheduling_message(
-                batch.first, pod_class, tables=self._tables, there=existing
+                batch.first, pod_class, tables=self._tables, existing=existing
             ),
             shortages=self._shortages(pod_class),
         )
-        return replace(found, causes=tuple(sorted(self._causes(pod_class))))
+        return replace(explained, causes=tuple(sorted(self._causes(pod_class))))
 
     @cached_property
     def _device_causes(self) -> DeviceCauses:
-        residents = self._situation.evictable.residents
-        return DeviceCauses(self._overlay.ledger, residents, self._tables.framework.devices)
+        running_pods = self._inputs.evictable.residents
+        return DeviceCauses(self._overlay.ledger, running_pods, self._tables.framework.devices)
 
     def _causes(self, pod_class: PodClass) -> Iterator[str]:
-        ledger, residents = self._overlay.ledger, self._situation.evictable.residents
-        for rejection, rows in self._tables.refusals(pod_class, below=self._existing).items():
+        ledger, running_pods = self._overlay.ledger, self._inputs.evictable.residents
+        for rejection, rows in self._tables.rejections(pod_class, below=self._existing).items():
             causes = (
-                constraint_cause(pod_class.framework.spec, rejection, ledger, rows),
+                constraint_cause(pod_class.info.spec, rejection, ledger, rows),
                 volume_cause(
-                    pod_class.framework, rejection, self._tables.framework.storage, ledger, rows
+                    pod_class.info, rejection, self._tables.framework.storage, ledger, rows
                 ),
                 self._device_causes.describe(rejection, rows),
-                holder_cause(rejection, ledger, rows, residents),
+                holder_cause(rejection, ledger, rows, running_pods),
             )
             if cause := "; ".join(filter(None, causes)):
                 where = f"node {ledger.names[rows[0]]}" if len(rows) == 1 else f"{len(rows)} nodes"
@@ -241,42 +247,49 @@ class GroupEvaluator:
 
     def _shortages(self, pod_class: PodClass) -> tuple[QuotaShortage, ...]:
         """Return the quota shortages of pods that would otherwise fit an existing or new node."""
-        if not pod_class.quota:
+        if not pod_class.quota_namespace:
             return ()
-        growing = [each for each in self._candidates() if each.size < each.group.max_size]
+        below_max = [
+            candidate
+            for candidate in self._candidates()
+            if candidate.size < candidate.group.max_size
+        ]
         with self._overlay.trial():
-            for each in growing:
-                if each.group.name in self.starts:
-                    start = self.starts[each.group.name]
-                    start.add(start.template.node.name)
+            for candidate in below_max:
+                if candidate.group.name in self.contexts:
+                    context = self.contexts[candidate.group.name]
+                    context.add(context.template.node.name)
             return quota_shortages(pod_class, self._tables)
 
     def limits(self, remaining: Sequence[PodBatch]) -> dict[str, Rejection]:
         """Return why each group cannot scale up now."""
-        scene = self.scene(remaining)
-        return {each.group.name: self._limit(scene, each) for each in scene.candidates}
+        scale_up_input = self.scale_up_input(remaining)
+        return {
+            candidate.group.name: self._limit(scale_up_input, candidate)
+            for candidate in scale_up_input.candidates
+        }
 
-    def _limit(self, scene: ScaleUpInput, candidate: CandidateGroup) -> Rejection:
+    def _limit(self, scale_up_input: ScaleUpInput, candidate: CandidateGroup) -> Rejection:
         """Return why the group cannot scale up any further."""
-        skipped = skip_reason(scene, candidate)
+        skipped = skip_reason(scale_up_input, candidate)
         if skipped is not None:
             return skipped
-        total_max = self._situation.bounds.nodes_total_max
+        total_max = self._inputs.bounds.nodes_total_max
         if 0 < total_max <= self._node_count():
             return CLUSTER_FULL
         reason = "estimation time limit reached"
-        if self._course.is_cut_off:
+        if self._state.is_cut_off:
             reason = f"plan limit of {ROUNDS_MAX} steps reached"
-        elif candidate.group.name in self._course.rejected:
-            reason = self._course.rejected[candidate.group.name]
+        elif candidate.group.name in self._state.rejected:
+            reason = self._state.rejected[candidate.group.name]
         return Rejection(rule=LIMIT, reasons=(reason,))
 
 
-def _reads_others(situation: PlanInput, classes: Iterable[PodClass]) -> bool:
+def _any_inter_pod_constraints(inputs: PlanInput, classes: Iterable[PodClass]) -> bool:
     """Return whether any pending or template pod has inter-pod constraints."""
     templates = [
-        item.template for item in situation.groups if isinstance(item.template, NodeTemplate)
+        sized.template for sized in inputs.groups if isinstance(sized.template, NodeTemplate)
     ]
-    return any(each.framework.reads_others for each in classes) or has_inter_pod_constraints(
-        pod.spec for template in templates for pod in template.pods
-    )
+    return any(
+        pod_class.info.has_pod_constraints for pod_class in classes
+    ) or has_inter_pod_constraints(pod.spec for template in templates for pod in template.pods)

@@ -33,27 +33,27 @@ class ScaleUpLimits(msgspec.Struct, frozen=True, kw_only=True):
 class ScaleUpOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Options for balancing similar groups and for all-or-nothing scale-ups.
 
-    `asks_skipped` also runs the filters on ineligible groups, to report the next obstacle.
+    `checks_skipped` also runs the filters on ineligible groups, to report the next obstacle.
     `raises_to_minimum` enforces the minimum size of groups that no pod needs.
     """
 
     similarity: GroupSimilarity | None = None
     is_all_or_nothing: bool = False
-    asks_skipped: bool = False
+    checks_skipped: bool = False
     raises_to_minimum: bool = False
 
 
 class CandidateGroup(msgspec.Struct, frozen=True, kw_only=True):
     """A node group with its size, its template and its filter result for each class.
 
-    `closed` is a reason, supplied by the caller, why the group cannot scale up at all.
+    `blocked_by` is a reason, supplied by the caller, why the group cannot scale up at all.
     """
 
     group: NodeGroup
     size: int
     template: NodeTemplate | Rejection
-    verdicts: Mapping[PodClass, Rejection | None] = {}
-    closed: Rejection | None = None
+    rejections: Mapping[PodClass, Rejection | None] = {}
+    blocked_by: Rejection | None = None
 
 
 Estimator = Callable[[CandidateGroup, Sequence[PodBatch], Sequence[CandidateGroup]], NodeEstimate]
@@ -64,12 +64,12 @@ class ScaleUpInput(msgspec.Struct, frozen=True, kw_only=True):
     """The groups, pending pods and current usage that one decision is based on."""
 
     candidates: Sequence[CandidateGroup]
-    waiting: Sequence[PodBatch]
+    pending: Sequence[PodBatch]
     tracker: CapacityTracker
     node_count: int
     estimator: Estimator
     bounds: ScaleUpLimits = ScaleUpLimits()
-    manner: ScaleUpOptions = ScaleUpOptions()
+    options: ScaleUpOptions = ScaleUpOptions()
 
 
 def build_limiter(
@@ -81,7 +81,7 @@ def build_limiter(
     clock: Clock,
 ) -> EstimationLimiter:
     """Combine the per-step, group and cluster limits of one estimate."""
-    sizes = [(each.group.max_size, each.size) for each in (candidate, *similar)]
+    sizes = [(member.group.max_size, member.size) for member in (candidate, *similar)]
     return EstimationLimiter(
         (
             EstimationThreshold(bounds.nodes_per_step_max, bounds.step_duration_s_max),

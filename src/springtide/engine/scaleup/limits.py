@@ -18,26 +18,26 @@ class EstimationThreshold(msgspec.Struct, frozen=True, gc=False):
     duration_s: float = 0.0
 
 
-def group_threshold(room: Iterable[tuple[int, int]]) -> EstimationThreshold:
+def group_threshold(sizes: Iterable[tuple[int, int]]) -> EstimationThreshold:
     """Return the limit implied by (maximum, current) group sizes."""
-    left = sum(max(0, maximum - current) for maximum, current in room)
-    return EstimationThreshold(nodes=left if left > 0 else -1)
+    remaining = sum(max(0, maximum - current) for maximum, current in sizes)
+    return EstimationThreshold(nodes=remaining if remaining > 0 else -1)
 
 
 def cluster_threshold(total_max: int, count: int) -> EstimationThreshold:
     """Return the limit implied by the maximum cluster size; 0 means unlimited."""
     if total_max == 0:
         return EstimationThreshold()
-    left = total_max - count
-    return EstimationThreshold(nodes=left if left > 0 else -1)
+    remaining = total_max - count
+    return EstimationThreshold(nodes=remaining if remaining > 0 else -1)
 
 
-def tightest(one: float, other: float) -> float:
-    if one < 0 or other < 0:
+def tightest(first: float, second: float) -> float:
+    if first < 0 or second < 0:
         return -1
-    if one == 0 or other == 0:
-        return max(one, other)
-    return min(one, other)
+    if first == 0 or second == 0:
+        return max(first, second)
+    return min(first, second)
 
 
 class EstimationLimiter:
@@ -56,15 +56,15 @@ class EstimationLimiter:
         self.granted = 0
         self._started_s = self._clock.monotonic_s()
 
-    def permit(self, wanted: int = 1) -> int:
+    def permit(self, count: int = 1) -> int:
         """Grant up to this many further nodes and return how many were granted."""
-        if self._nodes_max < 0 or self._is_late():
+        if self._nodes_max < 0 or self._is_timed_out():
             return 0
-        left = wanted if self._nodes_max == 0 else max(0, self._nodes_max - self.granted)
-        granted = min(wanted, left)
+        remaining = count if self._nodes_max == 0 else max(0, self._nodes_max - self.granted)
+        granted = min(count, remaining)
         self.granted += granted
         return granted
 
-    def _is_late(self) -> bool:
+    def _is_timed_out(self) -> bool:
         limit = self._duration_s_max
         return limit < 0 or (limit > 0 and self._clock.monotonic_s() - self._started_s > limit)

@@ -21,70 +21,70 @@ CLUSTER_FULL = Rejection(rule=LIMIT, reasons=("max total nodes in cluster reache
 class MinSizeResult(msgspec.Struct, frozen=True):
     """The scale-ups, and the groups that stay below their minimum with the reason."""
 
-    growths: tuple[GroupScaleUp, ...] = ()
-    short: tuple[tuple[str, Rejection], ...] = ()
+    scale_ups: tuple[GroupScaleUp, ...] = ()
+    below_min: tuple[tuple[str, Rejection], ...] = ()
 
 
 def extend_to_min_size(
-    growths: Sequence[GroupScaleUp], scene: ScaleUpInput
+    scale_ups: Sequence[GroupScaleUp], inputs: ScaleUpInput
 ) -> tuple[GroupScaleUp, ...]:
     """Extend each scale-up to its group's minimum size, as far as limits allow."""
-    known = {candidate.group.name: candidate for candidate in scene.candidates}
-    budget = _NodeBudget(scene)
-    for scale_up in growths:
-        budget.take(known[scale_up.name].template, scale_up.count)
+    by_name = {candidate.group.name: candidate for candidate in inputs.candidates}
+    budget = _NodeBudget(inputs)
+    for scale_up in scale_ups:
+        budget.consume(by_name[scale_up.name].template, scale_up.count)
     extended = []
-    for scale_up in growths:
-        candidate = known[scale_up.name]
+    for scale_up in scale_ups:
+        candidate = by_name[scale_up.name]
         missing = max(0, candidate.group.min_size - scale_up.size_after)
-        granted, _ = budget.granted(candidate.template, missing)
+        granted, _ = budget.grant(candidate.template, missing)
         extended.append(replace(scale_up, size_after=scale_up.size_after + granted))
     return tuple(extended)
 
 
-def enforce_min_sizes(scene: ScaleUpInput) -> MinSizeResult:
+def enforce_min_sizes(inputs: ScaleUpInput) -> MinSizeResult:
     """Scale up all groups that are below their minimum size, in input order."""
-    budget = _NodeBudget(scene)
-    growths: list[GroupScaleUp] = []
-    short: list[tuple[str, Rejection]] = []
-    for candidate in scene.candidates:
+    budget = _NodeBudget(inputs)
+    scale_ups: list[GroupScaleUp] = []
+    below_min: list[tuple[str, Rejection]] = []
+    for candidate in inputs.candidates:
         group, size = candidate.group, candidate.size
         if size >= group.min_size:
             continue
-        reason = skip_reason(budget.scene, candidate)
+        reason = skip_reason(budget.inputs, candidate)
         if reason is None:
             # A zero-or-max group has no intermediate size.
             target = group.max_size if group.is_zero_or_max else group.min_size
-            granted, reason = budget.granted(candidate.template, target - size)
-            growths.append(
+            granted, reason = budget.grant(candidate.template, target - size)
+            scale_ups.append(
                 GroupScaleUp(name=group.name, size_before=size, size_after=size + granted)
             )
         if reason is not None:
-            short.append((group.name, reason))
-    return MinSizeResult(tuple(scale_up for scale_up in growths if scale_up.count), tuple(short))
+            below_min.append((group.name, reason))
+    return MinSizeResult(
+        tuple(scale_up for scale_up in scale_ups if scale_up.count), tuple(below_min)
+    )
 
 
 class _NodeBudget:
     """Tracks cluster limits across consecutive scale-ups."""
 
-    def __init__(self, scene: ScaleUpInput) -> None:
-        self.scene = replace(scene, tracker=scene.tracker.fork())
+    def __init__(self, inputs: ScaleUpInput) -> None:
+        self.inputs = replace(inputs, tracker=inputs.tracker.fork())
 
-    def take(self, template: NodeTemplate | Rejection, count: int) -> None:
+    def consume(self, template: NodeTemplate | Rejection, count: int) -> None:
         """Charge new nodes to the limits."""
         assert isinstance(template, NodeTemplate)
-        self.scene.tracker.consume(template, count)
-        self.scene = replace(self.scene, node_count=self.scene.node_count + count)
+        self.inputs.tracker.consume(template, count)
+        self.inputs = replace(self.inputs, node_count=self.inputs.node_count + count)
 
-    def granted(
-        self, template: NodeTemplate | Rejection, wanted: int
-    ) -> tuple[int, Rejection | None]:
+    def grant(self, template: NodeTemplate | Rejection, count: int) -> tuple[int, Rejection | None]:
         """Charge as many nodes as allowed; return their count and any limit reached."""
         assert isinstance(template, NodeTemplate)
-        total_max = self.scene.bounds.nodes_total_max
-        space = max(0, total_max - self.scene.node_count) if total_max else wanted
-        allowance = self.scene.tracker.allowed(template, min(wanted, space))
-        self.take(template, allowance.count)
-        if allowance.count < min(wanted, space):
-            return allowance.count, allowance.refusal
-        return allowance.count, CLUSTER_FULL if space < wanted else None
+        total_max = self.inputs.bounds.nodes_total_max
+        space = max(0, total_max - self.inputs.node_count) if total_max else count
+        allowance = self.inputs.tracker.allowed(template, min(count, space))
+        self.consume(template, allowance.count)
+        if allowance.count < min(count, space):
+            return allowance.count, allowance.rejection
+        return allowance.count, CLUSTER_FULL if space < count else None

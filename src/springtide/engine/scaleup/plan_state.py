@@ -42,13 +42,13 @@ class PlanState:
         self.steps: list[tuple[PlanStep, tuple[str, ...]]] = []
         self.placed: list[tuple[Pod, str]] = []
         self._overlay = overlay
-        self._levels: list[_Checkpoint] = []
+        self._checkpoints: list[_Checkpoint] = []
         self._nodes: list[str] = []
-        self._is_new: set[str] = set()
+        self._new_names: set[str] = set()
 
     def fork(self) -> None:
         self._overlay.fork()
-        self._levels.append(
+        self._checkpoints.append(
             _Checkpoint(
                 sizes=dict(self.sizes),
                 tracker=self.tracker.fork(),
@@ -62,37 +62,37 @@ class PlanState:
 
     def revert(self) -> None:
         self._overlay.revert()
-        level = self._levels.pop()
-        self.sizes, self.tracker = dict(level.sizes), level.tracker
-        self.rejected, self.is_cut_off = level.rejected, level.is_cut_off
-        del self.steps[level.steps :]
-        del self.placed[level.placed :]
-        self._is_new.difference_update(self._nodes[level.nodes :])
-        del self._nodes[level.nodes :]
+        checkpoint = self._checkpoints.pop()
+        self.sizes, self.tracker = dict(checkpoint.sizes), checkpoint.tracker
+        self.rejected, self.is_cut_off = checkpoint.rejected, checkpoint.is_cut_off
+        del self.steps[checkpoint.steps :]
+        del self.placed[checkpoint.placed :]
+        self._new_names.difference_update(self._nodes[checkpoint.nodes :])
+        del self._nodes[checkpoint.nodes :]
 
     def commit(self) -> None:
         self._overlay.commit()
-        self._levels.pop()
+        self._checkpoints.pop()
 
     def add_step(self, step: PlanStep, nodes: Sequence[str]) -> None:
         """Record a scale-up and the names of its nodes."""
         self.steps.append((step, tuple(nodes)))
         self.sizes[step.group.name] = step.size_after
         self._nodes.extend(nodes)
-        self._is_new.update(nodes)
+        self._new_names.update(nodes)
 
     def place(self, pods: Iterable[tuple[Pod, str]]) -> None:
         self.placed.extend(pods)
 
     @property
-    def fitting(self) -> tuple[tuple[Pod, str], ...]:
+    def on_existing(self) -> tuple[tuple[Pod, str], ...]:
         """Return the pods placed on existing nodes, with their node names."""
-        return tuple((pod, name) for pod, name in self.placed if name not in self._is_new)
+        return tuple((pod, name) for pod, name in self.placed if name not in self._new_names)
 
-    def served(self) -> dict[str, list[Pod]]:
+    def pods_by_node(self) -> dict[str, list[Pod]]:
         """Return the pods of each non-empty new node, in placement order."""
-        found: dict[str, list[Pod]] = {}
+        by_node: dict[str, list[Pod]] = {}
         for pod, name in self.placed:
-            if name in self._is_new:
-                found.setdefault(name, []).append(pod)
-        return found
+            if name in self._new_names:
+                by_node.setdefault(name, []).append(pod)
+        return by_node

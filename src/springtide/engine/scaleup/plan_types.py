@@ -25,7 +25,7 @@ class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
 
     `size` includes the `absent` nodes, which are requested but not in the ledger and count against
     all limits. `upcoming` of them are expected to arrive, and are filled before any group scales up.
-    `closed` is why the group may not scale up now.
+    `blocked_by` is why the group may not scale up now.
     """
 
     group: NodeGroup
@@ -33,7 +33,7 @@ class SizedGroup(msgspec.Struct, frozen=True, kw_only=True):
     template: NodeTemplate | Rejection
     absent: int = 0
     upcoming: int = 0
-    closed: Rejection | None = None
+    blocked_by: Rejection | None = None
 
 
 class PodAssignment(msgspec.Struct, frozen=True):
@@ -51,7 +51,7 @@ class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     """The input of a plan. `pending` includes the pods of `gangs`.
 
     The plan never relies on preemption; `evictable` is used only for messages. It starts by
-    adding the nodes of `layout`. Pods with a UID in `settled` already have capacity reserved.
+    adding the nodes of `layout`. Pods with a UID in `reserved_uids` already have capacity reserved.
     """
 
     tables: ClassTables
@@ -61,17 +61,17 @@ class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     groups: Sequence[SizedGroup]
     clock: Clock
     bounds: ScaleUpLimits = ScaleUpLimits()
-    manner: ScaleUpOptions = ScaleUpOptions()
+    options: ScaleUpOptions = ScaleUpOptions()
     evictable: EvictablePods = EvictablePods(residents=PodsByNode())
     progress: ProgressReporter = NullProgress()
     layout: NodeLayout = {}
-    settled: frozenset[str] = frozenset()
+    reserved_uids: frozenset[str] = frozenset()
 
 
 class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
     """One scale-up, with its placements and the reason for choosing the group.
 
-    `is_raise` marks a step that only enforces the minimum size, and `is_spare` one that only
+    `is_min_size` marks a step that only enforces the minimum size, and `is_spare` one that only
     kube-scheduler's choices make necessary.
     """
 
@@ -79,9 +79,9 @@ class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
     size_before: int
     size_after: int
     nodes: tuple[NewNode, ...]
-    why: str
+    reason: str
     rejected: tuple[tuple[str, str], ...] = ()
-    is_raise: bool = False
+    is_min_size: bool = False
     is_spare: bool = False
 
 
@@ -106,18 +106,18 @@ class GangResult(msgspec.Struct, frozen=True, kw_only=True):
 class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
     """The result of planning.
 
-    `objections` counts each group's rejected pods by reason. `stuck` has the unschedulable pods,
-    except those of unmet gangs, which are in `gangs`. `short` has the groups that could not reach
-    their minimum size, with the reason. `assigned` has the devices of the pods that were placed as
-    the input's layout says, by UID.
+    `group_rejections` counts each group's rejected pods by reason. `unschedulable` omits the pods
+    of unmet gangs, which are in `gangs`. `below_min` has the groups that could not reach their
+    minimum size, with the reason. `assigned` has the devices of the pods that were placed as the
+    input's layout says, by UID.
     """
 
-    fitting: tuple[tuple[Pod, str], ...]
+    on_existing: tuple[tuple[Pod, str], ...]
     steps: tuple[PlanStep, ...]
-    stuck: tuple[UnschedulablePods, ...]
-    objections: tuple[tuple[str, tuple[tuple[Rejection, int], ...]], ...]
+    unschedulable: tuple[UnschedulablePods, ...]
+    group_rejections: tuple[tuple[str, tuple[tuple[Rejection, int], ...]], ...]
     sizes: tuple[tuple[str, int, int], ...]
-    short: tuple[tuple[str, Rejection], ...] = ()
+    below_min: tuple[tuple[str, Rejection], ...] = ()
     gangs: tuple[GangResult, ...] = ()
     assigned: Mapping[str, tuple[int, ...]] = {}
 
@@ -126,14 +126,14 @@ class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
         """Return the hourly price of the added nodes, or None if one of them has no price."""
         prices = {step.group.name: step.group.price for step in self.steps}
         added = [(prices[name], after - size) for name, size, after in self.sizes if after > size]
-        known = [price * count for price, count in added if price is not None]
-        return round(sum(known, 0.0), 6) if len(known) == len(added) else None
+        costs = [price * count for price, count in added if price is not None]
+        return round(sum(costs, 0.0), 6) if len(costs) == len(added) else None
 
     @property
     def placements(self) -> tuple[tuple[Pod, str], ...]:
         """Return the pods on existing nodes and then those on new ones, with their node names."""
         nodes = (node for step in self.steps for node in step.nodes)
-        return (*self.fitting, *((pod, node.name) for node in nodes for pod in node.pods))
+        return (*self.on_existing, *((pod, node.name) for node in nodes for pod in node.pods))
 
     @property
     def spare_nodes(self) -> int:
@@ -142,7 +142,10 @@ class ScaleUpPlan(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def obstacles(self) -> tuple[UnschedulablePods, ...]:
         """Return the unschedulable pods, followed by the obstacles of unmet gangs."""
-        return (*self.stuck, *(each.obstacle for each in self.gangs if each.obstacle is not None))
+        return (
+            *self.unschedulable,
+            *(result.obstacle for result in self.gangs if result.obstacle is not None),
+        )
 
 
 class VerifiedPlan(msgspec.Struct, frozen=True, kw_only=True):

@@ -50,78 +50,78 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
-SHUT_OUT: Final = "no pod fits when the new nodes are added together"
+NO_FIT_TOGETHER: Final = "no pod fits when the new nodes are added together"
 
 
-def plan(situation: PlanInput, chain: Sequence[Expander]) -> ScaleUpPlan:
+def plan(inputs: PlanInput, chain: Sequence[Expander]) -> ScaleUpPlan:
     """Compute a scale-up plan, leaving the ledger unchanged."""
-    planner = _Planner(situation, chain)
+    planner = _Planner(inputs, chain)
     with planner.overlay.trial():
         return planner.run()
 
 
-class _FewestLeft:
+class _FewestUnplaced:
     """Orders upcoming nodes, so that flexible pods do not displace those that need one group."""
 
     name = "upcoming"
 
-    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        fewest = min(len(each.estimate.left) for each in options)
+    def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+        fewest = min(len(option.estimate.unplaced) for option in options)
         return [
-            OptionVerdict(each, len(each.estimate.left) == fewest, "already requested")
-            for each in options
+            OptionVerdict(option, len(option.estimate.unplaced) == fewest, "already requested")
+            for option in options
         ]
 
 
 class _Planner:
     """Working state of one plan."""
 
-    def __init__(self, situation: PlanInput, chain: Sequence[Expander]) -> None:
-        self.situation = situation
+    def __init__(self, inputs: PlanInput, chain: Sequence[Expander]) -> None:
+        self.inputs = inputs
         self.chain = chain
-        self.settled = situation.settled
-        self.tables = situation.tables
-        self.progress = situation.progress
+        self.reserved_uids = inputs.reserved_uids
+        self.tables = inputs.tables
+        self.progress = inputs.progress
         self.overlay = Overlay(self.tables.ledger)
-        shared = shared_quotas(item.group for item in situation.groups)
-        self.course = PlanState(
+        shared = shared_quotas(sized.group for sized in inputs.groups)
+        self.state = PlanState(
             self.overlay,
-            build_tracker(self.tables.ledger, (*situation.bounds.quotas, *shared)),
-            {item.group.name: item.size - item.upcoming for item in situation.groups},
+            build_tracker(self.tables.ledger, (*inputs.bounds.quotas, *shared)),
+            {sized.group.name: sized.size - sized.upcoming for sized in inputs.groups},
         )
-        for item in situation.groups:
-            if item.absent and isinstance(item.template, NodeTemplate):
-                self.course.tracker.consume(item.template, item.absent)
-        self.objected: GroupRejections | None = None
-        self.short: tuple[tuple[str, Rejection], ...] = ()
-        self.asking = GroupEvaluator(situation, self.overlay, self.course)
-        self.is_moving = self.asking.is_moving
+        for sized in inputs.groups:
+            if sized.absent and isinstance(sized.template, NodeTemplate):
+                self.state.tracker.consume(sized.template, sized.absent)
+        self.group_rejections: GroupRejections | None = None
+        self.below_min: tuple[tuple[str, Rejection], ...] = ()
+        self.evaluator = GroupEvaluator(inputs, self.overlay, self.state)
+        self.has_cross_node_effects = self.evaluator.has_cross_node_effects
 
     def run(self) -> ScaleUpPlan:
         """Fill existing nodes, scale up in rounds, and explain the remaining pods."""
         assigned = self._apply_layout()
-        self.settled = self.settled.union(assigned)
-        allocation = allocate_gangs(self.situation.pending, self.situation.gangs, self)
-        if self.situation.manner.raises_to_minimum:
-            allocation = self._raise(allocation)
-        self.asking.ask(
-            (*allocation.left, *(pod for gang in allocation.unmet for pod in gang.pods))
+        self.reserved_uids = self.reserved_uids.union(assigned)
+        allocation = allocate_gangs(self.inputs.pending, self.inputs.gangs, self)
+        if self.inputs.options.raises_to_minimum:
+            allocation = self._enforce_min_sizes(allocation)
+        self.evaluator.evaluate(
+            (*allocation.unplaced, *(pod for gang in allocation.unmet for pod in gang.pods))
         )
         gangs = self._gangs(allocation)
         self.progress.begin("Explaining unschedulable pods")
-        remaining = batch_pods(allocation.left, self.situation.classifier)
-        limits = self.asking.limits(remaining)
-        served = self.course.served()
+        remaining = batch_pods(allocation.unplaced, self.inputs.classifier)
+        limits = self.evaluator.limits(remaining)
+        pods_by_node = self.state.pods_by_node()
         return ScaleUpPlan(
-            fitting=self.course.fitting,
-            steps=tuple(_with_nodes(step, names, served) for step, names in self.course.steps),
-            stuck=tuple(self.asking.stuck(batch, limits) for batch in remaining),
-            objections=self.objected or (),
+            on_existing=self.state.on_existing,
+            steps=tuple(_with_nodes(step, names, pods_by_node) for step, names in self.state.steps),
+            unschedulable=tuple(self.evaluator.explain(batch, limits) for batch in remaining),
+            group_rejections=self.group_rejections or (),
             sizes=tuple(
-                (item.group.name, item.size, max(item.size, self.course.sizes[item.group.name]))
-                for item in self.situation.groups
+                (sized.group.name, sized.size, max(sized.size, self.state.sizes[sized.group.name]))
+                for sized in self.inputs.groups
             ),
-            short=self.short,
+            below_min=self.below_min,
             gangs=gangs,
             assigned=assigned,
         )
@@ -130,179 +130,200 @@ class _Planner:
 
     def capacities(self, pods: Sequence[Pod], domains: Sequence[Rows]) -> list[int]:
         """Return at most how many of the pods fit each set of rows."""
-        return upper_bounds(pods, domains, self.tables, self.situation.classifier)
+        return upper_bounds(pods, domains, self.tables, self.inputs.classifier)
 
     def domains(self, key: str) -> list[TopologyDomain]:
         """Return the domains of a topology key, those of new nodes included."""
-        templates = {name: start.template.node for name, start in self.asking.starts.items()}
+        templates = {
+            name: context.template.node for name, context in self.evaluator.contexts.items()
+        }
         return list_domains(key, self.overlay.ledger, templates)
 
     def place(self, pods: Sequence[Pod], domain: TopologyDomain | None = None) -> tuple[Pod, ...]:
         """Fill the current nodes, then scale up in rounds; return the unplaced pods."""
-        classifier = self.situation.classifier
-        self.asking.forget()
-        if self.settled:
-            pods = [pod for pod in pods if pod.uid not in self.settled]
-        left = self._fill(pods, domain)
+        classifier = self.inputs.classifier
+        self.evaluator.clear_estimates()
+        if self.reserved_uids:
+            pods = [pod for pod in pods if pod.uid not in self.reserved_uids]
+        unplaced = self._fill(pods, domain)
         if domain is not None and not domain.groups:
-            return left
-        batches = batch_pods(left, classifier)
-        self.asking.ask(each.first for each in batches)
-        if self.objected is None:
-            evaluated = [(each, self.asking.answers(each.pod_class, {})) for each in batches]
-            self.objected = count_rejections(evaluated)
+            return unplaced
+        batches = batch_pods(unplaced, classifier)
+        self.evaluator.evaluate(batch.first for batch in batches)
+        if self.group_rejections is None:
+            evaluated = [
+                (batch, self.evaluator.group_results(batch.pod_class, {})) for batch in batches
+            ]
+            self.group_rejections = count_rejections(evaluated)
         for round_number in range(ROUNDS_MAX):
             self.progress.begin(f"Planning: step {round_number + 1}")
-            self.progress.placed(len(pods) - len(left), len(pods))
-            if round_number and self.is_moving:
+            self.progress.placed(len(pods) - len(unplaced), len(pods))
+            if round_number and self.has_cross_node_effects:
                 # The last round may have satisfied the affinity or topology spread constraints of
                 # the remaining pods.
-                left = self._fill(left, domain)
-            if round_number and (self.is_moving or self.asking.is_counted):
-                self.asking.ask(left)
-            done = self._grow(batch_pods(left, classifier) if round_number else batches, domain)
+                unplaced = self._fill(unplaced, domain)
+            if round_number and (self.has_cross_node_effects or self.evaluator.is_quota_limited):
+                self.evaluator.evaluate(unplaced)
+            done = self._scale_up(
+                batch_pods(unplaced, classifier) if round_number else batches, domain
+            )
             if done is None:
-                return left
-            left = tuple(pod for pod in left if pod.uid not in done)
-        self.course.is_cut_off = True
-        return left
+                return unplaced
+            unplaced = tuple(pod for pod in unplaced if pod.uid not in done)
+        self.state.is_cut_off = True
+        return unplaced
 
-    def likeness(self, pod: Pod) -> PodClass:
-        return self.situation.classifier.classify(pod)
+    def equivalence_key(self, pod: Pod) -> PodClass:
+        return self.inputs.classifier.classify(pod)
 
     def fork(self) -> None:
-        self.course.fork()
+        self.state.fork()
 
     def revert(self) -> None:
-        self.course.revert()
+        self.state.revert()
 
     def commit(self) -> None:
-        self.course.commit()
+        self.state.commit()
 
     # Scale-up
 
     def _apply_layout(self) -> dict[str, tuple[int, ...]]:
         """Add the nodes of the layout, and return the devices of the pods that really fit them."""
         assigned: dict[str, tuple[int, ...]] = {}
-        for group, nodes in self.situation.layout.items():
-            self.asking.ask(())
-            size = self.course.sizes[group]
+        for group, nodes in self.inputs.layout.items():
+            self.evaluator.evaluate(())
+            size = self.state.sizes[group]
             scale_up = GroupScaleUp(name=group, size_before=size, size_after=size + len(nodes))
-            placed = apply_layout(scale_up, nodes, self._picture())
-            self._record(scale_up, tuple(placed), why="part of the cheapest mix")
+            placed = apply_layout(scale_up, nodes, self._apply_context())
+            self._record(scale_up, tuple(placed), reason="part of the cheapest mix")
             for name, pods in placed.items():
-                self.course.place((each.pod, name) for each in pods)
-                assigned |= {each.pod.uid: each.devices for each in pods}
+                self.state.place((assignment.pod, name) for assignment in pods)
+                assigned |= {assignment.pod.uid: assignment.devices for assignment in pods}
         return assigned
 
-    def _grow(
+    def _scale_up(
         self, remaining: Sequence[PodBatch], domain: TopologyDomain | None
     ) -> set[str] | None:
         """Apply the best scale-up and return the UIDs it places, or None if none helps."""
-        upcoming = self.asking.upcoming_input(remaining)
-        if upcoming.candidates and (done := self._apply_best(upcoming, (_FewestLeft(),), domain)):
+        upcoming = self.evaluator.upcoming_input(remaining)
+        if upcoming.candidates and (
+            done := self._apply_best(upcoming, (_FewestUnplaced(),), domain)
+        ):
             return done
-        return self._apply_best(self.asking.scene(remaining), self.chain, domain)
+        return self._apply_best(self.evaluator.scale_up_input(remaining), self.chain, domain)
 
     def _apply_best(
         self, inputs: ScaleUpInput, chain: Sequence[Expander], domain: TopologyDomain | None
     ) -> set[str] | None:
         if domain is not None:
-            inside = [each for each in inputs.candidates if each.group.name in domain.groups]
+            inside = [
+                candidate
+                for candidate in inputs.candidates
+                if candidate.group.name in domain.groups
+            ]
             inputs = replace(inputs, candidates=inside)
         decision = decide(inputs, chain)
         choice = decision.choice
-        if choice is None or choice.option is None or not decision.growths:
-            self.course.rejected = {
-                o.group.name: why for o, why in (choice.rejected if choice else ())
+        if choice is None or choice.option is None or not decision.scale_ups:
+            self.state.rejected = {
+                o.group.name: reason for o, reason in (choice.rejected if choice else ())
             }
             return None
         best = choice.option.group.name
         # Fill the estimated group before similar ones.
-        growths = sorted(
-            extend_to_min_size(decision.growths, inputs), key=lambda scale_up: scale_up.name != best
+        scale_ups = sorted(
+            extend_to_min_size(decision.scale_ups, inputs),
+            key=lambda scale_up: scale_up.name != best,
         )
-        waiting = [pod for batch in inputs.waiting for pod in batch.pods]
-        together = self.is_moving and len(growths) > 1
+        pending = [pod for batch in inputs.pending for pod in batch.pods]
+        together = self.has_cross_node_effects and len(scale_ups) > 1
         self.overlay.fork()
-        applied = apply_decision(growths, decision, waiting, self._picture(), together=together)
+        applied = apply_decision(
+            scale_ups, decision, pending, self._apply_context(), together=together
+        )
         if not applied.moved and not any(applied.placed.values()):
             self.overlay.revert()
-            self.course.rejected = {option.group.name: SHUT_OUT for option in decision.options}
+            self.state.rejected = {
+                option.group.name: NO_FIT_TOGETHER for option in decision.options
+            }
             return None
         self.overlay.commit()
-        rejected = tuple((option.group.name, why) for option, why in choice.rejected)
+        rejected = tuple((option.group.name, reason) for option, reason in choice.rejected)
         sharing = f"balanced with similar group {best}"
-        for scale_up, names in zip(growths, applied.names, strict=True):
+        for scale_up, names in zip(scale_ups, applied.names, strict=True):
             if scale_up.name == best:
-                self._record(scale_up, names, why=choice.why, rejected=rejected)
+                self._record(scale_up, names, reason=choice.reason, rejected=rejected)
             else:
-                self._record(scale_up, names, why=sharing)
-        return self._note(applied)
+                self._record(scale_up, names, reason=sharing)
+        return self._record_placements(applied)
 
     def _fill(self, pods: Sequence[Pod], domain: TopologyDomain | None) -> tuple[Pod, ...]:
         """Place pods on the current nodes and return those that do not fit."""
-        classifier, progress = self.situation.classifier, self.progress
+        classifier, progress = self.inputs.classifier, self.progress
         among = None if domain is None else domain.current_rows(self.overlay.ledger)
         filled = fill_nodes(
             pods, self.tables, self.overlay, classifier, progress=progress, among=among
         )
-        self.course.place(filled.placed)
-        return filled.left
+        self.state.place(filled.placed)
+        return filled.unplaced
 
-    def _raise(self, allocation: GangAllocation) -> GangAllocation:
+    def _enforce_min_sizes(self, allocation: GangAllocation) -> GangAllocation:
         """Enforce minimum sizes and retry the remaining pods and gangs."""
-        left = allocation.left
-        found = enforce_min_sizes(self.asking.scene(batch_pods(left, self.situation.classifier)))
-        self.short = found.short
-        applied = apply_min_sizes(found.growths, left, self._picture())
-        for scale_up, names in zip(found.growths, applied.names, strict=True):
-            group = self._item(scale_up.name).group
-            why = f"raised to its minimum size of {group.min_size}"
-            self._record(scale_up, names, why=why, is_raise=True)
-        done = self._note(applied)
-        allocation = replace(allocation, left=tuple(pod for pod in left if pod.uid not in done))
-        return retry_gangs(allocation, self) if found.growths else allocation
+        unplaced = allocation.unplaced
+        result = enforce_min_sizes(
+            self.evaluator.scale_up_input(batch_pods(unplaced, self.inputs.classifier))
+        )
+        self.below_min = result.below_min
+        applied = apply_min_sizes(result.scale_ups, unplaced, self._apply_context())
+        for scale_up, names in zip(result.scale_ups, applied.names, strict=True):
+            group = self._group(scale_up.name).group
+            reason = f"raised to its minimum size of {group.min_size}"
+            self._record(scale_up, names, reason=reason, is_min_size=True)
+        done = self._record_placements(applied)
+        allocation = replace(
+            allocation, unplaced=tuple(pod for pod in unplaced if pod.uid not in done)
+        )
+        return retry_gangs(allocation, self) if result.scale_ups else allocation
 
-    def _picture(self) -> ApplyContext:
+    def _apply_context(self) -> ApplyContext:
         return ApplyContext(
             tables=self.tables,
             overlay=self.overlay,
-            classifier=self.situation.classifier,
-            starts=self.asking.starts,
+            classifier=self.inputs.classifier,
+            estimation_contexts=self.evaluator.contexts,
         )
 
-    def _item(self, name: str) -> SizedGroup:
-        return next(item for item in self.situation.groups if item.group.name == name)
+    def _group(self, name: str) -> SizedGroup:
+        return next(sized for sized in self.inputs.groups if sized.group.name == name)
 
     def _record(
         self,
         scale_up: GroupScaleUp,
         names: tuple[str, ...],
         *,
-        why: str,
+        reason: str,
         rejected: tuple[tuple[str, str], ...] = (),
-        is_raise: bool = False,
+        is_min_size: bool = False,
     ) -> None:
-        item = self._item(scale_up.name)
-        assert isinstance(item.template, NodeTemplate)
-        added = scale_up.size_after - max(item.size, scale_up.size_before)
-        self.course.tracker.consume(item.template, max(0, added))
+        sized = self._group(scale_up.name)
+        assert isinstance(sized.template, NodeTemplate)
+        added = scale_up.size_after - max(sized.size, scale_up.size_before)
+        self.state.tracker.consume(sized.template, max(0, added))
         step = PlanStep(
-            group=item.group,
+            group=sized.group,
             size_before=scale_up.size_before,
             size_after=scale_up.size_after,
             nodes=(),
-            why=why,
+            reason=reason,
             rejected=rejected,
-            is_raise=is_raise,
+            is_min_size=is_min_size,
         )
-        self.course.add_step(step, names)
+        self.state.add_step(step, names)
 
-    def _note(self, applied: AppliedScaleUp) -> set[str]:
+    def _record_placements(self, applied: AppliedScaleUp) -> set[str]:
         """Record the placements and return the UIDs of the placed pods."""
-        self.course.place((pod, name) for name, pods in applied.placed.items() for pod in pods)
-        self.course.place(applied.moved)
+        self.state.place((pod, name) for name, pods in applied.placed.items() for pod in pods)
+        self.state.place(applied.moved)
         return applied.pods
 
     # Gangs
@@ -310,49 +331,54 @@ class _Planner:
     def _gangs(self, allocation: GangAllocation) -> tuple[GangResult, ...]:
         """Return each gang's result. Equivalent gangs share one explanation."""
         unmet = {gang.identity for gang in allocation.unmet}
-        left = {pod.uid for pod in allocation.left}
-        known: dict[Hashable, GangResult] = {}
+        unplaced = {pod.uid for pod in allocation.unplaced}
+        explained: dict[Hashable, GangResult] = {}
         results = []
-        for gang in self.situation.gangs:
+        for gang in self.inputs.gangs:
             if gang.identity not in unmet:
-                results.append(GangResult(gang=gang, tally=tally(gang, left), is_met=True))
+                results.append(GangResult(gang=gang, tally=tally(gang, unplaced), is_met=True))
                 continue
             key = (gang.minimum, equivalence_key(gang, self))
-            if key not in known:
-                known[key] = explain_shortfall(
-                    gang, self, partial(self._lack, gang, dict(self.course.sizes))
+            if key not in explained:
+                explained[key] = explain_shortfall(
+                    gang, self, partial(self._gang_result, gang, dict(self.state.sizes))
                 )
-            results.append(replace(known[key], gang=gang))
+            results.append(replace(explained[key], gang=gang))
         return tuple(results)
 
-    def _lack(self, gang: Gang, sizes: Mapping[str, int], shortfall: GangShortfall) -> GangResult:
+    def _gang_result(
+        self, gang: Gang, sizes: Mapping[str, int], shortfall: GangShortfall
+    ) -> GangResult:
         """Explain a gang's shortfall. Its pods that fit must still be placed."""
         result = GangResult(gang=gang, tally=shortfall.tally, is_met=False)
-        if not shortfall.left:
+        if not shortfall.unplaced:
             return result
-        self.asking.ask(shortfall.left)
-        remaining = batch_pods(shortfall.left, self.situation.classifier)
-        obstacle = self.asking.stuck(remaining[0], self.asking.limits(remaining))
+        self.evaluator.evaluate(shortfall.unplaced)
+        remaining = batch_pods(shortfall.unplaced, self.inputs.classifier)
+        obstacle = self.evaluator.explain(remaining[0], self.evaluator.limits(remaining))
         result = replace(result, obstacle=obstacle)
         name, rejection = obstacle.closest, dict(obstacle.on_groups).get(obstacle.closest)
-        if rejection is None or rejection.rule != LIMIT or name not in self.asking.starts:
+        if rejection is None or rejection.rule != LIMIT or name not in self.evaluator.contexts:
             return result
-        missing = shortfall.left[: shortfall.tally.missing]
+        missing = shortfall.unplaced[: shortfall.tally.missing]
         with self.overlay.trial():
-            more = estimate(
-                batch_pods(missing, self.situation.classifier),
-                self.asking.starts[name],
-                EstimationLimiter((), self.situation.clock),
+            extra = estimate(
+                batch_pods(missing, self.inputs.classifier),
+                self.evaluator.contexts[name],
+                EstimationLimiter((), self.inputs.clock),
             )
-        allowed = self.course.sizes[name] - sizes[name]
-        needed = allowed + more.node_count if not more.left else 0
+        allowed = self.state.sizes[name] - sizes[name]
+        needed = allowed + extra.node_count if not extra.unplaced else 0
         return replace(result, nodes_needed=needed, nodes_allowed=allowed if needed else 0)
 
 
 def _with_nodes(
-    step: PlanStep, names: Iterable[str], served: Mapping[str, Sequence[Pod]]
+    step: PlanStep, names: Iterable[str], pods_by_node: Mapping[str, Sequence[Pod]]
 ) -> PlanStep:
     """Return the step with its nodes that received pods in any round."""
     return replace(
-        step, nodes=tuple(NewNode(name, tuple(served[name])) for name in names if name in served)
+        step,
+        nodes=tuple(
+            NewNode(name, tuple(pods_by_node[name])) for name in names if name in pods_by_node
+        ),
     )

@@ -49,19 +49,20 @@ class CapacityQuota(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class QuotaExcess(msgspec.Struct, frozen=True, kw_only=True):
-    """A resource that would exceed its quota. `each` is the amount per new node."""
+    """A resource that would exceed its quota."""
 
     resource: str
     limit: int
-    left: int
-    each: int
+    remaining: int
+    per_node: int
 
     @property
     def text(self) -> str:
-        left, limit, each = (
-            format_count(self.resource, count) for count in (self.left, self.limit, self.each)
+        remaining, limit, per_node = (
+            format_count(self.resource, count)
+            for count in (self.remaining, self.limit, self.per_node)
         )
-        return f"{left} of {limit} left, a new node has {each}"
+        return f"{remaining} of {limit} left, a new node has {per_node}"
 
 
 class QuotaAllowance(msgspec.Struct, frozen=True, kw_only=True):
@@ -71,18 +72,19 @@ class QuotaAllowance(msgspec.Struct, frozen=True, kw_only=True):
     exceeded: tuple[tuple[str, tuple[QuotaExcess, ...]], ...] = ()
 
     @property
-    def refusal(self) -> Rejection:
+    def rejection(self) -> Rejection:
         """Return the exceeded quotas as a rejection."""
-        found = [excess for _, short in self.exceeded for excess in short]
-        is_one = len(found) == 1
+        all_excesses = [excess for _, excesses in self.exceeded for excess in excesses]
+        is_one = len(all_excesses) == 1
         return Rejection(
             rule=LIMIT,
             reasons=tuple(
-                f'exceeded quota: "{name}", resources: {", ".join(each.resource for each in short)}'
-                for name, short in self.exceeded
+                f'exceeded quota: "{name}", resources: {", ".join(excess.resource for excess in excesses)}'
+                for name, excesses in self.exceeded
             ),
             detail="; ".join(
-                each.text if is_one else f"{each.resource} {each.text}" for each in found
+                excess.text if is_one else f"{excess.resource} {excess.text}"
+                for excess in all_excesses
             ),
         )
 
@@ -92,57 +94,64 @@ class CapacityTracker:
 
     def __init__(self, quotas: Sequence[CapacityQuota]) -> None:
         self._quotas = tuple(quotas)
-        self._left = tuple(dict(quota.limits) for quota in quotas)
+        self._remaining = tuple(dict(quota.limits) for quota in quotas)
 
     def count(self, node: Node, inventories: Iterable[tuple[str, Inventory]] = ()) -> None:
         """Charge an existing node."""
         if self._quotas:
-            self._take(node, node_counts(node, inventories), 1)
+            self._charge(node, node_counts(node, inventories), 1)
 
-    def allowed(self, template: NodeTemplate, wanted: int) -> QuotaAllowance:
-        """Return how many of the `wanted` nodes the quotas allow."""
-        each = node_counts(template.node, template.inventories) if self._quotas else {}
-        count, exceeded = wanted, []
-        for quota, left in zip(self._quotas, self._left, strict=True):
+    def allowed(self, template: NodeTemplate, requested: int) -> QuotaAllowance:
+        """Return how many of the `requested` nodes the quotas allow."""
+        per_node = node_counts(template.node, template.inventories) if self._quotas else {}
+        count, exceeded = requested, []
+        for quota, remaining in zip(self._quotas, self._remaining, strict=True):
             if not quota.covers(template.node):
                 continue
-            short = tuple(
+            excesses = tuple(
                 # The cluster may already exceed the quota.
-                QuotaExcess(resource=name, limit=limit, left=max(0, left[name]), each=each[name])
+                QuotaExcess(
+                    resource=name,
+                    limit=limit,
+                    remaining=max(0, remaining[name]),
+                    per_node=per_node[name],
+                )
                 for name, limit in sorted(quota.limits)
-                if each.get(name, 0) * wanted > max(0, left[name])
+                if per_node.get(name, 0) * requested > max(0, remaining[name])
             )
-            if short:
-                count = min(count, *(excess.left // excess.each for excess in short))
-                exceeded.append((quota.name, short))
+            if excesses:
+                count = min(count, *(excess.remaining // excess.per_node for excess in excesses))
+                exceeded.append((quota.name, excesses))
         return QuotaAllowance(count=count, exceeded=tuple(exceeded))
 
     def consume(self, template: NodeTemplate, count: int) -> None:
         """Charge `count` new nodes."""
         if self._quotas:
-            self._take(template.node, node_counts(template.node, template.inventories), count)
+            self._charge(template.node, node_counts(template.node, template.inventories), count)
 
     def constraints(self, templates: Sequence[NodeTemplate]) -> Iterator[tuple[list[int], int]]:
         """Yield for each limit what a node of each template takes, and how much is left."""
-        for quota, left in zip(self._quotas, self._left, strict=True):
+        for quota, remaining in zip(self._quotas, self._remaining, strict=True):
             counts = [
-                node_counts(each.node, each.inventories) if quota.covers(each.node) else {}
-                for each in templates
+                node_counts(template.node, template.inventories)
+                if quota.covers(template.node)
+                else {}
+                for template in templates
             ]
-            for name, amount in left.items():
-                yield [each.get(name, 0) for each in counts], max(0, amount)
+            for name, amount in remaining.items():
+                yield [per_node.get(name, 0) for per_node in counts], max(0, amount)
 
     def fork(self) -> Self:
         """Return an independent copy."""
         return copy(self)
 
-    def _take(self, node: Node, each: ResourceCounts, count: int) -> None:
+    def _charge(self, node: Node, per_node: ResourceCounts, count: int) -> None:
         # Copy on write, because forks share this tuple.
-        self._left = tuple(
-            {name: value - each.get(name, 0) * count for name, value in left.items()}
+        self._remaining = tuple(
+            {name: value - per_node.get(name, 0) * count for name, value in remaining.items()}
             if quota.covers(node)
-            else left
-            for quota, left in zip(self._quotas, self._left, strict=True)
+            else remaining
+            for quota, remaining in zip(self._quotas, self._remaining, strict=True)
         )
 
 
@@ -151,12 +160,12 @@ def shared_quotas(groups: Iterable[NodeGroup]) -> list[CapacityQuota]:
     documents = {id(group.limits): group.limits for group in groups}
     return [
         CapacityQuota(
-            name=each.name,
-            selector=each.selector,
-            limits=tuple((name, amount.value()) for name, amount in each.resources),
+            name=limit.name,
+            selector=limit.selector,
+            limits=tuple((name, amount.value()) for name, amount in limit.resources),
         )
         for limits in documents.values()
-        for each in limits
+        for limit in limits
     ]
 
 
@@ -187,8 +196,12 @@ def node_counts(node: Node, inventories: Iterable[tuple[str, Inventory]] = ()) -
     counted[NODES] = 1
     by_family = dict(inventories)
     plain: Counter[str] = Counter()
-    for each, units in plain_accelerators(node.capacity, node.labels, hami_families=by_family):
-        plain.update(dict.fromkeys((each.family, each.type), each.devices(units)))
+    for accelerator, units in plain_accelerators(
+        node.capacity, node.labels, hami_families=by_family
+    ):
+        plain.update(
+            dict.fromkeys((accelerator.family, accelerator.type), accelerator.devices(units))
+        )
     # Without a product label the type is the resource's name, which keeps counting units.
     counted = {**plain, **counted}
     for family, inventory in by_family.items():

@@ -29,22 +29,24 @@ from springtide.model.rejection import Rejection
 class SequentialPacker:
     """The new nodes of one estimate as rows of an overlay that the caller reverts."""
 
-    def __init__(self, start: EstimationContext) -> None:
-        self._start = start
-        self._existing = start.overlay.ledger.count
+    def __init__(self, context: EstimationContext) -> None:
+        self._context = context
+        self._existing = context.overlay.ledger.count
         self._rows: list[int] = []
         self._used: set[int] = set()
         self._last_match = 0
         self.placed = PodAssignments()
 
-    def onto_added(self, batch: PodBatch) -> Sequence[Pod]:
+    def place_on_added(self, batch: PodBatch) -> Sequence[Pod]:
         """Place pods on the nodes added so far and return those that did not fit."""
         for index, pod in enumerate(batch.pods):
             if not self._place_on_any(pod, batch):
                 return batch.pods[index:]
         return ()
 
-    def onto_new(self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter) -> bool:
+    def place_on_new(
+        self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter
+    ) -> bool:
         """Place pods on the last node, then on new ones; return False at the node limit."""
         for pod in pods:
             if self._rows and self._place_on_last(pod, batch):
@@ -54,46 +56,48 @@ class SequentialPacker:
             if not limiter.permit():
                 return False
             self._add()
-            if not self._is_placed(pod, batch, self._rows[-1]):
+            if not self._try_place(pod, batch, self._rows[-1]):
                 return True
         return True
 
-    def onto_counted(
+    def place_extrapolated(
         self, batch: PodBatch, pods: Sequence[Pod], limiter: EstimationLimiter
     ) -> bool:
         """Fill one new node and extrapolate the node count for the remaining pods."""
         if not limiter.permit():
             return False
         self._add()
-        each = 0
-        while each < len(pods) and self._is_placed(pods[each], batch, self._rows[-1]):
-            each += 1
-        if not each:
+        per_node = 0
+        while per_node < len(pods) and self._try_place(pods[per_node], batch, self._rows[-1]):
+            per_node += 1
+        if not per_node:
             return True
         first = len(self._rows)
-        _, is_open = self.placed.count(batch, pods[each:], limiter, each=each, first=first)
-        return is_open
+        _, is_within_limit = self.placed.extrapolate(
+            batch, pods[per_node:], limiter, per_node=per_node, first=first
+        )
+        return is_within_limit
 
     def name(self, index: int) -> str:
         """Return a node's name; extrapolated nodes get a placeholder."""
         if index < 0:
-            return self._start.overlay.ledger.names[self._existing + index]
+            return self._context.overlay.ledger.names[self._existing + index]
         if index >= len(self._rows):
             return f"{NOT_SIMULATED} {index - len(self._rows)}"
-        return self._start.name(index)
+        return self._context.name(index)
 
     def device_totals(self) -> tuple[DeviceTotals, ...]:
         """Return device capacity and usage of the non-empty nodes, by family."""
-        ledger = self._start.overlay.ledger
+        ledger = self._context.overlay.ledger
         views = (
             ledger.view(row, family)
             for row in sorted(self._used)
-            for family, _ in self._start.template.inventories
+            for family, _ in self._context.template.inventories
         )
         return device_totals((view, 1) for view in views if view is not None)
 
     def _add(self) -> None:
-        self._rows.append(self._start.add(self._start.name(len(self._rows))))
+        self._rows.append(self._context.add(self._context.name(len(self._rows))))
 
     def _place_on_any(self, pod: Pod, batch: PodBatch) -> bool:
         return bool(self._rows) and self._place_on_one_of(np.array(self._rows), pod, batch)
@@ -108,34 +112,36 @@ class SequentialPacker:
             SPREAD_MISMATCH in text for text in result.reasons
         ):
             return False
-        others = np.delete(np.arange(self._start.overlay.ledger.count), last)
+        others = np.delete(np.arange(self._context.overlay.ledger.count), last)
         return self._place_on_one_of(others, pod, batch)
 
     def _place_on_one_of(self, rows: Rows, pod: Pod, batch: PodBatch) -> bool:
         """Place the pod on the first feasible row after the last match."""
-        ledger = self._start.overlay.ledger
+        ledger = self._context.overlay.ledger
         fitting = np.zeros(ledger.count, np.bool_)
-        fitting[rows] = self._start.tables.table(batch.pod_class).code[rows] == FITS
+        fitting[rows] = self._context.tables.table(batch.pod_class).code[rows] == FITS
         # Cordoned nodes are skipped even for pods that tolerate the taint.
         open_rows = np.flatnonzero(fitting & ~ledger.unschedulable[: ledger.count])
         order = np.argsort((open_rows - self._last_match - 1) % ledger.count, kind="stable")
         for row in open_rows[order].tolist():
-            if self._is_placed(pod, batch, row):
+            if self._try_place(pod, batch, row):
                 self._last_match = row
                 return True
         return False
 
-    def _is_placed(self, pod: Pod, batch: PodBatch, row: int) -> bool:
+    def _try_place(self, pod: Pod, batch: PodBatch, row: int) -> bool:
         return not isinstance(self._place_on(pod, batch, row), Rejection)
 
     def _place_on(self, pod: Pod, batch: PodBatch, row: int) -> Placement | Rejection:
-        placement = self._start.tables.place(batch.pod_class, row)
+        placement = self._context.tables.place(batch.pod_class, row)
         if isinstance(placement, Placement):
-            self._start.overlay.hold(holding_of(pod.uid, batch.pod_class, placement))
+            self._context.overlay.hold(holding_of(pod.uid, batch.pod_class, placement))
             self._used.add(row)
             self.placed.add(batch, (pod,), np.array([row - self._existing]))
         return placement
 
 
 def _spreads_over_hostnames(pod: Pod) -> bool:
-    return any(each.topology_key == HOSTNAME_LABEL for each in pod.spec.neighbours.spread)
+    return any(
+        constraint.topology_key == HOSTNAME_LABEL for constraint in pod.spec.neighbours.spread
+    )

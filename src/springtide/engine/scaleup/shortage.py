@@ -7,18 +7,22 @@ from springtide.base.resource_names import CPU
 from springtide.engine.placement.classes import PodClass
 from springtide.model.rejection import Rejection
 
-_SHORT = "Insufficient "
+_INSUFFICIENT = "Insufficient "
 _BYTES = ("memory", "ephemeral-storage", "hugepages-")
 
 
-def describe_shortage(refusal: Rejection, pod_class: PodClass, free: Mapping[str, int]) -> str:
+def describe_shortage(rejection: Rejection, pod_class: PodClass, free: Mapping[str, int]) -> str:
     """Return the requested and free amounts of each insufficient resource."""
     requested = dict(pod_class.amounts)
-    short = [reason.removeprefix(_SHORT) for reason in refusal.reasons if reason.startswith(_SHORT)]
+    insufficient = [
+        reason.removeprefix(_INSUFFICIENT)
+        for reason in rejection.reasons
+        if reason.startswith(_INSUFFICIENT)
+    ]
     return ", ".join(
         f"{format_amount(name, requested.get(name, 0))} {name} requested, "
         f"{format_amount(name, free.get(name, 0))} free"
-        for name in short
+        for name in insufficient
     )
 
 

@@ -43,57 +43,57 @@ class GroupSimilarity(msgspec.Struct, frozen=True, kw_only=True):
     free_difference_max: float = 0.05
     ignored_labels: frozenset[str] = frozenset()
 
-    def holds(self, one: NodeTemplate, other: NodeTemplate) -> bool:
+    def is_similar(self, left: NodeTemplate, right: NodeTemplate) -> bool:
         """Return whether two templates are similar."""
         return (
-            self._labels(one) == self._labels(other)
-            and self._has_equal_capacity(one, other)
+            self._labels(left) == self._labels(right)
+            and self._has_equal_capacity(left, right)
             and _are_near(
-                amounts(one.node.allocatable),
-                amounts(other.node.allocatable),
+                amounts(left.node.allocatable),
+                amounts(right.node.allocatable),
                 self.allocatable_difference_max,
             )
-            and _are_near(_free(one), _free(other), self.free_difference_max)
-            and _devices(one) == _devices(other)
+            and _are_near(_free(left), _free(right), self.free_difference_max)
+            and _devices(left) == _devices(right)
         )
 
     def _labels(self, template: NodeTemplate) -> dict[str, str]:
         ignored = IGNORED_LABELS | self.ignored_labels
         return {key: value for key, value in template.node.labels.items() if key not in ignored}
 
-    def _has_equal_capacity(self, one: NodeTemplate, other: NodeTemplate) -> bool:
-        own, others = dict(one.node.capacity), dict(other.node.capacity)
-        if own.keys() != others.keys():
+    def _has_equal_capacity(self, left: NodeTemplate, right: NodeTemplate) -> bool:
+        left_amounts, right_amounts = dict(left.node.capacity), dict(right.node.capacity)
+        if left_amounts.keys() != right_amounts.keys():
             return False
         return all(
-            _is_near(quantity.nano, others[name].nano, self.memory_difference_max)
+            _is_near(quantity.nano, right_amounts[name].nano, self.memory_difference_max)
             if name == MEMORY
-            else quantity.nano == others[name].nano
-            for name, quantity in own.items()
+            else quantity.nano == right_amounts[name].nano
+            for name, quantity in left_amounts.items()
         )
 
 
-def _are_near(own: Amounts, others: Amounts, difference_max: float) -> bool:
-    return own.keys() == others.keys() and all(
-        _is_near(value, others[name], difference_max) for name, value in own.items()
+def _are_near(left_amounts: Amounts, right_amounts: Amounts, difference_max: float) -> bool:
+    return left_amounts.keys() == right_amounts.keys() and all(
+        _is_near(value, right_amounts[name], difference_max) for name, value in left_amounts.items()
     )
 
 
-def _is_near(one: int, other: int, difference_max: float) -> bool:
-    larger, smaller = max(one, other), min(one, other)
+def _is_near(left: int, right: int, difference_max: float) -> bool:
+    larger, smaller = max(left, right), min(left, right)
     return larger - smaller <= larger * difference_max
 
 
 def _free(template: NodeTemplate) -> Mapping[str, int]:
     """Return allocatable minus the requests of the template's pods."""
-    have = amounts(template.node.allocatable)
-    taken = dict.fromkeys(_ALWAYS_COUNTED, 0)
+    allocatable = amounts(template.node.allocatable)
+    requested = dict.fromkeys(_ALWAYS_COUNTED, 0)
     for pod in template.pods:
         for name, quantity in bound_amounts(pod):
             # The pod count is not compared as a request.
             if name != PODS:
-                taken[name] = taken.get(name, 0) + quantity
-    return {name: have.get(name, 0) - quantity for name, quantity in taken.items()}
+                requested[name] = requested.get(name, 0) + quantity
+    return {name: allocatable.get(name, 0) - quantity for name, quantity in requested.items()}
 
 
 def _devices(template: NodeTemplate) -> dict[str, Counter[Device]]:

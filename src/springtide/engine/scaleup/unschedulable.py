@@ -29,11 +29,11 @@ _LACKS_RESOURCE: Final = 5
 
 
 class GroupEvaluation(msgspec.Struct, frozen=True, kw_only=True):
-    """One group's result for a class. If `refusal` is None, only `limit` blocks it."""
+    """One group's result for a class. If `rejection` is None, only `limit` blocks it."""
 
     name: str
     template: NodeTemplate | Rejection
-    refusal: Rejection | None
+    rejection: Rejection | None
     limit: Rejection
 
 
@@ -61,43 +61,45 @@ GroupRejections = tuple[tuple[str, tuple[tuple[Rejection, int], ...]], ...]
 
 def explain_unschedulable(
     batch: PodBatch,
-    answers: Sequence[GroupEvaluation],
+    results: Sequence[GroupEvaluation],
     on_nodes: Sequence[tuple[Rejection, int]],
     *,
     message: str,
     shortages: tuple[QuotaShortage, ...] = (),
 ) -> UnschedulablePods:
-    nearest = min(answers, key=lambda result: _distance(result, batch.pod_class), default=None)
+    nearest = min(results, key=lambda result: _distance(result, batch.pod_class), default=None)
     return UnschedulablePods(
         pods=batch.pods,
         pod_class=batch.pod_class,
         on_nodes=tuple(on_nodes),
         message=message,
-        on_groups=tuple((result.name, result.refusal or result.limit) for result in answers),
+        on_groups=tuple((result.name, result.rejection or result.limit) for result in results),
         closest="" if nearest is None else nearest.name,
         shortages=shortages,
     )
 
 
 def count_rejections(
-    asked: Sequence[tuple[PodBatch, Sequence[GroupEvaluation]]],
+    evaluated: Sequence[tuple[PodBatch, Sequence[GroupEvaluation]]],
 ) -> GroupRejections:
     """Return each group's rejections with the number of pods affected."""
     counts: dict[str, dict[Rejection, int]] = {}
-    for batch, results in asked:
+    for batch, results in evaluated:
         for result in results:
-            own = counts.setdefault(result.name, {})
-            if result.refusal is not None:
-                own[result.refusal] = own.get(result.refusal, 0) + len(batch.pods)
+            by_rejection = counts.setdefault(result.name, {})
+            if result.rejection is not None:
+                by_rejection[result.rejection] = by_rejection.get(result.rejection, 0) + len(
+                    batch.pods
+                )
     return tuple(
-        (name, tuple(sorted(own.items(), key=lambda entry: -entry[1])))
-        for name, own in counts.items()
+        (name, tuple(sorted(by_rejection.items(), key=lambda entry: -entry[1])))
+        for name, by_rejection in counts.items()
     )
 
 
 def _distance(result: GroupEvaluation, pod_class: PodClass) -> tuple[int, int]:
     """Return a sort key for how close a group is to fitting; larger devices break ties."""
-    families = {ask.family for ask in pod_class.asks}
+    families = {request.family for request in pod_class.device_requests}
     largest = _largest_device(result.template, families)
     rank = _rank(result, families, has_devices=largest > 0)
     return _LACKS_RESOURCE if _lacks_resource(result, pod_class) else rank, -largest
@@ -106,23 +108,23 @@ def _distance(result: GroupEvaluation, pod_class: PodClass) -> tuple[int, int]:
 def _lacks_resource(result: GroupEvaluation, pod_class: PodClass) -> bool:
     """Return whether the group's nodes have none of a plain device that the pod requests."""
     template = result.template
-    if result.refusal is None or isinstance(template, Rejection) or pod_class.asks:
+    if result.rejection is None or isinstance(template, Rejection) or pod_class.device_requests:
         return False
     offered = dict(template.node.allocatable)
     return any("/" in name and amount and name not in offered for name, amount in pod_class.amounts)
 
 
 def _rank(result: GroupEvaluation, families: set[str], *, has_devices: bool) -> int:
-    if result.refusal is None:
+    if result.rejection is None:
         return 0
-    rule = result.refusal.rule
+    rule = result.rejection.rule
     if rule in families:
         return 1 if has_devices else 3
     if rule in {extenders.RULE, extenders.FAILURE}:
         return 1
     if rule in {"profile", "template"}:
         return 3
-    is_changeable = rule == "NodeResourcesFit" or not result.refusal.is_unresolvable
+    is_changeable = rule == "NodeResourcesFit" or not result.rejection.is_unresolvable
     return 2 if is_changeable else 4
 
 

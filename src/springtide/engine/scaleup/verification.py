@@ -62,17 +62,17 @@ class PlanVerifier:
         self._plain = plain
         self._overlay = Overlay(inputs.tables.ledger)
         templates = [
-            item.template for item in inputs.groups if isinstance(item.template, NodeTemplate)
+            sized.template for sized in inputs.groups if isinstance(sized.template, NodeTemplate)
         ]
         # One class with inter-pod constraints is enough to have the templates' pods indexed.
         classes = map(inputs.classifier.classify, inputs.pending)
-        readers = [each for each in classes if each.framework.reads_others][:1]
-        starts = prepare_estimates(templates, inputs.tables, self._overlay, readers)
-        self._templates = {start.template.group.name: start for start in starts}
+        readers = [pod_class for pod_class in classes if pod_class.info.has_pod_constraints][:1]
+        contexts = prepare_estimates(templates, inputs.tables, self._overlay, readers)
+        self._templates = {context.template.group.name: context for context in contexts}
 
     def verify(self, packed: ScaleUpPlan) -> VerifiedPlan:
         """Return the plan that holds when kube-scheduler places the pods, if one is found."""
-        packed = self._with_stuck_pods(packed)
+        packed = self._with_unschedulable(packed)
         pods, predictor = self._plain_pods(packed), self._predictor(self._scoring)
         result = VerifiedPlan(plan=packed, packed=packed, pods=pods)
         current, copies = packed, 0
@@ -101,18 +101,18 @@ class PlanVerifier:
         predictor = self._predictor(replace(self._scoring, configs=packing), QUICK_REPLAYS)
         return self._predict(packed, pods, predictor).fits
 
-    def _with_stuck_pods(self, packed: ScaleUpPlan) -> ScaleUpPlan:
+    def _with_unschedulable(self, packed: ScaleUpPlan) -> ScaleUpPlan:
         """Include the pods that the planner left out, if the scheduler may find room for them all."""
-        stuck = [pod for each in packed.stuck for pod in each.pods]
-        if not stuck or packed.gangs or any(pod.uid not in self._plain for pod in stuck):
+        unplaced = [pod for entry in packed.unschedulable for pod in entry.pods]
+        if not unplaced or packed.gangs or any(pod.uid not in self._plain for pod in unplaced):
             return packed
         with self._overlay.trial():
             success = self._predictor(self._scoring).find_success(
-                [*self._plain_pods(packed), *stuck], new_nodes=self._prepare(packed)
+                [*self._plain_pods(packed), *unplaced], new_nodes=self._prepare(packed)
             )
         if success is None:
             return packed
-        return replace(self._with_placements(packed, success), stuck=())
+        return replace(self._with_placements(packed, success), unschedulable=())
 
     def _plain_pods(self, packed: ScaleUpPlan) -> list[Pod]:
         planned = self._plain.intersection(pod.uid for pod, _ in packed.placements)
@@ -134,7 +134,7 @@ class PlanVerifier:
             new_nodes = self._prepare(current)
             if failure := predictor.find_failure(pods, new_nodes=new_nodes):
                 return failure
-            if current.spare_nodes or any(pod.uid in self._plain for pod, _ in current.fitting):
+            if current.spare_nodes or any(pod.uid in self._plain for pod, _ in current.on_existing):
                 likely = predictor.place(pods, new_nodes=new_nodes)
                 if likely.is_complete:
                     return likely
@@ -142,8 +142,10 @@ class PlanVerifier:
 
     def _prepare(self, current: ScaleUpPlan) -> list[AddNode]:
         """Place the other pods on the existing nodes, and return the new nodes with theirs."""
-        self._hold((each for each in current.fitting if each[0].uid not in self._plain), current)
-        others = _by_node(each for each in current.placements if each[0].uid not in self._plain)
+        self._hold(
+            (pair for pair in current.on_existing if pair[0].uid not in self._plain), current
+        )
+        others = _by_node(pair for pair in current.placements if pair[0].uid not in self._plain)
 
         def add_node(group: str, name: str) -> None:
             self._templates[group].add(name)
@@ -179,10 +181,10 @@ class PlanVerifier:
             tables=self._inputs.tables,
             classifier=self._inputs.classifier,
             pending=pending,
-            groups=[_after(item, current) for item in self._inputs.groups],
+            groups=[_after(sized, current) for sized in self._inputs.groups],
             clock=self._inputs.clock,
             bounds=self._inputs.bounds,
-            manner=replace(self._inputs.manner, raises_to_minimum=False),
+            options=replace(self._inputs.options, raises_to_minimum=False),
         )
         with self._overlay.trial():
             for add_node in self._prepare(current):
@@ -195,13 +197,13 @@ class PlanVerifier:
         """Replace the planner's choice of nodes by the scheduler's."""
         if not likely.placed:
             return current
-        by_uid = {each[0].uid: each for each in (*current.placements, *likely.placed)}
+        by_uid = {pair[0].uid: pair for pair in (*current.placements, *likely.placed)}
         placements = by_uid.values()
         existing = self._overlay.ledger.rows
-        fitting = tuple(each for each in placements if each[1] in existing)
+        fitting = tuple(pair for pair in placements if pair[1] in existing)
         is_same_plan = not current.spare_nodes and len(placements) == len(current.placements)
-        if is_same_plan and self._keeps_new_nodes(current.fitting, fitting):
-            return replace(current, fitting=fitting)
+        if is_same_plan and self._keeps_new_nodes(current.on_existing, fitting):
+            return replace(current, on_existing=fitting)
         pods_on = _by_node(placements)
         steps = tuple(
             replace(
@@ -214,7 +216,7 @@ class PlanVerifier:
             )
             for step in current.steps
         )
-        return replace(current, fitting=fitting, steps=steps)
+        return replace(current, on_existing=fitting, steps=steps)
 
     def _keeps_new_nodes(
         self, planned: Sequence[tuple[Pod, str]], likely: Sequence[tuple[Pod, str]]
@@ -224,7 +226,7 @@ class PlanVerifier:
         return planned == likely or (
             [pod.uid for pod, _ in planned] == [pod.uid for pod, _ in likely]
             and all(
-                is_resource_only(pod_class, inputs.tables) or pod_class.asks
+                is_resource_only(pod_class, inputs.tables) or pod_class.device_requests
                 for pod_class in set(map(inputs.classifier.classify, inputs.pending))
             )
         )
@@ -241,9 +243,9 @@ def _by_node(placements: Iterable[tuple[Pod, str]]) -> Mapping[str, list[Pod]]:
     return pods
 
 
-def _after(item: SizedGroup, current: ScaleUpPlan) -> SizedGroup:
+def _after(sized: SizedGroup, current: ScaleUpPlan) -> SizedGroup:
     """Return the group with its size after the plan."""
-    return replace(item, size=next(n for name, _, n in current.sizes if name == item.group.name))
+    return replace(sized, size=next(n for name, _, n in current.sizes if name == sized.group.name))
 
 
 def _with_steps(current: ScaleUpPlan, steps: Sequence[PlanStep]) -> ScaleUpPlan:

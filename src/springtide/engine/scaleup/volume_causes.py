@@ -59,11 +59,11 @@ def volume_cause(
         }
         return f"its volumes would exceed the attach limit: {join_truncated(sorted(limits))}"
     causes = (
-        f"claim {named.key} {cause}"
-        for named in requested_claims(pod)
+        f"claim {reference.key} {cause}"
+        for reference in requested_claims(pod)
         for cause in (
-            _claim_causes(storage.claims[named.key], rejection, storage, ledger, nodes)
-            if named.key in storage.claims
+            _claim_causes(storage.claims[reference.key], rejection, storage, ledger, nodes)
+            if reference.key in storage.claims
             else ["is not in the input"]
         )
     )
@@ -73,16 +73,16 @@ def volume_cause(
 def volume_advice(pod: PodInfo, storage: StorageObjects | None, ledger: Ledger) -> str:
     """Advise a class for a claim without one, or a node that can reach the pod's bound volumes."""
     storage = storage or StorageObjects()
-    for named in requested_claims(pod):
-        claim = storage.claims.get(named.key)
+    for reference in requested_claims(pod):
+        claim = storage.claims.get(reference.key)
         if claim and not (claim.volume or claim.class_name):
-            return f"Set storageClassName in claim {named.key}, or make a StorageClass the default."
+            return f"Set storageClassName in claim {reference.key}, or make a StorageClass the default."
         volume = storage.volumes.get(claim.volume) if claim else None
         for terms in (volume.node_terms or (), *_zone_terms(volume)) if volume else ():
             if terms and not any(_matches(terms, node) for node in ledger.nodes):
                 return (
                     f"Add a node with {format_terms(terms)}, where the volume of claim "
-                    f"{named.key} is, or copy its data to a new claim."
+                    f"{reference.key} is, or copy its data to a new claim."
                 )
     return ""
 
@@ -96,7 +96,7 @@ def _claim_causes(
 ) -> Iterator[str]:
     reasons, volume = rejection.reasons, storage.volumes.get(claim.volume)
     if volume_restrictions.CLAIM_IN_USE in reasons:
-        if READ_WRITE_ONCE_POD in claim.access_modes and claim.key in ledger.claimed:
+        if READ_WRITE_ONCE_POD in claim.access_modes and claim.key in ledger.claim_users:
             yield f"is {READ_WRITE_ONCE_POD}, and another pod uses it"
     elif claim.is_terminating:
         yield "is being deleted"
@@ -160,6 +160,6 @@ def _mismatch(terms: Terms, nodes: Sequence[Node]) -> str:
     others = [node for node in nodes if not _matches(terms, node)]
     if not terms or not others:
         return ""
-    keys = dict.fromkeys(each.key for term in terms for each in term.expressions)
+    keys = dict.fromkeys(requirement.key for term in terms for requirement in term.expressions)
     values = {" and ".join(node.labels.get(key, "not set") for key in keys) for node in others}
     return f"needs {format_terms(terms)}; the node's label is {join_truncated(sorted(values))}"

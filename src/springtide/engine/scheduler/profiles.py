@@ -75,7 +75,7 @@ class ConfiguredScheduler(msgspec.Struct, frozen=True, kw_only=True):
 
 def build_scheduler(
     configuration: SchedulerConfiguration,
-    construction_faults: PluginValidators,
+    validators: PluginValidators,
     *,
     missing_files: Iterable[str] = (),
 ) -> ConfiguredScheduler:
@@ -99,7 +99,7 @@ def build_scheduler(
     ]
     return ConfiguredScheduler(
         profiles=tuple(
-            _profile(profile, index, construction_faults, before=configuration.profiles[index])
+            _profile(profile, index, validators, before=configuration.profiles[index])
             for index, profile in enumerate(profiles)
         ),
         extenders=configuration.extenders_in_order,
@@ -111,9 +111,9 @@ def _tls_error(tls: ExtenderTLSConfig, missing: frozenset[str]) -> str:
     if tls.insecure and has_ca:
         return "specifying a root certificates file with the insecure flag is not allowed"
     has_pair = bool((tls.cert_data or tls.cert_file) and (tls.key_data or tls.key_file))
-    gone = next((file for file in _files(tls, has_pair=has_pair) if file in missing), None)
-    if gone is not None:
-        return f"open {gone}: no such file or directory"
+    missing_file = next((file for file in _files(tls, has_pair=has_pair) if file in missing), None)
+    if missing_file is not None:
+        return f"open {missing_file}: no such file or directory"
     if tls.ca_data and PEM not in tls.ca_data:
         return "unable to load root certificates: unable to parse bytes as PEM block"
     if has_pair and tls.cert_data and PEM not in tls.cert_data:
@@ -125,11 +125,11 @@ def _tls_error(tls: ExtenderTLSConfig, missing: frozenset[str]) -> str:
 
 def _files(tls: ExtenderTLSConfig, *, has_pair: bool) -> tuple[str, ...]:
     """Return the files that would be opened, in order. Inline data overrides a file."""
-    found = [] if tls.ca_data else [tls.ca_file]
+    files = [] if tls.ca_data else [tls.ca_file]
     if has_pair:
-        found += [] if tls.cert_data else [tls.cert_file]
-        found += [] if tls.key_data else [tls.key_file]
-    return tuple(filter(None, found))
+        files += [] if tls.cert_data else [tls.cert_file]
+        files += [] if tls.key_data else [tls.key_file]
+    return tuple(filter(None, files))
 
 
 def _with_ignored_resources(
@@ -141,20 +141,20 @@ def _with_ignored_resources(
         text = "couldn't build extenders: can't find NodeResourcesFitArgs in plugin config"
         raise SchedulerSetupError(text, ("profiles", index))
     changed = PluginConfig(FIT, replace(args, ignored_resources=ignored))
-    configs = tuple(changed if each.name == FIT else each for each in profile.plugin_config)
+    configs = tuple(changed if config.name == FIT else config for config in profile.plugin_config)
     return replace(profile, plugin_config=configs)
 
 
 def _profile(
     profile: SchedulerProfile,
     index: int,
-    construction_faults: PluginValidators,
+    validators: PluginValidators,
     *,
     before: SchedulerProfile,
 ) -> EffectiveProfile:
     name, plugins = profile.scheduler_name or "", profile.plugins or Plugins()
     try:
-        _construct(profile, names_of(plugins), construction_faults)
+        _construct(profile, names_of(plugins), validators)
         effective = effective_plugins(plugins, name)
     except PluginConfigError as error:
         text = f"initializing profiles: creating profile for scheduler name {name}: {error.text}"
@@ -169,9 +169,9 @@ def _profile(
 
 
 def _construct(
-    profile: SchedulerProfile, needed: frozenset[str], construction_faults: PluginValidators
+    profile: SchedulerProfile, needed: frozenset[str], validators: PluginValidators
 ) -> None:
-    for name, validate in construction_faults.items():
+    for name, validate in validators.items():
         error = validate(profile.arguments(name)) if name in needed else None
         if error is not None:
             raise PluginConfigError(f'initializing plugin "{name}": {error}', "pluginConfig")
@@ -210,15 +210,15 @@ def _default_spread(profile: SchedulerProfile) -> tuple[SpreadConstraint, ...]:
         return ()
     return tuple(
         SpreadConstraint(
-            max_skew=each.max_skew,
-            topology_key=each.topology_key,
-            is_hard=each.when_unsatisfiable == "DoNotSchedule",
-            domains_min=1 if each.min_domains is None else each.min_domains,
-            honors_affinity=(each.node_affinity_policy or HONOR) == HONOR,
-            honors_taints=each.node_taints_policy == HONOR,
-            match_label_keys=each.match_label_keys,
+            max_skew=constraint.max_skew,
+            topology_key=constraint.topology_key,
+            is_hard=constraint.when_unsatisfiable == "DoNotSchedule",
+            domains_min=1 if constraint.min_domains is None else constraint.min_domains,
+            honors_affinity=(constraint.node_affinity_policy or HONOR) == HONOR,
+            honors_taints=constraint.node_taints_policy == HONOR,
+            match_label_keys=constraint.match_label_keys,
         )
-        for each in args.default_constraints
+        for constraint in args.default_constraints
     )
 
 

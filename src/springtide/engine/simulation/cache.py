@@ -36,11 +36,11 @@ class GenerationalCache(Generic[KeyT, ValueT]):
             return None
         return self.put(key, entry[0], weight=entry[1])
 
-    def put(self, key: KeyT, made: ValueT, *, weight: int) -> ValueT:
+    def put(self, key: KeyT, value: ValueT, *, weight: int) -> ValueT:
         """Store and return a value, rotating the generations if needed."""
         if self._weight + weight > self._generation_max:
             self._old, self._young, self._weight = self._young, {}, 0
         if weight <= self._generation_max:
-            self._young[key] = made, weight
+            self._young[key] = value, weight
             self._weight += weight
-        return made
+        return value

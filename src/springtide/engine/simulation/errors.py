@@ -18,9 +18,9 @@ class SessionEndedError(SimulationStateError):
 class RevisionMismatchError(SimulationStateError):
     """The revision precondition failed. Read the state again before retrying."""
 
-    def __init__(self, *, wanted: int, revision: int) -> None:
+    def __init__(self, *, expected: int, revision: int) -> None:
         super().__init__(
-            f"the session is at revision {revision}, but the request expects {wanted}; read "
+            f"the session is at revision {revision}, but the request expects {expected}; read "
             "the session again and retry"
         )
         self.revision = revision

@@ -70,56 +70,60 @@ class DeviceEvaluator:
                 policies=policies,
             )
         )
-        self._hopeless: GenerationalCache[tuple[PodDeviceRequest, Inventory], bool] = (
+        self._unresolvable: GenerationalCache[tuple[PodDeviceRequest, Inventory], bool] = (
             GenerationalCache(weight_max=UNRESOLVABLE_CACHE_ENTRIES)
         )
 
     def class_of(self, pod: Pod) -> PodClass:
         """Return the pod's class, based on device requests only."""
-        return self._classes.of(pod)
+        return self._classes.classify(pod)
 
-    def answer(self, pod_class: PodClass, devices_of: DevicesOf) -> DeviceFit | Rejection:
+    def allocate(self, pod_class: PodClass, devices_of: DevicesOf) -> DeviceFit | Rejection:
         """Allocate devices for a pod of this class, or return the rejection.
 
         The rejection is unresolvable if the pod would not fit the empty node either.
         """
-        if pod_class.refusal is not None:
-            return replace(pod_class.refusal, is_unresolvable=True)
+        if pod_class.rejection is not None:
+            return replace(pod_class.rejection, is_unresolvable=True)
         allocations: list[Allocation] = []
         shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
-        for ask in pod_class.asks:
-            view = devices_of(ask.family)
+        for request in pod_class.device_requests:
+            view = devices_of(request.family)
             if isinstance(view, Rejection):
                 return view
-            result = self.exact.on(ask, view)
+            result = self.exact.on_view(request, view)
             if isinstance(result, Rejection):
-                devices = view.inventory if ask.reads_ids else view.but_for_ids
-                return replace(result, is_unresolvable=self.is_hopeless(ask, devices))
+                devices = view.inventory if request.reads_ids else view.cache_key
+                return replace(result, is_unresolvable=self.is_unresolvable(request, devices))
             allocations.append(result)
-            shares.append((ask.family, self.families[ask.family].shares(result, view.inventory)))
+            shares.append(
+                (request.family, self.families[request.family].shares(result, view.inventory))
+            )
         return (
             DeviceFit(allocations=tuple(allocations), shares=tuple(shares))
             if allocations
             else EMPTY_FIT
         )
 
-    def is_hopeless(self, ask: PodDeviceRequest, inventory: Inventory) -> bool:
+    def is_unresolvable(self, request: PodDeviceRequest, inventory: Inventory) -> bool:
         """Return whether the request fails even on idle devices."""
-        cached = self._hopeless.get((ask, inventory))
+        cached = self._unresolvable.get((request, inventory))
         if cached is None:
-            result = self.exact.on(ask, empty_view(inventory))
-            hopeless = isinstance(result, Rejection)
-            cached = self._hopeless.put((ask, inventory), hopeless, weight=1)
+            result = self.exact.on_view(request, empty_view(inventory))
+            is_rejected = isinstance(result, Rejection)
+            cached = self._unresolvable.put((request, inventory), is_rejected, weight=1)
         return cached
 
     def annotations(self, fit: DeviceFit) -> dict[str, str]:
         """Return the annotations that the extender would write for this allocation."""
         return {
             name: text
-            for each in fit.allocations
-            for name, text in self.families[each.family].encode(each).items()
+            for allocation in fit.allocations
+            for name, text in self.families[allocation.family].encode(allocation).items()
         }
 
-    def written(self) -> frozenset[str]:
+    def annotation_keys(self) -> frozenset[str]:
         """Return the annotation keys that record allocations."""
-        return frozenset().union(*(each.written_annotations() for each in self.families.values()))
+        return frozenset().union(
+            *(family.written_annotations() for family in self.families.values())
+        )

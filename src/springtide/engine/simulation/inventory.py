@@ -56,26 +56,26 @@ _STABLE: Final = attrgetter(
 class ResolvedInventory(msgspec.Struct, frozen=True, cache_hash=True):
     """A node's inventories. `ids` maps registered device IDs to template IDs."""
 
-    found: FamilyInventories
+    by_family: FamilyInventories
     ids: tuple[tuple[str, str], ...] = ()
 
 
 class _InventoryKind(msgspec.Struct, frozen=True):
     """The shared inventory and template IDs of registrations that differ only in IDs.
 
-    `supply` is None if such registrations cannot share a result.
+    `resolved` is None if such registrations cannot share a result.
     """
 
-    supply: ResolvedInventory | None = None
-    own_ids: tuple[str, ...] = ()
+    resolved: ResolvedInventory | None = None
+    template_ids: tuple[str, ...] = ()
 
 
 class InventoryResolver:
     """Resolves and caches node inventories.
 
     Nodes outside `node_selector` have no devices, as in the extender. `keeps_dynamic` keeps IDs,
-    health and cordons. `part` avoids parsing registrations that differ from a cached one only in
-    IDs.
+    health and cordons. `splitter` avoids parsing registrations that differ from a cached one only
+    in IDs.
     """
 
     def __init__(
@@ -85,26 +85,26 @@ class InventoryResolver:
         *,
         node_selector: Mapping[str, str] | None = None,
         keeps_dynamic: bool = False,
-        part: RegistrationSplitter | None = None,
+        splitter: RegistrationSplitter | None = None,
     ) -> None:
         self._families = families
         self._profiles = tuple(profiles)
         self._selector = dict(node_selector or {})
         self.keeps_dynamic = keeps_dynamic
-        self._part = None if keeps_dynamic else part
-        self._alike: GenerationalCache[object, _InventoryKind] = GenerationalCache(
+        self._splitter = None if keeps_dynamic else splitter
+        self._by_registration: GenerationalCache[object, _InventoryKind] = GenerationalCache(
             weight_max=KINDS_MAX
         )
         self._unregistered = {name: unregistered(name) for name in families}
         self._kinds: GenerationalCache[object, Inventory] = GenerationalCache(weight_max=KINDS_MAX)
         self._labels = frozenset(self._selector) | {
-            each.key for profile in self._profiles for each in profile.selector.requirements
+            term.key for profile in self._profiles for term in profile.selector.requirements
         }
         self._by_resource = {
-            each.source: each
+            registration.source: registration
             for family in families.values()
-            for each in family.registrations()
-            if each.capacity
+            for registration in family.registrations()
+            if registration.capacity
         }
         self._annotations = frozenset(
             {
@@ -132,71 +132,79 @@ class InventoryResolver:
         """Return the values of the node labels that affect the result."""
         return tuple([node.labels.get(key) for key in self._labels])
 
-    def own_inputs(self, node: Node) -> tuple[object, ...]:
+    def extra_inputs(self, node: Node) -> tuple[object, ...]:
         """Return what else affects the result: device capacity, and the name in derived IDs."""
-        known = self._by_resource
-        inputs = [(name, known[name].inputs(node)) for name, _ in node.capacity if name in known]
+        sources = self._by_resource
+        inputs = [
+            (name, sources[name].inputs(node)) for name, _ in node.capacity if name in sources
+        ]
         return (node.name, *inputs) if inputs or self.keeps_dynamic else ()
 
-    def supply(
-        self, node: Node, texts: DeviceAnnotations, *, with_ids: bool = True
+    def resolve(
+        self, node: Node, annotations: DeviceAnnotations, *, with_ids: bool = True
     ) -> ResolvedInventory:
-        """Return a node's devices; `texts` has its device annotations.
+        """Return a node's devices, given its device annotations.
 
         The ID mapping is needed only for nodes with pods.
         """
-        if self._part is None or len(texts) != 1 or (node.capacity and self.own_inputs(node)):
-            return self._read(node)
-        name, text = texts[0]
-        rest, ids = self._part(text)
+        if (
+            self._splitter is None
+            or len(annotations) != 1
+            or (node.capacity and self.extra_inputs(node))
+        ):
+            return self._parse(node)
+        name, text = annotations[0]
+        rest, ids = self._splitter(text)
         if len(set(ids)) != len(ids):
-            return self._read(node)
+            return self._parse(node)
         kind = self._kind(node, (name, rest, self.labels(node)), ids)
-        if kind.supply is None:
-            return self._read(node)
+        if kind.resolved is None:
+            return self._parse(node)
         if not with_ids:
-            return kind.supply
-        return ResolvedInventory(kind.supply.found, tuple(zip(ids, kind.own_ids, strict=True)))
+            return kind.resolved
+        return ResolvedInventory(
+            kind.resolved.by_family, tuple(zip(ids, kind.template_ids, strict=True))
+        )
 
     def _kind(self, node: Node, key: object, ids: tuple[str, ...]) -> _InventoryKind:
-        cached = self._alike.get(key)
+        cached = self._by_registration.get(key)
         if cached is None:
-            read = self._read(node)
+            parsed = self._parse(node)
             # If IDs also occur elsewhere in the text, the registration is parsed every time.
-            ids_match = tuple([registered for registered, _ in read.ids]) == ids
-            own_ids = tuple([own for _, own in read.ids])
+            ids_match = tuple([registered for registered, _ in parsed.ids]) == ids
+            template_ids = tuple([template_id for _, template_id in parsed.ids])
             cached = (
-                _InventoryKind(ResolvedInventory(read.found), own_ids)
+                _InventoryKind(ResolvedInventory(parsed.by_family), template_ids)
                 if ids_match
                 else _InventoryKind()
             )
-            self._alike.put(key, cached, weight=1)
+            self._by_registration.put(key, cached, weight=1)
         return cached
 
-    def _read(self, node: Node) -> ResolvedInventory:
-        found: list[tuple[str, Inventory | Rejection]] = []
+    def _parse(self, node: Node) -> ResolvedInventory:
+        by_family: list[tuple[str, Inventory | Rejection]] = []
         ids: list[tuple[str, str]] = []
         is_selected = all(node.labels.get(key) == value for key, value in self._selector.items())
         for name, family in self._families.items():
             registered = family.inventory(node) if is_selected else None
             result = registered
             if isinstance(registered, Inventory):
-                result = self._own(registered)
-                ids += _renamings(registered, result)
+                result = self._from_registration(registered)
+                ids += _id_pairs(registered, result)
             elif registered is None and is_selected:
-                result = self._promised(name, node)
-            found.append((name, result or self._unregistered[name]))
-        return ResolvedInventory(tuple(found), tuple(ids))
+                result = self._from_profile(name, node)
+            by_family.append((name, result or self._unregistered[name]))
+        return ResolvedInventory(tuple(by_family), tuple(ids))
 
-    def _promised(self, family: str, node: Node) -> Inventory | Rejection | None:
+    def _from_profile(self, family: str, node: Node) -> Inventory | Rejection | None:
         result = profile_inventory(family, profile_of(node, self._profiles))
-        return self._as_new(result) if isinstance(result, Inventory) else result
+        return self._reset(result) if isinstance(result, Inventory) else result
 
-    def _own(self, registered: Inventory) -> Inventory:
-        return registered if self.keeps_dynamic else self._as_new(registered)
+    def _from_registration(self, registered: Inventory) -> Inventory:
+        return registered if self.keeps_dynamic else self._reset(registered)
 
-    def _as_new(self, inventory: Inventory) -> Inventory:
-        key = inventory.family, *_stable(inventory)
+    def _reset(self, inventory: Inventory) -> Inventory:
+        key = inventory.family, *_stable_key(inventory)
         cached = self._kinds.get(key)
         if cached is None:
             created = Inventory(inventory.family, reset_devices(ANY_NODE, inventory))
@@ -204,7 +212,7 @@ class InventoryResolver:
         return cached
 
 
-def _stable(inventory: Inventory) -> tuple[object, ...]:
+def _stable_key(inventory: Inventory) -> tuple[object, ...]:
     """Return a key for an inventory that ignores IDs, health and cordons."""
     devices = inventory.devices
     stable = tuple(map(_STABLE, devices))
@@ -221,7 +229,7 @@ def _stable(inventory: Inventory) -> tuple[object, ...]:
     return stable, repeats, links
 
 
-def _renamings(registered: Inventory, own: Inventory) -> list[tuple[str, str]]:
-    if registered is own:
+def _id_pairs(registered: Inventory, template: Inventory) -> list[tuple[str, str]]:
+    if registered is template:
         return []
-    return [(one.id, other.id) for one, other in zip(registered.devices, own.devices, strict=True)]
+    return [(old.id, new.id) for old, new in zip(registered.devices, template.devices, strict=True)]

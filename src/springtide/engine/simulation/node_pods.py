@@ -44,72 +44,74 @@ class BlockedFamily(msgspec.Struct, frozen=True, kw_only=True):
 
     family: str
     uid: str
-    why: str
+    reason: str
 
 
 class NodePods(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's pods in order, and its blocked (`shut`) families."""
+    """A node's pods in order, and its blocked families."""
 
-    held: tuple[ResidentPod, ...] = ()
-    shut: tuple[BlockedFamily, ...] = ()
+    pods: tuple[ResidentPod, ...] = ()
+    blocked: tuple[BlockedFamily, ...] = ()
 
 
 NO_PODS: Final = NodePods()
 
 
 def place_node_pods(
-    pods: Sequence[Pod], supply: ResolvedInventory, judge: DeviceEvaluator
+    pods: Sequence[Pod], resolved: ResolvedInventory, evaluator: DeviceEvaluator
 ) -> NodePods:
     """Place pods on an empty node, in order."""
-    devices: Devices = dict(empty_devices(supply))
-    held: list[ResidentPod] = []
+    devices: Devices = dict(empty_devices(resolved))
+    residents: list[ResidentPod] = []
     blocked: list[BlockedFamily] = []
     for pod in pods:
-        result = _pod_fit(pod, supply, devices, judge)
+        result = _pod_fit(pod, resolved, devices, evaluator)
         if isinstance(result, Rejection):
-            blocked.append(BlockedFamily(family=result.rule, uid=pod.uid, why=result.text))
+            blocked.append(BlockedFamily(family=result.rule, uid=pod.uid, reason=result.text))
             continue
-        held.append(ResidentPod(pod, result))
+        residents.append(ResidentPod(pod, result))
         for family, shares in result.shares:
             view = devices[family]
             assert isinstance(view, DeviceView)
             devices[family] = view.plus(shares)
-    return NodePods(held=tuple(held), shut=tuple(blocked))
+    return NodePods(pods=tuple(residents), blocked=tuple(blocked))
 
 
-def empty_devices(supply: ResolvedInventory) -> tuple[tuple[str, DeviceView | Rejection], ...]:
+def empty_devices(resolved: ResolvedInventory) -> tuple[tuple[str, DeviceView | Rejection], ...]:
     """Return a node's devices without usage."""
     return tuple(
-        (family, empty_view(each) if isinstance(each, Inventory) else each)
-        for family, each in supply.found
+        (family, empty_view(entry) if isinstance(entry, Inventory) else entry)
+        for family, entry in resolved.by_family
     )
 
 
 def used_devices(
-    supply: ResolvedInventory, standing: NodePods
+    resolved: ResolvedInventory, node_pods: NodePods
 ) -> tuple[tuple[str, DeviceView | Rejection], ...]:
     """Return a node's devices with the usage of its pods."""
-    devices: Devices = dict(empty_devices(supply))
-    for each in standing.held:
-        for family, shares in each.fit.shares:
+    devices: Devices = dict(empty_devices(resolved))
+    for resident in node_pods.pods:
+        for family, shares in resident.fit.shares:
             view = devices[family]
             assert isinstance(view, DeviceView)
             devices[family] = view.plus(shares)
-    for family in {each.family for each in standing.shut}:
+    for family in {entry.family for entry in node_pods.blocked}:
         if not isinstance(devices[family], Rejection):
-            reasons = tuple(sorted({each.why for each in standing.shut if each.family == family}))
+            reasons = tuple(
+                sorted({entry.reason for entry in node_pods.blocked if entry.family == family})
+            )
             devices[family] = Rejection(rule=family, reasons=reasons)
     return tuple(devices.items())
 
 
 def _pod_fit(
-    pod: Pod, supply: ResolvedInventory, devices: Devices, judge: DeviceEvaluator
+    pod: Pod, resolved: ResolvedInventory, devices: Devices, evaluator: DeviceEvaluator
 ) -> DeviceFit | Rejection:
     """Decode a pod's allocation or, if it has none, compute one."""
     allocations: list[Allocation] = []
     shares: list[tuple[str, tuple[DeviceShare, ...]]] = []
     is_annotated = False
-    for name, family in recorded_on(pod, judge.families).items():
+    for name, family in recorded_on(pod, evaluator.families).items():
         decoded = family.decode(pod)
         is_annotated |= decoded is not None
         view = devices[name]
@@ -117,17 +119,17 @@ def _pod_fit(
             continue
         if isinstance(decoded, Rejection):
             return replace(decoded, rule=name)
-        own = _translate_ids(decoded, view.inventory, dict(supply.ids))
-        allocations.append(own)
-        shares.append((name, family.shares(own, view.inventory)))
+        allocation = _translate_ids(decoded, view.inventory, dict(resolved.ids))
+        allocations.append(allocation)
+        shares.append((name, family.shares(allocation, view.inventory)))
     if is_annotated:
         return DeviceFit(allocations=tuple(allocations), shares=tuple(shares))
-    return _place(pod, devices, judge)
+    return _place(pod, devices, evaluator)
 
 
-def _place(pod: Pod, devices: Devices, judge: DeviceEvaluator) -> DeviceFit | Rejection:
-    pod_class = judge.class_of(pod)
-    result = judge.answer(pod_class, devices.__getitem__)
+def _place(pod: Pod, devices: Devices, evaluator: DeviceEvaluator) -> DeviceFit | Rejection:
+    pod_class = evaluator.class_of(pod)
+    result = evaluator.allocate(pod_class, devices.__getitem__)
     if not isinstance(result, Rejection):
         return result
     return impossible_allocation(result.rule, pod, result.text)
@@ -135,20 +137,20 @@ def _place(pod: Pod, devices: Devices, judge: DeviceEvaluator) -> DeviceFit | Re
 
 def _translate_ids(decoded: Allocation, inventory: Inventory, ids: dict[str, str]) -> Allocation:
     """Translate an allocation to this inventory's device IDs."""
-    own_ids = {device.id for device in inventory.devices}
+    template_ids = {device.id for device in inventory.devices}
 
-    def known_as(device_id: str) -> str:
+    def translate_id(device_id: str) -> str:
         if device_id in ids:
             return ids[device_id]
-        ours = _TEMPLATE_ID.fullmatch(device_id)
-        known = "" if ours is None else f"template-{ANY_NODE}-{ours['index']}"
-        return known if known in own_ids else device_id
+        match = _TEMPLATE_ID.fullmatch(device_id)
+        template_id = "" if match is None else f"template-{ANY_NODE}-{match['index']}"
+        return template_id if template_id in template_ids else device_id
 
-    def own(grant: DeviceGrant) -> DeviceGrant:
-        return replace(grant, device_id=known_as(grant.device_id))
+    def translate_grant(grant: DeviceGrant) -> DeviceGrant:
+        return replace(grant, device_id=translate_id(grant.device_id))
 
     return replace(
         decoded,
-        containers=tuple(tuple(map(own, grants)) for grants in decoded.containers),
-        unclaimed=tuple((known_as(device_id), place) for device_id, place in decoded.unclaimed),
+        containers=tuple(tuple(map(translate_grant, grants)) for grants in decoded.containers),
+        unclaimed=tuple((translate_id(device_id), slot) for device_id, slot in decoded.unclaimed),
     )

@@ -29,10 +29,10 @@ class SessionPods:
 
     def __iter__(self) -> Iterator[SessionPod]:
         """Iterate over the pods in the order in which they were placed."""
-        return iter(sorted(self._placed.values(), key=lambda each: each.order))
+        return iter(sorted(self._placed.values(), key=lambda pod: pod.order))
 
     @property
-    def levels(self) -> int:
+    def fork_depth(self) -> int:
         """Return the number of open forks."""
         return len(self._marks)
 
@@ -48,17 +48,17 @@ class SessionPods:
     def get(self, uid: str) -> SessionPod | None:
         return self._placed.get(uid)
 
-    def add(self, placed: SessionPod) -> None:
+    def add(self, pod: SessionPod) -> None:
         """Add a pod. Requires an open fork."""
-        assert placed.uid not in self._placed, placed.uid
-        self._placed[placed.uid] = placed
-        self._undo.append((placed.uid, None))
+        assert pod.uid not in self._placed, pod.uid
+        self._placed[pod.uid] = pod
+        self._undo.append((pod.uid, None))
 
-    def take(self, uid: str) -> SessionPod:
+    def pop(self, uid: str) -> SessionPod:
         """Remove and return a pod. Requires an open fork."""
-        placed = self._placed.pop(uid)
-        self._undo.append((uid, placed))
-        return placed
+        pod = self._placed.pop(uid)
+        self._undo.append((uid, pod))
+        return pod
 
     def fork(self) -> None:
         self._marks.append(len(self._undo))

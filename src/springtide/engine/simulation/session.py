@@ -41,26 +41,26 @@ class RejectedNodeSet(msgspec.Struct, frozen=True, kw_only=True):
 class SessionEvaluation(msgspec.Struct, frozen=True, kw_only=True):
     """The feasible and the rejected nodes; each evaluated node appears once."""
 
-    fitting: tuple[str, ...]
-    refused: tuple[RejectedNodeSet, ...]
+    feasible: tuple[str, ...]
+    rejected: tuple[RejectedNodeSet, ...]
 
 
 class SessionState:
-    def __init__(self, sight: NodeInspector, bounds: SimulationBounds) -> None:
-        self._sight = sight
-        self._evaluator = judge = sight.judge
+    def __init__(self, inspector: NodeInspector, bounds: SimulationBounds) -> None:
+        self._inspector = inspector
+        self._evaluator = evaluator = inspector.evaluator
         self._bounds = bounds
         self._ledger = Ledger()
         self._overlay = Overlay(self._ledger)
-        self._verdicts = SessionTables(self._ledger, judge)
+        self._tables = SessionTables(self._ledger, evaluator)
         self._placements = SessionPods()
 
     # State
 
     @property
-    def levels(self) -> int:
+    def fork_depth(self) -> int:
         """Return how many forks are open."""
-        return self._placements.levels
+        return self._placements.fork_depth
 
     @property
     def node_count(self) -> int:
@@ -70,18 +70,18 @@ class SessionState:
     def pod_count(self) -> int:
         return len(self._placements)
 
-    def content(self) -> dict[str, list[SessionPod]]:
+    def pods_by_node(self) -> dict[str, list[SessionPod]]:
         """Return all nodes, each with the pods on it in the order in which they were placed."""
-        found: dict[str, list[SessionPod]] = {name: [] for name in self._names()}
-        for each in self._placements:
-            found[each.node].append(each)
-        return found
+        by_node: dict[str, list[SessionPod]] = {name: [] for name in self._names()}
+        for pod in self._placements:
+            by_node[pod.node].append(pod)
+        return by_node
 
-    def uses(self) -> dict[str, list[tuple[str, DeviceView | Rejection]]]:
+    def device_usage(self) -> dict[str, list[tuple[str, DeviceView | Rejection]]]:
         """Return the devices and usage of all nodes."""
         return {
             name: [
-                (family, self._verdicts.devices(row, family)) for family in self._evaluator.families
+                (family, self._tables.devices(row, family)) for family in self._evaluator.families
             ]
             for name, row in self._ledger.rows.items()
         }
@@ -89,67 +89,71 @@ class SessionState:
     def check(self) -> None:
         """Assert that the placements and the ledger are consistent."""
         self._ledger.check()
-        where = {each.uid: each.node for each in self._placements}
-        held = self._ledger.holdings.items()
-        assert where == {uid: self._ledger.names[holding.row] for uid, holding in held}
+        node_by_uid = {pod.uid: pod.node for pod in self._placements}
+        holdings = self._ledger.holdings.items()
+        assert node_by_uid == {uid: self._ledger.names[holding.row] for uid, holding in holdings}
 
     # Nodes
 
     def add(self, nodes: Sequence[Node]) -> None:
         """Add nodes together with the pods listed on them."""
-        wanted = self.node_count + len(nodes)
-        if wanted > self._bounds.session_nodes_max:
+        total = self.node_count + len(nodes)
+        if total > self._bounds.session_nodes_max:
             raise SimulationTooLargeError(
-                f"the session would have {wanted} nodes, above the limit of "
+                f"the session would have {total} nodes, above the limit of "
                 f"{self._bounds.session_nodes_max}; send fewer nodes"
             )
-        with self._step():
+        with self._atomic():
             vacant = sorted(self._ledger.vacant, reverse=True)
             for node in nodes:
                 self._add(node, vacant)
 
     def _add(self, node: Node, vacant: list[int]) -> None:
-        ledger, inspected = self._ledger, self._sight.seen(node)
+        ledger, inspected = self._ledger, self._inspector.inspect(node)
         if node.name in ledger.rows:
             raise InvalidOperationError(
                 f"the session already has a node {node.name}; node names must be unique"
             )
         bare = Node(name=node.name)
         inventories = {
-            family: each for family, each in inspected.supply.found if isinstance(each, Inventory)
+            family: entry
+            for family, entry in inspected.resolved.by_family
+            if isinstance(entry, Inventory)
         }
         if vacant:
             row = vacant.pop()
-            self._overlay.renew_node(row, bare, inventories)
+            self._overlay.replace_node(row, bare, inventories)
         else:
             row = self._overlay.add_node(bare, inventories)
-        self._close(row, inspected, inventories)
-        for held in inspected.standing.held:
-            self._hold(held.pod, row, held.fit)
+        self._block_families(row, inspected, inventories)
+        for resident in inspected.node_pods.pods:
+            self._hold(resident.pod, row, resident.fit)
 
-    def _close(
+    def _block_families(
         self, row: int, inspected: InspectedNode, inventories: Mapping[str, Inventory]
     ) -> None:
         """Block the families whose inventory or usage on the node is unknown."""
-        for family, each in inspected.supply.found:
-            if isinstance(each, Rejection) and not _is_unregistered(each):
-                self._ledger.close(row, family, BLOCKED_BY_NODE, each.text)
-        for blocked in inspected.standing.shut:
+        for family, entry in inspected.resolved.by_family:
+            if isinstance(entry, Rejection) and not _is_unregistered(entry):
+                self._ledger.close(row, family, BLOCKED_BY_NODE, entry.text)
+        for blocked in inspected.node_pods.blocked:
             if blocked.family in inventories:
-                self._ledger.close(row, blocked.family, blocked.uid or blocked.why, blocked.why)
+                self._ledger.close(
+                    row, blocked.family, blocked.uid or blocked.reason, blocked.reason
+                )
 
     def remove_nodes(self, names: Sequence[str]) -> tuple[SessionPod, ...]:
         """Remove nodes and return the pods that were on them."""
-        with self._step():
+        with self._atomic():
             rows = [self._row(name) for name in names]
             if len(set(rows)) < len(rows):
                 raise InvalidOperationError("a node is listed twice; list each node once")
-            leaving = set(rows)
-            gone = [uid for uid, each in self._ledger.holdings.items() if each.row in leaving]
-            taken = tuple(self._release(uid) for uid in gone)
+            removed = set(rows)
+            uids = [uid for uid, entry in self._ledger.holdings.items() if entry.row in removed]
+            pods = tuple(self._release(uid) for uid in uids)
             for row in rows:
                 self._overlay.vacate(row)
-        return taken
+        return pods
 
     # Pods
 
@@ -157,26 +161,28 @@ class SessionState:
         """Evaluate a pod on the named nodes, or on all nodes."""
         pod_class = self._evaluator.class_of(pod)
         rows = self._requested_rows(names)
-        if not pod_class.asks and pod_class.refusal is None:
-            return SessionEvaluation(fitting=self._named(rows), refused=())
-        fits = self._verdicts.fitting(pod_class, rows)
+        if not pod_class.device_requests and pod_class.rejection is None:
+            return SessionEvaluation(feasible=self._names_of(rows), rejected=())
+        fits = self._tables.feasible(pod_class, rows)
         rejected_rows = rows[~fits]
-        groups = self._verdicts.refusing(pod_class, rejected_rows) if len(rejected_rows) else ()
+        groups = (
+            self._tables.group_rejections(pod_class, rejected_rows) if len(rejected_rows) else ()
+        )
         return SessionEvaluation(
-            fitting=self._named(rows[fits]),
-            refused=tuple(self._rejected_nodes(each) for each in groups),
+            feasible=self._names_of(rows[fits]),
+            rejected=tuple(self._rejected_nodes(group) for group in groups),
         )
 
     def _rejected_nodes(self, group: RejectedRowSet) -> RejectedNodeSet:
         return RejectedNodeSet(
             reason=group.reason,
             is_unresolvable=group.is_unresolvable,
-            nodes=self._named(group.rows),
+            nodes=self._names_of(group.rows),
         )
 
     def annotations(self, pod: Pod, name: str) -> dict[str, str]:
         """Return the annotations that a pod would get on a node; it must fit there."""
-        result = self._verdicts.answer(self._evaluator.class_of(pod), self._row(name))
+        result = self._tables.allocate(self._evaluator.class_of(pod), self._row(name))
         assert isinstance(result, DeviceFit), result
         return with_node_name(self._evaluator.annotations(result), name)
 
@@ -193,74 +199,74 @@ class SessionState:
             raise SimulationTooLargeError(
                 f"the session has reached its limit of {self.pod_count} pods; remove some"
             )
-        result = self._verdicts.answer(self._evaluator.class_of(pod), row)
+        result = self._tables.allocate(self._evaluator.class_of(pod), row)
         if isinstance(result, Rejection):
             return result
-        with self._step():
+        with self._atomic():
             return self._hold(pod, row, result)
 
     def remove(self, uid: str) -> SessionPod:
         if self._placements.get(uid) is None:
             raise InvalidOperationError(f"no pod with uid {uid} is placed in the session")
-        with self._step():
+        with self._atomic():
             return self._release(uid)
 
     # Forks
 
     def fork(self) -> None:
-        if self.levels >= self._bounds.levels_max:
+        if self.fork_depth >= self._bounds.fork_depth_max:
             raise SimulationTooLargeError(
-                f"{self.levels} forks are open, which is the limit; commit or revert one"
+                f"{self.fork_depth} forks are open, which is the limit; commit or revert one"
             )
-        self._open()
+        self._fork()
 
     def revert(self) -> None:
         """Undo everything since the last fork."""
-        self._must_be_forked()
-        self._back()
+        self._require_fork()
+        self._revert()
 
     def commit(self) -> None:
         """Merge the innermost fork into its parent."""
-        self._must_be_forked()
-        self._keep()
+        self._require_fork()
+        self._commit()
 
     @contextmanager
-    def together(self) -> Iterator[None]:
+    def transaction(self) -> Iterator[None]:
         """Run several operations atomically, rolling all back on an exception."""
-        with self._step():
+        with self._atomic():
             yield
 
-    def take_back(self) -> None:
-        """Roll back the operations of the current `together` block so far."""
-        self._back()
-        self._open()
+    def rollback(self) -> None:
+        """Roll back the operations of the current transaction so far."""
+        self._revert()
+        self._fork()
 
-    def _must_be_forked(self) -> None:
-        if not self.levels:
+    def _require_fork(self) -> None:
+        if not self.fork_depth:
             raise InvalidOperationError("no fork is open: fork before you revert or commit")
 
     @contextmanager
-    def _step(self) -> Iterator[None]:
-        self._open()
+    def _atomic(self) -> Iterator[None]:
+        self._fork()
         try:
             yield
         except BaseException:
-            self._back()
+            self._revert()
             raise
-        self._keep()
+        self._commit()
 
-    def _open(self) -> None:
+    def _fork(self) -> None:
         self._overlay.fork()
         self._placements.fork()
 
-    def _keep(self) -> None:
+    def _commit(self) -> None:
         self._overlay.commit()
         self._placements.commit()
         changes = self._ledger.changes
         if changes.position - changes.start > self._bounds.log_max:
-            changes.forget(changes.position)
+            changes.discard(changes.position)
 
-    def _back(self) -> None:
+    def _revert(self) -> None:
         self._overlay.revert()
         self._placements.revert()
 
@@ -288,7 +294,7 @@ class SessionState:
     def _release(self, uid: str) -> SessionPod:
         self._check_change_limit()
         self._overlay.release(uid)
-        return self._placements.take(uid)
+        return self._placements.pop(uid)
 
     def _check_change_limit(self) -> None:
         if self._placements.changes >= self._bounds.changes_max:
@@ -314,9 +320,9 @@ class SessionState:
         return rows
 
     def _names(self) -> tuple[str, ...]:
-        return self._named(self._requested_rows(None))
+        return self._names_of(self._requested_rows(None))
 
-    def _named(self, rows: Rows) -> tuple[str, ...]:
+    def _names_of(self, rows: Rows) -> tuple[str, ...]:
         names = self._ledger.names
         return tuple([names[row] for row in rows.tolist()])
 

@@ -23,7 +23,7 @@ from springtide.engine.simulation.stateless import NodeInspector
 
 class _StoredResponse(msgspec.Struct, frozen=True):
     digest: bytes
-    answer: bytes
+    response: bytes
 
 
 class IdempotencyCache:
@@ -34,30 +34,30 @@ class IdempotencyCache:
 
     def __init__(self, bounds: SimulationBounds) -> None:
         self._bounds = bounds
-        self._done: OrderedDict[str, _StoredResponse] = OrderedDict()
+        self._responses: OrderedDict[str, _StoredResponse] = OrderedDict()
         self._bytes = 0
 
     def __len__(self) -> int:
-        return len(self._done)
+        return len(self._responses)
 
-    def answer(self, operation: str, digest: bytes) -> bytes | None:
+    def get(self, operation: str, digest: bytes) -> bytes | None:
         """Return the stored response, or None; raise if the ID belongs to another request."""
-        done = self._done.get(operation)
-        if done is None:
+        stored = self._responses.get(operation)
+        if stored is None:
             return None
-        if done.digest != digest:
+        if stored.digest != digest:
             raise OperationReusedError(operation)
-        return done.answer
+        return stored.response
 
-    def remember(self, operation: str, digest: bytes, answer: bytes) -> None:
-        self._done[operation] = _StoredResponse(digest, answer)
-        self._bytes += len(answer)
+    def put(self, operation: str, digest: bytes, response: bytes) -> None:
+        self._responses[operation] = _StoredResponse(digest, response)
+        self._bytes += len(response)
         while (
-            len(self._done) > self._bounds.operations_max
-            or self._bytes > self._bounds.answers_bytes_max
-        ) and len(self._done) > 1:
-            _, forgotten = self._done.popitem(last=False)
-            self._bytes -= len(forgotten.answer)
+            len(self._responses) > self._bounds.operations_max
+            or self._bytes > self._bounds.responses_bytes_max
+        ) and len(self._responses) > 1:
+            _, evicted = self._responses.popitem(last=False)
+            self._bytes -= len(evicted.response)
 
 
 class SessionOperation(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,7 +72,7 @@ class SessionCounters(msgspec.Struct, kw_only=True):
     opened: int = 0
     expired: int = 0
     closed: int = 0
-    refused: int = 0
+    rejected: int = 0
 
 
 class SessionLease:
@@ -91,27 +91,27 @@ class SessionLease:
         self.client = client
         self.name = name
         self.lease_s = lease_s
-        self.ends_s = 0.0
+        self.expires_s = 0.0
         self.revision = 0
         self._operations = IdempotencyCache(bounds)
 
     def renew(self, now_s: float) -> None:
-        self.ends_s = now_s + self.lease_s
+        self.expires_s = now_s + self.lease_s
 
-    def change(self, change: SessionOperation, make: Callable[[int], bytes]) -> bytes:
+    def apply(self, operation: SessionOperation, run: Callable[[int], bytes]) -> bytes:
         """Apply an operation once and return its response.
 
-        `make` receives the new revision, and must change nothing if it raises.
+        `run` receives the new revision, and must change nothing if it raises.
         """
-        cached = self._operations.answer(change.operation, change.digest)
+        cached = self._operations.get(operation.operation, operation.digest)
         if cached is not None:
             return cached
-        if change.if_revision not in {None, self.revision}:
-            assert change.if_revision is not None
-            raise RevisionMismatchError(wanted=change.if_revision, revision=self.revision)
-        response = make(self.revision + 1)
+        if operation.if_revision not in {None, self.revision}:
+            assert operation.if_revision is not None
+            raise RevisionMismatchError(expected=operation.if_revision, revision=self.revision)
+        response = run(self.revision + 1)
         self.revision += 1
-        self._operations.remember(change.operation, change.digest, response)
+        self._operations.put(operation.operation, operation.digest, response)
         return response
 
 
@@ -119,7 +119,7 @@ class SessionStore:
     def __init__(self, bounds: SimulationBounds) -> None:
         self._bounds = bounds
         self._leases: dict[tuple[str, str], SessionLease] = {}
-        self._openings: dict[tuple[str, str], tuple[str, IdempotencyCache]] = {}
+        self._open_requests: dict[tuple[str, str], tuple[str, IdempotencyCache]] = {}
         self._ended: OrderedDict[tuple[str, str], None] = OrderedDict()
         self.counts = SessionCounters()
 
@@ -134,37 +134,37 @@ class SessionStore:
         self,
         client: str,
         name: str,
-        change: SessionOperation,
-        make: Callable[[SessionLease], bytes],
+        operation: SessionOperation,
+        populate: Callable[[SessionLease], bytes],
         *,
-        sight: NodeInspector,
+        inspector: NodeInspector,
         lease_s: float,
         now_s: float,
     ) -> bytes:
         """Open a session and return the response. `name` must be unguessable.
 
-        `make` adds the initial content. A retry gets the first response for as long as the session
-        exists.
+        `populate` adds the initial content. A retry gets the first response for as long as the
+        session exists.
         """
         self.expire(now_s)
-        key = client, change.operation
-        if key in self._openings:
-            first, operations = self._openings[key]
-            cached = operations.answer(change.operation, change.digest)
+        key = client, operation.operation
+        if key in self._open_requests:
+            existing, operations = self._open_requests[key]
+            cached = operations.get(operation.operation, operation.digest)
             assert cached is not None
-            self._leases[client, first].renew(now_s)
+            self._leases[client, existing].renew(now_s)
             return cached
-        self._must_have_place(client)
-        session = SessionState(sight, self._bounds)
+        self._check_session_limits(client)
+        session = SessionState(inspector, self._bounds)
         lease = SessionLease(
             session, client=client, name=name, lease_s=lease_s, bounds=self._bounds
         )
         lease.renew(now_s)
-        response = make(lease)
+        response = populate(lease)
         self._leases[client, name] = lease
         operations = IdempotencyCache(self._bounds)
-        operations.remember(change.operation, change.digest, response)
-        self._openings[key] = name, operations
+        operations.put(operation.operation, operation.digest, response)
+        self._open_requests[key] = name, operations
         self.counts.opened += 1
         return response
 
@@ -190,31 +190,31 @@ class SessionStore:
 
     def expire(self, now_s: float) -> None:
         """Remove the sessions whose lease has expired."""
-        for key in [key for key, lease in self._leases.items() if lease.ends_s <= now_s]:
+        for key in [key for key, lease in self._leases.items() if lease.expires_s <= now_s]:
             self._end(key)
             self.counts.expired += 1
 
-    def must_have_room(self, nodes: int) -> None:
+    def check_node_limit(self, nodes: int) -> None:
         """Raise if adding this many nodes would exceed the limit across all sessions."""
         total = sum(lease.session.node_count for lease in self._leases.values())
         limit = self._bounds.sessions_nodes_max
         if total + nodes > limit:
-            self.counts.refused += 1
+            self.counts.rejected += 1
             raise SessionCapacityError(
                 f"sessions hold {total} nodes in total, and the limit is {limit}; retry after "
                 "other sessions close"
             )
 
-    def _must_have_place(self, client: str) -> None:
-        own = sum(each == client for each, _ in self._leases)
+    def _check_session_limits(self, client: str) -> None:
+        count = sum(owner == client for owner, _ in self._leases)
         bounds = self._bounds
-        if own >= bounds.sessions_per_client_max:
-            self.counts.refused += 1
+        if count >= bounds.sessions_per_client_max:
+            self.counts.rejected += 1
             raise SessionCapacityError(
-                f"the client has reached its limit of {own} sessions; close one"
+                f"the client has reached its limit of {count} sessions; close one"
             )
         if len(self) >= bounds.sessions_max:
-            self.counts.refused += 1
+            self.counts.rejected += 1
             raise SessionCapacityError(
                 f"the server has reached its limit of {len(self)} sessions; retry later"
             )
@@ -222,9 +222,9 @@ class SessionStore:
     def _end(self, key: tuple[str, str]) -> None:
         del self._leases[key]
         client, name = key
-        for opening, (first, _) in list(self._openings.items()):
-            if opening[0] == client and first == name:
-                del self._openings[opening]
+        for request_key, (opened, _) in list(self._open_requests.items()):
+            if request_key[0] == client and opened == name:
+                del self._open_requests[request_key]
         self._ended[key] = None
         if len(self._ended) > self._bounds.ended_max:
             self._ended.popitem(last=False)

@@ -38,21 +38,21 @@ class RejectedRowSet(msgspec.Struct, frozen=True, kw_only=True):
 class SessionTables:
     """Cached results of all pod classes on one session's ledger."""
 
-    def __init__(self, ledger: Ledger, judge: DeviceEvaluator) -> None:
+    def __init__(self, ledger: Ledger, evaluator: DeviceEvaluator) -> None:
         self._ledger = ledger
-        self._evaluator = judge
+        self._evaluator = evaluator
         self._tables = ClassTables(
             ledger,
             Framework(DEVICES_ONLY),
-            judge.families,
-            policies=judge.policies,
+            evaluator.families,
+            policies=evaluator.policies,
             cells_max=CELLS_MAX,
         )
         self._confirmed: WeakKeyDictionary[ClassTable, int] = WeakKeyDictionary()
 
-    def answer(self, pod_class: PodClass, row: int) -> DeviceFit | Rejection:
+    def allocate(self, pod_class: PodClass, row: int) -> DeviceFit | Rejection:
         """Allocate devices on a row, or return the rejection."""
-        return self._evaluator.answer(pod_class, lambda family: self.devices(row, family))
+        return self._evaluator.allocate(pod_class, lambda family: self.devices(row, family))
 
     def devices(self, row: int, family: str) -> DeviceView | Rejection:
         """Return a row's devices of a family, or why they are unavailable."""
@@ -67,7 +67,7 @@ class SessionTables:
         view = None if columns is None else columns.view(row)
         return self._evaluator.unregistered[family] if view is None else view
 
-    def fitting(self, pod_class: PodClass, rows: Rows) -> Bool:
+    def feasible(self, pod_class: PodClass, rows: Rows) -> Bool:
         """Return which of these rows are feasible."""
         fits: Bool = self._confirm(pod_class).code.take(rows) == FITS
         return fits
@@ -76,41 +76,41 @@ class SessionTables:
         """Return the class's table with every feasible row confirmed."""
         table = self._tables.table(pod_class)
         changes = self._ledger.changes
-        seen = self._confirmed.get(table, -1)
-        if seen == changes.position:
+        position = self._confirmed.get(table, -1)
+        if position == changes.position:
             return table
         self._confirmed[table] = changes.position
-        if seen < changes.start:
+        if position < changes.start:
             rows = np.arange(self._ledger.count)
         else:
-            rows = changes.since(seen)
+            rows = changes.since(position)
             rows = rows[rows < self._ledger.count]
         rows = rows[table.code.take(rows) == FITS]
-        for row in rows[self._are_open(table, rows)].tolist():
+        for row in rows[self._are_inexact(table, rows)].tolist():
             self._tables.place(pod_class, row)
         return table
 
-    def _are_open(self, table: ClassTable, rows: Rows) -> Bool:
+    def _are_inexact(self, table: ClassTable, rows: Rows) -> Bool:
         """Return which of these rows have an inexact result."""
         is_inexact = np.zeros(len(rows), np.bool_)
         if not len(rows):
             return is_inexact
-        for ask in table.asks:
-            columns = self._ledger.devices[ask.family]
+        for request in table.requests:
+            columns = self._ledger.devices[request.family]
             is_inexact |= (
-                ~self._evaluator.families[ask.family].evaluate(ask, columns, rows).is_exact
+                ~self._evaluator.families[request.family].evaluate(request, columns, rows).is_exact
             )
         return is_inexact
 
-    def refusing(self, pod_class: PodClass, rows: Rows) -> tuple[RejectedRowSet, ...]:
+    def group_rejections(self, pod_class: PodClass, rows: Rows) -> tuple[RejectedRowSet, ...]:
         """Group infeasible rows by reason."""
-        below = self._ledger.count
-        which = np.full(below, -1, np.intp)
+        count = self._ledger.count
+        reason_index = np.full(count, -1, np.intp)
         texts: list[str] = []
-        for rejection, rejected_rows in self._tables.refusals(pod_class, below=below).items():
-            which[rejected_rows] = len(texts)
+        for rejection, rejected_rows in self._tables.rejections(pod_class, below=count).items():
+            reason_index[rejected_rows] = len(texts)
             texts.append(rejection.text)
-        kinds = 2 * which[rows] + self._lasting(pod_class, rows)
+        kinds = 2 * reason_index[rows] + self._unresolvable(pod_class, rows)
         return tuple(
             RejectedRowSet(
                 reason=texts[kind // 2], is_unresolvable=bool(kind % 2), rows=rows[kinds == kind]
@@ -118,34 +118,34 @@ class SessionTables:
             for kind in dict.fromkeys(kinds.tolist())
         )
 
-    def _lasting(self, pod_class: PodClass, rows: Rows) -> Bool:
+    def _unresolvable(self, pod_class: PodClass, rows: Rows) -> Bool:
         """Return which rows would reject the pod even if they were empty."""
-        if pod_class.refusal is not None:
+        if pod_class.rejection is not None:
             return np.ones(len(rows), np.bool_)
         codes = self._tables.table(pod_class).family.take(rows)
         unresolvable = np.zeros(len(rows), np.bool_)
-        for index, ask in enumerate(pod_class.asks):
-            own = codes == index
-            unresolvable[own] = self._rejects_when_empty(ask, rows[own])
+        for index, request in enumerate(pod_class.device_requests):
+            in_family = codes == index
+            unresolvable[in_family] = self._rejects_when_empty(request, rows[in_family])
         return unresolvable
 
-    def _rejects_when_empty(self, ask: PodDeviceRequest, rows: Rows) -> Bool:
+    def _rejects_when_empty(self, request: PodDeviceRequest, rows: Rows) -> Bool:
         """Return which rows would reject one family's request even if they were empty."""
-        columns = self._ledger.devices.get(ask.family)
+        columns = self._ledger.devices.get(request.family)
         if columns is None:
             return np.ones(len(rows), np.bool_)
         codes, kinds = (
             (columns.inventory, columns.inventories.values)
-            if ask.reads_ids
+            if request.reads_ids
             else (columns.kind, columns.kinds)
         )
         codes = codes.take(rows)
-        always = codes < 0
-        for code in dict.fromkeys(codes[~always].tolist()):
-            if self._evaluator.is_hopeless(ask, kinds[code]):
-                always |= codes == code
+        unresolvable = codes < 0
+        for code in dict.fromkeys(codes[~unresolvable].tolist()):
+            if self._evaluator.is_unresolvable(request, kinds[code]):
+                unresolvable |= codes == code
         for index, row in enumerate(rows.tolist()) if columns.closed else ():
             closed = columns.closed.get(row)
             if closed:
-                always[index] = BLOCKED_BY_NODE in closed
-        return always
+                unresolvable[index] = BLOCKED_BY_NODE in closed
+        return unresolvable

@@ -44,7 +44,7 @@ POD_BYTES: Final = 1_000
 ReadPods = Callable[[str], tuple[Pod, ...] | str]
 """Parses the pods in a node annotation, or returns an error message."""
 
-_UNFIT_FOR_IDS: Final = re.compile(r"[^A-Za-z0-9.-]")
+_UNSAFE_ID_CHARS: Final = re.compile(r"[^A-Za-z0-9.-]")
 """Characters that could be delimiters in an encoded allocation."""
 
 
@@ -59,22 +59,22 @@ LiveUsage = Callable[[Pod, Iterable[str]], Mapping[str, NodeDeviceState]]
 
 
 class InspectedNode(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's inventory (`supply`), pods (`standing`) and device state (`place`)."""
+    """A node's inventory, pods and device state."""
 
-    supply: ResolvedInventory
-    standing: NodePods
-    place: NodeDeviceState
+    resolved: ResolvedInventory
+    node_pods: NodePods
+    state: NodeDeviceState
 
 
 class FilterGroup(msgspec.Struct, frozen=True, kw_only=True):
     """Nodes with the same result, by position in the request.
 
-    Unless there is a `refusal`, `annotations` are those that the pod would get, with `ANY_NODE` as
-    the node name.
+    Unless there is a `rejection`, `annotations` are those that the pod would get, with `ANY_NODE`
+    as the node name.
     """
 
     positions: list[int]
-    refusal: Rejection | None = None
+    rejection: Rejection | None = None
     annotations: Mapping[str, str] = {}
 
 
@@ -85,109 +85,113 @@ class NodeInspector:
     """
 
     def __init__(
-        self, supplier: InventoryResolver, judge: DeviceEvaluator, read_pods: ReadPods
+        self, resolver: InventoryResolver, evaluator: DeviceEvaluator, read_pods: ReadPods
     ) -> None:
-        self.judge = judge
+        self.evaluator = evaluator
         self.replays = 0
-        self._supplier = supplier
-        self._reads_labels = supplier.reads_labels
+        self._resolver = resolver
+        self._reads_labels = resolver.reads_labels
         self._read_pods = read_pods
-        self._relevant = supplier.annotations | {PODS_ANNOTATION}
-        self.memo: GenerationalCache[object, InspectedNode] = GenerationalCache(
+        self._relevant = resolver.annotations | {PODS_ANNOTATION}
+        self.cache: GenerationalCache[object, InspectedNode] = GenerationalCache(
             weight_max=CACHE_BYTES_MAX
         )
         self._empty: GenerationalCache[FamilyInventories, InspectedNode] = GenerationalCache(
             weight_max=STATES_MAX
         )
-        self._places: GenerationalCache[NodeDeviceState, NodeDeviceState] = GenerationalCache(
+        self._states: GenerationalCache[NodeDeviceState, NodeDeviceState] = GenerationalCache(
             weight_max=STATES_MAX
         )
 
-    def seen(self, node: Node) -> InspectedNode:
+    def inspect(self, node: Node) -> InspectedNode:
         """Inspect a node, using the cache."""
         relevant = self._relevant
-        texts = tuple([each for each in node.annotations.items() if each[0] in relevant])
-        key: object = (texts, self._supplier.labels(node)) if self._reads_labels else texts
-        if node.capacity or self._supplier.keeps_dynamic:
-            key = key, self._supplier.own_inputs(node)
-        cached = self.memo.get(key)
+        annotations = tuple([item for item in node.annotations.items() if item[0] in relevant])
+        key: object = (
+            (annotations, self._resolver.labels(node)) if self._reads_labels else annotations
+        )
+        if node.capacity or self._resolver.keeps_dynamic:
+            key = key, self._resolver.extra_inputs(node)
+        cached = self.cache.get(key)
         if cached is None:
-            cached = self._look(node, texts)
-            weight = ENTRY_BYTES + sum(len(text) for _, text in texts)
-            weight += POD_BYTES * len(cached.standing.held)
-            self.memo.put(key, cached, weight=weight)
+            cached = self._inspect(node, annotations)
+            weight = ENTRY_BYTES + sum(len(text) for _, text in annotations)
+            weight += POD_BYTES * len(cached.node_pods.pods)
+            self.cache.put(key, cached, weight=weight)
         return cached
 
-    def _look(self, node: Node, texts: DeviceAnnotations) -> InspectedNode:
+    def _inspect(self, node: Node, annotations: DeviceAnnotations) -> InspectedNode:
         pods = node.annotations.get(PODS_ANNOTATION)
         if pods is None:
-            return self._empty_node(self._supplier.supply(node, texts, with_ids=False))
-        devices = tuple([each for each in texts if each[0] != PODS_ANNOTATION])
-        supply = self._supplier.supply(node, devices)
-        node_pods = self._node_pods(pods, supply)
+            return self._empty_node(self._resolver.resolve(node, annotations, with_ids=False))
+        devices = tuple([item for item in annotations if item[0] != PODS_ANNOTATION])
+        resolved = self._resolver.resolve(node, devices)
+        node_pods = self._node_pods(pods, resolved)
         return InspectedNode(
-            supply=supply, standing=node_pods, place=self._place(supply, node_pods)
+            resolved=resolved, node_pods=node_pods, state=self._intern_state(resolved, node_pods)
         )
 
-    def _empty_node(self, supply: ResolvedInventory) -> InspectedNode:
-        cached = self._empty.get(supply.found)
+    def _empty_node(self, resolved: ResolvedInventory) -> InspectedNode:
+        cached = self._empty.get(resolved.by_family)
         if cached is None:
             created = InspectedNode(
-                supply=supply, standing=NO_PODS, place=self._place(supply, NO_PODS)
+                resolved=resolved, node_pods=NO_PODS, state=self._intern_state(resolved, NO_PODS)
             )
-            cached = self._empty.put(supply.found, created, weight=1)
+            cached = self._empty.put(resolved.by_family, created, weight=1)
         return cached
 
-    def _place(self, supply: ResolvedInventory, standing: NodePods) -> NodeDeviceState:
-        created = NodeDeviceState(used_devices(supply, standing))
-        return self._places.get(created) or self._places.put(created, created, weight=1)
+    def _intern_state(self, resolved: ResolvedInventory, node_pods: NodePods) -> NodeDeviceState:
+        created = NodeDeviceState(used_devices(resolved, node_pods))
+        return self._states.get(created) or self._states.put(created, created, weight=1)
 
-    def _node_pods(self, text: str, supply: ResolvedInventory) -> NodePods:
+    def _node_pods(self, text: str, resolved: ResolvedInventory) -> NodePods:
         pods = self._read_pods(text)
         if isinstance(pods, str):
             reason = f"device allocation of pods unreadable: {PODS_ANNOTATION}: {pods}"
-            blocked = (BlockedFamily(family=name, uid="", why=reason) for name, _ in supply.found)
-            return NodePods(shut=tuple(blocked))
+            blocked = (
+                BlockedFamily(family=name, uid="", reason=reason) for name, _ in resolved.by_family
+            )
+            return NodePods(blocked=tuple(blocked))
         self.replays += 1
-        return place_node_pods(pods, supply, self.judge)
+        return place_node_pods(pods, resolved, self.evaluator)
 
 
 def filter_nodes(
-    pod: Pod, nodes: Sequence[Node], sight: NodeInspector, *, live: LiveUsage | None = None
+    pod: Pod, nodes: Sequence[Node], inspector: NodeInspector, *, live: LiveUsage | None = None
 ) -> tuple[FilterGroup, ...]:
     """Partition the nodes by their result for the pod, keeping request order in groups."""
-    pod_class = sight.judge.class_of(pod)
-    if not pod_class.asks and pod_class.refusal is None:
+    pod_class = inspector.evaluator.class_of(pod)
+    if not pod_class.device_requests and pod_class.rejection is None:
         return (FilterGroup(positions=list(range(len(nodes)))),)
     # A caller that lists a node's pods has its own view of that node, which takes precedence.
     bare = (node.name for node in nodes if PODS_ANNOTATION not in node.annotations)
     existing = {} if live is None else live(pod, bare)
     by_state: dict[NodeDeviceState, list[int]] = {}
     for position, node in enumerate(nodes):
-        state = existing.get(node.name) or sight.seen(node).place
-        cached = by_state.get(state)
-        if cached is None:
+        state = existing.get(node.name) or inspector.inspect(node).state
+        group = by_state.get(state)
+        if group is None:
             by_state[state] = [position]
         else:
-            cached.append(position)
+            group.append(position)
     return tuple(
-        _evaluate_group(pod_class, state, positions, sight.judge)
+        _evaluate_group(pod_class, state, positions, inspector.evaluator)
         for state, positions in by_state.items()
     )
 
 
 def _evaluate_group(
-    pod_class: PodClass, place: NodeDeviceState, positions: list[int], judge: DeviceEvaluator
+    pod_class: PodClass, state: NodeDeviceState, positions: list[int], evaluator: DeviceEvaluator
 ) -> FilterGroup:
-    result = judge.answer(pod_class, dict(place.devices).__getitem__)
+    result = evaluator.allocate(pod_class, dict(state.devices).__getitem__)
     if isinstance(result, Rejection):
-        return FilterGroup(positions=positions, refusal=result)
-    return FilterGroup(positions=positions, annotations=judge.annotations(result))
+        return FilterGroup(positions=positions, rejection=result)
+    return FilterGroup(positions=positions, annotations=evaluator.annotations(result))
 
 
 def id_name(node: str) -> str:
     """Sanitize a node name for use in device IDs."""
-    return _UNFIT_FOR_IDS.sub("-", node)
+    return _UNSAFE_ID_CHARS.sub("-", node)
 
 
 def with_node_name(annotations: Mapping[str, str], node: str) -> dict[str, str]:

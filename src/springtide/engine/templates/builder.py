@@ -44,14 +44,14 @@ _NOT_SERVING_TAINTS = frozenset(
 class TemplateSource(StrEnum):
     """Where a template's node was taken from."""
 
-    WARM = "live node"
+    LIVE = "live node"
     INPUT = "described node"
 
 
 class NodeTemplate(msgspec.Struct, frozen=True, kw_only=True):
     """A new node of a group, with its devices by family and its initial pods.
 
-    `refusals` explains the families whose devices are unknown. `origin` names the copied node, if
+    `rejections` explains the families whose devices are unknown. `origin` names the copied node, if
     any. `device_uses` has the pods' node-local DRA allocations, by pod UID.
     """
 
@@ -59,7 +59,7 @@ class NodeTemplate(msgspec.Struct, frozen=True, kw_only=True):
     node: Node
     source: TemplateSource
     inventories: tuple[tuple[str, Inventory], ...] = ()
-    refusals: tuple[tuple[str, Rejection], ...] = ()
+    rejections: tuple[tuple[str, Rejection], ...] = ()
     pods: tuple[Pod, ...] = ()
     device_uses: Mapping[str, tuple[ClaimAllocation, ...]] = {}
     origin: str = ""
@@ -74,7 +74,7 @@ class TemplateInputs(msgspec.Struct, frozen=True, kw_only=True):
 
     registered: Mapping[str, Mapping[str, Inventory | Rejection]]
     pods_on: Mapping[str, Sequence[Pod]]
-    daemons: Sequence[DaemonSet]
+    daemon_sets: Sequence[DaemonSet]
     profiles: Sequence[DeviceProfile]
     families: Sequence[str]
     devices: DraObjects = DraObjects()
@@ -94,18 +94,18 @@ def _selected(selector: Selector | None, nodes: Sequence[Node]) -> list[Node]:
     if selector is None:
         return []
     # Every group scans every node, so narrow the list with plain comparisons first.
-    for each in selector.requirements:
-        if each.operator is Operator.EQUALS:
-            nodes = [node for node in nodes if node.labels.get(each.key) in each.values]
+    for term in selector.requirements:
+        if term.operator is Operator.EQUALS:
+            nodes = [node for node in nodes if node.labels.get(term.key) in term.values]
     return [node for node in nodes if selector.matches(node.labels)]
 
 
 def build_template(
-    group: NodeGroup, own: Sequence[Node], fleet: TemplateInputs
+    group: NodeGroup, members: Sequence[Node], inputs: TemplateInputs
 ) -> NodeTemplate | Rejection:
-    """Return the template of a group whose nodes are `own`, or why there is none."""
-    described = _described(group)
-    origin = _origin(own, described)
+    """Return the template of a group with these member nodes, or why there is none."""
+    described = _described_node(group)
+    origin = _origin(members, described)
     if origin is None:
         return Rejection(
             rule="template",
@@ -115,32 +115,32 @@ def build_template(
     node = sanitize_node(
         origin, f"template-node-for-{group.name}", ignored_taints=group.ignored_taints
     )
-    slices = _slices(origin, own, fleet)
+    slices = _slices(origin, members, inputs)
     if slices:
         node = replace(node, device_slices=slices)
     is_live = origin is not described
     if is_live:
-        node = _with_healthy_devices(node, own, described)
-    profile = profile_of(node, fleet.profiles, named=group.profile)
-    inventories, rejections = _devices(group, origin, own, profile, fleet)
+        node = _with_healthy_devices(node, members, described)
+    profile = profile_of(node, inputs.profiles, group_profile=group.profile)
+    inventories, rejections = _devices(group, origin, members, profile, inputs)
     pods = (
-        _live_pods(origin, node, fleet)
+        _live_pods(origin, node, inputs)
         if is_live
-        else expected_daemon_pods(fleet.daemons, node, ())
+        else expected_daemon_pods(inputs.daemon_sets, node, ())
     )
     return NodeTemplate(
         group=group,
         node=node,
-        source=TemplateSource.WARM if is_live else TemplateSource.INPUT,
+        source=TemplateSource.LIVE if is_live else TemplateSource.INPUT,
         inventories=inventories,
-        refusals=rejections,
+        rejections=rejections,
         pods=pods,
-        device_uses=local_allocations(pods, slices, fleet.devices) if slices else {},
+        device_uses=local_allocations(pods, slices, inputs.devices) if slices else {},
         origin=origin.name if is_live else "",
     )
 
 
-def _with_healthy_devices(node: Node, own: Sequence[Node], described: Node | None) -> Node:
+def _with_healthy_devices(node: Node, members: Sequence[Node], described: Node | None) -> Node:
     """Return the node as it is when its device plugins run and all devices are healthy.
 
     The kubelet omits unhealthy devices from `allocatable`. A few minutes after a plugin has stopped,
@@ -148,7 +148,7 @@ def _with_healthy_devices(node: Node, own: Sequence[Node], described: Node | Non
     """
     devices = {name: amount for name, amount in node.capacity if "/" in name}
     if not has_accelerators(node):
-        peers = (peer for peer in own if _hardware(peer) == _hardware(node))
+        peers = (peer for peer in members if _hardware(peer) == _hardware(node))
         peer = next(filter(has_accelerators, peers), described)
         if peer is not None:
             devices |= {name: amount for name, amount in peer.capacity if accelerator_family(name)}
@@ -165,26 +165,28 @@ def _hardware(node: Node) -> tuple[object, ...]:
     return node.labels.get(INSTANCE_TYPE), lookup(node.capacity, CPU)
 
 
-def _slices(origin: Node, own: Sequence[Node], fleet: TemplateInputs) -> tuple[ResourceSlice, ...]:
+def _slices(
+    origin: Node, members: Sequence[Node], inputs: TemplateInputs
+) -> tuple[ResourceSlice, ...]:
     """Return the ResourceSlices of the copied node, or else of another ready node.
 
     Incomplete pools are used only as a last resort.
     """
-    names = [origin.name, *(node.name for node in own if is_node_ready(node))]
-    found = [slices for name in names if (slices := fleet.slices_on.get(name, ()))]
-    return next(filter(are_complete, found), next(iter(found), ()))
+    names = [origin.name, *(node.name for node in members if is_node_ready(node))]
+    candidates = [slices for name in names if (slices := inputs.slices_on.get(name, ()))]
+    return next(filter(are_complete, candidates), next(iter(candidates), ()))
 
 
-def _origin(own: Sequence[Node], described: Node | None) -> Node | None:
+def _origin(members: Sequence[Node], described: Node | None) -> Node | None:
     """Return the node to copy: a usable one, else the input's template, else any."""
     usable = (
         node
-        for node in own
+        for node in members
         if is_node_ready(node)
         and not node.is_unschedulable
         and all(taint.key != _DELETED_TAINT for taint in node.taints)
     )
-    return next(usable, None) or described or next(iter(own), None)
+    return next(usable, None) or described or next(iter(members), None)
 
 
 def is_node_ready(node: Node) -> bool:
@@ -196,23 +198,23 @@ def is_node_ready(node: Node) -> bool:
     )
 
 
-def _described(group: NodeGroup) -> Node | None:
+def _described_node(group: NodeGroup) -> Node | None:
     if group.template is None or all(name == PODS for name, _ in group.template.allocatable):
         return None
     return replace(group.template, labels=mirror_labels(group.template.labels))
 
 
-def _live_pods(sample: Node, node: Node, fleet: TemplateInputs) -> tuple[Pod, ...]:
+def _live_pods(sample: Node, node: Node, inputs: TemplateInputs) -> tuple[Pod, ...]:
     """Return the sample's DaemonSet and mirror pods, plus missing critical DaemonSets."""
-    kept = _kept_pods(sample, fleet)
-    critical = [daemon for daemon in fleet.daemons if daemon.is_critical]
-    return (*kept, *expected_daemon_pods(critical, node, kept)) if critical else kept
+    inherited = _inherited_pods(sample, inputs)
+    critical = [daemon for daemon in inputs.daemon_sets if daemon.is_critical]
+    return (*inherited, *expected_daemon_pods(critical, node, inherited)) if critical else inherited
 
 
-def _kept_pods(sample: Node, fleet: TemplateInputs) -> tuple[Pod, ...]:
+def _inherited_pods(sample: Node, inputs: TemplateInputs) -> tuple[Pod, ...]:
     return tuple(
         pod
-        for pod in fleet.pods_on.get(sample.name, ())
+        for pod in inputs.pods_on.get(sample.name, ())
         if (pod.is_daemon or pod.is_mirror) and not pod.is_terminating and not pod.is_finished
     )
 
@@ -223,20 +225,20 @@ TemplateDevices = tuple[tuple[tuple[str, Inventory], ...], tuple[tuple[str, Reje
 def _devices(
     group: NodeGroup,
     origin: Node,
-    own: Sequence[Node],
+    members: Sequence[Node],
     profile: DeviceProfile | Rejection | None,
-    fleet: TemplateInputs,
+    inputs: TemplateInputs,
 ) -> TemplateDevices:
     inventories: list[tuple[str, Inventory]] = []
     rejections: list[tuple[str, Rejection]] = []
-    for family in fleet.families:
-        samples, malformed = _registrations(origin, own, family, fleet)
+    for family in inputs.families:
+        samples, malformed = _registrations(origin, members, family, inputs)
         result = (
             common_inventory(group.name, samples, _policy(group, profile))
             if samples
             else profile_inventory(family, profile)
             or malformed
-            or _undescribed(group, own, family, profile)
+            or _no_devices(group, members, family, profile)
         )
         if isinstance(result, Inventory):
             inventories.append((family, result))
@@ -246,33 +248,42 @@ def _devices(
 
 
 def _registrations(
-    origin: Node, own: Sequence[Node], family: str, fleet: TemplateInputs
+    origin: Node, members: Sequence[Node], family: str, inputs: TemplateInputs
 ) -> tuple[list[tuple[str, Inventory]], Rejection | None]:
     """Return the inventories of ready nodes (or else the origin) and any parse error."""
     samples: dict[str, Inventory] = {}
     malformed: Rejection | None = None
-    for node in (*own, origin):
-        registered = fleet.registered.get(node.name, {}).get(family)
+    for node in (*members, origin):
+        registered = inputs.registered.get(node.name, {}).get(family)
         if isinstance(registered, Inventory):
             samples[node.name] = registered
         elif registered is not None:
             malformed = malformed or registered
     ready = [
-        (node.name, samples[node.name]) for node in own if node.is_ready and node.name in samples
+        (node.name, samples[node.name])
+        for node in members
+        if node.is_ready and node.name in samples
     ]
     if not ready and origin.name in samples:
         return [(origin.name, samples[origin.name])], None
     return ready, malformed
 
 
-def _undescribed(
-    group: NodeGroup, own: Sequence[Node], family: str, profile: DeviceProfile | Rejection | None
+def _no_devices(
+    group: NodeGroup,
+    members: Sequence[Node],
+    family: str,
+    profile: DeviceProfile | Rejection | None,
 ) -> Rejection:
     if isinstance(profile, DeviceProfile):
         detail = f"device profile {profile.name} describes no {family} device"
-    elif own:
-        nodes = f"none of its {len(own)} nodes" if len(own) > 1 else f"its node {own[0].name}"
-        verb = "has registered" if len(own) > 1 else "has not registered"
+    elif members:
+        nodes = (
+            f"none of its {len(members)} nodes"
+            if len(members) > 1
+            else f"its node {members[0].name}"
+        )
+        verb = "has registered" if len(members) > 1 else "has not registered"
         detail = f"{nodes} {verb} devices of {family}"
     else:
         detail = "no node of the group is up, and no device profile matches it"

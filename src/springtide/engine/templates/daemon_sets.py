@@ -31,7 +31,7 @@ _CONDITION_TOLERATIONS = tuple(
 
 def daemon_sets(objects: Iterable[DaemonSet], pods: Iterable[Pod]) -> tuple[DaemonSet, ...]:
     """Return the given DaemonSets, plus those reconstructed from pods."""
-    found = {(item.namespace, item.name): item for item in objects}
+    by_key = {(item.namespace, item.name): item for item in objects}
     # During a rollout the pods of one DaemonSet differ; the newest shows what a new node gets.
     daemons = [pod for pod in pods if pod.owner is not None and pod.owner.kind == "DaemonSet"]
     daemons.sort(key=lambda pod: pod.name)
@@ -39,15 +39,15 @@ def daemon_sets(objects: Iterable[DaemonSet], pods: Iterable[Pod]) -> tuple[Daem
         if pod.owner is None or pod.is_finished:
             continue
         key = (pod.namespace, pod.owner.name)
-        if key not in found:
-            found[key] = DaemonSet(
+        if key not in by_key:
+            by_key[key] = DaemonSet(
                 namespace=pod.namespace,
                 name=pod.owner.name,
                 uid=pod.owner.uid,
                 spec=_unbound(pod.spec),
                 labels=pod.labels,
             )
-    return tuple(found[key] for key in sorted(found))
+    return tuple(by_key[key] for key in sorted(by_key))
 
 
 def runs_on(daemon: DaemonSet, node: Node) -> bool:
@@ -90,9 +90,9 @@ def _unbound(spec: PodSpec) -> PodSpec:
     terms = spec.required_node_terms
     if terms is None:
         return spec
-    freed = tuple(_without_name(term) for term in terms)
-    empty = any(not term.expressions and not term.fields for term in freed)
-    return replace(spec, required_node_terms=None if empty else freed)
+    stripped = tuple(_without_name(term) for term in terms)
+    has_empty = any(not term.expressions and not term.fields for term in stripped)
+    return replace(spec, required_node_terms=None if has_empty else stripped)
 
 
 def _without_name(term: NodeSelectorTerm) -> NodeSelectorTerm:

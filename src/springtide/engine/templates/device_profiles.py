@@ -20,13 +20,13 @@ PROFILE_ANNOTATION: Final = "springtide.io/device-profile"
 
 
 def profile_of(
-    node: Node, profiles: Sequence[DeviceProfile], *, named: str = ""
+    node: Node, profiles: Sequence[DeviceProfile], *, group_profile: str = ""
 ) -> DeviceProfile | Rejection | None:
-    """Return a node's profile, or None. `named` is its group's profile."""
-    wanted = node.annotations.get(PROFILE_ANNOTATION) or named
-    if wanted:
-        found = next((profile for profile in profiles if profile.name == wanted), None)
-        return found or _unusable(f"missing: {wanted} is referenced but is not in the input")
+    """Return a node's profile, or None."""
+    name = node.annotations.get(PROFILE_ANNOTATION) or group_profile
+    if name:
+        referenced = next((profile for profile in profiles if profile.name == name), None)
+        return referenced or _unusable(f"missing: {name} is referenced but is not in the input")
     matching = matching_profiles(profiles, node.labels)
     if conflicting_profiles(matching):
         names = ", ".join(profile.name for profile in matching)
@@ -45,7 +45,7 @@ def profile_inventory(
     devices = {**dict(profile.devices), **dict(profile.last_verified)}.get(family)
     if not devices:
         return None
-    return Inventory(family, tuple(_with_vendor_prefix(each, family) for each in devices))
+    return Inventory(family, tuple(_with_vendor_prefix(device, family) for device in devices))
 
 
 def _with_vendor_prefix(device: Device, family: str) -> Device:

@@ -32,8 +32,8 @@ def common_inventory(
 ) -> Inventory | Rejection:
     """Return a new node's inventory from (node name, inventory) samples, or a rejection."""
     family = samples[0][1].family
-    fresh = [(node, reset_devices(group, inventory)) for node, inventory in samples]
-    result = _POLICIES[policy](fresh)
+    normalized = [(node, reset_devices(group, inventory)) for node, inventory in samples]
+    result = _POLICIES[policy](normalized)
     if isinstance(result, str):
         return Rejection(
             rule=family,
@@ -76,20 +76,20 @@ def _strict(samples: Sequence[Sample]) -> tuple[Device, ...] | str:
             continue
         if len(devices) != len(first):
             return f"{len(first)} devices on {node}, {len(devices)} on {other}"
-        for position, (one, two) in enumerate(zip(first, devices, strict=True)):
+        for position, (left, right) in enumerate(zip(first, devices, strict=True)):
             for field in _FIELDS:
-                if getattr(one, field) != getattr(two, field):
-                    return _differs(field, position, (node, one), (other, two))
+                if getattr(left, field) != getattr(right, field):
+                    return _diff(field, position, (node, left), (other, right))
     return _with_agreed_numa(first, [devices for _, devices in samples])
 
 
-def _differs(field: str, position: int, one: tuple[str, Device], two: tuple[str, Device]) -> str:
+def _diff(field: str, position: int, left: tuple[str, Device], right: tuple[str, Device]) -> str:
     where = f"{field} of device {position}"
     if field in {"mig_profiles", "links", "attributes"}:
-        return f"{where} on {one[0]} and {two[0]}"
-    values = (getattr(device, field) for _, device in (one, two))
+        return f"{where} on {left[0]} and {right[0]}"
+    values = (getattr(device, field) for _, device in (left, right))
     return f"{where} is " + ", ".join(
-        f"{value!r} on {node}" for value, node in zip(values, (one[0], two[0]), strict=True)
+        f"{value!r} on {node}" for value, node in zip(values, (left[0], right[0]), strict=True)
     )
 
 
@@ -116,11 +116,11 @@ def _minimum(samples: Sequence[Sample]) -> tuple[Device, ...] | str:
 
 
 def _majority(samples: Sequence[Sample]) -> tuple[Device, ...] | str:
-    counted = Counter(
+    counts = Counter(
         tuple(tuple(getattr(device, field) for field in _FIELDS) for device in devices)
         for _, devices in samples
     )
-    shape, count = counted.most_common(1)[0]
+    shape, count = counts.most_common(1)[0]
     if 2 * count <= len(samples):
         return f"no inventory is on more than half of the {len(samples)} nodes"
     same = [

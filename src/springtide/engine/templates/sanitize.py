@@ -86,13 +86,13 @@ def sanitize_node(node: Node, name: str, *, ignored_taints: Collection[str] = ()
 
 def mirror_labels(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the labels under both their GA and their deprecated names."""
-    found = dict(labels)
-    for name, older in MIRRORED_LABELS:
+    mirrored = dict(labels)
+    for name, deprecated in MIRRORED_LABELS:
         if name in labels:
-            found[older] = labels[name]
-        elif older in labels:
-            found[name] = labels[older]
-    return found
+            mirrored[deprecated] = labels[name]
+        elif deprecated in labels:
+            mirrored[name] = labels[deprecated]
+    return mirrored
 
 
 def _is_inherited(taint: Taint, ignored: Collection[str]) -> bool:

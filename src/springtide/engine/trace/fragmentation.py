@@ -29,7 +29,7 @@ CACHE_ENTRIES_MAX: Final = 2**18
 class _GpuRequest(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A typical pod: the index of its per-GPU amount, its GPU count and its share."""
 
-    part: int
+    amount_index: int
     gpus: int
     share: float
 
@@ -56,15 +56,15 @@ class FragmentationMeasure:
     ) -> None:
         self._entries_max = entries_max
         self._typical = tuple(typical)
-        self._parts = sorted({pod.gpu_milli for pod in typical if pod.gpus})
-        self._steps = sorted({pod.cpu_milli for pod in typical})
-        self.levels = len(self._steps) + 1
-        self._sorted: dict[tuple[str, int], _PodCategories] = {}
+        self._gpu_amounts = sorted({pod.gpu_milli for pod in typical if pod.gpus})
+        self._cpu_steps = sorted({pod.cpu_milli for pod in typical})
+        self.levels = len(self._cpu_steps) + 1
+        self._categories: dict[tuple[str, int], _PodCategories] = {}
         self._amounts: dict[tuple[str, int, tuple[int, ...]], float] = {}
 
     def level(self, cpu_milli: int) -> int:
         """Return how many distinct typical CPU requests fit in `cpu_milli`."""
-        return bisect_right(self._steps, cpu_milli)
+        return bisect_right(self._cpu_steps, cpu_milli)
 
     def amount(self, model: str, level: int, gpus: tuple[int, ...]) -> float:
         """Return a node's fragmentation in GPU milli."""
@@ -79,15 +79,19 @@ class FragmentationMeasure:
 
     def labels(self, model: str, level: int, gpus: tuple[int, ...]) -> tuple[float, ...]:
         """Return a node's idle GPU milli by category, in the order of `LABELS`."""
-        pods = self._sorted.get((model, level)) or self._sort(model, level)
-        total, counts, below = sum(gpus), *self._at_parts(gpus)
+        pods = self._categories.get((model, level)) or self._categorize(model, level)
+        total, counts, below = sum(gpus), *self._fit_by_amount(gpus)
         q1 = q2 = q3 = q4 = xl = xr = no_access = 0.0
         for request in pods.fitting:
-            lost = below[request.part] if counts[request.part] >= request.gpus else total
+            lost = (
+                below[request.amount_index]
+                if counts[request.amount_index] >= request.gpus
+                else total
+            )
             q2 += request.share * lost
             q3 += request.share * (total - lost)
         for request in pods.short:
-            if counts[request.part] >= request.gpus:
+            if counts[request.amount_index] >= request.gpus:
                 q4 += request.share * total
             else:
                 q1 += request.share * total
@@ -99,26 +103,28 @@ class FragmentationMeasure:
             no_access += share * total
         return q1, q2, q3, q4, xl, xr, no_access
 
-    def _at_parts(self, gpus: tuple[int, ...]) -> tuple[list[int], list[int]]:
+    def _fit_by_amount(self, gpus: tuple[int, ...]) -> tuple[list[int], list[int]]:
         """For each per-GPU amount, count the GPUs that fit it and sum the others' free milli."""
         sums = [0, *accumulate(gpus)]
-        found = [bisect_right(gpus, part - 1) for part in self._parts]
-        return [len(gpus) - index for index in found], [sums[index] for index in found]
+        indices = [bisect_right(gpus, amount - 1) for amount in self._gpu_amounts]
+        return [len(gpus) - index for index in indices], [sums[index] for index in indices]
 
-    def _sort(self, model: str, level: int) -> _PodCategories:
+    def _categorize(self, model: str, level: int) -> _PodCategories:
         """Categorize the typical pods for a GPU model and CPU level, keeping their order."""
-        cpu_free = self._steps[level - 1] if level else -1
-        of_cpu = [pod for pod in self._typical if not pod.gpus]
-        of_gpus = [pod for pod in self._typical if pod.gpus]
-        allowed = [pod for pod in of_gpus if not pod.models or model in pod.models]
-        found = self._sorted[model, level] = _PodCategories(
+        cpu_free = self._cpu_steps[level - 1] if level else -1
+        cpu_pods = [pod for pod in self._typical if not pod.gpus]
+        gpu_pods = [pod for pod in self._typical if pod.gpus]
+        allowed = [pod for pod in gpu_pods if not pod.models or model in pod.models]
+        categories = self._categories[model, level] = _PodCategories(
             fitting=tuple(self._request(pod) for pod in allowed if pod.cpu_milli <= cpu_free),
             short=tuple(self._request(pod) for pod in allowed if pod.cpu_milli > cpu_free),
-            cpu_fitting=tuple(pod.share for pod in of_cpu if pod.cpu_milli <= cpu_free),
-            cpu_short=tuple(pod.share for pod in of_cpu if pod.cpu_milli > cpu_free),
-            no_access=tuple(pod.share for pod in of_gpus if pod not in allowed),
+            cpu_fitting=tuple(pod.share for pod in cpu_pods if pod.cpu_milli <= cpu_free),
+            cpu_short=tuple(pod.share for pod in cpu_pods if pod.cpu_milli > cpu_free),
+            no_access=tuple(pod.share for pod in gpu_pods if pod not in allowed),
         )
-        return found
+        return categories
 
     def _request(self, pod: TypicalPod) -> _GpuRequest:
-        return _GpuRequest(part=self._parts.index(pod.gpu_milli), gpus=pod.gpus, share=pod.share)
+        return _GpuRequest(
+            amount_index=self._gpu_amounts.index(pod.gpu_milli), gpus=pod.gpus, share=pod.share
+        )

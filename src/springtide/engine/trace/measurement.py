@@ -31,7 +31,7 @@ def measure_run(
     tracker = _FragmentationTracker(
         workload, fragmentation or FragmentationMeasure(workload.typical)
     )
-    frag_milli = [tracker.after(*each) for each in zip(placed, arrivals, strict=True)]
+    frag_milli = [tracker.place(*pair) for pair in zip(placed, arrivals, strict=True)]
     rows = np.array([row for row, _ in placed], np.int32)
     requested_milli = np.array([shape.total_milli for shape in arrivals], np.int64)
     state, capacity = tracker.state, workload.capacity
@@ -61,7 +61,7 @@ class _FragmentationTracker:
         # Not sum(), whose rounding of floats changed in Python 3.12.
         self._total = reduce(add, self._amounts, 0.0)
 
-    def after(self, placed: tuple[int, tuple[int, ...]], shape: PodShape) -> float:
+    def place(self, placed: tuple[int, tuple[int, ...]], shape: PodShape) -> float:
         """Place one pod and return the cluster's fragmentation."""
         row, devices = placed
         if row != NOWHERE:
@@ -74,8 +74,8 @@ class _FragmentationTracker:
     def labels(self) -> dict[str, float]:
         """Return the cluster's idle GPU milli by category."""
         rows = range(len(self._amounts))
-        parts = [self._fragmentation.labels(*self._node(row)) for row in rows]
-        totals = (reduce(add, each) for each in zip(*parts, strict=True))
+        per_node = [self._fragmentation.labels(*self._node(row)) for row in rows]
+        totals = (reduce(add, column) for column in zip(*per_node, strict=True))
         return dict(zip(LABELS, totals, strict=True))
 
     def _amount(self, row: int) -> float:

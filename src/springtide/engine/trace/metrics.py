@@ -34,9 +34,9 @@ def by_arrival(
     arrived_pct = np.rint(100 * run.arrived_milli / run.capacity.gpu_milli).astype(np.int64)
     size = last_pct + 2
     is_counted = arrived_pct < size
-    at = arrived_pct[is_counted]
-    counts = np.bincount(at, minlength=size).astype(np.float64)
-    sums = np.bincount(at, values[is_counted], minlength=size).astype(np.float64)
+    buckets = arrived_pct[is_counted]
+    counts = np.bincount(buckets, minlength=size).astype(np.float64)
+    sums = np.bincount(buckets, values[is_counted], minlength=size).astype(np.float64)
     means = _divide(sums, counts)
     missing = counts == 0
     means[missing] = _divide(_neighbour_sums(sums), _neighbour_sums(counts))[missing]

@@ -27,20 +27,20 @@ REJECTED = -inf
 class _ScoreTable:
     """One shape's scores: `cells` for fast writes and `array` for searches share memory."""
 
-    __slots__ = ("array", "cells", "seen")
+    __slots__ = ("array", "cells", "log_position")
 
     def __init__(self, rows: int) -> None:
         self.cells = array("d", [REJECTED]) * rows
         self.array: Float64 = np.frombuffer(self.cells, np.float64)
-        self.seen = 0
+        self.log_position = 0
 
 
 class ScoreTables:
     """One score table per shape; only changed rows are rescored."""
 
-    def __init__(self, state: TraceCluster, placing: TracePlacer) -> None:
+    def __init__(self, state: TraceCluster, placer: TracePlacer) -> None:
         self._state = state
-        self._placing = placing
+        self._placer = placer
         self._tables: dict[PodShape, _ScoreTable] = {}
 
     def scores(self, shape: PodShape) -> Float64:
@@ -50,11 +50,11 @@ class ScoreTables:
             table = self._tables[shape] = _ScoreTable(len(self._state.models))
             rows: Iterable[int] = range(len(self._state.models))
         else:
-            rows = set(self._state.log[table.seen :])
+            rows = set(self._state.log[table.log_position :])
             for row in rows:
                 table.cells[row] = REJECTED
-        table.seen = len(self._state.log)
-        self._placing.score(shape, self._state.feasible(shape, rows), table.cells)
+        table.log_position = len(self._state.log)
+        self._placer.score(shape, self._state.feasible(shape, rows), table.cells)
         return table.array
 
 
@@ -87,24 +87,24 @@ class TraceReplay:
         self._shapes = [shape_of(pod) for pod in workload.pods]
         self._arrivals = workload.arrivals.tolist()
         self.state = TraceCluster(workload.nodes)
-        self._placing = policy(
+        self._placer = policy(
             TraceContext(state=self.state, fragmentation=self._fragmentation, rng=rng)
         )
-        self._tables = ScoreTables(self.state, self._placing)
+        self._tables = ScoreTables(self.state, self._placer)
         self.placed: list[TraceAssignment] = []
 
     def place(self) -> TraceAssignment:
         """Place the next pod."""
         shape = self._shapes[self._arrivals[len(self.placed)]]
         scores = self._tables.scores(shape)
-        row = self._placing.chosen(scores)
-        found = FAILED
+        row = self._placer.chosen(scores)
+        assignment = FAILED
         if scores[row] != REJECTED:
-            found = TraceAssignment(row, self._placing.devices(shape, row))
-            self.state.take(row, shape, found.devices)
-            self._placing.moved(row)
-        self.placed.append(found)
-        return found
+            assignment = TraceAssignment(row, self._placer.devices(shape, row))
+            self.state.take(row, shape, assignment.devices)
+            self._placer.moved(row)
+        self.placed.append(assignment)
+        return assignment
 
     def run(self) -> TraceRun:
         """Measure the placements so far."""

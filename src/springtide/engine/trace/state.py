@@ -53,21 +53,21 @@ class TraceCluster:
         """Return the rows that fit a pod of this shape."""
         cpu_free, memory_free, slots_free = self.cpu_free, self.memory_free, self.slots_free
         cpu_milli, memory_mib = shape.cpu_milli, shape.memory_mib
-        found = [
+        fitting = [
             row
             for row in rows
             if cpu_free[row] >= cpu_milli and memory_free[row] >= memory_mib and slots_free[row]
         ]
         if not shape.gpus:
-            return found
+            return fitting
         free, least = self.idle, shape.gpus
         if shape.is_fractional:
             free, least = self.largest_free, shape.gpu_milli
-        found = [row for row in found if free[row] >= least]
+        fitting = [row for row in fitting if free[row] >= least]
         if not shape.models:
-            return found
+            return fitting
         models, allowed = self.models, shape.models
-        return [row for row in found if models[row] in allowed]
+        return [row for row in fitting if models[row] in allowed]
 
     def take(self, row: int, shape: PodShape, devices: Sequence[int]) -> None:
         """Place a pod on these GPUs of a node."""

@@ -33,10 +33,10 @@ def typical_pods(pods: Sequence[TracePod]) -> tuple[TypicalPod, ...]:
     """Return the typical pods, most common first."""
     counts = Counter((pod.cpu_milli, pod.gpu_milli, pod.gpus, pod.models) for pod in pods)
     ordered = sorted(counts.items(), key=_rank, reverse=True)
-    kept, covered = 0, 0
+    group_count, covered = 0, 0
     while covered * 100 < COVERED_PCT * len(pods):
-        covered += ordered[kept][1]
-        kept += 1
+        covered += ordered[group_count][1]
+        group_count += 1
     return tuple(
         TypicalPod(
             cpu_milli=cpu_milli,
@@ -46,7 +46,7 @@ def typical_pods(pods: Sequence[TracePod]) -> tuple[TypicalPod, ...]:
             # Not count / covered, whose last digit differs.
             share=(count / len(pods)) / (covered / len(pods)),
         )
-        for (cpu_milli, gpu_milli, gpus, models), count in ordered[:kept]
+        for (cpu_milli, gpu_milli, gpus, models), count in ordered[:group_count]
     )
 
 

@@ -51,7 +51,7 @@ def seeded_workload(
     SplitMix64(seed, RandomStream.ORDER).shuffle(order)
     target_milli = tune * capacity.gpu_milli
     arrivals = tune_arrivals(
-        order, pods, target_milli=target_milli, chance=SplitMix64(seed, RandomStream.TUNING)
+        order, pods, target_milli=target_milli, rng=SplitMix64(seed, RandomStream.TUNING)
     )
     is_clone = np.arange(len(arrivals)) >= len(pods)
     return _workload(ranked, pods, arrivals=arrivals, is_clone=is_clone.tolist())
@@ -116,7 +116,7 @@ def tune_arrivals(
     pods: Sequence[TracePod],
     *,
     target_milli: float,
-    chance: SplitMix64,
+    rng: SplitMix64,
     arrivals_max: int = ARRIVALS_MAX,
 ) -> list[int]:
     """Add or drop random pods until GPU demand meets the target; 0 changes nothing.
@@ -132,14 +132,14 @@ def tune_arrivals(
     if target_milli == 0:
         return list(order)
     if total_milli > target_milli:
-        return _drop_pods(order, pods, excess_milli=total_milli - target_milli, chance=chance)
+        return _drop_pods(order, pods, excess_milli=total_milli - target_milli, rng=rng)
     if not total_milli:
         raise UnusableTraceError("No pod requests a GPU, so demand cannot be scaled; use --tune 0.")
     arrivals = _add_clones(
         order,
         pods,
-        room_milli=target_milli - total_milli,
-        chance=chance,
+        remaining_milli=target_milli - total_milli,
+        rng=rng,
         arrivals_max=arrivals_max,
     )
     if len(arrivals) >= arrivals_max:
@@ -153,26 +153,26 @@ def _add_clones(
     order: Sequence[int],
     pods: Sequence[TracePod],
     *,
-    room_milli: float,
-    chance: SplitMix64,
+    remaining_milli: float,
+    rng: SplitMix64,
     arrivals_max: int,
 ) -> list[int]:
     arrivals = list(order)
     while len(arrivals) < arrivals_max:
-        drawn = chance.choice_index(len(pods))
+        drawn = rng.choice_index(len(pods))
         pod = pods[drawn]
-        if pod.gpu_milli > room_milli:
+        if pod.gpu_milli > remaining_milli:
             break
-        room_milli -= pod.gpus * pod.gpu_milli
+        remaining_milli -= pod.gpus * pod.gpu_milli
         arrivals.append(drawn)
     return arrivals
 
 
 def _drop_pods(
-    order: Sequence[int], pods: Sequence[TracePod], *, excess_milli: float, chance: SplitMix64
+    order: Sequence[int], pods: Sequence[TracePod], *, excess_milli: float, rng: SplitMix64
 ) -> list[int]:
     arrivals = list(order)
     while excess_milli > 0:
-        pod = pods[arrivals.pop(chance.choice_index(len(arrivals)))]
+        pod = pods[arrivals.pop(rng.choice_index(len(arrivals)))]
         excess_milli -= pod.gpus * pod.gpu_milli
     return arrivals

@@ -2,13 +2,15 @@
 
 from collections.abc import Sequence
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Rng
 from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
 from springtide.model.node_group import UNRANKED
 
-LOWEST_WINNING = -1
+MIN_WINNING_PRIORITY = -1
 
 
+@deprecated_aliases(judge="evaluate")
 class RandomExpander:
     """Keeps one option, chosen uniformly at random."""
 
@@ -17,16 +19,17 @@ class RandomExpander:
     def __init__(self, rng: Rng) -> None:
         self._rng = rng
 
-    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        drawn = self._rng.choice_index(len(options))
+    def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+        chosen = self._rng.choice_index(len(options))
         return [
             OptionVerdict(
-                option, index == drawn, "chosen at random" if index == drawn else "not chosen"
+                option, index == chosen, "chosen at random" if index == chosen else "not chosen"
             )
             for index, option in enumerate(options)
         ]
 
 
+@deprecated_aliases(judge="evaluate")
 class PriorityExpander:
     """Keeps the options with the highest group priority.
 
@@ -35,10 +38,12 @@ class PriorityExpander:
 
     name = "priority"
 
-    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+    def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         """Evaluate the options, keeping all if no priority can win."""
         eligible = [
-            option.group.priority for option in options if option.group.priority >= LOWEST_WINNING
+            option.group.priority
+            for option in options
+            if option.group.priority >= MIN_WINNING_PRIORITY
         ]
         highest = max(eligible, default=None)
         return [
@@ -54,15 +59,18 @@ class PriorityExpander:
 def _priority_reason(priority: int) -> str:
     if priority == UNRANKED:
         return "no priority pattern matches the group"
-    return f"priority {priority}" + (", which never wins" if priority < LOWEST_WINNING else "")
+    return f"priority {priority}" + (
+        ", which never wins" if priority < MIN_WINNING_PRIORITY else ""
+    )
 
 
+@deprecated_aliases(judge="evaluate")
 class MostPodsExpander:
     """Keeps the options that schedule the most pods."""
 
     name = "most-pods"
 
-    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+    def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         counts = [len(option.estimate.placed) for option in options]
         return [
             OptionVerdict(option, count == max(counts), f"schedules {_plural(count, 'pod')}")
@@ -70,12 +78,13 @@ class MostPodsExpander:
         ]
 
 
+@deprecated_aliases(judge="evaluate")
 class LeastNodesExpander:
     """Keeps the options that add the fewest nodes."""
 
     name = "least-nodes"
 
-    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+    def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         """Evaluate the options, dropping those that add no nodes."""
         counts = [option.node_count for option in options]
         least = min((count for count in counts if count > 0), default=0)

@@ -11,6 +11,7 @@ from math import tanh
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
 from springtide.engine.scheduler.framework.requests import pod_requests
@@ -27,6 +28,7 @@ _PREFERRED_CPU = ((2, 1000), (6, 2000), (20, 4000), (60, 8000), (200, 16000))
 _PREFERRED_CPU_LARGEST = 32000
 
 
+@deprecated_aliases(worth="price_of", preferred="preferred_node_cpu_milli")
 class PriceModel(msgspec.Struct, frozen=True, kw_only=True):
     """Hourly resource prices, used to compare options that schedule different pods.
 
@@ -38,13 +40,13 @@ class PriceModel(msgspec.Struct, frozen=True, kw_only=True):
     cluster_size: int = 0
     preferred_cpu_milli: int | None = None
 
-    def worth(self, wanted: Amounts) -> float:
+    def price_of(self, wanted: Amounts) -> float:
         """Return the hourly price of these requests."""
         cores, gib = wanted.get(CPU, 0) / 1000, wanted.get(MEMORY, 0) / _GIB
         return cores * self.per_core_hour + gib * self.per_gib_hour
 
     @property
-    def preferred(self) -> int:
+    def preferred_node_cpu_milli(self) -> int:
         """Return the preferred CPU of a new node, in millicores."""
         if self.preferred_cpu_milli is not None:
             return self.preferred_cpu_milli
@@ -52,6 +54,7 @@ class PriceModel(msgspec.Struct, frozen=True, kw_only=True):
         return next(fitting, _PREFERRED_CPU_LARGEST)
 
 
+@deprecated_aliases(judge="evaluate")
 class PriceExpander:
     """Keeps the options with the lowest score; an option without a price is dropped."""
 
@@ -60,7 +63,7 @@ class PriceExpander:
     def __init__(self, model: PriceModel) -> None:
         self._model = model
 
-    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+    def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         scores = [self._score(option) for option in options]
         least = min((score for score in scores if score is not None), default=None)
         return [
@@ -73,10 +76,14 @@ class PriceExpander:
         if price is None or price <= 0:
             return None
         count = option.node_count
-        stabilization = self._model.worth(_STABILISATION)
-        worth = sum(self._model.worth(pod_requests(pod.spec)) for pod in option.estimate.placed)
+        stabilization = self._model.price_of(_STABILISATION)
+        pods_price = sum(
+            self._model.price_of(pod_requests(pod.spec)) for pod in option.estimate.placed
+        )
         return (
-            self._factor(option, count) * (price * count + stabilization) / (worth + stabilization)
+            self._factor(option, count)
+            * (price * count + stabilization)
+            / (pods_price + stabilization)
         )
 
     def _factor(self, option: ExpansionOption, count: int) -> float:
@@ -85,7 +92,7 @@ class PriceExpander:
         node_cpu = amounts(option.template.node.capacity).get(CPU, 0)
         if node_cpu <= 0:
             return _DEVICE_FACTOR
-        preferred = self._model.preferred
+        preferred = self._model.preferred_node_cpu_milli
         distance = max(preferred / node_cpu, node_cpu / preferred)
         return (distance - 1.0) * (1.0 - tanh((count - 1) / _FADING_NODES)) + 1.0
 

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
 from springtide.engine.scheduler.framework.requests import pod_requests
@@ -38,17 +39,18 @@ class Waste(msgspec.Struct, frozen=True, kw_only=True):
         return f"{', '.join(shares[:-1])} and {shares[-1]} stay free"
 
 
+@deprecated_aliases(judge="evaluate")
 class LeastWasteExpander:
     """Keeps the options with the least waste, including exact ties."""
 
     name = "least-waste"
 
-    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+    def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         wastes = [compute_waste(option) for option in options]
-        least = min(item.total for item in wastes)
+        least = min(waste.total for waste in wastes)
         return [
-            OptionVerdict(option, item.total == least, item.text)
-            for option, item in zip(options, wastes, strict=True)
+            OptionVerdict(option, waste.total == least, waste.text)
+            for option, waste in zip(options, wastes, strict=True)
         ]
 
 
@@ -61,15 +63,15 @@ def compute_waste(option: ExpansionOption) -> Waste:
         for name in requested:
             requested[name] += requests.get(name, 0)
     devices = option.estimate.devices
-    memory_total = _scale_to_node_count(option, sum(item.memory_total_mib for item in devices))
-    cores_total = _scale_to_node_count(option, sum(item.cores_total for item in devices))
+    memory_total = _scale_to_node_count(option, sum(device.memory_total_mib for device in devices))
+    cores_total = _scale_to_node_count(option, sum(device.cores_total for device in devices))
     return Waste(
         cpu=_unused(requested[CPU], count * capacity.get(CPU, 0)),
         memory=_unused(requested[MEMORY], count * capacity.get(MEMORY, 0)),
-        device_memory=_unused(sum(item.memory_used_mib for item in devices), memory_total)
+        device_memory=_unused(sum(device.memory_used_mib for device in devices), memory_total)
         if memory_total
         else None,
-        device_cores=_unused(sum(item.cores_used for item in devices), cores_total)
+        device_cores=_unused(sum(device.cores_used for device in devices), cores_total)
         if cores_total
         else None,
     )

@@ -36,11 +36,11 @@ class DeviceStateTable:
         self.family = family
         self.kinds: Interner[Device] = Interner((Device(id=""),))
         self.mixes: Interner[tuple[int, ...]] = Interner(((),))
-        self.known: Interner[DeviceStateKey] = Interner(((0, 0, 0, 0),))
-        self.code = self.known.code
-        self._values = self.known.values
-        self._kinds_in: dict[Inventory, tuple[tuple[int, ...], int]] = {}
-        self._after: dict[PodDeviceRequest, Int32] = {}
+        self.interner: Interner[DeviceStateKey] = Interner(((0, 0, 0, 0),))
+        self.code = self.interner.code
+        self._values = self.interner.values
+        self._inventory_kinds: dict[Inventory, tuple[tuple[int, ...], int]] = {}
+        self._transitions: dict[PodDeviceRequest, Int32] = {}
         self._portions: dict[tuple[PodDeviceRequest, int], DevicePortion | None] = {}
         self._counts: dict[PodDeviceRequest, tuple[Int32, bool]] = {}
 
@@ -49,19 +49,19 @@ class DeviceStateTable:
 
     def kinds_in(self, inventory: Inventory) -> tuple[tuple[int, ...], int]:
         """Return the kinds of a node's devices, and their mix."""
-        known = self._kinds_in.get(inventory)
-        if known is None:
-            if len(self._kinds_in) >= INVENTORIES_MAX:
-                self._kinds_in.clear()
-            kinds = tuple(map(self.kinds.code, map(_without_name, inventory.devices)))
+        cached = self._inventory_kinds.get(inventory)
+        if cached is None:
+            if len(self._inventory_kinds) >= INVENTORIES_MAX:
+                self._inventory_kinds.clear()
+            kinds = tuple(map(self.kinds.code, map(_without_identity, inventory.devices)))
             mix = self.mixes.code(tuple(sorted(set(kinds))))
-            known = self._kinds_in[inventory] = kinds, mix
-        return known
+            cached = self._inventory_kinds[inventory] = kinds, mix
+        return cached
 
     def codes(self, view: DeviceView) -> tuple[int, ...]:
         """Return the states of one node's devices."""
-        kinds, _ = self.kinds_in(view.but_for_ids)
-        uses = view.uses
+        kinds, _ = self.kinds_in(view.cache_key)
+        uses = view.usages
         states = [
             (kind, use.slots, use.memory_mib, use.cores)
             for kind, use in zip(kinds, uses, strict=True)
@@ -75,63 +75,63 @@ class DeviceStateTable:
             return tuple([NO_DEVICE if opaque[cell] else code for cell, code in enumerate(codes)])
         return codes
 
-    def portion(self, ask: PodDeviceRequest, kind: int) -> DevicePortion | None:
+    def portion(self, request: PodDeviceRequest, kind: int) -> DevicePortion | None:
         """Return what a request takes of a kind of device, or None if it cannot use it."""
-        if (ask, kind) not in self._portions:
+        if (request, kind) not in self._portions:
             if len(self._portions) >= INVENTORIES_MAX:
                 self._portions.clear()
-            self._portions[ask, kind] = self.family.portion(ask, self.kinds.values[kind])
-        return self._portions[ask, kind]
+            self._portions[request, kind] = self.family.portion(request, self.kinds.values[kind])
+        return self._portions[request, kind]
 
-    def is_for_one(self, ask: PodDeviceRequest) -> bool:
+    def needs_one_device(self, request: PodDeviceRequest) -> bool:
         """Return whether the request needs exactly one device of every kind."""
-        return self._counted(ask)[1]
+        return self._cached_counts(request)[1]
 
-    def counts(self, ask: PodDeviceRequest) -> Int32:
+    def counts(self, request: PodDeviceRequest) -> Int32:
         """Return the number of devices needed per mix: the maximum over its kinds."""
-        return self._counted(ask)[0]
+        return self._cached_counts(request)[0]
 
-    def _counted(self, ask: PodDeviceRequest) -> tuple[Int32, bool]:
+    def _cached_counts(self, request: PodDeviceRequest) -> tuple[Int32, bool]:
         """Return the counts, and whether all are one."""
-        known = self._counts.get(ask)
-        if known is None or len(known[0]) < len(self.mixes):
+        cached = self._counts.get(request)
+        if cached is None or len(cached[0]) < len(self.mixes):
             if len(self._counts) >= REQUESTS_MAX:
                 self._counts.clear()
-            portions = [self.portion(ask, kind) for kind in range(len(self.kinds))]
-            by_kind = [1 if each is None else each.count for each in portions]
+            portions = [self.portion(request, kind) for kind in range(len(self.kinds))]
+            by_kind = [1 if portion is None else portion.count for portion in portions]
             mixes = self.mixes.values
             counts = np.array(
                 [max([1, *(by_kind[kind] for kind in mix)]) for mix in mixes], np.int32
             )
-            known = self._counts[ask] = counts, bool((counts == 1).all())
-        return known
+            cached = self._counts[request] = counts, bool((counts == 1).all())
+        return cached
 
-    def after(self, codes: Int32, ask: PodDeviceRequest) -> Int32:
+    def after(self, codes: Int32, request: PodDeviceRequest) -> Int32:
         """Return each device's state after allocation, unchanged if it does not fit."""
-        known = self._after.get(ask)
-        if known is None or len(known) < len(self._values):
-            known = self._longer(ask, known)
-        found = known.take(codes)
-        if np.count_nonzero(found == _UNKNOWN):
-            for code in sorted_unique(codes[found == _UNKNOWN].ravel()).tolist():
-                known[code] = self.allocate(code, ask)
-            found = known.take(codes)
-        return found
+        table = self._transitions.get(request)
+        if table is None or len(table) < len(self._values):
+            table = self._grow_transitions(request, table)
+        results = table.take(codes)
+        if np.count_nonzero(results == _UNKNOWN):
+            for code in sorted_unique(codes[results == _UNKNOWN].ravel()).tolist():
+                table[code] = self.allocate(code, request)
+            results = table.take(codes)
+        return results
 
-    def _longer(self, ask: PodDeviceRequest, known: Int32 | None) -> Int32:
-        if len(self._after) >= REQUESTS_MAX:
-            self._after.clear()
-        longer = np.full(2 * len(self), _UNKNOWN, np.int32)
-        if known is not None:
-            longer[: len(known)] = known
-        self._after[ask] = longer
-        return longer
+    def _grow_transitions(self, request: PodDeviceRequest, table: Int32 | None) -> Int32:
+        if len(self._transitions) >= REQUESTS_MAX:
+            self._transitions.clear()
+        grown = np.full(2 * len(self), _UNKNOWN, np.int32)
+        if table is not None:
+            grown[: len(table)] = table
+        self._transitions[request] = grown
+        return grown
 
-    def allocate(self, code: int, ask: PodDeviceRequest) -> int:
+    def allocate(self, code: int, request: PodDeviceRequest) -> int:
         """Like `after`, for one device."""
         kind, slots, memory_mib, cores = state = self._values[code]
         device = self.kinds.values[kind]
-        portion = self.portion(ask, kind) if code else None
+        portion = self.portion(request, kind) if code else None
         if portion is None or not _fits(device, state, portion):
             return code
         return self.code((kind, slots + 1, memory_mib + portion.memory_mib, cores + portion.cores))
@@ -146,5 +146,5 @@ def _fits(device: Device, state: DeviceStateKey, portion: DevicePortion) -> bool
     )
 
 
-def _without_name(device: Device) -> Device:
+def _without_identity(device: Device) -> Device:
     return replace(device, id="", index=0, numa=0, links=(), network=None, status=())

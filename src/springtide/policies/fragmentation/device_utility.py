@@ -41,7 +41,7 @@ class DeviceUtility:
         self.width = len(shapes)
         self.weights: Float64 = np.array([shape.weight for shape in shapes], np.float64)
         self.weight = sum(shape.weight for shape in shapes)
-        self._requests = [shape.ask_of(states.family.name) for shape in shapes]
+        self._requests = [shape.request_for(states.family.name) for shape in shapes]
         self._has_cores: list[bool] = []
         self._counts: Float32 = np.zeros((0, self.width), np.float32)
         self._needs: Float32 = np.zeros((0, self.width), np.float32)
@@ -49,95 +49,98 @@ class DeviceUtility:
             _MixTable(self._counts),
             _MixTable(self._needs),
         )
-        self._mixes = 0
-        self._can: Bool = np.zeros((0, self.width), np.bool_)
+        self._mix_count = 0
+        self._compatible: Bool = np.zeros((0, self.width), np.bool_)
         self._memory: Int64 = np.zeros((0, self.width), np.int64)
         self._cores: Int64 = np.zeros((0, self.width), np.int64)
-        self._described = 0
+        self._state_count = 0
         self._ranks: dict[PodDeviceRequest, Int64] = {}
         self._moves: dict[PodDeviceRequest, tuple[dict[int, int], dict[int, int]]] = {}
         self.amounts: Float32 = np.zeros((64, 2 * self.width + 1), np.float32)
-        self._spoilt: Int64 = np.zeros(64, np.int64)
-        self.learn()
+        self._fragmentation: Int64 = np.zeros(64, np.int64)
+        self.refresh()
 
-    def learn(self) -> None:
+    def refresh(self) -> None:
         """Evaluate the states added since the last call."""
         states = self.states
         while len(self._has_cores) < len(states.kinds.values):
             self._add_kind(len(self._has_cores))
-        if self._described == len(states.known.values):
+        if self._state_count == len(states.interner.values):
             return
-        new_states = states.known.values[self._described :]
-        self._described = len(states)
-        if len(states) > len(self._spoilt):
+        new_states = states.interner.values[self._state_count :]
+        self._state_count = len(states)
+        if len(states) > len(self._fragmentation):
             self.amounts = grow_array(self.amounts, 2 * len(states))
-            self._spoilt = grow_array(self._spoilt, 2 * len(states))
-        self._describe(slice(len(states) - len(new_states), len(states)), new_states)
+            self._fragmentation = grow_array(self._fragmentation, 2 * len(states))
+        self._evaluate_states(slice(len(states) - len(new_states), len(states)), new_states)
 
-    def ranks(self, codes: Int32, ask: PodDeviceRequest) -> Int64:
+    def ranks(self, codes: Int32, request: PodDeviceRequest) -> Int64:
         """Rank devices by added fragmentation; ties go to the fullest."""
-        known = self._ranks.get(ask)
-        if known is None or len(known) < len(self.states):
-            known = self._longer(ask, known)
-        found = known.take(codes)
-        if np.count_nonzero(found == _UNKNOWN):
-            missing = sorted_unique(codes[found == _UNKNOWN].ravel())
-            known[missing] = self.moves(missing.tolist(), ask)[0]
-            found = known.take(codes)
-        return found
+        table = self._ranks.get(request)
+        if table is None or len(table) < len(self.states):
+            table = self._grow_ranks(request, table)
+        ranks = table.take(codes)
+        if np.count_nonzero(ranks == _UNKNOWN):
+            missing = sorted_unique(codes[ranks == _UNKNOWN].ravel())
+            table[missing] = self.moves(missing.tolist(), request)[0]
+            ranks = table.take(codes)
+        return ranks
 
     def moves(
-        self, codes: Sequence[int], ask: PodDeviceRequest
+        self, codes: Sequence[int], request: PodDeviceRequest
     ) -> tuple[list[int], Mapping[int, int]]:
         """Return the ranks of a few devices, and their states after allocation by code."""
-        ranks, after = self._moves.get(ask) or self._new_moves(ask)
+        ranks, after = self._moves.get(request) or self._new_moves(request)
         try:
             return [ranks[code] for code in codes], after
         except KeyError:
             missing = [code for code in dict.fromkeys(codes) if code not in ranks]
-        after.update((code, self.states.allocate(code, ask)) for code in missing)
-        self.learn()
+        after.update((code, self.states.allocate(code, request)) for code in missing)
+        self.refresh()
         ranks.update((code, self._rank(code, after[code])) for code in missing)
         return [ranks[code] for code in codes], after
 
-    def _new_moves(self, ask: PodDeviceRequest) -> tuple[dict[int, int], dict[int, int]]:
+    def _new_moves(self, request: PodDeviceRequest) -> tuple[dict[int, int], dict[int, int]]:
         if len(self._moves) >= REQUESTS_MAX:
             self._moves.clear()
-        return self._moves.setdefault(ask, ({}, {}))
+        return self._moves.setdefault(request, ({}, {}))
 
-    def _longer(self, ask: PodDeviceRequest, known: Int64 | None) -> Int64:
+    def _grow_ranks(self, request: PodDeviceRequest, table: Int64 | None) -> Int64:
         if len(self._ranks) >= REQUESTS_MAX:
             self._ranks.clear()
-        longer = np.full(2 * len(self.states), _UNKNOWN, np.int64)
-        if known is not None:
-            longer[: len(known)] = known
-        self._ranks[ask] = longer
-        return longer
+        grown = np.full(2 * len(self.states), _UNKNOWN, np.int64)
+        if table is not None:
+            grown[: len(table)] = table
+        self._ranks[request] = grown
+        return grown
 
     def _rank(self, code: int, after: int) -> int:
         if after == code:
             return UNUSABLE_RANK
-        added: int = self._spoilt.item(after) - self._spoilt.item(code)
+        added: int = self._fragmentation.item(after) - self._fragmentation.item(code)
         return added * (MILLI + 1) + int(self.amounts.item(code, -1))
 
     def _add_kind(self, kind: int) -> None:
         device = self.states.kinds.values[kind]
         portions = [
-            None if ask is None else self.states.portion(ask, kind) for ask in self._requests
+            None if request is None else self.states.portion(request, kind)
+            for request in self._requests
         ]
-        requested = [DevicePortion(count=1) if each is None else each for each in portions]
-        self._has_cores.append(any(each.cores for each in requested))
+        requested = [DevicePortion(count=1) if portion is None else portion for portion in portions]
+        self._has_cores.append(any(portion.cores for portion in requested))
         needs = [
-            0 if each is None else each.count * self._milli(kind, each.memory_mib, each.cores)
-            for each in portions
+            0
+            if portion is None
+            else portion.count * self._milli(kind, portion.memory_mib, portion.cores)
+            for portion in portions
         ]
-        can = [each is not None and device.is_healthy for each in portions]
-        counts = [0 if each is None else each.count for each in portions]
+        compatible = [portion is not None and device.is_healthy for portion in portions]
+        counts = [0 if portion is None else portion.count for portion in portions]
         self._counts = np.vstack([self._counts, np.array([counts], np.float32)])
         self._needs = np.vstack([self._needs, np.array([needs], np.float32)])
-        self._can = np.vstack([self._can, np.array([can], np.bool_)])
-        self._memory = np.vstack([self._memory, [[each.memory_mib for each in requested]]])
-        self._cores = np.vstack([self._cores, [[each.cores for each in requested]]])
+        self._compatible = np.vstack([self._compatible, np.array([compatible], np.bool_)])
+        self._memory = np.vstack([self._memory, [[portion.memory_mib for portion in requested]]])
+        self._cores = np.vstack([self._cores, [[portion.cores for portion in requested]]])
 
     def bounds(self, mix: Int32, rows: Rows) -> tuple[Float32, Float32]:
         """Return the device count and total amount that each shape needs on these rows."""
@@ -150,44 +153,52 @@ class DeviceUtility:
         return counts.by_mix[mix], needs.by_mix[mix]
 
     def _mix_tables(self) -> tuple["_MixTable", "_MixTable"]:
-        if self._mixes < len(self.states.mixes):
-            self.learn()
-            self._mixes = len(self.states.mixes)
+        if self._mix_count < len(self.states.mixes):
+            self.refresh()
+            self._mix_count = len(self.states.mixes)
             kinds = [list(mix) for mix in self.states.mixes.values]
-            counts = np.array([self._counts[each].max(axis=0, initial=0) for each in kinds])
-            needs = np.array([self._needs[each].max(axis=0, initial=0) for each in kinds])
+            counts = np.array([self._counts[mix].max(axis=0, initial=0) for mix in kinds])
+            needs = np.array([self._needs[mix].max(axis=0, initial=0) for mix in kinds])
             self._bounds = _MixTable(counts), _MixTable(needs)
         return self._bounds
 
     def on_idle_devices(self, kinds: int) -> tuple[Bool, Float32, Float32]:
         """Return [kinds, shapes] arrays: whether a shape fits, its device count and its amount."""
         devices = self.states.kinds.values[:kinds]
-        memory, cores = np.array([(each.memory_mib, each.cores) for each in devices]).T[:, :, None]
-        fits = self._can[:kinds] & (self._memory[:kinds] <= memory) & (self._cores[:kinds] <= cores)
+        memory, cores = np.array([(device.memory_mib, device.cores) for device in devices]).T[
+            :, :, None
+        ]
+        fits = (
+            self._compatible[:kinds]
+            & (self._memory[:kinds] <= memory)
+            & (self._cores[:kinds] <= cores)
+        )
         return fits, self._counts[:kinds], self._needs[:kinds]
 
-    def _describe(self, where: slice, new_states: Sequence[DeviceStateKey]) -> None:
+    def _evaluate_states(self, span: slice, new_states: Sequence[DeviceStateKey]) -> None:
         devices = [self.states.kinds.values[kind] for kind, *_ in new_states]
         kinds = np.array([kind for kind, *_ in new_states], np.intp)
-        left = [
+        remaining = [
             (device.memory_mib - memory_mib, device.cores - cores, device.slots - slots)
             for device, (_, slots, memory_mib, cores) in zip(devices, new_states, strict=True)
         ]
         free = np.array(
             [
                 self._milli(kind, memory_mib, cores) if device.is_healthy else 0
-                for device, kind, (memory_mib, cores, _) in zip(devices, kinds, left, strict=True)
+                for device, kind, (memory_mib, cores, _) in zip(
+                    devices, kinds, remaining, strict=True
+                )
             ],
             np.int64,
         )
-        memory, cores, slots = np.array(left, np.int64).T[:, :, None]
-        serves = self._can[kinds] & (self._memory[kinds] <= memory)
+        memory, cores, slots = np.array(remaining, np.int64).T[:, :, None]
+        serves = self._compatible[kinds] & (self._memory[kinds] <= memory)
         serves &= (self._cores[kinds] <= cores) & (slots > 0)
-        amounts = self.amounts[where]
+        amounts = self.amounts[span]
         amounts[:, : self.width] = serves
         amounts[:, self.width : -1] = serves * free[:, None]
         amounts[:, -1] = free
-        self._spoilt[where] = free * (self.weight - (serves @ self.weights).astype(np.int64))
+        self._fragmentation[span] = free * (self.weight - (serves @ self.weights).astype(np.int64))
 
     def _milli(self, kind: int, memory_mib: int, cores: int) -> int:
         """Convert memory and cores to thousandths of a device."""

@@ -1,7 +1,7 @@
 """The utility of single nodes, cached by their state.
 
 A placement usually leaves one or two feasible rows to rescore, for which the overhead of array
-operations far exceeds the arithmetic. Results equal those of `NodeUtility.gained`.
+operations far exceeds the arithmetic. Results equal those of `NodeUtility.gains`.
 """
 
 from bisect import bisect_right
@@ -49,18 +49,22 @@ class NodeStateCache:
         """Returns a node's devices after allocating a request."""
 
 
-def _allocated(utility: DeviceUtility, devices: NodeDevices, ask: PodDeviceRequest) -> NodeDevices:
+def _allocated(
+    utility: DeviceUtility, devices: NodeDevices, request: PodDeviceRequest
+) -> NodeDevices:
     mix, codes = devices
-    ranks, transitions = utility.moves(codes, ask)
+    ranks, transitions = utility.moves(codes, request)
     after = list(codes)
-    for cell in sorted(range(len(codes)), key=ranks.__getitem__)[: utility.states.counts(ask)[mix]]:
+    for cell in sorted(range(len(codes)), key=ranks.__getitem__)[
+        : utility.states.counts(request)[mix]
+    ]:
         after[cell] = transitions[codes[cell]]
     return mix, tuple(after)
 
 
 def _usable(utility: DeviceUtility, mix: int, *codes: int) -> Float32:
     """Return the amount for each weight, given unlimited CPU."""
-    utility.learn()
+    utility.refresh()
     amounts: Float32 = np.add.reduce(utility.amounts.take(codes, axis=0))
     fitting, usable = amounts[: utility.width], amounts[utility.width : -1]
     usable *= fitting >= utility.bounds_of(mix)[0]

@@ -44,57 +44,57 @@ class NodeUtility:
     """
 
     def __init__(
-        self, useful: DeviceUtility, shapes: tuple[RequestShape, ...], ledger: Ledger
+        self, utility: DeviceUtility, shapes: tuple[RequestShape, ...], ledger: Ledger
     ) -> None:
         self._ledger = ledger
-        self._columns = ledger.device_columns(useful.states.family.name)
+        self._columns = ledger.device_columns(utility.states.family.name)
         self._position = 0
-        self._codes: Int32 = np.zeros((len(ledger.born), 1), np.int32)
-        self._mix: Int32 = np.zeros(len(ledger.born), np.int32)
+        self._codes: Int32 = np.zeros((len(ledger.added_at), 1), np.int32)
+        self._mix: Int32 = np.zeros(len(ledger.added_at), np.int32)
         self._kinds: Int32 = np.zeros_like(self._codes)
         # Idle rows with the same hardware share a group. Every other row has its own.
-        self._groups: Int64 = np.zeros(len(ledger.born), np.int64)
+        self._groups: Int64 = np.zeros(len(ledger.added_at), np.int64)
         self._devices: dict[int, NodeDevices] = {}
         self._stale: set[int] = set()
-        self.see_as(useful, shapes)
+        self.set_shapes(utility, shapes)
 
-    def see_as(self, useful: DeviceUtility, shapes: tuple[RequestShape, ...]) -> None:
+    def set_shapes(self, utility: DeviceUtility, shapes: tuple[RequestShape, ...]) -> None:
         """Re-evaluate all nodes for a new set of shapes."""
-        self._useful = useful
-        self._cpu: Float32 = np.array([each.cpu_milli for each in shapes], np.float32)
-        self._amounts: Float32 = useful.amounts.take(self._codes, axis=0).sum(axis=1)
-        self.weights = self._weigh()
-        self._cache = NodeStateCache(useful, self._cpu, self.weights)
+        self._utility = utility
+        self._cpu: Float32 = np.array([shape.cpu_milli for shape in shapes], np.float32)
+        self._amounts: Float32 = utility.amounts.take(self._codes, axis=0).sum(axis=1)
+        self.weights = self._compute_weights()
+        self._cache = NodeStateCache(utility, self._cpu, self.weights)
 
-    def _weigh(self) -> Float64:
+    def _compute_weights(self) -> Float64:
         """Return the weight of each column of `amounts`, for the ledger's current devices."""
         self._count = self._ledger.count
         supply = np.bincount(self._kinds[: self._count].ravel(), minlength=1)
         supply[NO_DEVICE] = 0
-        weights, scarcity = shape_weights(self._useful, supply)
+        weights, scarcity = shape_weights(self._utility, supply)
         scaled = weights * scarcity
         return np.concatenate([scaled, (PARTS - 1) * scaled, [-PARTS * weights.sum()]])
 
-    def follow(self, columns: DeviceColumns) -> None:
+    def sync(self, columns: DeviceColumns) -> None:
         """Apply the ledger's changes since the last call."""
         ledger, self._columns = self._ledger, columns
-        seen, self._position = self._position, ledger.changes.position
-        if seen == self._position:
+        previous, self._position = self._position, ledger.changes.position
+        if previous == self._position:
             return
-        if len(self._codes) < len(ledger.born) or self._codes.shape[1] < columns.width:
-            self._grow(len(ledger.born), columns.width)
-        is_logged = seen >= ledger.changes.start
-        changed = ledger.changes.entries(seen) if is_logged else range(ledger.count)
+        if len(self._codes) < len(ledger.added_at) or self._codes.shape[1] < columns.width:
+            self._grow(len(ledger.added_at), columns.width)
+        is_logged = previous >= ledger.changes.start
+        changed = ledger.changes.entries(previous) if is_logged else range(ledger.count)
         self._stale.update(changed)
         for row in changed:
             self._devices.pop(row, None)
-        if ledger.last_born >= seen:
+        if ledger.last_added_at >= previous:
             self._read_hardware(sorted({row for row in changed if row < ledger.count}))
-        if ledger.last_born >= seen or ledger.count != self._count:
-            weights = self._weigh()
+        if ledger.last_added_at >= previous or ledger.count != self._count:
+            weights = self._compute_weights()
             if not np.array_equal(weights, self.weights):
                 self.weights = weights
-                self._cache = NodeStateCache(self._useful, self._cpu, weights)
+                self._cache = NodeStateCache(self._utility, self._cpu, weights)
 
     def _grow(self, rows: int, width: int) -> None:
         self._codes = grow_array(grow_array(self._codes, rows), width, axis=1)
@@ -106,13 +106,13 @@ class NodeUtility:
     def _hardware(self, row: int) -> tuple[tuple[int, ...], int]:
         """Return the kinds of a row's devices, and their mix."""
         kind = self._columns.kind.item(row)
-        return ((), 0) if kind < 0 else self._useful.states.kinds_in(self._columns.kinds[kind])
+        return ((), 0) if kind < 0 else self._utility.states.kinds_in(self._columns.kinds[kind])
 
     def _read_hardware(self, rows: list[int]) -> None:
         for row in rows:
             kinds, self._mix[row] = self._hardware(row)
             self._kinds[row] = self._padded(kinds)
-        self._useful.learn()
+        self._utility.refresh()
 
     def _padded(self, cells: tuple[int, ...]) -> tuple[int, ...]:
         width: int = self._codes.shape[1]
@@ -122,7 +122,7 @@ class NodeUtility:
         kinds, mix = self._hardware(row)
         memory_mib, cores, slots, opaque = self._columns.used[:, row].tolist()
         states = zip(kinds, slots, memory_mib, cores, strict=False)
-        codes = self._useful.states.codes_of(states, opaque) or (NO_DEVICE,)
+        codes = self._utility.states.codes_of(states, opaque) or (NO_DEVICE,)
         devices = self._devices[row] = mix, codes
         return devices
 
@@ -134,20 +134,22 @@ class NodeUtility:
         devices = [self._devices.get(row) or self._read_devices(row) for row in self._stale]
         self._stale.clear()
         codes = self._codes[rows] = np.array([self._padded(codes) for _, codes in devices])
-        self._useful.learn()
-        self._amounts[rows] = self._useful.amounts.take(codes, axis=0).sum(axis=1)
+        self._utility.refresh()
+        self._amounts[rows] = self._utility.amounts.take(codes, axis=0).sum(axis=1)
         is_busy = self._columns.used.take(rows, axis=1).any(axis=(0, 2))
         self._groups[rows] = np.where(is_busy, -1 - rows, 1 + self._columns.kind.take(rows))
 
-    def gain_of(self, row: int, ask: PodDeviceRequest | None, free: int, cpu_milli: int) -> float:
-        """Return `gained` for placing a request on one row with this much `free` CPU."""
+    def gain_of(
+        self, row: int, request: PodDeviceRequest | None, free: int, cpu_milli: int
+    ) -> float:
+        """Return `gains` for placing a request on one row with this much `free` CPU."""
         cache = self._cache
         before = self._devices.get(row) or self._read_devices(row)
-        after = before if ask is None else cache.allocated(before, ask)
+        after = before if request is None else cache.allocated(before, request)
         return cache.value(after, free - cpu_milli) - cache.value(before, free)
 
-    def evaluate(self, rows: Rows, ask: PodDeviceRequest | None, free: Float32) -> Float64:
-        """Return `gained` for placing a request on each row, scoring identical idle nodes once."""
+    def evaluate(self, rows: Rows, request: PodDeviceRequest | None, free: Float32) -> Float64:
+        """Return `gains` for placing a request on each row, scoring identical idle nodes once."""
         self._update_arrays()
         keys = self._groups.take(rows) << 32 | free[0].view(np.uint32)
         distinct = sorted_unique(keys)
@@ -155,69 +157,69 @@ class NodeUtility:
         first = np.empty(len(distinct), np.intp)
         first[inverse] = np.arange(len(rows))
         rows = rows.take(first)
-        gains: Float64 = self.gained(self.amounts(rows, ask), rows, free[:, first]).take(inverse)
+        gains: Float64 = self.gains(self.amounts(rows, request), rows, free[:, first]).take(inverse)
         return gains
 
-    def amounts(self, rows: Rows, ask: PodDeviceRequest | None) -> Float32:
+    def amounts(self, rows: Rows, request: PodDeviceRequest | None) -> Float32:
         """Return node amounts before [0] and after [1] allocating the best devices."""
         self._update_arrays()
-        found: Float32 = self._amounts.take((rows, rows), axis=0)
-        if ask is None:
-            return found
-        useful, codes, after = self._useful, self._codes.take(rows, axis=0), found[1]
-        ranks = useful.ranks(codes, ask)
-        if useful.states.is_for_one(ask):
+        amounts: Float32 = self._amounts.take((rows, rows), axis=0)
+        if request is None:
+            return amounts
+        utility, codes, after = self._utility, self._codes.take(rows, axis=0), amounts[1]
+        ranks = utility.ranks(codes, request)
+        if utility.states.needs_one_device(request):
             cells = ranks.argmin(axis=1)
             cells += np.arange(0, codes.size, codes.shape[1])
             old = codes.take(cells)
-            new = useful.states.after(old, ask)
-            useful.learn()
-            after -= useful.amounts.take(old, axis=0)
-            after += useful.amounts.take(new, axis=0)
+            new = utility.states.after(old, request)
+            utility.refresh()
+            after -= utility.amounts.take(old, axis=0)
+            after += utility.amounts.take(new, axis=0)
         else:
-            self._take_several(after, rows, ask, codes=codes, ranks=ranks)
-        return found
+            self._allocate_several(after, rows, request, codes=codes, ranks=ranks)
+        return amounts
 
-    def _take_several(
-        self, amounts: Float32, rows: Rows, ask: PodDeviceRequest, *, codes: Int32, ranks: Int64
+    def _allocate_several(
+        self, amounts: Float32, rows: Rows, request: PodDeviceRequest, *, codes: Int32, ranks: Int64
     ) -> None:
         """Update `amounts` for an allocation of the lowest-ranked devices."""
-        useful = self._useful
-        after = useful.states.after(codes, ask)
-        useful.learn()
-        counts = useful.states.counts(ask).take(self._mix.take(rows))
+        utility = self._utility
+        after = utility.states.after(codes, request)
+        utility.refresh()
+        counts = utility.states.counts(request).take(self._mix.take(rows))
         order = ranks.argsort(axis=1, kind="stable")
         is_picked = np.zeros(codes.shape, np.bool_)
         np.put_along_axis(is_picked, order, np.arange(codes.shape[1]) < counts[:, None], axis=1)
-        amounts += useful.amounts.take(np.where(is_picked, after, codes), axis=0).sum(axis=1)
-        amounts -= useful.amounts.take(codes, axis=0).sum(axis=1)
+        amounts += utility.amounts.take(np.where(is_picked, after, codes), axis=0).sum(axis=1)
+        amounts -= utility.amounts.take(codes, axis=0).sum(axis=1)
 
-    def gained(self, amounts: Float32, rows: Rows, free: Float32) -> Float64:
+    def gains(self, amounts: Float32, rows: Rows, free: Float32) -> Float64:
         """Return the weighted reduction in fragmentation per node.
 
         `amounts` and the `free` CPU hold the values before and after placement. `amounts` is
         overwritten.
         """
-        useful = self._useful
-        counts, needs = useful.bounds(self._mix, rows)
-        lasting, usable = amounts[..., : useful.width], amounts[..., useful.width : -1]
+        utility = self._utility
+        counts, needs = utility.bounds(self._mix, rows)
+        reachable, usable = amounts[..., : utility.width], amounts[..., utility.width : -1]
         cpu_limit: Float32 = free[..., None] / self._cpu
         is_enough = cpu_limit >= 1
-        is_enough &= lasting >= counts
+        is_enough &= reachable >= counts
         cpu_limit *= needs
         np.floor(cpu_limit, out=cpu_limit)
         usable *= is_enough
-        np.minimum(cpu_limit, usable, out=lasting)
-        gained: Float64 = np.dot(amounts[1] - amounts[0], self.weights)
-        return gained
+        np.minimum(cpu_limit, usable, out=reachable)
+        gains: Float64 = np.dot(amounts[1] - amounts[0], self.weights)
+        return gains
 
 
-def free_cpu_before_after(ledger: Ledger, rows: Rows, taken: Int64) -> Float32:
+def free_cpu_before_after(ledger: Ledger, rows: Rows, deltas: Int64) -> Float32:
     """Return free CPU as [2, nodes], in millicores so that float32 is exact."""
     resources = ledger.resources
     free = resources.allocatable[CPU_INDEX].take(rows)
     free -= resources.used[CPU_INDEX].take(rows)
-    cases: Float32 = (free - taken).astype(np.float32)
+    cases: Float32 = (free - deltas).astype(np.float32)
     np.maximum(cases, 0, out=cases)
     return cases
 

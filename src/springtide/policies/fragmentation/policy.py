@@ -32,7 +32,7 @@ seeds than the reported results.
 """
 STATES_MAX: Final = 16_384
 CLASSES_MAX: Final = 4_096
-RANKED_MAX: Final = 16_384
+RANK_CACHE_MAX: Final = 16_384
 
 
 class FragmentationPolicy:
@@ -42,43 +42,45 @@ class FragmentationPolicy:
         self._families = families
         self._shapes = ShapeHistogram()
         self._states = {name: DeviceStateTable(family) for name, family in families.items()}
-        self._useful: dict[str, DeviceUtility] = {}
-        self._worths: dict[str, NodeUtility] = {}
+        self._device_utilities: dict[str, DeviceUtility] = {}
+        self._node_utilities: dict[str, NodeUtility] = {}
         self._ledger: Ledger | None = None
         self._classes: dict[PodClass, tuple[dict[str, PodDeviceRequest], Int64]] = {}
-        self._ranked: dict[tuple[PodDeviceRequest, Inventory, tuple[DeviceUsage, ...]], Ranks] = {}
-        self._seen_as = -1
-        self._nodes_seen = (-1, -1)
+        self._rank_cache: dict[
+            tuple[PodDeviceRequest, Inventory, tuple[DeviceUsage, ...]], Ranks
+        ] = {}
+        self._shapes_version = -1
+        self._nodes_version = (-1, -1)
         self._weights: dict[str, Float64] = {}
-        self._reweighted = 0
+        self._reweight_count = 0
 
     @property
     def version(self) -> int:
         """Return a counter that changes with the common shapes or the scarcity of devices."""
         ledger = self._ledger
-        if ledger is not None and self._nodes_seen != (ledger.last_born, ledger.count):
-            self._follow(ledger)
-        return self._shapes.version + self._reweighted
+        if ledger is not None and self._nodes_version != (ledger.last_added_at, ledger.count):
+            self._sync(ledger)
+        return self._shapes.version + self._reweight_count
 
     def see(self, pod_class: PodClass, count: int = 1) -> None:
         """Record pending or scheduled pods; call once per pod, before placing it."""
-        self._shapes.see(pod_class, count)
+        self._shapes.observe(pod_class, count)
 
     def scores(self, pod_class: PodClass, ledger: Ledger, rows: Rows) -> Float32:
         """Score feasible rows for a pod class; higher is better."""
-        if not self._shapes.picked:
+        if not self._shapes.common:
             return np.zeros(len(rows), np.float32)
-        self._follow(ledger)
-        requests, taken = self._read(pod_class)
+        self._sync(ledger)
+        requests, deltas = self._class_requests(pod_class)
         if len(rows) < GROUPED_ROWS_MIN:
-            cpu_milli, step = taken.item(1), self._step
+            cpu_milli, step = deltas.item(1), self._step
             gains = [
                 self._gain_of(row, requests, cpu_milli, ledger) // step for row in rows.tolist()
             ]
             return np.array(gains, np.float32)
-        free = free_cpu_before_after(ledger, rows, taken)
+        free = free_cpu_before_after(ledger, rows, deltas)
         gain: Float64 = np.zeros(len(rows))
-        for family, node_utility in self._worths.items():
+        for family, node_utility in self._node_utilities.items():
             gain += node_utility.evaluate(rows, requests.get(family), free)
         scores: Float32 = np.floor(gain / self._step).astype(np.float32)
         return scores
@@ -89,19 +91,19 @@ class FragmentationPolicy:
         resources = ledger.resources
         free = resources.allocatable.item(CPU_INDEX, row) - resources.used.item(CPU_INDEX, row)
         gain = 0.0
-        for family, node_utility in self._worths.items():
+        for family, node_utility in self._node_utilities.items():
             gain += node_utility.gain_of(row, requests.get(family), free, cpu_milli)
         return gain
 
-    def _read(self, pod_class: PodClass) -> tuple[dict[str, PodDeviceRequest], Int64]:
+    def _class_requests(self, pod_class: PodClass) -> tuple[dict[str, PodDeviceRequest], Int64]:
         """Return the cached device requests by family and CPU deltas of a pod class."""
-        known = self._classes.get(pod_class)
-        if known is None:
+        cached = self._classes.get(pod_class)
+        if cached is None:
             if len(self._classes) >= CLASSES_MAX:
                 self._classes.clear()
-            requests = {ask.family: ask for ask in pod_class.asks}
-            known = self._classes[pod_class] = requests, cpu_deltas(pod_class)
-        return known
+            requests = {request.family: request for request in pod_class.device_requests}
+            cached = self._classes[pod_class] = requests, cpu_deltas(pod_class)
+        return cached
 
     @property
     def _step(self) -> int:
@@ -110,64 +112,68 @@ class FragmentationPolicy:
 
     def ranks(self, ask: PodDeviceRequest, view: DeviceView) -> Ranks:
         """Rank a node's devices, least added fragmentation first."""
-        if self._seen_as != self._shapes.version:
-            self._forget()
-        key = ask, view.but_for_ids, view.uses
-        known = self._ranked.get(key)
-        if known is None:
-            self._forget()
-            if len(self._ranked) >= RANKED_MAX:
-                self._ranked.clear()
-            ranks, _ = self._useful_of(ask.family).moves(self._states[ask.family].codes(view), ask)
-            order = {rank: place for place, rank in enumerate(sorted(set(ranks)))}
-            known = self._ranked[key] = tuple([order[rank] for rank in ranks])
-        return known
+        if self._shapes_version != self._shapes.version:
+            self._drop_stale_caches()
+        key = ask, view.cache_key, view.usages
+        cached = self._rank_cache.get(key)
+        if cached is None:
+            self._drop_stale_caches()
+            if len(self._rank_cache) >= RANK_CACHE_MAX:
+                self._rank_cache.clear()
+            ranks, _ = self._device_utility(ask.family).moves(
+                self._states[ask.family].codes(view), ask
+            )
+            order = {rank: position for position, rank in enumerate(sorted(set(ranks)))}
+            cached = self._rank_cache[key] = tuple([order[rank] for rank in ranks])
+        return cached
 
-    def _follow(self, ledger: Ledger) -> None:
+    def _sync(self, ledger: Ledger) -> None:
         """Apply the ledger's changes since the last call."""
-        self._forget()
+        self._drop_stale_caches()
         if ledger is not self._ledger:
-            self._worths.clear()
+            self._node_utilities.clear()
             self._ledger = ledger
         for family, columns in ledger.devices.items():
-            node_utility = self._worths.get(family)
+            node_utility = self._node_utilities.get(family)
             if node_utility is None:
-                utility = self._useful_of(family)
-                node_utility = self._worths[family] = NodeUtility(
-                    utility, self._shapes.picked, ledger
+                utility = self._device_utility(family)
+                node_utility = self._node_utilities[family] = NodeUtility(
+                    utility, self._shapes.common, ledger
                 )
-            node_utility.follow(columns)
-            known = self._weights.setdefault(family, node_utility.weights)
-            if known is not node_utility.weights:
+            node_utility.sync(columns)
+            previous = self._weights.setdefault(family, node_utility.weights)
+            if previous is not node_utility.weights:
                 self._weights[family] = node_utility.weights
-                self._reweighted += not np.array_equal(known, node_utility.weights)
-        self._nodes_seen = ledger.last_born, ledger.count
+                self._reweight_count += not np.array_equal(previous, node_utility.weights)
+        self._nodes_version = ledger.last_added_at, ledger.count
 
-    def _useful_of(self, family: str) -> DeviceUtility:
-        utility = self._useful.get(family)
+    def _device_utility(self, family: str) -> DeviceUtility:
+        utility = self._device_utilities.get(family)
         if utility is None:
-            utility = DeviceUtility(self._states[family], self._shapes.picked)
-            self._useful[family] = utility
+            utility = DeviceUtility(self._states[family], self._shapes.common)
+            self._device_utilities[family] = utility
         return utility
 
-    def _forget(self) -> None:
+    def _drop_stale_caches(self) -> None:
         """Drop stale caches, and reset a family's states if there are too many."""
-        for name in tuple(self._useful):
+        for name in tuple(self._device_utilities):
             states = self._states[name]
-            if len(states.known.values) > STATES_MAX and len(states) > 2 * self._devices(name):
+            if len(states.interner.values) > STATES_MAX and len(states) > 2 * self._device_count(
+                name
+            ):
                 self._states[name] = DeviceStateTable(self._families[name])
-                self._useful.pop(name, None)
-                self._ranked.clear()
-                self._worths.pop(name, None)
-        if self._seen_as != self._shapes.version:
-            self._seen_as = self._shapes.version
-            self._useful.clear()
+                self._device_utilities.pop(name, None)
+                self._rank_cache.clear()
+                self._node_utilities.pop(name, None)
+        if self._shapes_version != self._shapes.version:
+            self._shapes_version = self._shapes.version
+            self._device_utilities.clear()
             self._weights.clear()
-            self._ranked.clear()
-            for name, node_utility in self._worths.items():
-                node_utility.see_as(self._useful_of(name), self._shapes.picked)
+            self._rank_cache.clear()
+            for name, node_utility in self._node_utilities.items():
+                node_utility.set_shapes(self._device_utility(name), self._shapes.common)
 
-    def _devices(self, family: str) -> int:
+    def _device_count(self, family: str) -> int:
         """Return the device count, an upper bound on the states in use."""
         columns = None if self._ledger is None else self._ledger.devices.get(family)
         return 0 if columns is None else int(columns.count.sum())

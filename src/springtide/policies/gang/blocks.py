@@ -58,7 +58,7 @@ class Demand(msgspec.Struct, frozen=True, kw_only=True):
     - `previous`: the rows to return to; a `degraded` row is used only for lack of others
     - `origins`: the paths of previous nodes, available or not
     - `warm`: rows that have the image
-    - `wanted`: by row, how much other ranks want it back; empty if none does
+    - `contention`: by row, how much other ranks want it back; empty if none does
     """
 
     count: int
@@ -68,7 +68,7 @@ class Demand(msgspec.Struct, frozen=True, kw_only=True):
     origins: Mapping[int, Path] = {}
     degraded: frozenset[int] = frozenset()
     warm: frozenset[int] = frozenset()
-    wanted: Sequence[float] = ()
+    contention: Sequence[float] = ()
 
 
 class BlockTree:
@@ -146,11 +146,14 @@ class BlockTree:
 
     def _shortage(self) -> str:
         for depth, level in reversed(list(enumerate(self._levels, 1))):
-            domains = [each for path, each in self._domains.items() if len(path) == depth]
-            blocks, fit = self._demand.count // level.size, sum(each.capacity for each in domains)
+            domains = [domain for path, domain in self._domains.items() if len(path) == depth]
+            blocks, fit = (
+                self._demand.count // level.size,
+                sum(domain.capacity for domain in domains),
+            )
             if fit >= blocks:
                 continue
-            best = max((_usable(each) % level.size for each in domains), default=0)
+            best = max((_usable(domain) % level.size for domain in domains), default=0)
             need = f"needs {self._slots(level.size)} in one {level.name}"
             if blocks == 1:
                 return f"{need}; the best has {best}"
@@ -174,8 +177,8 @@ class BlockTree:
                 del unplaced[block]
                 child.take()
                 members[child] += range(block * size, (block + 1) * size)
-        for child, inside in members.items():
-            self._fill(child, sorted(inside))
+        for child, child_ranks in members.items():
+            self._fill(child, sorted(child_ranks))
 
     def _proposals(
         self, domain: Domain, ranks: Sequence[int], unplaced: Mapping[int, None]
@@ -191,7 +194,7 @@ class BlockTree:
         children = sorted(domain.children, key=self._contention)
         yield from zip(list(unplaced), self._with_image(children), strict=False)
         if demand.previous:
-            yield from zip(list(unplaced), self._least_wanted(children), strict=False)
+            yield from zip(list(unplaced), self._least_contended(children), strict=False)
         yield from self._votes(domain, (rank for rank in ranks if rank in demand.origins))
         yield from zip(list(unplaced), level.packing(children, len(unplaced)), strict=False)
 
@@ -205,18 +208,20 @@ class BlockTree:
 
     def _with_image(self, domains: Sequence[Domain]) -> Iterator[Domain]:
         """Yield the domain in which a block pulls the fewest images, while the domains differ."""
-        warm = {each: _overlap(self._warm, each) for each in domains}
+        warm = {domain: _overlap(self._warm, domain) for domain in domains}
         while True:
-            saved = {each: min(warm[each], each.size) for each in domains if each.capacity}
+            saved = {
+                domain: min(warm[domain], domain.size) for domain in domains if domain.capacity
+            }
             if len(set(saved.values())) <= 1:
                 return
-            best = max(saved, key=lambda each: (saved[each], -each.free))
+            best = max(saved, key=lambda domain: (saved[domain], -domain.free))
             warm[best] -= saved[best]
             yield best
 
-    def _least_wanted(self, domains: Sequence[Domain]) -> Iterator[Domain]:
+    def _least_contended(self, domains: Sequence[Domain]) -> Iterator[Domain]:
         """Yield the domain in which a block displaces the fewest ranks, while the domains differ."""
-        costs = {each: self._contention(each) for each in domains if each.capacity}
+        costs = {domain: self._contention(domain) for domain in domains if domain.capacity}
         while len(set(costs.values())) > 1:
             best = min(costs, key=costs.__getitem__)
             yield best
@@ -226,20 +231,22 @@ class BlockTree:
 
     def _contention(self, domain: Domain) -> float:
         """Return how much other ranks want the rows that a domain's next block would take."""
-        if not (wanted := self._demand.wanted):
+        if not (contention := self._demand.contention):
             return 0
-        costs = sorted(wanted[row] for row in domain.rows if row not in self._claimed)
+        costs = sorted(contention[row] for row in domain.rows if row not in self._claimed)
         return sum(costs[max(len(costs) - domain.free, 0) :][: domain.size])
 
     def _assign_nodes(self, domain: Domain, ranks: list[int]) -> None:
         slots = Counter(domain.rows)
-        displaced = self._return(ranks, self._returning, slots)
+        displaced = self._restore_rows(ranks, self._returning, slots)
         # If a degraded node is needed after all, the rank that ran on it takes it.
         slots = Counter(islice(slots.elements(), len(displaced)))
-        displaced = self._return(displaced, self._demand.previous, slots)
+        displaced = self._restore_rows(displaced, self._demand.previous, slots)
         self._assigned.update(zip(displaced, slots.elements(), strict=True))
 
-    def _return(self, ranks: list[int], rows: Mapping[int, int], slots: Counter[int]) -> list[int]:
+    def _restore_rows(
+        self, ranks: list[int], rows: Mapping[int, int], slots: Counter[int]
+    ) -> list[int]:
         """Give ranks a slot on their row if one is left, and return the other ranks."""
         for rank in ranks:
             if rank in rows and slots[rows[rank]]:

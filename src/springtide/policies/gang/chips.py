@@ -50,11 +50,11 @@ class WholeChips(msgspec.Struct, frozen=True, cache_hash=True):
     layout: Layout
     needs_network: bool = False
 
-    def fit(self, node: NpuNode, held: Collection[ChipGrant], count: int) -> ChipFit | str:
+    def fit(self, node: NpuNode, grants: Collection[ChipGrant], count: int) -> ChipFit | str:
         """Return the best chips of a node, or why it has none."""
         if self.layout.needs_duo and not node.is_duo:
             return "node lacks the label infer-card-type=card-300i-duo"
-        free = free_mask(node, held)
+        free = free_mask(node, grants)
         if free.bit_count() > self.layout.size:
             return f"the policy is for nodes of up to {self.layout.size} chips"
         if free.bit_count() < count:
@@ -68,7 +68,7 @@ class WholeChips(msgspec.Struct, frozen=True, cache_hash=True):
 
 @lru_cache(maxsize=65_536)
 def _fit(layout: Layout, free: int, unhealthy: int, count: int) -> ChipFit | str:
-    groups = [tuple(each) for _, each in groupby(chip_ids(free), lambda i: i // layout.group)]
+    groups = [tuple(chips) for _, chips in groupby(chip_ids(free), lambda i: i // layout.group)]
     choice = layout.choose(layout, groups, count)
     if isinstance(choice, str):
         return choice
@@ -97,10 +97,12 @@ def _whole_node(_layout: Layout, groups: list[Chips], count: int) -> Choice:
 
 def _one_group(layout: Layout, groups: list[Chips], count: int) -> Choice:
     order = [
-        left for left in layout.leftovers or range(layout.group) if left + count <= layout.group
+        leftover
+        for leftover in layout.leftovers or range(layout.group)
+        if leftover + count <= layout.group
     ]
     fitting = [
-        (order.index(len(each) - count), each[:count]) for each in groups if len(each) >= count
+        (order.index(len(group) - count), group[:count]) for group in groups if len(group) >= count
     ]
     return min(fitting, default=f"no ring or card has {count} free chips")
 
@@ -117,7 +119,7 @@ def _rings(layout: Layout, groups: list[Chips], count: int) -> Choice:
     if count <= layout.group:
         return _one_group(layout, groups, count)
     half = count // 2
-    rings = [each for each in groups if len(each) >= half][:2]
+    rings = [group for group in groups if len(group) >= half][:2]
     if len(rings) * half < count:
         return f"no two rings have {half} usable chips each"
     return min(map(len, rings)) - half, rings[0][:half] + rings[1][:half]
@@ -127,14 +129,14 @@ def _linked_rings(layout: Layout, groups: list[Chips], count: int) -> Choice:
     """As `_rings`, but across rings only chips at the same position are connected."""
     if count > layout.group:
         free = set(chain(*groups))
-        groups = [tuple(i for i in each if i ^ layout.group in free) for each in groups]
+        groups = [tuple(i for i in group if i ^ layout.group in free) for group in groups]
     return _rings(layout, groups, count)
 
 
 def _pairs(layout: Layout, groups: list[Chips], count: int) -> Choice:
     """Use complete pairs. An odd chip comes from a broken pair if there is one."""
-    pairs = [each for each in groups if len(each) == layout.group]
-    single = [each for each in groups if len(each) == 1][: count % 2]
+    pairs = [group for group in groups if len(group) == layout.group]
+    single = [group for group in groups if len(group) == 1][: count % 2]
     chips = _first(single + pairs, count)
     if len(chips) < count:
         return f"fewer than {count // 2} chip pairs are free"
@@ -147,7 +149,7 @@ def _meshes(layout: Layout, groups: list[Chips], count: int) -> Choice:
     size = min(count, layout.group)
     if count % size:
         return _surplus(groups, count), _first(groups, count)
-    meshes = sorted((each for each in groups if len(each) >= size), key=len)
+    meshes = sorted((group for group in groups if len(group) >= size), key=len)
     spare = len(meshes) - count // size
     if spare < 0:
         return f"too few meshes have {size} free chips"

@@ -29,7 +29,7 @@ def multilevel(job: Job, config: GangConfig) -> GangPolicy:
             f"{LEVELS_ANNOTATION} uses level{len(sizes)}, which no network tree has; "
             "add the level to resource-level-config in init-params"
         )
-    labels = " or ".join(", ".join(level.label for level in each) for each in trees.values())
+    labels = " or ".join(", ".join(level.label for level in tree) for tree in trees.values())
     return TopologyPolicy(
         name="multilevel",
         chips=WholeChips(WHOLE_NODE, needs_network=True) if job.is_npu else None,
@@ -62,7 +62,7 @@ def _arrangements(
 ) -> list[Arrangement]:
     # A job that names only level 1 still stays in one level-2 group if it can.
     options = [[*sizes, count], sizes] if len(sizes) == 1 else [sizes]
-    return [_arrangement(each, session, count) for each in options]
+    return [_arrangement(option, session, count) for option in options]
 
 
 def _arrangement(sizes: Sequence[int], session: Session, count: int) -> Arrangement:
@@ -74,7 +74,9 @@ def _arrangement(sizes: Sequence[int], session: Session, count: int) -> Arrangem
         groups = [labels.get(level.label, "") for level in trees.get(tree, ())]
         return (tree, *groups[len(sizes) - 1 :: -1]) if groups and all(groups) else None
 
-    reserves: dict[int | str, int] = {name: each[0].reserved_nodes for name, each in trees.items()}
+    reserves: dict[int | str, int] = {
+        name: tiers[0].reserved_nodes for name, tiers in trees.items()
+    }
     choose = partial(packing.least_fragmented, reserves=reserves)
     levels = [Level(f"level{number} group", size, choose) for number, size in enumerate(sizes, 1)]
     top = Level("network tree", count, partial(packing.least_fragmented_tree, reserves=reserves))

@@ -38,8 +38,8 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
             for task in tasks:
                 self.choose(session, job, task, session.scores(job, task))
             return ""
-        returns = session.config.prefer_previous_node
-        rows = preference.rows if returns else {}
+        prefer_previous = session.config.prefer_previous_node
+        rows = preference.rows if prefer_previous else {}
         displaced = [
             task
             for task in tasks
@@ -50,7 +50,7 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
         penalties[list(preference.avoid)] = _FAULT_PENALTY
         for task in displaced:
             scores = session.scores(job, task) - penalties
-            if returns:
+            if prefer_previous:
                 scores += _IMAGE_BONUS * session.has_image(task)
             self.choose(session, job, task, scores)
         return ""

@@ -19,45 +19,47 @@ _INNER_FRAGMENT_WEIGHT: Final = 10
 
 def smallest_first(domains: Sequence[Domain], _count: int) -> Iterator[Domain]:
     """Fill the domains with the fewest free nodes."""
-    return _drain(sorted(domains, key=lambda each: each.free))
+    return _drain(sorted(domains, key=lambda domain: domain.free))
 
 
 def largest_first(domains: Sequence[Domain], _count: int) -> Iterator[Domain]:
     """Fill the domains with the most free nodes."""
-    return _drain(sorted(domains, key=lambda each: -each.free))
+    return _drain(sorted(domains, key=lambda domain: -domain.free))
 
 
 def keep_reserve(domains: Sequence[Domain], count: int, *, reserve: int) -> Iterator[Domain]:
     """Fill super pods up to their reserve, best fit first; then draw on the reserves in turn."""
-    spare = {each: _spare(each, reserve) for each in domains}
-    by_remainder = sorted(domains, key=lambda each: spare[each][::-1])
+    spare = {domain: _spare(domain, reserve) for domain in domains}
+    by_remainder = sorted(domains, key=lambda domain: spare[domain][::-1])
     larger: list[Domain] = []
     for (blocks, _), equal in groupby(by_remainder, spare.__getitem__):
         if blocks > count:
             larger += equal
             continue
-        for each in equal:
-            yield from repeat(each, blocks)
+        for domain in equal:
+            yield from repeat(domain, blocks)
             count -= blocks
     if larger:
         yield from repeat(min(larger, key=spare.__getitem__), count)
-    while remaining := [each for each in domains if each.capacity]:
-        yield from sorted(remaining, key=lambda each: (-spare[each][1], spare[each][0], -each.free))
+    while remaining := [domain for domain in domains if domain.capacity]:
+        yield from sorted(
+            remaining, key=lambda domain: (-spare[domain][1], spare[domain][0], -domain.free)
+        )
 
 
 def split_blocks(
     domains: Sequence[Domain], count: int, *, size: int, reserve: int
 ) -> Iterator[Domain]:
     """Place single ranks: in whole blocks of `size` while any fit, then in what is left over."""
-    whole = {replace(each, size=size, capacity=each.free // size): each for each in domains}
-    spare = {original: _spare(each, reserve) for each, original in whole.items()}
-    for each in islice(keep_reserve(list(whole), count // size, reserve=reserve), count // size):
-        each.take()
-        yield from repeat(whole[each], size)
+    whole = {replace(coarse, size=size, capacity=coarse.free // size): coarse for coarse in domains}
+    spare = {original: _spare(coarse, reserve) for coarse, original in whole.items()}
+    for coarse in islice(keep_reserve(list(whole), count // size, reserve=reserve), count // size):
+        coarse.take()
+        yield from repeat(whole[coarse], size)
 
-    def order(each: Domain) -> tuple[int, ...]:
-        blocks, rest = spare[each]
-        return rest < reserve, rest if rest < reserve else -rest, blocks, -each.free
+    def order(domain: Domain) -> tuple[int, ...]:
+        blocks, rest = spare[domain]
+        return rest < reserve, rest if rest < reserve else -rest, blocks, -domain.free
 
     yield from _drain(sorted(domains, key=order))
 
@@ -66,7 +68,9 @@ def near_service(
     domains: Sequence[Domain], _count: int, *, peers: Collection[Path]
 ) -> Iterator[Domain]:
     """Prefer the super pods of an inference service's other pods, then the emptiest."""
-    return _repeat_best(domains, lambda each: (not (each.taken or each.path in peers), -each.free))
+    return _repeat_best(
+        domains, lambda domain: (not (domain.taken or domain.path in peers), -domain.free)
+    )
 
 
 def near_service_racks(
@@ -77,18 +81,21 @@ def near_service_racks(
     super_pods: Mapping[Path, int],
 ) -> Iterator[Domain]:
     """Prefer a service's racks, then its super pods, then those with the most idle racks."""
-    while racks := [each for each in domains if each.capacity]:
-        used = {*peers, *(each.path for each in domains if each.taken)}
-        if shared := [each for each in racks if each.path in used]:
-            yield max(shared, key=lambda each: each.free)
+    while racks := [rack for rack in domains if rack.capacity]:
+        used = {*peers, *(rack.path for rack in domains if rack.taken)}
+        if shared := [rack for rack in racks if rack.path in used]:
+            yield max(shared, key=lambda rack: rack.free)
             continue
         near = {super_pods[path] for path in used}
         idle, free = Counter[int](), Counter[int]()
-        for each in domains:
-            idle[super_pods[each.path]] += each.free == RACK_NODES
-            free[super_pods[each.path]] += each.free
-        homes = {each: super_pods[each.path] for each in racks}
-        keys = {each: (at in near, idle[at], each.free, free[at]) for each, at in homes.items()}
+        for rack in domains:
+            idle[super_pods[rack.path]] += rack.free == RACK_NODES
+            free[super_pods[rack.path]] += rack.free
+        homes = {rack: super_pods[rack.path] for rack in racks}
+        keys = {
+            rack: (super_pod in near, idle[super_pod], rack.free, free[super_pod])
+            for rack, super_pod in homes.items()
+        }
         yield max(keys, key=keys.__getitem__)
 
 
@@ -98,10 +105,10 @@ def near_affine_pods(
     """Keep the reserve, then prefer many affine pods, then the fullest or emptiest super pod."""
     return _repeat_best(
         domains,
-        lambda each: (
-            each.free - reserve < each.size,
-            -peers[each.path] - each.taken * each.size,
-            -each.free if spreads else each.free,
+        lambda domain: (
+            domain.free - reserve < domain.size,
+            -peers[domain.path] - domain.taken * domain.size,
+            -domain.free if spreads else domain.free,
         ),
     )
 
@@ -114,16 +121,16 @@ def least_fragmented(
     Subtrees that already have blocks of the job come first. The reserved nodes of each level-1
     group, given by tree name, are released one by one if the others do not suffice.
     """
-    most = min(reserves[domains[0].path[0]], max(len(each.rows) for each in domains))
-    for reserve in range(most, -1, -1):
+    max_reserve = min(reserves[domains[0].path[0]], max(len(domain.rows) for domain in domains))
+    for reserve in range(max_reserve, -1, -1):
         larger = []
-        sizes = {each: _measure(each, reserve) for each in domains}
-        for each in sorted(domains, key=lambda each: (not each.taken, sizes[each][::-1])):
-            blocks = sizes[each][0]
-            if blocks > count and not each.taken:
-                larger.append(each)
+        sizes = {domain: _measure(domain, reserve) for domain in domains}
+        for domain in sorted(domains, key=lambda domain: (not domain.taken, sizes[domain][::-1])):
+            blocks = sizes[domain][0]
+            if blocks > count and not domain.taken:
+                larger.append(domain)
             else:
-                yield from repeat(each, blocks)
+                yield from repeat(domain, blocks)
                 count -= blocks
         if larger:
             yield from repeat(min(larger, key=sizes.__getitem__), count)
@@ -133,18 +140,18 @@ def least_fragmented_tree(
     domains: Sequence[Domain], _count: int, *, reserves: Mapping[int | str, int]
 ) -> Iterator[Domain]:
     """Choose the network tree with the fewest nodes outside whole blocks."""
-    return _repeat_best(domains, lambda each: _measure(each, reserves[each.path[0]])[1:])
+    return _repeat_best(domains, lambda domain: _measure(domain, reserves[domain.path[0]])[1:])
 
 
 def _drain(domains: Iterable[Domain]) -> Iterator[Domain]:
-    for each in domains:
-        yield from repeat(each, each.capacity)
+    for domain in domains:
+        yield from repeat(domain, domain.capacity)
 
 
 def _repeat_best(
     domains: Sequence[Domain], key: Callable[[Domain], tuple[int, ...]]
 ) -> Iterator[Domain]:
-    while remaining := [each for each in domains if each.capacity]:
+    while remaining := [domain for domain in domains if domain.capacity]:
         yield min(remaining, key=key)
 
 
@@ -160,6 +167,6 @@ def _measure(domain: Domain, reserve: int) -> tuple[int, int]:
     if not domain.children:
         return divmod(max(domain.free - reserve, 0), domain.size)
     inner = [_measure(child, reserve) for child in domain.children]
-    blocks, rest = divmod(sum(each for each, _ in inner) * domain.children[0].size, domain.size)
-    fragments = rest + _INNER_FRAGMENT_WEIGHT * sum(each for _, each in inner)
+    blocks, rest = divmod(sum(count for count, _ in inner) * domain.children[0].size, domain.size)
+    fragments = rest + _INNER_FRAGMENT_WEIGHT * sum(loss for _, loss in inner)
     return max(blocks - domain.taken, 0), fragments

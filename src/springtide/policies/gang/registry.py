@@ -120,21 +120,21 @@ def policy_for(job: Job, config: GangConfig) -> GangPolicy:
 
 def policy_name(job: Job) -> str:
     """Return the name of a job's policy, or raise `InvalidJobError`."""
-    named = job.annotations.get(POLICY_ANNOTATION, "")
-    if named and named not in POLICIES:
-        raise _unknown(POLICY_ANNOTATION, named, POLICIES)
+    annotated = job.annotations.get(POLICY_ANNOTATION, "")
+    if annotated and annotated not in POLICIES:
+        raise _unknown(POLICY_ANNOTATION, annotated, POLICIES)
     if not job.is_npu:
-        if job.resource and named not in {"", "multilevel"}:
+        if job.resource and annotated not in {"", "multilevel"}:
             raise InvalidJobError(
-                f"the policy {named} needs NPUs that MindCluster manages, not {job.resource}; "
+                f"the policy {annotated} needs NPUs that MindCluster manages, not {job.resource}; "
                 f"set {POLICY_ANNOTATION} to multilevel or remove it"
             )
-        return (job.resource and named) or "ordinary"
+        return (job.resource and annotated) or "ordinary"
     if job.resource not in CHIP_RESOURCES:
         return "vnpu-dynamic" if job.resource == NPU_CORE else "vnpu-static"
     if job.resource in {ASCEND_310, ASCEND_310P}:
         return _inference_card_policy(job)
-    return named or _training_policy(job)
+    return annotated or _training_policy(job)
 
 
 def _training_policy(job: Job) -> str:
@@ -165,5 +165,5 @@ def _inference_card_policy(job: Job) -> str:
     return "310P-duo-card" if unit == "card" else "310P-duo-distributed"
 
 
-def _unknown(field: str, value: str, known: Mapping[str, object]) -> InvalidJobError:
-    return InvalidJobError(f"{field} is {value!r}; use one of {', '.join(known)}")
+def _unknown(field: str, value: str, choices: Mapping[str, object]) -> InvalidJobError:
+    return InvalidJobError(f"{field} is {value!r}; use one of {', '.join(choices)}")

@@ -92,9 +92,9 @@ class SuperPods(msgspec.Struct, frozen=True):
         window = max(chips // self.layout.size, 1)
         if block % window:
             raise InvalidJobError(f"ra-block is {chips}; use a value that divides sp-block")
-        most = _UB_MEMORY_RACKS * packing.RACK_NODES
-        if job.annotations.get(_UB_MEMORY) == "true" and count > most:
-            raise InvalidJobError(f"{_UB_MEMORY} allows {most} pods, not {count}; remove it")
+        max_pods = _UB_MEMORY_RACKS * packing.RACK_NODES
+        if job.annotations.get(_UB_MEMORY) == "true" and count > max_pods:
+            raise InvalidJobError(f"{_UB_MEMORY} allows {max_pods} pods, not {count}; remove it")
         return window
 
 
@@ -112,14 +112,16 @@ class _Blocks(msgspec.Struct, frozen=True, kw_only=True):
             node = session.npu[row]
             return (node.super_pod,) if node and node.super_pod >= 0 else None
 
-        found = [Arrangement((Level("super pod", self.size, self._packing(session, job)),), locate)]
+        arrangements = [
+            Arrangement((Level("super pod", self.size, self._packing(session, job)),), locate)
+        ]
         if self.is_soft:
             split = partial(
                 packing.split_blocks, size=self.size, reserve=session.config.reserve_nodes
             )
             levels = (Level("super pod", 1, split),)
-            found.append(Arrangement(levels, locate, needs_network=True, is_fallback=True))
-        return found
+            arrangements.append(Arrangement(levels, locate, needs_network=True, is_fallback=True))
+        return arrangements
 
     def in_racks(self, session: Session, _job: Job, count: int) -> list[Arrangement]:
         def locate(row: int) -> tuple[int, int] | None:
@@ -134,24 +136,28 @@ class _Blocks(msgspec.Struct, frozen=True, kw_only=True):
 
         tight = partial(Level, packing=packing.smallest_first)
         whole, windows = tight("super pod", count), tight("rack", self.window)
-        found = [Arrangement((whole, tight("rack", count)), locate)] * (count <= packing.RACK_NODES)
+        arrangements = [Arrangement((whole, tight("rack", count)), locate)] * (
+            count <= packing.RACK_NODES
+        )
         if self.shares_memory:
             return [
-                *found,
+                *arrangements,
                 Arrangement((whole, tight("UB memory group", count), windows), locate_group),
             ]
         if self.service and self.size <= packing.RACK_NODES:
             return [self._in_service_racks(session, count)]
-        found.append(Arrangement((whole, windows), locate))
+        arrangements.append(Arrangement((whole, windows), locate))
         if count > self.size:
             blocks = Level("super pod", self.size, packing.largest_first)
-            found.append(Arrangement((blocks, windows), locate, needs_network=True))
+            arrangements.append(Arrangement((blocks, windows), locate, needs_network=True))
         if self.is_soft:
             # Windows stay whole for as long as possible.
             for size in dict.fromkeys((self.window, 1)):
                 levels = (Level("super pod", size, packing.largest_first), tight("rack", size))
-                found.append(Arrangement(levels, locate, needs_network=True, is_fallback=True))
-        return found
+                arrangements.append(
+                    Arrangement(levels, locate, needs_network=True, is_fallback=True)
+                )
+        return arrangements
 
     def _in_service_racks(self, session: Session, count: int) -> Arrangement:
         def path(node: NpuNode) -> Path:

@@ -75,8 +75,10 @@ class TopologyPolicy(msgspec.Struct, frozen=True, kw_only=True):
         rows = attempt(len(new))
         if isinstance(rows, str) and new and len(job.tasks) - size >= job.minimum:
             new.sort(key=lambda block: -sum(session.can_return(job, task) for task in block))
-            most = bisect_left(range(1, len(new)), 1, key=lambda n: isinstance(attempt(n), str))
-            if (fewer := attempt(most)) and not isinstance(fewer, str):
+            max_blocks = bisect_left(
+                range(1, len(new)), 1, key=lambda n: isinstance(attempt(n), str)
+            )
+            if (fewer := attempt(max_blocks)) and not isinstance(fewer, str):
                 tasks = [task for task in job.pending if task.pod.uid in fewer or not task.count]
                 rows = rows if missing_pods(job, tasks) else fewer
         return rows if isinstance(rows, str) else self._allocate(session, job, workers, rows)
@@ -147,22 +149,22 @@ class _Search:
             for index, task in self._pending.items()
             if task.rank in preference.rows
         }
-        self._wanted = session.wanted.costs(job)
-        self._wanted[list(self._previous.values())] -= 1
+        self._contention = session.contention.costs(job)
+        self._contention[list(self._previous.values())] -= 1
 
     def run(self) -> dict[str, int] | str:
         """Return the rows by pod uid, or the unmet constraint: '' if a pod fits no node at all."""
         classes = {i: self._session.evaluate(self._job, task) for i, task in self._pending.items()}
-        slots = {each: each.slots(len(classes)) for each in dict.fromkeys(classes.values())}
-        if not slots or not all(each.any() for each in slots.values()):
+        slots = {fit: fit.slots(len(classes)) for fit in dict.fromkeys(classes.values())}
+        if not slots or not all(counts.any() for counts in slots.values()):
             return ""
         arrangements = self._policy.arrange(self._session, self._job, len(self._tasks))
         rows = self._best(arrangements, np.minimum.reduce(list(slots.values())), self._running)
         if isinstance(rows, str) and len(slots) > 1:
-            by_task = {index: slots[each] for index, each in classes.items()}
-            for left, pinned in self._pin_minority(by_task, arrangements[-1]):
-                if not isinstance(found := self._best(arrangements, left, pinned), str):
-                    rows = found
+            by_task = {index: slots[fit] for index, fit in classes.items()}
+            for remaining, pinned in self._pin_minority(by_task, arrangements[-1]):
+                if not isinstance(result := self._best(arrangements, remaining, pinned), str):
+                    rows = result
                     break
         if isinstance(rows, str):
             return rows
@@ -171,28 +173,30 @@ class _Search:
     def _pin_minority(
         self, slots: Mapping[int, Int64], arrangement: Arrangement
     ) -> Iterator[tuple[Int64, dict[int, int]]]:
-        """Yield ways to fix the tasks that fit other nodes than most do, with the slots left.
+        """Yield pinnings of the tasks that fit other nodes than most do, with the slots left.
 
-        This serves a master with its own node selector. Each way starts from another domain.
+        This serves a master with its own node selector. Each pinning starts from another domain.
         """
-        kinds = Counter(each.tobytes() for each in reversed(list(slots.values())))
+        kinds = Counter(counts.tobytes() for counts in reversed(list(slots.values())))
         common = np.frombuffer(kinds.most_common(1)[0][0], np.int64)
         options = {
-            index: [(path, row) for row in self._ranked(each) if (path := arrangement.locate(row))]
-            for index, each in slots.items()
-            if (each != common).any()
+            index: [
+                (path, row) for row in self._ranked(counts) if (path := arrangement.locate(row))
+            ]
+            for index, counts in slots.items()
+            if (counts != common).any()
         }
         scarcest = min(options.values(), key=len) if options else []
         for start in islice(dict(scarcest), _PIN_ATTEMPTS_MAX):
-            left, pinned, used = common.copy(), dict(self._running), set[int]()
-            for index, places in options.items():
-                unused = [(path < start, path, row) for path, row in places if row not in used]
+            remaining, pinned, used = common.copy(), dict(self._running), set[int]()
+            for index, candidates in options.items():
+                unused = [(path < start, path, row) for path, row in candidates if row not in used]
                 if not unused:
                     return
                 pinned[index] = row = min(unused)[-1]
                 used.add(row)
-                left[row] = 0
-            yield left, pinned
+                remaining[row] = 0
+            yield remaining, pinned
 
     def _best(
         self, arrangements: Sequence[Arrangement], slots: Int64, fixed: Mapping[int, int]
@@ -204,18 +208,20 @@ class _Search:
             ranked = self._fullest([row for row in ranked if arrangements[-1].locate(row)])
         possible = sum(slots.item(row) > 0 for row in self._previous.values())
         best: list[int] | str = ""
-        most = -1
+        max_returned = -1
         # The node of a fault is used only if the job needs it, or other ranks can then return.
-        sound = [row for row in ranked if row not in self._preference.avoid]
-        options = product([ranked] if sound == ranked else [sound, ranked], arrangements)
-        for offered, arrangement in sorted(options, key=lambda each: each[1].is_fallback):
-            if most == possible or (most >= 0 and arrangement.is_fallback):
+        healthy = [row for row in ranked if row not in self._preference.avoid]
+        options = product([ranked] if healthy == ranked else [healthy, ranked], arrangements)
+        for offered, arrangement in sorted(options, key=lambda option: option[1].is_fallback):
+            if max_returned == possible or (max_returned >= 0 and arrangement.is_fallback):
                 break
             rows = self._solve(arrangement, offered, fixed)
             if isinstance(rows, str):
-                best = rows if most < 0 else best
-            elif (returned := sum(rows[i] == row for i, row in self._previous.items())) > most:
-                best, most = rows, returned
+                best = rows if max_returned < 0 else best
+            elif (
+                returned := sum(rows[i] == row for i, row in self._previous.items())
+            ) > max_returned:
+                best, max_returned = rows, returned
         return best
 
     def _ranked(self, slots: Int64) -> list[int]:
@@ -223,7 +229,7 @@ class _Search:
         session, avoid = self._session, self._preference.avoid
         rows = session.by_name[slots[session.by_name] > 0]
         scores = session.scores(self._job, self._tasks[max(self._pending)])
-        rows = rows[np.lexsort((self._wanted[rows], -scores[rows]))]
+        rows = rows[np.lexsort((self._contention[rows], -scores[rows]))]
         ranked: list[int] = rows.repeat(slots[rows]).tolist()
         degraded, warm = session.subhealthy, self._warm()
         if avoid or degraded or warm:
@@ -245,7 +251,7 @@ class _Search:
                 row not in warm,
                 session.free_chips(row).bit_count(),
                 row in session.subhealthy,
-                self._wanted.item(row),
+                self._contention.item(row),
             )
             for row in rows
         }
@@ -276,7 +282,7 @@ class _Search:
             origins=self._origins(arrangement, self._preference),
             degraded=session.subhealthy,
             warm=self._warm(),
-            wanted=self._wanted.tolist() if self._wanted.any() else (),
+            contention=self._contention.tolist() if self._contention.any() else (),
         )
         unit = "node" if self._policy.chips else "pod slot"
         return BlockTree(arrangement.levels, rows, demand, unit=unit).solve()

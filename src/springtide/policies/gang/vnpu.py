@@ -70,7 +70,9 @@ MODELS: Final = {
     **dict.fromkeys(("910B1", "910B2", "910B2C", "Ascend910A3-24"), _CORES_24),
     **dict.fromkeys(("910B3", "910B4-1", "Ascend910A3-20"), _CORES_20),
 }
-_TEMPLATES: Final = {each.name: each for model in MODELS.values() for each in model.templates}
+_TEMPLATES: Final = {
+    template.name: template for model in MODELS.values() for template in model.templates
+}
 
 
 class DynamicVnpu(msgspec.Struct, frozen=True, kw_only=True):
@@ -80,16 +82,19 @@ class DynamicVnpu(msgspec.Struct, frozen=True, kw_only=True):
     dvpp: str = "null"
     models: tuple[str, ...] = tuple(MODELS)
 
-    def fit(self, node: NpuNode, held: Collection[ChipGrant], count: int) -> ChipFit | str:
+    def fit(self, node: NpuNode, grants: Collection[ChipGrant], count: int) -> ChipFit | str:
         """Return a vNPU or whole chips, or why the node has neither."""
         if node.model not in self.models or not node.cores_per_chip:
             return f"the chip model is not one of {', '.join(self.models)}"
         # A chip that is held whole or cut by an unknown template has no capacity left.
-        usable = free_mask(node, (each for each in held if each.template not in _TEMPLATES))
-        cuts = {chip: [each for each in held if chip in each.chips] for chip in chip_ids(usable)}
+        usable = free_mask(node, (grant for grant in grants if grant.template not in _TEMPLATES))
+        cuts = {
+            chip: [grant for grant in grants if chip in grant.chips] for chip in chip_ids(usable)
+        }
         free = {
-            chip: node.cores_per_chip - sum(_TEMPLATES[each.template].cores for each in grants)
-            for chip, grants in cuts.items()
+            chip: node.cores_per_chip
+            - sum(_TEMPLATES[grant.template].cores for grant in chip_grants)
+            for chip, chip_grants in cuts.items()
         }
         score, grant = -sum(free.values()), None
         whole, rest = divmod(count, node.cores_per_chip)
@@ -104,20 +109,24 @@ class DynamicVnpu(msgspec.Struct, frozen=True, kw_only=True):
                     grant = ChipGrant((min(chips, key=free.__getitem__),), template.name)
                     break
                 score -= _DOWNGRADE_PENALTY
-        elif len(unused := chip_ids(free_mask(node, held))) >= whole:
+        elif len(unused := chip_ids(free_mask(node, grants))) >= whole:
             grant = ChipGrant(unused[:whole])
         if grant is None:
             return f"no chips have capacity for {count} AI cores"
-        if any(each.template not in {"", grant.template} and not each.is_created for each in held):
+        if any(
+            other.template not in {"", grant.template} and not other.is_created for other in grants
+        ):
             return "a vNPU of another template is still being created"
         return ChipFit(score, grant)
 
     def templates(self, model: ChipModel, cores: int) -> list[Template]:
         """Return the templates to try. Level `high` starts with the one with more AI CPUs."""
-        found = [each for each in model.templates if (each.cores, each.dvpp) == (cores, self.dvpp)]
+        matches = [
+            item for item in model.templates if (item.cores, item.dvpp) == (cores, self.dvpp)
+        ]
         if self.level == "low":
-            return found[-1:]
-        return found if cores in model.high_cores else []
+            return matches[-1:]
+        return matches if cores in model.high_cores else []
 
     def describe(self, cores: int) -> str:
         """Return a request for messages."""
@@ -126,12 +135,12 @@ class DynamicVnpu(msgspec.Struct, frozen=True, kw_only=True):
 
 def _admits(model: ChipModel, grants: Sequence[ChipGrant], template: Template) -> bool:
     """Return whether a chip has the AI CPUs, video unit and hardware groups for another vNPU."""
-    templates = [template, *(_TEMPLATES[each.template] for each in grants)]
-    video = [each.dvpp for each in templates if each.dvpp != "no"]
-    vgroups = len({each.vgroup for each in grants if each.vgroup})
+    templates = [template, *(_TEMPLATES[grant.template] for grant in grants)]
+    video = [item.dvpp for item in templates if item.dvpp != "no"]
+    vgroups = len({grant.vgroup for grant in grants if grant.vgroup})
     return (
-        sum(each.cpus for each in templates) <= model.cpus
-        and all(each.is_created for each in grants if each.is_bound)
+        sum(item.cpus for item in templates) <= model.cpus
+        and all(grant.is_created for grant in grants if grant.is_bound)
         and not ("yes" in video and len(video) > 1)
         and not (model.has_vgroups and vgroups + template.cores // _CORES_PER_VGROUP > _VGROUPS)
     )
@@ -160,7 +169,7 @@ def dynamic_vnpu(job: Job, config: GangConfig) -> DynamicVnpu:
             if model is _310P or (rule.level, rule.dvpp) == ("low", "null")
         )
         if not is_whole and not any(rule.templates(model, count) for model in models):
-            sizes = sorted({each.cores for model in models for each in model.templates})
+            sizes = sorted({template.cores for model in models for template in model.templates})
             raise InvalidJobError(
                 f"no vNPU template has {rule.describe(count)}; request whole chips or one of "
                 f"{sizes} without these labels"

@@ -30,9 +30,9 @@ USAGE_SCORE_MAX: Final = 25
 class RandomFit:
     """Picks a random feasible node, and a random GPU for a fractional request."""
 
-    def __init__(self, setting: TraceContext) -> None:
-        self._state = setting.state
-        self._rng = setting.rng
+    def __init__(self, context: TraceContext) -> None:
+        self._state = context.state
+        self._rng = context.rng
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
         for row in rows:
@@ -59,17 +59,17 @@ class GpuPacking(HighestScore):
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
         for row in rows:
-            scores[row] = self._scored(shape, row) if shape.gpus else 0
+            scores[row] = self._score_node(shape, row) if shape.gpus else 0
 
-    def _scored(self, shape: PodShape, row: int) -> int:
+    def _score_node(self, shape: PodShape, row: int) -> int:
         gpus = len(self.state.gpus_free[row])
         if self.state.idle[row] == gpus:
             return max(IDLE_GPU_SCORE_MIN - gpus, gpus)
-        taken = fullest_fitting_gpus(shape, self.state, row)
-        idle = taken.count(GPU_MILLI)
+        gpus_free = fullest_fitting_gpus(shape, self.state, row)
+        idle = gpus_free.count(GPU_MILLI)
         if idle:
             return max(SHARED_GPU_SCORE_MIN - idle, IDLE_GPU_SCORE_MIN)
-        free = sum(100 * milli // GPU_MILLI for milli in taken)
+        free = sum(100 * milli // GPU_MILLI for milli in gpus_free)
         return max(100 - free // 10, SHARED_GPU_SCORE_MIN)
 
 

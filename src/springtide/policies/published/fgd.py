@@ -32,17 +32,17 @@ class _Node:
 class Fgd(HighestScore):
     """Minimizes fragmentation; scores are cached by node state, which many nodes share."""
 
-    def __init__(self, setting: TraceContext, *, entries_max: int = CACHE_ENTRIES_MAX) -> None:
-        super().__init__(setting)
+    def __init__(self, context: TraceContext, *, entries_max: int = CACHE_ENTRIES_MAX) -> None:
+        super().__init__(context)
         self._entries_max = entries_max
-        self._measure = setting.fragmentation
+        self._measure = context.fragmentation
         self._nodes = [self._node(row) for row in range(len(self.state.models))]
-        self._remembered: dict[tuple[object, ...], int] = {}
+        self._score_cache: dict[tuple[object, ...], int] = {}
 
     def score(self, shape: PodShape, rows: Sequence[int], scores: ScoreBuffer) -> None:
         """Score each node by its best placement."""
         cpu_free, nodes, level = self.state.cpu_free, self._nodes, self._measure.level
-        cached = self._remembered
+        cached = self._score_cache
         request = shape.gpus, shape.gpu_milli
         for row in rows:
             node = nodes[row]
@@ -52,7 +52,7 @@ class Fgd(HighestScore):
             if score is None:
                 if len(cached) >= self._entries_max:
                     cached.clear()
-                score = cached[key] = max(self._by_part(shape, node, level_after).values())
+                score = cached[key] = max(self._placement_scores(shape, node, level_after).values())
             scores[row] = score
 
     def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
@@ -61,9 +61,9 @@ class Fgd(HighestScore):
         if not shape.is_fractional:
             return idle_gpus(shape, free)
         level_after = self._measure.level(self.state.cpu_free[row] - shape.cpu_milli)
-        found = self._by_part(shape, self._nodes[row], level_after)
-        best = max(found.values())
-        return (next(index for index, milli in enumerate(free) if found.get(milli) == best),)
+        scores = self._placement_scores(shape, self._nodes[row], level_after)
+        best = max(scores.values())
+        return (next(index for index, milli in enumerate(free) if scores.get(milli) == best),)
 
     def moved(self, row: int) -> None:
         """Refresh the cached state of a changed node."""
@@ -75,14 +75,14 @@ class Fgd(HighestScore):
         key = state.models[row], measure.level(state.cpu_free[row]), gpus
         return _Node(key, measure.amount(*key))
 
-    def _by_part(self, shape: PodShape, node: _Node, level_after: int) -> dict[int, int]:
+    def _placement_scores(self, shape: PodShape, node: _Node, level_after: int) -> dict[int, int]:
         """Score each possible placement, keyed by the GPU's free amount before it."""
         if shape.is_fractional:
             fitting = {milli for milli in node.gpus if milli >= shape.gpu_milli}
             after = {milli: _subtract(node.gpus, milli, shape.gpu_milli) for milli in fitting}
         else:
-            kept = len(node.gpus) - shape.gpus
-            after = {GPU_MILLI: (*[0] * shape.gpus, *node.gpus[:kept])}
+            untouched = len(node.gpus) - shape.gpus
+            after = {GPU_MILLI: (*[0] * shape.gpus, *node.gpus[:untouched])}
         model, measure = node.key[0], self._measure
         return {
             milli: _score(node.amount - measure.amount(model, level_after, gpus))
@@ -90,12 +90,12 @@ class Fgd(HighestScore):
         }
 
 
-def _subtract(gpus: tuple[int, ...], milli: int, taken_milli: int) -> tuple[int, ...]:
+def _subtract(gpus: tuple[int, ...], milli: int, request_milli: int) -> tuple[int, ...]:
     """Return the sorted free amounts after allocating from a GPU with `milli` free."""
-    left = list(gpus)
-    left.remove(milli)
-    insort(left, milli - taken_milli)
-    return tuple(left)
+    remaining = list(gpus)
+    remaining.remove(milli)
+    insort(remaining, milli - request_milli)
+    return tuple(remaining)
 
 
 def _score(gain_milli: float) -> int:

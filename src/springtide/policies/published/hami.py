@@ -19,8 +19,8 @@ SLOTS: Final = 10
 class HamiPolicy(HighestScore):
     """HAMi's scheduler with a policy for nodes and one for devices."""
 
-    def __init__(self, setting: TraceContext, *, packs_nodes: bool, packs_devices: bool) -> None:
-        super().__init__(setting)
+    def __init__(self, context: TraceContext, *, packs_nodes: bool, packs_devices: bool) -> None:
+        super().__init__(context)
         self._packs_nodes = packs_nodes
         self._packs_devices = packs_devices
 
@@ -29,35 +29,37 @@ class HamiPolicy(HighestScore):
         sign = 1 if self._packs_nodes else -1
         for row in rows:
             if len(self._fitting(shape, row)) >= shape.gpus:
-                scores[row] = sign * self._in_use(row)
+                scores[row] = sign * self._node_usage(row)
 
     def devices(self, shape: PodShape, row: int) -> tuple[int, ...]:
         """Return the fullest or emptiest devices that fit."""
         sign = -1 if self._packs_devices else 1
         ordered = sorted(
             self._fitting(shape, row),
-            key=lambda index: sign * self._device_in_use(shape, row, index),
+            key=lambda index: sign * self._device_usage(shape, row, index),
         )
         return tuple(sorted(ordered[: shape.gpus]))
 
     def _fitting(self, shape: PodShape, row: int) -> list[int]:
         free, pods = self.state.gpus_free[row], self.state.pods_on[row]
         milli = shape.gpu_milli
-        return [index for index, each in enumerate(free) if each >= milli and pods[index] < SLOTS]
+        return [
+            index for index, amount in enumerate(free) if amount >= milli and pods[index] < SLOTS
+        ]
 
-    def _in_use(self, row: int) -> float:
+    def _node_usage(self, row: int) -> float:
         gpus = len(self.state.gpus_free[row])
         if not gpus:
             return 0
         used_milli = gpus * GPU_MILLI - self.state.total_free[row]
-        return _sum(sum(self.state.pods_on[row]), used_milli) / gpus
+        return _total_usage(sum(self.state.pods_on[row]), used_milli) / gpus
 
-    def _device_in_use(self, shape: PodShape, row: int, index: int) -> int:
+    def _device_usage(self, shape: PodShape, row: int, index: int) -> int:
         used_milli = GPU_MILLI - self.state.gpus_free[row][index] + shape.gpu_milli
-        return _sum(self.state.pods_on[row][index] + 1, used_milli)
+        return _total_usage(self.state.pods_on[row][index] + 1, used_milli)
 
 
-def _sum(slots: int, used_milli: int) -> int:
+def _total_usage(slots: int, used_milli: int) -> int:
     """Sum the usage of slots, cores and memory, in thousandths of a device.
 
     Integers keep ties exact. HAMi's factor of ten does not affect the order.
@@ -65,14 +67,14 @@ def _sum(slots: int, used_milli: int) -> int:
     return slots * GPU_MILLI // SLOTS + 2 * used_milli
 
 
-def hami_binpack(setting: TraceContext) -> HamiPolicy:
-    return HamiPolicy(setting, packs_nodes=True, packs_devices=True)
+def hami_binpack(context: TraceContext) -> HamiPolicy:
+    return HamiPolicy(context, packs_nodes=True, packs_devices=True)
 
 
-def hami_default(setting: TraceContext) -> HamiPolicy:
+def hami_default(context: TraceContext) -> HamiPolicy:
     """Return HAMi's default policy: binpack nodes, spread devices."""
-    return HamiPolicy(setting, packs_nodes=True, packs_devices=False)
+    return HamiPolicy(context, packs_nodes=True, packs_devices=False)
 
 
-def hami_spread(setting: TraceContext) -> HamiPolicy:
-    return HamiPolicy(setting, packs_nodes=False, packs_devices=False)
+def hami_spread(context: TraceContext) -> HamiPolicy:
+    return HamiPolicy(context, packs_nodes=False, packs_devices=False)

@@ -17,8 +17,8 @@ GPUS_MILLI_MAX: Final = 8_000
 class HighestScore:
     """Picks the node with the highest score; ties go to the lowest rank."""
 
-    def __init__(self, setting: TraceContext) -> None:
-        self.state = setting.state
+    def __init__(self, context: TraceContext) -> None:
+        self.state = context.state
 
     def chosen(self, scores: Float64) -> int:
         return int(scores.argmax())

@@ -17,8 +17,8 @@ from springtide.replicas.model.policy import MetricPolicy
 from springtide.replicas.model.settings import ReplicaSettings
 
 _SECOND_MS = 1000
-SAFETY_PARTS: Final = 3
-PULLS_MISSED: Final = 2
+SAFETY_DIVISOR: Final = 3
+MISSED_POLLS_MAX: Final = 2
 """Windows reset after this many poll intervals without an evaluation."""
 
 
@@ -37,7 +37,7 @@ def query_config(settings: ReplicaSettings) -> QueryConfig:
 def policies(settings: ReplicaSettings) -> tuple[MetricPolicy, ...]:
     """Return the built-in policies with their defaults, then the custom ones."""
     shared = query_config(settings)
-    return (*(with_defaults(each, shared) for each in settings.built_in), *settings.custom)
+    return (*(with_defaults(policy, shared) for policy in settings.built_in), *settings.custom)
 
 
 def round_config(settings: ReplicaSettings) -> RoundConfig:
@@ -50,7 +50,7 @@ def round_config(settings: ReplicaSettings) -> RoundConfig:
         limits=limits,
         knobs=settings.knobs,
         cancel_after_ms=settings.cancel_after_ms,
-        silence_ms=PULLS_MISSED * settings.pull.interval_ms,
+        idle_ms_max=MISSED_POLLS_MAX * settings.pull.interval_ms,
     )
 
 
@@ -60,8 +60,8 @@ def label_rules(settings: ReplicaSettings, *, has_ordinals: bool) -> LabelRules:
     return LabelRules(
         schedule=settings.schedule,
         is_enabled=settings.is_enabled,
-        is_led=settings.labels.is_led and mode is not ControllerMode.OBSERVE,
-        do_all_drain=mode is ControllerMode.DRAIN_ALL,
+        follows_desired_count=settings.labels.is_led and mode is not ControllerMode.OBSERVE,
+        drains_all=mode is ControllerMode.DRAIN_ALL,
         is_ready_early=settings.labels.is_ready_early,
         is_strict_time=settings.knobs.is_strict_time,
         slack=0 if has_ordinals else settings.knobs.rank_slack,
@@ -83,7 +83,7 @@ def recovery_config(settings: ReplicaSettings) -> RecoveryConfig:
     is_observing = settings.knobs.mode is ControllerMode.OBSERVE
     return RecoveryConfig(
         window_down_ms=settings.windows.down_ms,
-        are_labels_led=settings.labels.is_led and not is_observing,
+        compares_labels=settings.labels.is_led and not is_observing,
         knobs=settings.knobs,
     )
 
@@ -92,7 +92,7 @@ def leadership_timing(settings: ReplicaSettings) -> LeadershipTiming:
     """A third of the lease is reserved as a margin for clock drift."""
     return LeadershipTiming(
         ttl_ms=settings.lease_ttl_ms,
-        safety_ms=settings.lease_ttl_ms // SAFETY_PARTS,
+        safety_ms=settings.lease_ttl_ms // SAFETY_DIVISOR,
         pull_interval_ms=settings.pull.interval_ms,
     )
 
@@ -124,5 +124,5 @@ def policy_windows_after_reload(
 
 
 def _thresholds(settings: ReplicaSettings) -> list[tuple[str, float, float]]:
-    listed = (*settings.built_in, *settings.custom)
-    return [(each.name, each.up_per_replica, each.down_per_replica) for each in listed]
+    configured = (*settings.built_in, *settings.custom)
+    return [(policy.name, policy.up_per_replica, policy.down_per_replica) for policy in configured]

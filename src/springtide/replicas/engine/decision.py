@@ -1,7 +1,7 @@
 """The leader's state machine: from policy values, through providers, to a new status.
 
 Stabilization windows reset when the status is lost or overwritten, and after a window without
-evaluations. Rounds use Unix time (`now_ms`); windows use monotonic time (`steady_ms`).
+evaluations. Rounds use Unix time; windows use monotonic time.
 """
 
 from typing import TypeAlias, assert_never
@@ -41,21 +41,21 @@ from springtide.replicas.model.policy import MetricPolicy
 
 class DecisionConfig(msgspec.Struct, frozen=True, kw_only=True):
     policies: tuple[MetricPolicy, ...]
-    course: RoundConfig
+    rounds: RoundConfig
     providers: tuple[ProviderRef, ...] = ()
 
 
 class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """Input of one evaluation.
 
-    `judged` has each policy's values; a missing policy is unknown. Each entry of `holds` is a
-    reason that blocks scale-down. `are_victims_drained` applies to coordinated Deployments.
+    A policy that is missing from `values` is unknown. Each entry of `holds` is a reason that
+    blocks scale-down. `are_victims_drained` applies to coordinated Deployments.
     """
 
-    judged: dict[str, PolicyValues]
+    values: dict[str, PolicyValues]
     observed: int
     now_ms: int
-    steady_ms: int
+    monotonic_ms: int
     cause: str
     floor: int = 0
     holds: tuple[str, ...] = ()
@@ -71,17 +71,17 @@ class OverrideSet(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class DecisionState(msgspec.Struct, frozen=True, kw_only=True):
-    """`due` and `asking` track an evaluation awaiting providers; `ordered` is the override."""
+    """`due` and `provider_chain` track an evaluation that awaits providers."""
 
     windows: StabilizationWindows = StabilizationWindows()
-    growing: LegacyWindows = LegacyWindows()
-    policies: PolicyWindows = PolicyWindows()
-    own_limits: tuple[str, ...] = ()
+    legacy_windows: LegacyWindows = LegacyWindows()
+    policy_windows: PolicyWindows = PolicyWindows()
+    policy_messages: tuple[str, ...] = ()
     failures: dict[str, int] = {}
     rounds: RoundState = RoundState()
     due: EvaluationDue | None = None
-    asking: providers.ProviderChain | None = None
-    ordered: int | None = None
+    provider_chain: providers.ProviderChain | None = None
+    override: int | None = None
     is_forced: bool = False
 
 
@@ -106,19 +106,19 @@ Command: TypeAlias = (
 Transition: TypeAlias = tuple[DecisionState, tuple[Command, ...]]
 
 
-def step(book: DecisionConfig, state: DecisionState, event: Event) -> Transition:
+def step(config: DecisionConfig, state: DecisionState, event: Event) -> Transition:
     match event:
         case EvaluationDue():
-            return _begin_evaluation(book, state, event)
+            return _begin_evaluation(config, state, event)
         case ProviderReturned() | ProviderFailed():
-            if state.asking is None:
+            if state.provider_chain is None:
                 return state, ()
-            chain, calls = providers.step(state.asking, event)
-            return _advance_providers(book, state, chain, calls)
+            chain, calls = providers.step(state.provider_chain, event)
+            return _advance_providers(config, state, chain, calls)
         case OverrideSet(replicas=replicas, is_forced=is_forced):
-            return replace(state, ordered=replicas, is_forced=is_forced), ()
+            return replace(state, override=replicas, is_forced=is_forced), ()
         case _:
-            return _step_rounds(book, state, event)
+            return _step_rounds(config, state, event)
 
 
 def _begin_evaluation(
@@ -126,30 +126,32 @@ def _begin_evaluation(
 ) -> Transition:
     """Combine the policies, within their own limits once a status exists."""
     fallbacks = apply_fallbacks(
-        config.policies, policy_readings(config.policies, due.judged), state.failures
+        config.policies, policy_readings(config.policies, due.values), state.failures
     )
     readings = fallbacks.readings
-    is_truncated = config.course.knobs.rounding is Rounding.TRUNCATE
+    is_truncated = config.rounds.knobs.rounding is Rounding.TRUNCATE
     status = state.rounds.status
-    state = replace(state, due=due, own_limits=fallbacks.words, failures=fallbacks.failures)
+    state = replace(state, due=due, policy_messages=fallbacks.messages, failures=fallbacks.failures)
     suggestion = combine(readings, is_truncated=is_truncated)
     if status is not None:
-        moment = PolicyLimitInput(
+        limit_input = PolicyLimitInput(
             expect=status.expect,
-            current=current_replicas(status, due.now_ms, knobs=config.course.knobs),
-            steady_ms=due.steady_ms,
-            silence_ms=config.course.silence_ms,
+            current=current_replicas(status, due.now_ms, knobs=config.rounds.knobs),
+            monotonic_ms=due.monotonic_ms,
+            idle_ms_max=config.rounds.idle_ms_max,
         )
         result = apply_policy_limits(
             config.policies,
             readings,
-            windows=state.policies,
-            moment=moment,
+            windows=state.policy_windows,
+            limit_input=limit_input,
             is_truncated=is_truncated,
         )
         suggestion = result.suggestion
         state = replace(
-            state, policies=result.windows, own_limits=(*fallbacks.words, *result.words)
+            state,
+            policy_windows=result.windows,
+            policy_messages=(*fallbacks.messages, *result.messages),
         )
     chain, calls = providers.begin(config.providers, suggestion)
     return _advance_providers(config, state, chain, calls)
@@ -158,17 +160,17 @@ def _begin_evaluation(
 def _advance_providers(
     config: DecisionConfig,
     state: DecisionState,
-    asking: providers.ProviderChain,
-    asked: tuple[CallProvider, ...],
+    chain: providers.ProviderChain,
+    calls: tuple[CallProvider, ...],
 ) -> Transition:
-    state = replace(state, asking=asking)
-    if not asking.is_done or state.due is None:
-        return state, asked
-    complaints = tuple(round_messages.ReportProblem(message) for message in asking.complaints)
+    state = replace(state, provider_chain=chain)
+    if not chain.is_done or state.due is None:
+        return state, calls
+    problems = tuple(round_messages.ReportProblem(message) for message in chain.errors)
     due = state.due
-    state = replace(state, asking=None, due=None)
-    state, commands = _decide(config, state, due, asking.suggestion)
-    return state, (*complaints, *commands)
+    state = replace(state, provider_chain=None, due=None)
+    state, commands = _decide(config, state, due, chain.suggestion)
+    return state, (*problems, *commands)
 
 
 def _decide(
@@ -178,29 +180,29 @@ def _decide(
     expect, current, why = due.observed, due.observed, ""
     if status is not None:
         expect = status.expect
-        current = current_replicas(status, due.now_ms, knobs=config.course.knobs)
+        current = current_replicas(status, due.now_ms, knobs=config.rounds.knobs)
         counts = ReplicaCounts(
             expect=expect,
             current=current,
             floor=due.floor,
-            ordered=state.ordered,
+            override=state.override,
             is_forced=state.is_forced,
         )
         state, result, message = _evaluate(config, state, due, suggestion, counts)
-        kept = apply_holds(result, counts, due.holds, limits=config.course.limits)
-        expect = kept.replicas
-        unknowns = describe_unknowns(config.policies, due.judged)
-        why = " ".join([*unknowns, *state.own_limits, message, *kept.words])
+        hold_result = apply_holds(result, counts, due.holds, limits=config.rounds.limits)
+        expect = hold_result.replicas
+        unknowns = describe_unknowns(config.policies, due.values)
+        why = " ".join([*unknowns, *state.policy_messages, message, *hold_result.messages])
     decided = Decided(
         replicas=expect,
         observed=due.observed,
         now_ms=due.now_ms,
         why=why,
         cause=due.cause,
-        is_down_unknown=state.ordered is None and (suggestion.down is None or bool(due.holds)),
+        is_down_unknown=state.override is None and (suggestion.down is None or bool(due.holds)),
         are_victims_drained=due.are_victims_drained,
     )
-    state, commands = _step_rounds(config, state, decided, steady_ms=due.steady_ms)
+    state, commands = _step_rounds(config, state, decided, monotonic_ms=due.monotonic_ms)
     return state, (Evaluated(expect, suggestion, why), *commands)
 
 
@@ -211,32 +213,32 @@ def _evaluate(
     suggestion: ReplicaSuggestion,
     counts: ReplicaCounts,
 ) -> tuple[DecisionState, int, str]:
-    limits, knobs = config.course.limits, config.course.knobs
+    limits, knobs = config.rounds.limits, config.rounds.knobs
     match knobs.window_mode:
         case WindowMode.KUBERNETES:
             windows = reset_if_idle(
                 state.windows,
-                now_ms=due.steady_ms,
+                now_ms=due.monotonic_ms,
                 expect=counts.expect,
-                silence_ms=config.course.silence_ms,
+                idle_ms_max=config.rounds.idle_ms_max,
             )
             result: ReplicaEvaluation = evaluate(
-                suggestion, counts, limits=limits, windows=windows, now_ms=due.steady_ms
+                suggestion, counts, limits=limits, windows=windows, now_ms=due.monotonic_ms
             )
             return replace(state, windows=result.windows), result.replicas, result.why
         case WindowMode.GROW:
             status = state.rounds.status
-            left_ms = max(0, status.scaling_ms - due.now_ms) if status is not None else 0
+            remaining_ms = max(0, status.scaling_ms - due.now_ms) if status is not None else 0
             legacy = evaluate_legacy(
                 suggestion,
                 counts,
                 limits=limits,
-                windows=state.growing,
-                now_ms=due.steady_ms,
-                calm_ms=due.steady_ms + left_ms,
+                windows=state.legacy_windows,
+                now_ms=due.monotonic_ms,
+                round_end_ms=due.monotonic_ms + remaining_ms,
             )
             message = f"The legacy windows allow {legacy.replicas} replicas."
-            return replace(state, growing=legacy.windows), legacy.replicas, message
+            return replace(state, legacy_windows=legacy.windows), legacy.replicas, message
         case _:
             assert_never(knobs.window_mode)
 
@@ -246,26 +248,28 @@ def _step_rounds(
     state: DecisionState,
     event: round_messages.Event,
     *,
-    steady_ms: int | None = None,
+    monotonic_ms: int | None = None,
 ) -> Transition:
     """Step the round machine and apply any window reset that it requests."""
-    result, commands = rounds.step(config.course, state.rounds, event)
+    result, commands = rounds.step(config.rounds, state.rounds, event)
     state = replace(state, rounds=result)
-    kept: list[Command] = []
+    forwarded: list[Command] = []
     for command in commands:
         match command:
             case PrimeWindows(expect=expect):
-                state = _reset_windows(state, expect, steady_ms)
+                state = _reset_windows(state, expect, monotonic_ms)
             case other:
-                kept.append(other)
-    return state, tuple(kept)
+                forwarded.append(other)
+    return state, tuple(forwarded)
 
 
-def _reset_windows(state: DecisionState, expect: int, steady_ms: int | None) -> DecisionState:
-    windows = replace(state.windows, asked=())
-    if steady_ms is not None:
-        windows = reset_windows(windows, now_ms=steady_ms, expect=expect)
-    up = replace(state.growing.up, ends_ms=0, pending=0, reached=0)
-    down = replace(state.growing.down, ends_ms=0, pending=0, reached=0)
-    growing = LegacyWindows(up=up, down=down)
-    return replace(state, windows=windows, growing=growing, policies=PolicyWindows())
+def _reset_windows(state: DecisionState, expect: int, monotonic_ms: int | None) -> DecisionState:
+    windows = replace(state.windows, recommendations=())
+    if monotonic_ms is not None:
+        windows = reset_windows(windows, now_ms=monotonic_ms, expect=expect)
+    up = replace(state.legacy_windows.up, ends_ms=0, pending=0, reached=0)
+    down = replace(state.legacy_windows.down, ends_ms=0, pending=0, reached=0)
+    legacy_windows = LegacyWindows(up=up, down=down)
+    return replace(
+        state, windows=windows, legacy_windows=legacy_windows, policy_windows=PolicyWindows()
+    )

@@ -22,34 +22,36 @@ class WorkloadSamples(msgspec.Struct, frozen=True, kw_only=True):
     member_label: str = "instance"
 
 
-def desired_from_samples(heard: WorkloadSamples) -> DesiredState:
-    generation, why_generation = _largest(heard, heard.generation, "the generation", least=0)
-    expect, why_expect = _largest(heard, heard.expected, "the desired count", least=1)
-    floor, why_floor = _largest(heard, heard.index, "the stateful index", least=0)
+def desired_from_samples(metrics: WorkloadSamples) -> DesiredState:
+    generation, generation_problem = _largest(
+        metrics, metrics.generation, "the generation", minimum=0
+    )
+    expect, expect_problem = _largest(metrics, metrics.expected, "the desired count", minimum=1)
+    floor, floor_problem = _largest(metrics, metrics.index, "the stateful index", minimum=0)
     is_known = floor is not None
     return DesiredState(
         generation=generation,
         expect=expect,
         floor=floor,
-        ready=_ready(heard) if is_known else None,
-        spoken=_count_reporters(heard) if is_known else None,
-        why="; ".join(filter(None, (why_generation, why_expect, why_floor))),
+        ready=_ready(metrics) if is_known else None,
+        spoken=_count_reporters(metrics) if is_known else None,
+        why="; ".join(filter(None, (generation_problem, expect_problem, floor_problem))),
     )
 
 
 def _largest(
-    metrics: WorkloadSamples, table: SampleTable, what: str, *, least: int
+    metrics: WorkloadSamples, table: SampleTable, subject: str, *, minimum: int
 ) -> tuple[int | None, str]:
     if len(table.names) > 1:
-        return None, f"{what} exists under several names: {', '.join(table.names)}"
+        return None, f"{subject} exists under several names: {', '.join(table.names)}"
     if table.is_partial:
-        return None, f"the samples of {what} may be incomplete"
-    counted = _fresh_samples(metrics, table)
-    if not counted:
-        return None, f"{what} has no fresh numeric sample"
-    largest = max(number for number, _ in counted)
-    if largest < least:
-        return None, f"{what} is {largest}, which is not a valid member count"
+        return None, f"the samples of {subject} may be incomplete"
+    samples = _fresh_samples(metrics, table)
+    if not samples:
+        return None, f"{subject} has no fresh numeric sample"
+    largest = max(number for number, _ in samples)
+    if largest < minimum:
+        return None, f"{subject} is {largest}, which is not a valid member count"
     return largest, ""
 
 
@@ -59,16 +61,16 @@ def _ready(metrics: WorkloadSamples) -> frozenset[int]:
 
 def _count_reporters(metrics: WorkloadSamples) -> int:
     samples = (sample for _, sample in _fresh_samples(metrics, metrics.index))
-    return len({each.labels.get(metrics.member_label, "") for each in samples})
+    return len({sample.labels.get(metrics.member_label, "") for sample in samples})
 
 
 def _fresh_samples(metrics: WorkloadSamples, table: SampleTable) -> list[tuple[int, LabeledSample]]:
-    found = []
-    for sample in (each for samples in table.samples.values() for each in samples):
+    fresh = []
+    for sample in (entry for samples in table.samples.values() for entry in samples):
         number = _number(sample.text)
         if number is not None and table.unix_s - sample.unix_s <= metrics.age_s_max:
-            found.append((number, sample))
-    return found
+            fresh.append((number, sample))
+    return fresh
 
 
 def _number(text: str) -> int | None:

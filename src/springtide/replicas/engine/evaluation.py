@@ -24,20 +24,18 @@ class EvaluationStage(StrEnum):
 
 
 class StageResult(msgspec.Struct, frozen=True):
-    """A stage's replica count and explanation (`words`)."""
-
     stage: EvaluationStage
     replicas: int
-    words: str
+    message: str
 
 
 class ReplicaCounts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """The desired (`expect`) and current counts, the floor, and any override (`ordered`)."""
+    """The desired (`expect`) and current counts, the floor, and any manual override."""
 
     expect: int
     current: int
     floor: int = 0
-    ordered: int | None = None
+    override: int | None = None
     is_forced: bool = False
 
 
@@ -51,30 +49,30 @@ class ReplicaEvaluation(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def why(self) -> str:
-        return " ".join(each.words for each in self.stages)
+        return " ".join(stage.message for stage in self.stages)
 
 
 def evaluate(
     suggestion: ReplicaSuggestion,
-    standing: ReplicaCounts,
+    counts: ReplicaCounts,
     *,
     limits: ReplicaLimits,
     windows: StabilizationWindows,
     now_ms: int,
 ) -> ReplicaEvaluation:
     """Evaluate with HPA-style stabilization windows."""
-    demand = _demand(clamp_scale_down(suggestion), standing)
-    step = _step(demand.replicas, standing, limits)
-    bounds = _bounds(step.replicas, standing.floor, limits)
-    stabilized = stabilize(windows, bounds.replicas, now_ms=now_ms, expect=standing.expect)
-    skips_windows = standing.is_forced and standing.ordered is not None
-    reached = bounds.replicas if skips_windows else stabilized.replicas
-    kept = apply_bounds(reached, floor=standing.floor, limits=limits)
+    demand = _demand(clamp_scale_down(suggestion), counts)
+    step = _step(demand.replicas, counts, limits)
+    bounds = _bounds(step.replicas, counts.floor, limits)
+    stabilized = stabilize(windows, bounds.replicas, now_ms=now_ms, expect=counts.expect)
+    skips_windows = counts.is_forced and counts.override is not None
+    unbounded = bounds.replicas if skips_windows else stabilized.replicas
+    replicas = apply_bounds(unbounded, floor=counts.floor, limits=limits)
     last = StageResult(
-        EvaluationStage.WINDOWS, kept, _explain_windows(bounds.replicas, kept, windows)
+        EvaluationStage.WINDOWS, replicas, _explain_windows(bounds.replicas, replicas, windows)
     )
     return ReplicaEvaluation(
-        replicas=kept,
+        replicas=replicas,
         raw=bounds.replicas,
         stages=(demand, step, bounds, last),
         windows=stabilized.windows,
@@ -82,9 +80,9 @@ def evaluate(
 
 
 def _demand(suggestion: ReplicaSuggestion, counts: ReplicaCounts) -> StageResult:
-    if counts.ordered is not None:
-        message = f"A manual override requests {counts.ordered}."
-        return StageResult(EvaluationStage.DEMAND, counts.ordered, message)
+    if counts.override is not None:
+        message = f"A manual override requests {counts.override}."
+        return StageResult(EvaluationStage.DEMAND, counts.override, message)
     replicas = choose_replicas(suggestion, counts.expect)
     return StageResult(EvaluationStage.DEMAND, replicas, _explain_demand(suggestion, counts.expect))
 
@@ -101,35 +99,35 @@ def _explain_demand(suggestion: ReplicaSuggestion, expect: int) -> str:
 
 
 def _step(raw: int, counts: ReplicaCounts, limits: ReplicaLimits) -> StageResult:
-    reached = limit_step(raw, current=counts.current, limits=limits)
-    if reached == raw:
+    limited = limit_step(raw, current=counts.current, limits=limits)
+    if limited == raw:
         return StageResult(EvaluationStage.STEP, raw, "Within the step limit.")
-    step = abs(reached - counts.current)
+    step = abs(limited - counts.current)
     return StageResult(
         EvaluationStage.STEP,
-        reached,
-        f"The step limit of {step} allows going from {counts.current} to {reached}.",
+        limited,
+        f"The step limit of {step} allows going from {counts.current} to {limited}.",
     )
 
 
 def _bounds(raw: int, floor: int, limits: ReplicaLimits) -> StageResult:
-    reached = apply_bounds(raw, floor=floor, limits=limits)
-    if reached == raw:
+    bounded = apply_bounds(raw, floor=floor, limits=limits)
+    if bounded == raw:
         message = "Within the bounds."
-    elif reached < raw:
-        message = f"Capped at the maximum of {limits.most}."
-    elif reached == floor:
+    elif bounded < raw:
+        message = f"Capped at the maximum of {limits.maximum}."
+    elif bounded == floor:
         message = f"Raised to the floor of {floor}."
     else:
-        message = f"Raised to the minimum of {limits.least}."
-    return StageResult(EvaluationStage.BOUNDS, reached, message)
+        message = f"Raised to the minimum of {limits.minimum}."
+    return StageResult(EvaluationStage.BOUNDS, bounded, message)
 
 
-def _explain_windows(raw: int, kept: int, windows: StabilizationWindows) -> str:
-    if kept == raw:
-        return f"Result: {kept}."
-    window_ms = windows.up_ms if raw > kept else windows.down_ms
-    return f"The {window_ms / 1000:g} s stabilization window holds the count at {kept}."
+def _explain_windows(raw: int, stabilized: int, windows: StabilizationWindows) -> str:
+    if stabilized == raw:
+        return f"Result: {stabilized}."
+    window_ms = windows.up_ms if raw > stabilized else windows.down_ms
+    return f"The {window_ms / 1000:g} s stabilization window holds the count at {stabilized}."
 
 
 def limit_step(raw: int, *, current: int, limits: ReplicaLimits) -> int:
@@ -142,4 +140,4 @@ def limit_step(raw: int, *, current: int, limits: ReplicaLimits) -> int:
 
 def apply_bounds(raw: int, *, floor: int, limits: ReplicaLimits) -> int:
     """Clamp to the floor and the bounds. The configured maximum overrides the floor."""
-    return min(max(raw, floor, limits.least), limits.most)
+    return min(max(raw, floor, limits.minimum), limits.maximum)

@@ -77,36 +77,36 @@ def expect_name(knobs: ScalingBehavior) -> str:
     return EXPECT_OBSERVED if knobs.mode is ControllerMode.OBSERVE else EXPECT
 
 
-def exported_values(rules: ExportRules, seat: ExportInput) -> ExportedValues:
-    status = seat.status
+def exported_values(rules: ExportRules, member: ExportInput) -> ExportedValues:
+    status = member.status
     return ExportedValues(
-        expect=_expect(rules, seat),
-        stateful_index=_stateful_index(rules, seat),
-        mask=mask(rules, seat),
+        expect=_expect(rules, member),
+        stateful_index=_stateful_index(rules, member),
+        mask=mask(rules, member),
         generation=status.generation if status is not None else 0,
-        phase=PHASE_NUMBERS[_phase(rules, status, seat)] if status is not None else 0,
-        status_age_ms=seat.status_age_ms,
+        phase=PHASE_NUMBERS[_phase(rules, status, member)] if status is not None else 0,
+        status_age_ms=member.status_age_ms,
     )
 
 
-def mask(rules: ExportRules, seat: ExportInput) -> int:
+def mask(rules: ExportRules, member: ExportInput) -> int:
     """Return the bit mask of leadership, ordinal, labels and round phase."""
     bits = (
-        (LEADER_BIT, seat.holds_lock),
-        (ORDINAL_BIT, seat.has_ordinal),
-        (READY_BIT, seat.labels.is_ready),
-        (TARGET_BIT, seat.labels.is_target),
+        (LEADER_BIT, member.holds_lock),
+        (ORDINAL_BIT, member.has_ordinal),
+        (READY_BIT, member.labels.is_ready),
+        (TARGET_BIT, member.labels.is_target),
     )
-    found = sum(bit for bit, is_set in bits if is_set)
-    if seat.status is None:
-        return found
-    return found | PHASE_BITS[_phase(rules, seat.status, seat)]
+    flags = sum(bit for bit, is_set in bits if is_set)
+    if member.status is None:
+        return flags
+    return flags | PHASE_BITS[_phase(rules, member.status, member)]
 
 
-def has_lingered(rules: ExportRules, seat: ExportInput) -> bool:
+def has_lingered(rules: ExportRules, member: ExportInput) -> bool:
     """Return whether a stopping member has exported zero long enough to be scraped."""
-    is_gone = seat.labels.plan.is_stopping and not seat.labels.is_ready
-    return is_gone and seat.unready_ms is not None and seat.unready_ms >= rules.linger_ms
+    has_stopped = member.labels.plan.is_stopping and not member.labels.is_ready
+    return has_stopped and member.unready_ms is not None and member.unready_ms >= rules.linger_ms
 
 
 def _expect(rules: ExportRules, member: ExportInput) -> int | None:
@@ -118,8 +118,8 @@ def _expect(rules: ExportRules, member: ExportInput) -> int | None:
 
 
 def _follower_may_export(rules: ExportRules, member: ExportInput) -> bool:
-    is_known = member.status_age_ms <= rules.status_age_ms_max
-    return is_known and (rules.knobs.do_followers_export or member.has_led)
+    is_fresh = member.status_age_ms <= rules.status_age_ms_max
+    return is_fresh and (rules.knobs.do_followers_export or member.has_led)
 
 
 def _stateful_index(rules: ExportRules, member: ExportInput) -> int | None:

@@ -13,12 +13,12 @@ from springtide.replicas.model.status import ScalingStatus
 
 
 class LabelRules(msgspec.Struct, frozen=True, kw_only=True):
-    """Unless `is_led`, labels ignore the desired count. `do_all_drain` drains every member."""
+    """Unless `follows_desired_count`, labels ignore it. `drains_all` drains every member."""
 
     schedule: RoundSchedule = RoundSchedule()
     is_enabled: bool = True
-    is_led: bool = True
-    do_all_drain: bool = False
+    follows_desired_count: bool = True
+    drains_all: bool = False
     is_ready_early: bool = False
     is_strict_time: bool = False
     slack: int = 0
@@ -44,47 +44,47 @@ class LabelPlan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LabelGates(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """The allowed transitions; `ready_left_ms` is the deadline for dropping Ready."""
+    """The allowed label transitions."""
 
     may_be_target: bool
     may_be_ready: bool
-    has_target_left: bool
-    has_ready_left: bool
-    ready_left_ms: int | None
+    must_drop_target: bool
+    must_drop_ready: bool
+    ready_deadline_ms: int | None
 
 
-def evaluate_gates(rules: LabelRules, plan: LabelPlan, look: ChecksPolled) -> LabelGates:
+def evaluate_gates(rules: LabelRules, plan: LabelPlan, checks: ChecksPolled) -> LabelGates:
     def is_past(at_ms: int | None) -> bool:
         if at_ms is None:
             return False
-        return is_reached(at_ms, now_ms=look.now_ms, is_strict=rules.is_strict_time)
+        return is_reached(at_ms, now_ms=checks.now_ms, is_strict=rules.is_strict_time)
 
-    is_held = plan.status is not None and not plan.is_status_known
-    stays = _is_desired(rules, plan) and not plan.is_stopping and plan.shutdown_ms is None
-    target_left_ms = _earliest(_leaving_target(rules, plan, is_held=is_held))
-    ready_left_ms = _earliest(_leaving_ready(rules, plan, is_held=is_held))
-    passes_ready_check = look.ready in {CheckResult.YES, CheckResult.ABSENT}
+    is_frozen = plan.status is not None and not plan.is_status_known
+    is_staying = _is_desired(rules, plan) and not plan.is_stopping and plan.shutdown_ms is None
+    target_deadline_ms = _earliest(_target_deadlines(rules, plan, is_frozen=is_frozen))
+    ready_deadline_ms = _earliest(_ready_deadlines(rules, plan, is_frozen=is_frozen))
+    passes_ready_check = checks.ready in {CheckResult.YES, CheckResult.ABSENT}
     return LabelGates(
-        may_be_target=stays
+        may_be_target=is_staying
         and plan.is_available
-        and not is_held
+        and not is_frozen
         and is_past(_start_ms(rules, plan)),
-        may_be_ready=stays
-        and not is_held
+        may_be_ready=is_staying
+        and not is_frozen
         and passes_ready_check
-        and is_past(_ready_ms(rules, plan, look)),
-        has_target_left=is_past(target_left_ms) or not plan.is_available,
-        has_ready_left=is_past(ready_left_ms),
-        ready_left_ms=ready_left_ms,
+        and is_past(_ready_ms(rules, plan, checks)),
+        must_drop_target=is_past(target_deadline_ms) or not plan.is_available,
+        must_drop_ready=is_past(ready_deadline_ms),
+        ready_deadline_ms=ready_deadline_ms,
     )
 
 
 def _is_desired(rules: LabelRules, plan: LabelPlan) -> bool:
     if not rules.is_enabled:
         return True
-    if rules.do_all_drain:
+    if rules.drains_all:
         return False
-    if not rules.is_led:
+    if not rules.follows_desired_count:
         return True
     if plan.index is None:
         return False
@@ -100,24 +100,24 @@ def _start_ms(rules: LabelRules, plan: LabelPlan) -> int:
 def _ready_ms(rules: LabelRules, plan: LabelPlan, checks: ChecksPolled) -> int:
     if not rules.is_enabled:
         return plan.booted_ms + rules.first_target_ms
-    waited_ms = plan.booted_ms + rules.init_wait_ms
+    init_end_ms = plan.booted_ms + rules.init_wait_ms
     if plan.status is None:
-        return waited_ms
+        return init_end_ms
     if checks.ready is CheckResult.ABSENT:
-        return max(plan.status.end_ms, waited_ms)
+        return max(plan.status.end_ms, init_end_ms)
     return plan.booted_ms if rules.is_ready_early else plan.status.end_ms
 
 
-def _leaving_target(rules: LabelRules, plan: LabelPlan, *, is_held: bool) -> list[int | None]:
+def _target_deadlines(rules: LabelRules, plan: LabelPlan, *, is_frozen: bool) -> list[int | None]:
     by_status = None
-    if not _is_desired(rules, plan) and not is_held:
+    if not _is_desired(rules, plan) and not is_frozen:
         by_status = _start_ms(rules, plan)
     return [by_status, plan.stop_target_ms, plan.shutdown_ms]
 
 
-def _leaving_ready(rules: LabelRules, plan: LabelPlan, *, is_held: bool) -> list[int | None]:
+def _ready_deadlines(rules: LabelRules, plan: LabelPlan, *, is_frozen: bool) -> list[int | None]:
     by_status = None
-    if not _is_desired(rules, plan) and not is_held:
+    if not _is_desired(rules, plan) and not is_frozen:
         by_status = plan.status.end_ms if plan.status is not None else _start_ms(rules, plan)
     by_shutdown = None
     if plan.shutdown_ms is not None:
@@ -126,4 +126,4 @@ def _leaving_ready(rules: LabelRules, plan: LabelPlan, *, is_held: bool) -> list
 
 
 def _earliest(times: list[int | None]) -> int | None:
-    return min((each for each in times if each is not None), default=None)
+    return min((at_ms for at_ms in times if at_ms is not None), default=None)

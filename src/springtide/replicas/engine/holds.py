@@ -14,23 +14,23 @@ from springtide.replicas.model.limits import ReplicaLimits
 
 CLOCK_OFFSET_MS_MAX: Final = 30_000
 """Clock skew above which scale-down is blocked."""
-NAMED_MAX: Final = 8
+LISTED_INDEXES_MAX: Final = 8
 """Maximum number of indexes listed in a message."""
 
 
 class HoldResult(msgspec.Struct, frozen=True):
     replicas: int
-    words: tuple[str, ...]
+    messages: tuple[str, ...]
 
 
 def apply_holds(
-    replicas: int, standing: ReplicaCounts, holds: tuple[str, ...], *, limits: ReplicaLimits
+    replicas: int, counts: ReplicaCounts, holds: tuple[str, ...], *, limits: ReplicaLimits
 ) -> HoldResult:
-    is_forced = standing.is_forced and standing.ordered is not None
-    kept = replicas if is_forced else max(replicas, min(standing.expect, limits.most))
-    if not holds or kept == replicas:
+    is_forced = counts.is_forced and counts.override is not None
+    allowed = replicas if is_forced else max(replicas, min(counts.expect, limits.maximum))
+    if not holds or allowed == replicas:
         return HoldResult(replicas, holds)
-    return HoldResult(kept, (*holds, f"Scale-down is blocked; keeping {kept}."))
+    return HoldResult(allowed, (*holds, f"Scale-down is blocked; keeping {allowed}."))
 
 
 def gap_holds(live: Collection[int]) -> tuple[str, ...]:
@@ -49,13 +49,13 @@ def clock_holds(offset_ms: int, *, offset_ms_max: int = CLOCK_OFFSET_MS_MAX) -> 
     return (f"The local clock is off by {abs(offset_ms) / 1000:g} s; synchronize it.",)
 
 
-def format_indexes(numbers: Collection[int]) -> str:
-    named = [str(each) for each in sorted(numbers)]
-    more = len(named) - NAMED_MAX
-    return ", ".join(named[:NAMED_MAX]) + (f" and {more} more" if more > 0 else "")
+def format_indexes(indexes: Collection[int]) -> str:
+    names = [str(index) for index in sorted(indexes)]
+    more = len(names) - LISTED_INDEXES_MAX
+    return ", ".join(names[:LISTED_INDEXES_MAX]) + (f" and {more} more" if more > 0 else "")
 
 
-def _members(numbers: list[int]) -> str:
+def _members(indexes: list[int]) -> str:
     return (
-        f"Member {numbers[0]} is" if len(numbers) == 1 else f"Members {format_indexes(numbers)} are"
+        f"Member {indexes[0]} is" if len(indexes) == 1 else f"Members {format_indexes(indexes)} are"
     )

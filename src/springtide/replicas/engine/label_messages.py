@@ -45,11 +45,11 @@ class IndexKnown(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class StopRequested(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """Offsets default to the round schedule for a preStop (`is_ahead`), otherwise to 0."""
+    """Offsets default to the round schedule for a preStop, otherwise to 0."""
 
     now_ms: int
     cause: str
-    is_ahead: bool = False
+    is_prestop: bool = False
     target_offset_ms: int | None = None
     ready_offset_ms: int | None = None
 

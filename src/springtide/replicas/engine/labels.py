@@ -31,14 +31,14 @@ from springtide.replicas.engine.label_messages import (
 
 
 class LabelState(msgspec.Struct, frozen=True, kw_only=True):
-    """`protected` is the index of this member's protection record."""
+    """`protected_index` is the index of this member's protection record."""
 
     plan: LabelPlan
     is_target: bool = False
     is_ready: bool = False
     has_warned: bool = False
     overdue_since_ms: int | None = None
-    protected: int | None = None
+    protected_index: int | None = None
 
     @property
     def stateful_index(self) -> int:
@@ -46,7 +46,7 @@ class LabelState(msgspec.Struct, frozen=True, kw_only=True):
 
         A member that lost its index keeps exporting that of its protection record.
         """
-        return (self.plan.index or self.protected or 0) if self.is_ready else 0
+        return (self.plan.index or self.protected_index or 0) if self.is_ready else 0
 
     def overdue_ms(self, now_ms: int) -> int:
         """Return how long the member has held state past its drain deadline."""
@@ -84,23 +84,23 @@ def _with_plan(state: LabelState, plan: LabelPlan) -> LabelState:
 
 def _set_index(state: LabelState, index: int | None) -> Transition:
     """Change the index. A Ready member protects the new one before releasing the old."""
-    old = state.protected
+    old = state.protected_index
     state = _with_plan(state, replace(state.plan, index=index))
     if not state.is_ready or index is None or index == old:
         return state, ()
-    gone = (Drained(old),) if old is not None else ()
-    return replace(state, protected=index), (Protect(index), *gone)
+    released = (Drained(old),) if old is not None else ()
+    return replace(state, protected_index=index), (Protect(index), *released)
 
 
 def _plan_stop(rules: LabelRules, plan: LabelPlan, event: StopRequested) -> LabelPlan:
     """Add the stop's deadlines to the plan; of several stops, the earliest apply."""
-    is_slow = event.is_ahead and rules.is_enabled
+    is_gradual = event.is_prestop and rules.is_enabled
     target_offset_ms = event.target_offset_ms
     if target_offset_ms is None:
-        target_offset_ms = rules.schedule.start_delay_ms if is_slow else 0
+        target_offset_ms = rules.schedule.start_delay_ms if is_gradual else 0
     ready_offset_ms = event.ready_offset_ms
     if ready_offset_ms is None:
-        ready_offset_ms = rules.schedule.period_ms if is_slow else 0
+        ready_offset_ms = rules.schedule.period_ms if is_gradual else 0
     target_ms = event.now_ms + target_offset_ms
     ready_ms = target_ms + ready_offset_ms
     if plan.stop_target_ms is not None and plan.stop_ready_ms is not None:
@@ -111,13 +111,13 @@ def _plan_stop(rules: LabelRules, plan: LabelPlan, event: StopRequested) -> Labe
 
 def _on_poll(rules: LabelRules, state: LabelState, checks: ChecksPolled) -> Transition:
     gates = evaluate_gates(rules, state.plan, checks)
-    if state.is_target and gates.has_target_left:
+    if state.is_target and gates.must_drop_target:
         return _set_target(state, is_target=False)
     if not state.is_target and gates.may_be_target:
         return _set_target(state, is_target=True)
-    if state.is_ready and not state.is_target and gates.has_ready_left:
+    if state.is_ready and not state.is_target and gates.must_drop_ready:
         return _leave_ready(state, checks, gates)
-    state = replace(state, overdue_since_ms=None) if not gates.has_ready_left else state
+    state = replace(state, overdue_since_ms=None) if not gates.must_drop_ready else state
     if not state.is_ready and state.is_target and gates.may_be_ready:
         return _enter_ready(state)
     return state, ()
@@ -130,7 +130,7 @@ def _set_target(state: LabelState, *, is_target: bool) -> Transition:
 
 def _enter_ready(state: LabelState) -> Transition:
     index = state.plan.index
-    state = replace(state, is_ready=True, overdue_since_ms=None, protected=index)
+    state = replace(state, is_ready=True, overdue_since_ms=None, protected_index=index)
     protection = (Protect(index),) if index is not None else ()
     # Write the record first, so that a member never serves without one.
     return state, (*protection, _labels(state), NotifyReady(is_ready=True))
@@ -138,16 +138,16 @@ def _enter_ready(state: LabelState) -> Transition:
 
 def _leave_ready(state: LabelState, checks: ChecksPolled, gates: LabelGates) -> Transition:
     if checks.stateful in {CheckResult.YES, CheckResult.UNKNOWN}:
-        since_ms = gates.ready_left_ms
+        since_ms = gates.ready_deadline_ms
         return replace(state, overdue_since_ms=since_ms), ()
-    protected = state.protected
+    protected = state.protected_index
     warning = () if checks.stateful is CheckResult.NO or state.has_warned else (WarnUnprotected(),)
     state = replace(
         state,
         is_ready=False,
         has_warned=state.has_warned or bool(warning),
         overdue_since_ms=None,
-        protected=None,
+        protected_index=None,
     )
     drained = (Drained(protected),) if protected is not None else ()
     return state, (*warning, _labels(state), NotifyReady(is_ready=False), *drained)

@@ -27,17 +27,17 @@ class LeadershipTiming(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     pull_interval_ms: int = 180_000
 
     @property
-    def renewed_ms_max(self) -> int:
+    def renew_deadline_ms(self) -> int:
         """How long leadership lasts after the last renewal."""
         return self.ttl_ms - self.safety_ms
 
 
 class LeadershipState(msgspec.Struct, frozen=True, kw_only=True):
-    """`place` is the member's rank in the order of preference, starting at 0."""
+    """`rank` is the member's position in the order of preference, starting at 0."""
 
     stage: LeadershipStage = LeadershipStage.FOLLOWER
     is_eligible: bool = False
-    place: int = 0
+    rank: int = 0
     is_lock_free: bool = False
     try_at_ms: int = 0
     token: int = 0
@@ -51,7 +51,7 @@ class LeadershipState(msgspec.Struct, frozen=True, kw_only=True):
 
 class EligibilitySeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_eligible: bool
-    place: int
+    rank: int
     now_ms: int
     cause: str
 
@@ -63,10 +63,10 @@ class LockSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Won(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The lock was acquired. Its TTL counts from the request time `asked_ms`."""
+    """The lock was acquired. Its TTL counts from `requested_ms`."""
 
     token: int
-    asked_ms: int
+    requested_ms: int
     now_ms: int
     cause: str
 
@@ -78,9 +78,9 @@ class NotWon(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class Renewed(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The lock was renewed. Its TTL counts from the request time `asked_ms`."""
+    """The lock was renewed. Its TTL counts from `requested_ms`."""
 
-    asked_ms: int
+    requested_ms: int
     cause: str
 
 
@@ -132,19 +132,19 @@ Command: TypeAlias = TryLock | BeginLeading | EndLeading | ReleaseLock | WakeAt
 Transition: TypeAlias = tuple[LeadershipState, tuple[Command, ...]]
 
 
-def step(terms: LeadershipTiming, state: LeadershipState, event: Event) -> Transition:
+def step(timing: LeadershipTiming, state: LeadershipState, event: Event) -> Transition:
     match event:
-        case EligibilitySeen(is_eligible=is_eligible, place=place, now_ms=now_ms):
-            state = replace(state, is_eligible=is_eligible, place=place)
-            return _schedule_attempt(terms, state, now_ms) if is_eligible else _resign(state)
+        case EligibilitySeen(is_eligible=is_eligible, rank=rank, now_ms=now_ms):
+            state = replace(state, is_eligible=is_eligible, rank=rank)
+            return _schedule_attempt(timing, state, now_ms) if is_eligible else _resign(state)
         case LockSeen(is_free=is_free, now_ms=now_ms):
-            return _schedule_attempt(terms, replace(state, is_lock_free=is_free), now_ms)
+            return _schedule_attempt(timing, replace(state, is_lock_free=is_free), now_ms)
         case Won() | NotWon() | Renewed() | Deposed():
-            return _on_lock_result(terms, state, event)
+            return _on_lock_result(timing, state, event)
         case Pulled(now_ms=now_ms):
-            return _on_pulled(terms, state, now_ms)
+            return _on_pulled(timing, state, now_ms)
         case Tick(now_ms=now_ms):
-            return _on_tick(terms, state, now_ms)
+            return _on_tick(timing, state, now_ms)
         case _:
             assert_never(event)
 
@@ -155,8 +155,8 @@ def _on_lock_result(
     match event:
         case Won():
             return _on_won(timing, state, event)
-        case Renewed(asked_ms=asked_ms):
-            return _on_renewed(timing, state, asked_ms)
+        case Renewed(requested_ms=requested_ms):
+            return _on_renewed(timing, state, requested_ms)
         case Deposed(token=token):
             if not state.holds_lock or token != state.token:
                 return state, ()
@@ -176,13 +176,13 @@ def _schedule_attempt(timing: LeadershipTiming, state: LeadershipState, now_ms: 
     is_idle = state.stage is LeadershipStage.FOLLOWER and state.is_eligible and state.is_lock_free
     if not is_idle:
         return state, ()
-    try_at_ms = now_ms + state.place * timing.preference_delay_ms
+    try_at_ms = now_ms + state.rank * timing.preference_delay_ms
     state = replace(state, stage=LeadershipStage.WAITING, try_at_ms=try_at_ms)
     return _on_tick(timing, state, now_ms)
 
 
 def _on_won(timing: LeadershipTiming, state: LeadershipState, event: Won) -> Transition:
-    is_late = event.now_ms >= event.asked_ms + timing.renewed_ms_max
+    is_late = event.now_ms >= event.requested_ms + timing.renew_deadline_ms
     if state.stage is not LeadershipStage.TRYING or not state.is_eligible or is_late:
         return replace(state, stage=LeadershipStage.FOLLOWER), (ReleaseLock(event.token),)
     state = replace(
@@ -190,16 +190,18 @@ def _on_won(timing: LeadershipTiming, state: LeadershipState, event: Won) -> Tra
         stage=LeadershipStage.WARMING,
         token=event.token,
         is_lock_free=False,
-        renewed_ms=event.asked_ms,
+        renewed_ms=event.requested_ms,
         decide_from_ms=event.now_ms + timing.pull_interval_ms,
     )
-    return state, (BeginLeading(event.token), WakeAt(event.asked_ms + timing.renewed_ms_max))
+    return state, (BeginLeading(event.token), WakeAt(event.requested_ms + timing.renew_deadline_ms))
 
 
-def _on_renewed(timing: LeadershipTiming, state: LeadershipState, asked_ms: int) -> Transition:
-    if not state.holds_lock or asked_ms <= state.renewed_ms:
+def _on_renewed(timing: LeadershipTiming, state: LeadershipState, requested_ms: int) -> Transition:
+    if not state.holds_lock or requested_ms <= state.renewed_ms:
         return state, ()
-    return replace(state, renewed_ms=asked_ms), (WakeAt(asked_ms + timing.renewed_ms_max),)
+    return replace(state, renewed_ms=requested_ms), (
+        WakeAt(requested_ms + timing.renew_deadline_ms),
+    )
 
 
 def _on_pulled(timing: LeadershipTiming, state: LeadershipState, now_ms: int) -> Transition:
@@ -214,7 +216,7 @@ def _on_tick(timing: LeadershipTiming, state: LeadershipState, now_ms: int) -> T
         if now_ms < state.try_at_ms:
             return state, (WakeAt(state.try_at_ms),)
         return replace(state, stage=LeadershipStage.TRYING), (TryLock(),)
-    if state.holds_lock and now_ms >= state.renewed_ms + timing.renewed_ms_max:
+    if state.holds_lock and now_ms >= state.renewed_ms + timing.renew_deadline_ms:
         return replace(state, stage=LeadershipStage.FOLLOWER, token=0), (EndLeading(),)
     return state, ()
 

@@ -29,27 +29,27 @@ class LegacyWindowResult(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 def update_up_window(
-    window: LegacyWindow, asked: int, *, expect: int, now_ms: int, calm_ms: int
+    window: LegacyWindow, requested: int, *, expect: int, now_ms: int, round_end_ms: int
 ) -> LegacyWindowResult:
-    return _update_window(window, asked, expect, _Times(now_ms, calm_ms), max)
+    return _update_window(window, requested, expect, _Times(now_ms, round_end_ms), max)
 
 
 def update_down_window(
-    window: LegacyWindow, asked: int, *, expect: int, now_ms: int, calm_ms: int
+    window: LegacyWindow, requested: int, *, expect: int, now_ms: int, round_end_ms: int
 ) -> LegacyWindowResult:
-    return _update_window(window, asked, expect, _Times(now_ms, calm_ms), min)
+    return _update_window(window, requested, expect, _Times(now_ms, round_end_ms), min)
 
 
-def close_expired(window: LegacyWindow, *, now_ms: int, calm_ms: int) -> LegacyWindow:
+def close_expired(window: LegacyWindow, *, now_ms: int, round_end_ms: int) -> LegacyWindow:
     """Close the window once both it and the round it started have ended."""
-    if window.ends_ms and now_ms >= max(window.ends_ms, calm_ms):
+    if window.ends_ms and now_ms >= max(window.ends_ms, round_end_ms):
         return LegacyWindow(window_ms=window.window_ms)
     return window
 
 
 class _Times(msgspec.Struct, frozen=True, gc=False):
     now_ms: int
-    calm_ms: int
+    round_end_ms: int
 
 
 def _update_window(
@@ -57,25 +57,25 @@ def _update_window(
     requested: int,
     expect: int,
     times: _Times,
-    further: Callable[[int, int], int],
+    extreme: Callable[[int, int], int],
 ) -> LegacyWindowResult:
-    if requested != expect and further(requested, expect) == requested:
-        window = _open_or_extend(window, requested, times, further)
+    if requested != expect and extreme(requested, expect) == requested:
+        window = _open_or_extend(window, requested, times, extreme)
     if not window.ends_ms:
         window = replace(window, reached=requested)
     elif times.now_ms >= window.ends_ms:
-        expect = further(expect, window.pending)
+        expect = extreme(expect, window.pending)
         window = replace(window, reached=window.pending)
-    replicas = further(expect, window.reached) if window.reached > 0 else expect
+    replicas = extreme(expect, window.reached) if window.reached > 0 else expect
     return LegacyWindowResult(replicas=replicas, window=window)
 
 
 def _open_or_extend(
-    window: LegacyWindow, requested: int, times: _Times, further: Callable[[int, int], int]
+    window: LegacyWindow, requested: int, times: _Times, extreme: Callable[[int, int], int]
 ) -> LegacyWindow:
     if window.ends_ms:
-        return replace(window, pending=further(window.pending, requested))
-    begins_ms = max(times.now_ms, times.calm_ms)
+        return replace(window, pending=extreme(window.pending, requested))
+    begins_ms = max(times.now_ms, times.round_end_ms)
     return replace(window, ends_ms=begins_ms + window.window_ms, pending=requested)
 
 
@@ -91,51 +91,51 @@ class LegacyEvaluation(msgspec.Struct, frozen=True, kw_only=True):
 
 def evaluate_legacy(
     suggestion: ReplicaSuggestion,
-    standing: ReplicaCounts,
+    counts: ReplicaCounts,
     *,
     limits: ReplicaLimits,
     windows: LegacyWindows,
     now_ms: int,
-    calm_ms: int,
+    round_end_ms: int,
 ) -> LegacyEvaluation:
-    """Return the desired count. `calm_ms` is when the current round ends."""
-    raised = update_up_window(
+    """Return the desired count."""
+    up = update_up_window(
         windows.up,
-        _up(suggestion, standing, limits),
-        expect=standing.expect,
+        _up(suggestion, counts, limits),
+        expect=counts.expect,
         now_ms=now_ms,
-        calm_ms=calm_ms,
+        round_end_ms=round_end_ms,
     )
-    standing = msgspec.structs.replace(standing, expect=raised.replicas)
-    lowered = update_down_window(
+    counts = msgspec.structs.replace(counts, expect=up.replicas)
+    down = update_down_window(
         windows.down,
-        _down(suggestion, standing, limits),
-        expect=standing.expect,
+        _down(suggestion, counts, limits),
+        expect=counts.expect,
         now_ms=now_ms,
-        calm_ms=calm_ms,
+        round_end_ms=round_end_ms,
     )
-    pair = LegacyWindows(
-        up=close_expired(raised.window, now_ms=now_ms, calm_ms=calm_ms),
-        down=close_expired(lowered.window, now_ms=now_ms, calm_ms=calm_ms),
+    updated = LegacyWindows(
+        up=close_expired(up.window, now_ms=now_ms, round_end_ms=round_end_ms),
+        down=close_expired(down.window, now_ms=now_ms, round_end_ms=round_end_ms),
     )
-    return LegacyEvaluation(replicas=lowered.replicas, windows=pair)
+    return LegacyEvaluation(replicas=down.replicas, windows=updated)
 
 
 def _up(suggestion: ReplicaSuggestion, counts: ReplicaCounts, limits: ReplicaLimits) -> int:
-    reached = min(counts.current, counts.expect)
-    requested = counts.ordered or suggestion.up
-    if requested is not None and requested > reached:
-        reached = limit_step(requested, current=counts.current, limits=limits)
-    return _clamp(reached, counts.floor, limits)
+    replicas = min(counts.current, counts.expect)
+    requested = counts.override or suggestion.up
+    if requested is not None and requested > replicas:
+        replicas = limit_step(requested, current=counts.current, limits=limits)
+    return _clamp(replicas, counts.floor, limits)
 
 
 def _down(suggestion: ReplicaSuggestion, counts: ReplicaCounts, limits: ReplicaLimits) -> int:
-    reached = max(counts.current, counts.expect)
-    requested = counts.ordered or suggestion.down
-    if requested is not None and 0 < requested < reached:
-        reached = limit_step(requested, current=counts.current, limits=limits)
-    return _clamp(reached, counts.floor, limits)
+    replicas = max(counts.current, counts.expect)
+    requested = counts.override or suggestion.down
+    if requested is not None and 0 < requested < replicas:
+        replicas = limit_step(requested, current=counts.current, limits=limits)
+    return _clamp(replicas, counts.floor, limits)
 
 
 def _clamp(replicas: int, floor: int, limits: ReplicaLimits) -> int:
-    return min(max(replicas, floor, limits.least), limits.most)
+    return min(max(replicas, floor, limits.minimum), limits.maximum)

@@ -39,7 +39,7 @@ class LossDetector:
         """Forget suspects that returned or drained; remove and return those that are due."""
         confirmed = []
         for loss, due_ms in list(self._suspects.items()):
-            if loss.record.boot in state.living or loss.index not in state.records:
+            if loss.record.boot in state.live_boots or loss.index not in state.records:
                 del self._suspects[loss]
             elif now_ms >= max(due_ms, self._paused_until_ms):
                 del self._suspects[loss]

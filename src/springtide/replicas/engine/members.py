@@ -14,45 +14,49 @@ INDEX_MAX: Final = 2**31 - 1
 
 def rank(members: Iterable[Member], self_id: int, self_name: str) -> int | None:
     """Return the member's rank, or None if it is not listed."""
-    ordered = sorted((each.id, each.name) for each in members)
-    found = (place for place, each in enumerate(ordered, start=1) if each == (self_id, self_name))
-    return next(found, None)
+    ordered = sorted((member.id, member.name) for member in members)
+    positions = (
+        position for position, key in enumerate(ordered, start=1) if key == (self_id, self_name)
+    )
+    return next(positions, None)
 
 
 def member_indexes(members: Iterable[Member]) -> dict[str, int]:
     """Return each member's own index, or else its rank."""
-    ordered = sorted(members, key=lambda each: (each.id, each.name))
+    ordered = sorted(members, key=lambda member: (member.id, member.name))
     return {
-        each.name: place if each.index is None else each.index
-        for place, each in enumerate(ordered, start=1)
+        member.name: position if member.index is None else member.index
+        for position, member in enumerate(ordered, start=1)
     }
 
 
 def first_leader(members: Iterable[Member]) -> Member | None:
     """Return the deterministic leader: the first member with an ordinal, else the last."""
-    staying = (each for each in members if not each.is_stopping)
-    ordered = sorted(staying, key=lambda each: (each.id, each.name))
-    return next((each for each in ordered if each.has_ordinal), ordered[-1] if ordered else None)
+    active = (member for member in members if not member.is_stopping)
+    ordered = sorted(active, key=lambda member: (member.id, member.name))
+    return next(
+        (member for member in ordered if member.has_ordinal), ordered[-1] if ordered else None
+    )
 
 
 def expected_reporters(members: Iterable[Member], *, now_ms: int, warmup_ms: int = 60_000) -> int:
     """Return the number of members that are past their warm-up."""
-    return sum(1 for each in members if now_ms - each.started_ms > warmup_ms)
+    return sum(1 for member in members if now_ms - member.started_ms > warmup_ms)
 
 
 def live_boots(members: Iterable[Member]) -> frozenset[str]:
     """Return the boot IDs of live members, including terminating ones still draining."""
-    return frozenset(each.boot for each in members if each.is_alive or each.is_stopping)
+    return frozenset(member.boot for member in members if member.is_alive or member.is_stopping)
 
 
-def allocate_index(taken: Mapping[int, str], own: str, *, before: int | None = None) -> int:
-    """Return the index that `own` holds, else `before` if free, else the lowest free one.
+def allocate_index(holders: Mapping[int, str], member: str, *, previous: int | None = None) -> int:
+    """Return the index that `member` holds, else `previous` if free, else the lowest free one.
 
     Unlike a rank, an allocated index is stable when other members join or leave.
     """
-    held = min((index for index, holder in taken.items() if holder == own), default=None)
-    if held is not None:
-        return held
-    if before is not None and before not in taken:
-        return before
-    return next(index for index in range(1, INDEX_MAX) if index not in taken)
+    current = min((index for index, holder in holders.items() if holder == member), default=None)
+    if current is not None:
+        return current
+    if previous is not None and previous not in holders:
+        return previous
+    return next(index for index in range(1, INDEX_MAX) if index not in holders)

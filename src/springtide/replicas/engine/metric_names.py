@@ -5,9 +5,9 @@ from typing import Final
 
 from springtide.replicas.model.policy import MetricKind, MetricPolicy
 
-_NO_LABEL: Final = re.compile(r"[^A-Za-z0-9]+")
-_NO_METRIC: Final = re.compile(r"[^A-Za-z0-9:]+")
-_RUN: Final = re.compile(r"_+")
+_INVALID_LABEL_CHARS: Final = re.compile(r"[^A-Za-z0-9]+")
+_INVALID_METRIC_CHARS: Final = re.compile(r"[^A-Za-z0-9:]+")
+_UNDERSCORES: Final = re.compile(r"_+")
 _UNIT_SUFFIXES: Final = {
     "": "", "1": "", "By": "bytes", "KiBy": "kibibytes", "MiBy": "mebibytes", "ms": "milliseconds",
     "s": "seconds", "min": "minutes", "h": "hours", "%": "percent",
@@ -17,17 +17,17 @@ _TOTAL: Final = "_total"
 
 
 def label_name(name: str) -> str:
-    return _replace_leading_digit(_RUN.sub("_", _NO_LABEL.sub("_", name)))
+    return _replace_leading_digit(_UNDERSCORES.sub("_", _INVALID_LABEL_CHARS.sub("_", name)))
 
 
 def metric_name(name: str, *, unit: str = "", kind: MetricKind = MetricKind.GAUGE) -> str:
     """Return the sanitized name with its unit and `_total` suffixes."""
     base = _clean(name)
-    word = _UNIT_SUFFIXES[unit] if unit in _UNIT_SUFFIXES else _clean(unit)
+    suffix = _UNIT_SUFFIXES[unit] if unit in _UNIT_SUFFIXES else _clean(unit)
     total = _TOTAL if kind is MetricKind.COUNTER else ""
     base = base.removesuffix(_TOTAL) if total else base
-    if word and not base.endswith(f"_{word}"):
-        base = f"{base}_{word}"
+    if suffix and not base.endswith(f"_{suffix}"):
+        base = f"{base}_{suffix}"
     return base + total
 
 
@@ -39,7 +39,7 @@ def series_name(policy: MetricPolicy) -> str:
 
 
 def _clean(name: str) -> str:
-    return _replace_leading_digit(_RUN.sub("_", _NO_METRIC.sub("_", name)))
+    return _replace_leading_digit(_UNDERSCORES.sub("_", _INVALID_METRIC_CHARS.sub("_", name)))
 
 
 def _replace_leading_digit(name: str) -> str:

@@ -30,12 +30,12 @@ from springtide.replicas.model.policy import MetricPolicy
 
 
 class PolicyLimitInput(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """`silence_ms` is the longest normal gap between evaluations."""
+    """`idle_ms_max` is the longest normal gap between evaluations."""
 
     expect: int
     current: int
-    steady_ms: int
-    silence_ms: int = 0
+    monotonic_ms: int
+    idle_ms_max: int = 0
 
 
 class PolicyWindows(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,11 +46,11 @@ class PolicyWindows(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PolicyLimitResult(msgspec.Struct, frozen=True, kw_only=True):
-    """`words` explains each limit that took effect."""
+    """`messages` explains each limit that took effect."""
 
     suggestion: ReplicaSuggestion
     windows: PolicyWindows
-    words: tuple[str, ...] = ()
+    messages: tuple[str, ...] = ()
 
 
 class _Rule(msgspec.Struct, frozen=True):
@@ -62,9 +62,9 @@ class _Rule(msgspec.Struct, frozen=True):
 
 
 class _DirectionResult(msgspec.Struct, frozen=True):
-    wishes: dict[str, int]
+    replicas: dict[str, int]
     windows: dict[str, StabilizationWindows]
-    words: tuple[str, ...]
+    messages: tuple[str, ...]
 
 
 def apply_policy_limits(
@@ -72,81 +72,85 @@ def apply_policy_limits(
     readings: Iterable[PolicyReading],
     *,
     windows: PolicyWindows,
-    moment: PolicyLimitInput,
+    limit_input: PolicyLimitInput,
     is_truncated: bool = False,
 ) -> PolicyLimitResult:
-    configured, listed = tuple(policies), tuple(readings)
-    suggestions = up_suggestions(listed, is_truncated=is_truncated)
-    up = _limit_direction(_up_rules(configured, windows.ups), suggestions, moment)
-    suggestions = known_down_suggestions(listed, is_truncated=is_truncated)
-    down = _limit_direction(_down_rules(configured, windows.downs), suggestions, moment)
+    configured, all_readings = tuple(policies), tuple(readings)
+    suggestions = up_suggestions(all_readings, is_truncated=is_truncated)
+    up = _limit_direction(_up_rules(configured, windows.ups), suggestions, limit_input)
+    suggestions = known_down_suggestions(all_readings, is_truncated=is_truncated)
+    down = _limit_direction(_down_rules(configured, windows.downs), suggestions, limit_input)
     return PolicyLimitResult(
         suggestion=max_suggestion(
-            up.wishes.values(), down.wishes.values() if may_scale_down(listed) else ()
+            up.replicas.values(), down.replicas.values() if may_scale_down(all_readings) else ()
         ),
         windows=PolicyWindows(ups=up.windows, downs=down.windows),
-        words=up.words + down.words,
+        messages=up.messages + down.messages,
     )
 
 
 def _up_rules(
-    policies: tuple[MetricPolicy, ...], before: dict[str, StabilizationWindows]
+    policies: tuple[MetricPolicy, ...], previous: dict[str, StabilizationWindows]
 ) -> list[_Rule]:
     return [
         _Rule(
-            each.name,
-            ReplicaLimits(step_up_max=each.step_up_max),
-            replace(before.get(each.name, StabilizationWindows()), up_ms=each.window_up_ms),
+            policy.name,
+            ReplicaLimits(step_up_max=policy.step_up_max),
+            replace(previous.get(policy.name, StabilizationWindows()), up_ms=policy.window_up_ms),
         )
-        for each in policies
-        if each.step_up_max or each.window_up_ms
+        for policy in policies
+        if policy.step_up_max or policy.window_up_ms
     ]
 
 
 def _down_rules(
-    policies: tuple[MetricPolicy, ...], before: dict[str, StabilizationWindows]
+    policies: tuple[MetricPolicy, ...], previous: dict[str, StabilizationWindows]
 ) -> list[_Rule]:
     return [
         _Rule(
-            each.name,
-            ReplicaLimits(step_down_max=each.step_down_max),
-            replace(before.get(each.name, StabilizationWindows()), down_ms=each.window_down_ms),
+            policy.name,
+            ReplicaLimits(step_down_max=policy.step_down_max),
+            replace(
+                previous.get(policy.name, StabilizationWindows()), down_ms=policy.window_down_ms
+            ),
         )
-        for each in policies
-        if each.step_down_max or each.window_down_ms
+        for policy in policies
+        if policy.step_down_max or policy.window_down_ms
     ]
 
 
 def _limit_direction(
-    rules: list[_Rule], suggestions: tuple[PolicySuggestion, ...], moment: PolicyLimitInput
+    rules: list[_Rule], suggestions: tuple[PolicySuggestion, ...], limit_input: PolicyLimitInput
 ) -> _DirectionResult:
     """Limit each suggestion. The legacy formula returns 0 for unknown."""
-    limited = {each.policy: each.replicas for each in suggestions}
-    kept: dict[str, StabilizationWindows] = {}
+    limited = {suggestion.policy: suggestion.replicas for suggestion in suggestions}
+    windows: dict[str, StabilizationWindows] = {}
     messages = []
     for rule in rules:
         suggested = limited.get(rule.policy) or None
-        stabilized = _stabilize(rule, suggested, moment)
-        kept[rule.policy] = stabilized.windows
+        stabilized = _stabilize(rule, suggested, limit_input)
+        windows[rule.policy] = stabilized.windows
         if suggested is not None and stabilized.replicas != suggested:
             limited[rule.policy] = stabilized.replicas
             limits = f"its own limits allow {stabilized.replicas}"
             messages.append(f"{rule.policy} suggests {suggested}, but {limits}.")
-    return _DirectionResult(limited, kept, tuple(messages))
+    return _DirectionResult(limited, windows, tuple(messages))
 
 
-def _stabilize(rule: _Rule, suggested: int | None, moment: PolicyLimitInput) -> StabilizationResult:
-    now_ms, expect = moment.steady_ms, moment.expect
+def _stabilize(
+    rule: _Rule, suggested: int | None, limit_input: PolicyLimitInput
+) -> StabilizationResult:
+    now_ms, expect = limit_input.monotonic_ms, limit_input.expect
     windows = reset_if_idle(
-        rule.windows, now_ms=now_ms, expect=expect, silence_ms=moment.silence_ms
+        rule.windows, now_ms=now_ms, expect=expect, idle_ms_max=limit_input.idle_ms_max
     )
-    requested = expect if suggested is None else _one_step(suggested, moment, rule.limits)
+    requested = expect if suggested is None else _one_step(suggested, limit_input, rule.limits)
     return stabilize(windows, requested, now_ms=now_ms, expect=expect)
 
 
-def _one_step(suggested: int, moment: PolicyLimitInput, limits: ReplicaLimits) -> int:
+def _one_step(suggested: int, limit_input: PolicyLimitInput, limits: ReplicaLimits) -> int:
     """Apply the step limit without crossing the desired count."""
-    reached = limit_step(suggested, current=moment.current, limits=limits)
-    if suggested > moment.expect:
-        return max(moment.expect, reached)
-    return min(moment.expect, reached)
+    limited = limit_step(suggested, current=limit_input.current, limits=limits)
+    if suggested > limit_input.expect:
+        return max(limit_input.expect, limited)
+    return min(limit_input.expect, limited)

@@ -14,11 +14,11 @@ from springtide.replicas.model.member import ProtectionRecord
 
 
 class ProtectionState(msgspec.Struct, frozen=True, kw_only=True):
-    """Records by index, live boot IDs, and boots already reported as lost (`told`)."""
+    """Records by index, live boot IDs, and the boot IDs already reported as lost."""
 
     records: dict[int, ProtectionRecord] = {}
-    living: frozenset[str] = frozenset()
-    told: frozenset[str] = frozenset()
+    live_boots: frozenset[str] = frozenset()
+    reported_boots: frozenset[str] = frozenset()
 
 
 class BecameReady(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -58,9 +58,7 @@ class RecordsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class MembersSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The boot IDs of the live members."""
-
-    living: frozenset[str]
+    live_boots: frozenset[str]
     cause: str
 
 
@@ -79,7 +77,7 @@ class DeleteRecord(msgspec.Struct, frozen=True):
 class Audit(msgspec.Struct, frozen=True):
     """Log an operator's action."""
 
-    words: str
+    message: str
 
 
 class MemberLost(msgspec.Struct, frozen=True):
@@ -114,8 +112,8 @@ def step(state: ProtectionState, event: Event) -> Transition:
             return _on_released(state, event)
         case RecordsSeen(records=records):
             return _detect_losses(replace(state, records=records))
-        case MembersSeen(living=living):
-            return _detect_losses(replace(state, living=living))
+        case MembersSeen(live_boots=live_boots):
+            return _detect_losses(replace(state, live_boots=live_boots))
         case _:
             assert_never(event)
 
@@ -133,7 +131,7 @@ def _delete(state: ProtectionState, index: int, boot: str) -> Transition:
     existing = state.records.get(index)
     if existing is None or existing.boot != boot:
         return state, ()
-    records = {each: record for each, record in state.records.items() if each != index}
+    records = {key: record for key, record in state.records.items() if key != index}
     return replace(state, records=records), (DeleteRecord(index, boot),)
 
 
@@ -162,12 +160,14 @@ def _on_released(state: ProtectionState, event: Released) -> Transition:
 def _detect_losses(state: ProtectionState) -> Transition:
     """Report each boot that has a record but is not alive, once."""
     missing = {
-        index: record for index, record in state.records.items() if record.boot not in state.living
+        index: record
+        for index, record in state.records.items()
+        if record.boot not in state.live_boots
     }
-    reported = frozenset(each.boot for each in missing.values())
+    reported = frozenset(record.boot for record in missing.values())
     lost = tuple(
         MemberLost(index, record)
         for index, record in sorted(missing.items())
-        if record.boot not in state.told
+        if record.boot not in state.reported_boots
     )
-    return replace(state, told=reported), lost
+    return replace(state, reported_boots=reported), lost

@@ -45,61 +45,63 @@ Event: TypeAlias = ProviderReturned | ProviderFailed
 
 
 class ProviderChain(msgspec.Struct, frozen=True, kw_only=True):
-    """The remaining providers, the suggestion so far, and errors (`complaints`)."""
+    """The remaining providers, the suggestion so far, and any errors."""
 
-    waiting: tuple[str, ...]
+    remaining: tuple[str, ...]
     suggestion: ReplicaSuggestion
-    complaints: tuple[str, ...] = ()
+    errors: tuple[str, ...] = ()
 
     @property
     def is_done(self) -> bool:
-        return not self.waiting
+        return not self.remaining
 
 
 def begin(
     providers: tuple[ProviderRef, ...], suggestion: ReplicaSuggestion
 ) -> tuple[ProviderChain, tuple[CallProvider, ...]]:
     """Return the initial state and the first call."""
-    ordered = sorted(providers, key=lambda each: (-each.priority, each.name))
-    chain = ProviderChain(waiting=tuple(each.name for each in ordered), suggestion=suggestion)
+    ordered = sorted(providers, key=lambda provider: (-provider.priority, provider.name))
+    chain = ProviderChain(
+        remaining=tuple(provider.name for provider in ordered), suggestion=suggestion
+    )
     return chain, _next(chain)
 
 
 def step(state: ProviderChain, event: Event) -> tuple[ProviderChain, tuple[CallProvider, ...]]:
     """Apply a result; ignore it unless it is from the awaited provider."""
-    if state.is_done or event.name != state.waiting[0]:
+    if state.is_done or event.name != state.remaining[0]:
         return state, ()
     match event:
         case ProviderReturned(name=name, up=up, down=down):
-            suggestion, complaints = _validate(state.suggestion, name, up, down)
+            suggestion, errors = _validate(state.suggestion, name, up, down)
         case ProviderFailed(name=name, why=why):
             suggestion = ReplicaSuggestion(state.suggestion.up, None)
-            complaints = (f"Provider {name} failed, so scale-down is blocked: {why}.",)
+            errors = (f"Provider {name} failed, so scale-down is blocked: {why}.",)
         case _:
             assert_never(event)
     state = replace(
         state,
-        waiting=state.waiting[1:],
+        remaining=state.remaining[1:],
         suggestion=suggestion,
-        complaints=state.complaints + complaints,
+        errors=state.errors + errors,
     )
     return state, _next(state)
 
 
 def _next(state: ProviderChain) -> tuple[CallProvider, ...]:
-    return (CallProvider(state.waiting[0], state.suggestion),) if state.waiting else ()
+    return (CallProvider(state.remaining[0], state.suggestion),) if state.remaining else ()
 
 
 def _validate(
-    before: ReplicaSuggestion, name: str, up: object, down: object
+    previous: ReplicaSuggestion, name: str, up: object, down: object
 ) -> tuple[ReplicaSuggestion, tuple[str, ...]]:
-    complaints = tuple(
-        f"Provider {name} returned {value!r} for {way}; expected a non-negative integer."
-        for way, value in (("scale-up", up), ("scale-down", down))
+    errors = tuple(
+        f"Provider {name} returned {value!r} for {direction}; expected a non-negative integer."
+        for direction, value in (("scale-up", up), ("scale-down", down))
         if not _is_valid(value)
     )
-    up_kept = up if _is_valid(up) else before.up
-    return ReplicaSuggestion(up_kept, down if _is_valid(down) else None), complaints
+    valid_up = up if _is_valid(up) else previous.up
+    return ReplicaSuggestion(valid_up, down if _is_valid(down) else None), errors
 
 
 def _is_valid(value: object) -> TypeGuard[int | None]:

@@ -55,13 +55,13 @@ class QueryConfig(msgspec.Struct, frozen=True, kw_only=True):
         return self.export_interval_s * permille // 1000
 
 
-def with_defaults(policy: MetricPolicy, asking: QueryConfig) -> MetricPolicy:
+def with_defaults(policy: MetricPolicy, config: QueryConfig) -> MetricPolicy:
     """Give a built-in policy its default aggregation and lookback."""
     if policy.query:
         return policy
-    labels = tuple(each for each in BUILT_IN_LABELS if each in _labels(policy, asking))
-    if not policy.functions and asking.look_back_s > 0:
-        last = RangeCall(RangeFunction.LAST, asking.look_back_s)
+    labels = tuple(label for label in BUILT_IN_LABELS if label in _labels(policy, config))
+    if not policy.functions and config.look_back_s > 0:
+        last = RangeCall(RangeFunction.LAST, config.look_back_s)
         policy = replace(policy, functions=(last,))
     if policy.aggregation.operator is AggregationOperator.NONE:
         policy = replace(
@@ -70,26 +70,26 @@ def with_defaults(policy: MetricPolicy, asking: QueryConfig) -> MetricPolicy:
     return policy
 
 
-def value_query(policy: MetricPolicy, asking: QueryConfig) -> str:
+def value_query(policy: MetricPolicy, config: QueryConfig) -> str:
     """Return the query for the value alone. A custom query is used verbatim."""
     if policy.query:
         return policy.query
-    wrapped = _apply_functions(_selector(policy, asking), policy.functions)
+    wrapped = _apply_functions(_selector(policy, config), policy.functions)
     return _aggregate(wrapped, policy)
 
 
-def joint_query(policy: MetricPolicy, asking: QueryConfig) -> str:
+def joint_query(policy: MetricPolicy, config: QueryConfig) -> str:
     """Return the combined query for value, coverage and age.
 
     A custom query without coverage or age queries is not wrapped, so it may return a scalar.
     """
-    count, age = _checks(policy, asking)
+    count, age = _checks(policy, config)
     if not count and not age:
-        return value_query(policy, asking)
-    rows = [(_live_query(policy, asking), VALUE_ROW), (count, COUNT_ROW), (age, AGE_ROW)]
+        return value_query(policy, config)
+    rows = [(_live_query(policy, config), VALUE_ROW), (count, COUNT_ROW), (age, AGE_ROW)]
     if policy.has_heartbeat and not policy.query:
         is_stale = f"{age} > {_age_max_s(policy)}"
-        rows.append((f"{_fresh_query(policy, asking)} and on () ({is_stale})", FRESH_ROW))
+        rows.append((f"{_fresh_query(policy, config)} and on () ({is_stale})", FRESH_ROW))
     return " or ".join(
         f'label_replace({query},"{ROW_LABEL}","{row}","","")' for query, row in rows if query
     )
@@ -101,14 +101,14 @@ def _live_query(policy: MetricPolicy, config: QueryConfig) -> str:
     Range selectors ignore staleness markers, so a deleted pod would count for the whole range. A
     member has exited if it had a heartbeat within the range but has none now.
     """
-    back_s = sum(each.range_s for each in policy.functions)
-    if policy.query or not policy.has_heartbeat or back_s <= 0:
+    range_s = sum(call.range_s for call in policy.functions)
+    if policy.query or not policy.has_heartbeat or range_s <= 0:
         return value_query(policy, config)
     heartbeat = _heartbeat(policy, config)
     member = f"on ({label_name(config.instance_label)})"
-    ended = f"(last_over_time({heartbeat}[{_duration(back_s)}]) unless {member} {heartbeat})"
+    exited = f"(last_over_time({heartbeat}[{_duration(range_s)}]) unless {member} {heartbeat})"
     wrapped = _apply_functions(_selector(policy, config), policy.functions)
-    return _aggregate(f"{wrapped} unless {member} {ended}", policy)
+    return _aggregate(f"{wrapped} unless {member} {exited}", policy)
 
 
 def _fresh_query(policy: MetricPolicy, config: QueryConfig) -> str:
@@ -157,7 +157,9 @@ def _alive(policy: MetricPolicy, config: QueryConfig) -> str:
 def _heartbeat(policy: MetricPolicy, config: QueryConfig) -> str:
     """Return the heartbeat selector, without labels that only the policy's metric has."""
     shared = {NAMESPACE_LABEL, *BUILT_IN_LABELS, *_labels(replace(policy, selectors=()), config)}
-    return selector(HEARTBEAT, (each for each in _matchers(policy, config) if each.label in shared))
+    return selector(
+        HEARTBEAT, (matcher for matcher in _matchers(policy, config) if matcher.label in shared)
+    )
 
 
 def _selector(policy: MetricPolicy, config: QueryConfig) -> str:
@@ -168,9 +170,9 @@ def _matchers(policy: MetricPolicy, config: QueryConfig) -> tuple[LabelMatcher, 
     shared = config.selectors
     if config.namespace:
         # The empty alternative keeps series from scrape jobs that add no namespace label.
-        own = f"{re.escape(config.namespace)}|"
+        pattern = f"{re.escape(config.namespace)}|"
         shared = (
-            LabelMatcher(label=NAMESPACE_LABEL, value=own, operator=MatchOperator.REGEX),
+            LabelMatcher(label=NAMESPACE_LABEL, value=pattern, operator=MatchOperator.REGEX),
             *shared,
         )
     without = (*config.without_selectors, *policy.without_selectors)
@@ -180,15 +182,15 @@ def _matchers(policy: MetricPolicy, config: QueryConfig) -> tuple[LabelMatcher, 
 
 
 def _labels(policy: MetricPolicy, config: QueryConfig) -> set[str]:
-    return {each.label for each in _matchers(policy, config)}
+    return {matcher.label for matcher in _matchers(policy, config)}
 
 
 def _apply_functions(inner: str, functions: tuple[RangeCall, ...]) -> str:
     """Apply the range functions; all but the first need a subquery."""
-    listed = [each for each in functions if each.range_s > 0]
-    for index, each in enumerate(listed):
+    calls = [call for call in functions if call.range_s > 0]
+    for index, call in enumerate(calls):
         colon = ":" if index else ""
-        inner = f"{each.function}({inner}[{_duration(each.range_s)}{colon}])"
+        inner = f"{call.function}({inner}[{_duration(call.range_s)}{colon}])"
     return inner
 
 
@@ -208,11 +210,11 @@ def _aggregate(inner: str, policy: MetricPolicy) -> str:
 
 def _grouping(policy: MetricPolicy) -> str:
     aggregation = policy.aggregation
-    word, labels = ("by", aggregation.by) if aggregation.by else ("without", aggregation.without)
+    keyword, labels = ("by", aggregation.by) if aggregation.by else ("without", aggregation.without)
     if not labels:
         return ""
     names = labels if policy.has_exact_names else map(label_name, labels)
-    return f" {word} ({','.join(names)}) "
+    return f" {keyword} ({','.join(names)}) "
 
 
 def _duration(seconds: int) -> str:

@@ -12,11 +12,11 @@ from springtide.replicas.model.policy import MetricPolicy
 
 
 class FallbackResult(msgspec.Struct, frozen=True, kw_only=True):
-    """Adjusted readings, consecutive failures per policy, and explanations (`words`)."""
+    """Adjusted readings, consecutive failures per policy, and explanations."""
 
     readings: tuple[PolicyReading, ...]
     failures: dict[str, int]
-    words: tuple[str, ...]
+    messages: tuple[str, ...]
 
 
 def apply_fallbacks(
@@ -26,26 +26,30 @@ def apply_fallbacks(
 
     A fallback is a floor. It allows a scale-down only if another metric is valid for one.
     """
-    listed = tuple(readings)
-    numbers = {each.name: each.fallback for each in policies if each.fallback.replicas > 0}
-    counted = {
-        each.policy: failures.get(each.policy, 0) + 1
-        for each in listed
-        if each.policy in numbers and _is_failed(each)
+    all_readings = tuple(readings)
+    fallbacks = {
+        policy.name: policy.fallback for policy in policies if policy.fallback.replicas > 0
+    }
+    counts = {
+        reading.policy: failures.get(reading.policy, 0) + 1
+        for reading in all_readings
+        if reading.policy in fallbacks and _is_failed(reading)
     }
     active = {
-        name: numbers[name].replicas
-        for name, count in counted.items()
-        if count >= numbers[name].failures
+        name: fallbacks[name].replicas
+        for name, count in counts.items()
+        if count >= fallbacks[name].failures
     }
-    is_down_known = any(each.down_per_replica and each.down_total is not None for each in listed)
+    is_down_known = any(
+        reading.down_per_replica and reading.down_total is not None for reading in all_readings
+    )
     return FallbackResult(
         readings=tuple(
-            _with_fallback(each, active, is_down_known=is_down_known) for each in listed
+            _with_fallback(reading, active, is_down_known=is_down_known) for reading in all_readings
         ),
-        failures=counted,
-        words=tuple(
-            f"{name} failed {counted[name]} times in a row; using its fallback of {replicas} "
+        failures=counts,
+        messages=tuple(
+            f"{name} failed {counts[name]} times in a row; using its fallback of {replicas} "
             "replicas."
             for name, replicas in active.items()
         ),
@@ -63,21 +67,21 @@ def _with_fallback(
     replicas = active.get(reading.policy)
     if replicas is None:
         return reading
-    number = Decimal(replicas)
-    grown = replace(reading, up_total=number, up_per_replica=1)
-    return replace(grown, down_total=number, down_per_replica=1) if is_down_known else grown
+    total = Decimal(replicas)
+    adjusted = replace(reading, up_total=total, up_per_replica=1)
+    return replace(adjusted, down_total=total, down_per_replica=1) if is_down_known else adjusted
 
 
 def policy_readings(
-    policies: tuple[MetricPolicy, ...], judged: dict[str, PolicyValues]
+    policies: tuple[MetricPolicy, ...], values_by_policy: dict[str, PolicyValues]
 ) -> list[PolicyReading]:
     """Return a reading for every policy, including those without a result."""
-    found = []
+    readings = []
     for policy in policies:
-        values = judged.get(policy.name)
+        values = values_by_policy.get(policy.name)
         up = values.up if values is not None else None
         down = values.down if values is not None else None
-        found.append(
+        readings.append(
             PolicyReading(
                 policy=policy.name,
                 up_total=None if isinstance(up, UnknownValue) else up,
@@ -87,18 +91,20 @@ def policy_readings(
                 is_required=policy.is_required,
             )
         )
-    return found
+    return readings
 
 
 def describe_unknowns(
-    policies: tuple[MetricPolicy, ...], judged: dict[str, PolicyValues]
+    policies: tuple[MetricPolicy, ...], values_by_policy: dict[str, PolicyValues]
 ) -> list[str]:
     """Return a message for each policy that is unknown for scale-down."""
     messages = []
     for policy in policies:
-        found = judged.get(policy.name)
-        if found is None:
+        values = values_by_policy.get(policy.name)
+        if values is None:
             messages.append(f"{policy.name} has no result yet.")
-        elif isinstance(found.down, UnknownValue):
-            messages.append(f"{policy.name} is unknown ({found.down.label}): {found.down.words}")
+        elif isinstance(values.down, UnknownValue):
+            messages.append(
+                f"{policy.name} is unknown ({values.down.label}): {values.down.message}"
+            )
     return messages

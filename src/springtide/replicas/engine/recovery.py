@@ -23,20 +23,20 @@ class OutageSource(StrEnum):
 
 
 class RecoveryConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Target labels are compared only if `are_labels_led`."""
+    """Target labels are compared only if `compares_labels`."""
 
     outage_ms_min: int = 30_000
     window_down_ms: int = 0
-    are_labels_led: bool = True
+    compares_labels: bool = True
     knobs: ScalingBehavior = SAFE
 
 
 class RecoveryState(msgspec.Struct, frozen=True, kw_only=True):
     """The start of each ongoing outage, and the progress of the consistency check."""
 
-    away_since_ms: dict[OutageSource, int] = {}
+    outage_since_ms: dict[OutageSource, int] = {}
     is_due: bool = False
-    equal_since_ms: int | None = None
+    matching_since_ms: int | None = None
     mismatch: str = ""
 
     @property
@@ -46,7 +46,7 @@ class RecoveryState(msgspec.Struct, frozen=True, kw_only=True):
             return ()
         if self.mismatch:
             return (self.mismatch,)
-        if self.equal_since_ms is None:
+        if self.matching_since_ms is None:
             return ("The workload has not been compared with the status since an outage.",)
         return ("After an outage, the workload must match the status for a full window.",)
 
@@ -55,7 +55,7 @@ class SourceUnavailable(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """May be delivered repeatedly."""
 
     source: OutageSource
-    steady_ms: int
+    monotonic_ms: int
     cause: str
 
 
@@ -63,7 +63,7 @@ class SourceAvailable(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """May be delivered repeatedly."""
 
     source: OutageSource
-    steady_ms: int
+    monotonic_ms: int
     cause: str
 
 
@@ -77,7 +77,7 @@ class DistributionSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     members: frozenset[int]
     owners: frozenset[int]
     now_ms: int
-    steady_ms: int
+    monotonic_ms: int
     cause: str
     replicas: int | None = None
     floor: int = 0
@@ -86,90 +86,96 @@ class DistributionSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 class DistributionMismatch(msgspec.Struct, frozen=True):
     """Report that the workload does not match the status after an outage."""
 
-    words: str
+    message: str
 
 
 Event: TypeAlias = SourceUnavailable | SourceAvailable | DistributionSeen
 Transition: TypeAlias = tuple[RecoveryState, tuple[DistributionMismatch, ...]]
 
 
-def step(checking: RecoveryConfig, state: RecoveryState, event: Event) -> Transition:
+def step(config: RecoveryConfig, state: RecoveryState, event: Event) -> Transition:
     """Apply an event. An unchanged mismatch is reported only once."""
     match event:
-        case SourceUnavailable(source=source, steady_ms=steady_ms):
-            outages = {source: steady_ms, **state.away_since_ms}
-            return replace(state, away_since_ms=outages), ()
+        case SourceUnavailable(source=source, monotonic_ms=monotonic_ms):
+            outages = {source: monotonic_ms, **state.outage_since_ms}
+            return replace(state, outage_since_ms=outages), ()
         case SourceAvailable():
-            return _on_available(checking, state, event), ()
+            return _on_available(config, state, event), ()
         case DistributionSeen():
-            return _on_distribution(checking, state, event) if state.is_due else (state, ())
+            return _on_distribution(config, state, event) if state.is_due else (state, ())
         case _:
             assert_never(event)
 
 
-def differences(checking: RecoveryConfig, survey: DistributionSeen) -> tuple[str, ...]:
+def differences(config: RecoveryConfig, distribution: DistributionSeen) -> tuple[str, ...]:
     """Return a message for each difference from the status."""
-    found = _differences_of_members(checking, survey)
-    if checking.are_labels_led:
-        found += _differences_of_owners(checking, survey)
-    return tuple(found)
+    messages = _member_differences(config, distribution)
+    if config.compares_labels:
+        messages += _target_differences(config, distribution)
+    return tuple(messages)
 
 
-def _differences_of_members(config: RecoveryConfig, survey: DistributionSeen) -> list[str]:
-    exported = exported_replicas(survey.status, survey.now_ms, knobs=config.knobs)
-    found = []
-    if survey.replicas is not None and survey.replicas != max(exported, survey.floor):
-        message = f"The workload is set to {survey.replicas} replicas"
-        found.append(f"{message}; expected {max(exported, survey.floor)}.")
-    missing = set(range(1, min(exported, survey.status.expect) + 1)) - survey.members
+def _member_differences(config: RecoveryConfig, distribution: DistributionSeen) -> list[str]:
+    exported = exported_replicas(distribution.status, distribution.now_ms, knobs=config.knobs)
+    messages = []
+    if distribution.replicas is not None and distribution.replicas != max(
+        exported, distribution.floor
+    ):
+        message = f"The workload is set to {distribution.replicas} replicas"
+        messages.append(f"{message}; expected {max(exported, distribution.floor)}.")
+    missing = set(range(1, min(exported, distribution.status.expect) + 1)) - distribution.members
     if missing:
-        found.append(f"Indexes without a live member: {format_indexes(missing)}.")
-    return found
+        messages.append(f"Indexes without a live member: {format_indexes(missing)}.")
+    return messages
 
 
-def _differences_of_owners(config: RecoveryConfig, survey: DistributionSeen) -> list[str]:
-    found = []
-    owning = _expected_targets(config, survey)
-    unexpected = survey.owners - set(range(1, owning + config.knobs.rank_slack + 1))
+def _target_differences(config: RecoveryConfig, distribution: DistributionSeen) -> list[str]:
+    messages = []
+    expected = _expected_targets(config, distribution)
+    unexpected = distribution.owners - set(range(1, expected + config.knobs.rank_slack + 1))
     if unexpected:
-        found.append(f"Indexes that are Target but should not be: {format_indexes(unexpected)}.")
-    exported = exported_replicas(survey.status, survey.now_ms, knobs=config.knobs)
-    idle = set(range(1, min(exported, owning) + 1)) & survey.members - survey.owners
+        messages.append(f"Indexes that are Target but should not be: {format_indexes(unexpected)}.")
+    exported = exported_replicas(distribution.status, distribution.now_ms, knobs=config.knobs)
+    idle = set(range(1, min(exported, expected) + 1)) & distribution.members - distribution.owners
     if idle:
-        found.append(f"Indexes that should be Target but are not: {format_indexes(idle)}.")
-    return found
+        messages.append(f"Indexes that should be Target but are not: {format_indexes(idle)}.")
+    return messages
 
 
-def _expected_targets(config: RecoveryConfig, survey: DistributionSeen) -> int:
+def _expected_targets(config: RecoveryConfig, distribution: DistributionSeen) -> int:
     if config.knobs.mode is ControllerMode.DRAIN_ALL:
         return 0
-    status = survey.status
-    is_pending = phase(status, survey.now_ms, knobs=config.knobs) is RoundPhase.PENDING
+    status = distribution.status
+    is_pending = phase(status, distribution.now_ms, knobs=config.knobs) is RoundPhase.PENDING
     return status.current if is_pending else status.expect
 
 
 def _on_available(
     config: RecoveryConfig, state: RecoveryState, event: SourceAvailable
 ) -> RecoveryState:
-    since_ms = state.away_since_ms.get(event.source)
+    since_ms = state.outage_since_ms.get(event.source)
     if since_ms is None:
         return state
-    outages = {each: ms for each, ms in state.away_since_ms.items() if each is not event.source}
-    state = replace(state, away_since_ms=outages)
-    if event.steady_ms - since_ms <= config.outage_ms_min:
+    outages = {
+        source: ms for source, ms in state.outage_since_ms.items() if source is not event.source
+    }
+    state = replace(state, outage_since_ms=outages)
+    if event.monotonic_ms - since_ms <= config.outage_ms_min:
         return state
-    return replace(state, is_due=True, equal_since_ms=None, mismatch="")
+    return replace(state, is_due=True, matching_since_ms=None, mismatch="")
 
 
 def _on_distribution(
-    config: RecoveryConfig, state: RecoveryState, survey: DistributionSeen
+    config: RecoveryConfig, state: RecoveryState, distribution: DistributionSeen
 ) -> Transition:
-    found = differences(config, survey)
-    if found:
-        message = " ".join(found)
+    messages = differences(config, distribution)
+    if messages:
+        message = " ".join(messages)
         commands = () if message == state.mismatch else (DistributionMismatch(message),)
-        return replace(state, equal_since_ms=None, mismatch=message), commands
-    since_ms = survey.steady_ms if state.equal_since_ms is None else state.equal_since_ms
-    is_over = survey.steady_ms - since_ms >= config.window_down_ms
-    equal = replace(state, equal_since_ms=since_ms, mismatch="")
-    return replace(equal, is_due=False, equal_since_ms=None) if is_over else equal, ()
+        return replace(state, matching_since_ms=None, mismatch=message), commands
+    since_ms = (
+        distribution.monotonic_ms if state.matching_since_ms is None else state.matching_since_ms
+    )
+    is_over = distribution.monotonic_ms - since_ms >= config.window_down_ms
+    matching = replace(state, matching_since_ms=since_ms, mismatch="")
+    return replace(matching, is_due=False, matching_since_ms=None) if is_over else matching, ()

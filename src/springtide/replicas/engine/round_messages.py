@@ -43,7 +43,7 @@ class Decided(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 class Rescheduled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     """An operator postponed the current round."""
 
-    wanted: RoundSchedule
+    schedule: RoundSchedule
     now_ms: int
     cause: str
 
@@ -86,7 +86,7 @@ class PrimeWindows(msgspec.Struct, frozen=True):
 
 
 class ReportProblem(msgspec.Struct, frozen=True):
-    words: str
+    message: str
 
 
 Event: TypeAlias = (

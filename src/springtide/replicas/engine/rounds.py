@@ -49,14 +49,14 @@ ABSENT: Final = 0
 class RoundConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Round settings; `cancel_after_ms` 0 disables cancellation.
 
-    Gaps between evaluations of up to `silence_ms` never reset the windows.
+    Gaps between evaluations of up to `idle_ms_max` never reset the windows.
     """
 
     schedule: RoundSchedule = RoundSchedule()
     limits: ReplicaLimits = ReplicaLimits()
     knobs: ScalingBehavior = SAFE
     cancel_after_ms: int = 0
-    silence_ms: int = 0
+    idle_ms_max: int = 0
 
 
 class RoundState(msgspec.Struct, frozen=True, kw_only=True):
@@ -68,20 +68,20 @@ class RoundState(msgspec.Struct, frozen=True, kw_only=True):
     is_reading: bool = False
     is_unreadable: bool = False
     unknown_since_ms: int | None = None
-    refused_generation: int = -1
+    rejected_generation: int = -1
 
 
 Transition: TypeAlias = tuple[RoundState, tuple[Command, ...]]
 
 
-def step(course: RoundConfig, state: RoundState, event: Event) -> Transition:
+def step(config: RoundConfig, state: RoundState, event: Event) -> Transition:
     match event:
         case StatusSeen() | StatusUnreadable():
-            return _on_store_event(course, state, event)
+            return _on_store_event(config, state, event)
         case Decided():
-            return _on_decision(course, state, event)
-        case Rescheduled(wanted=wanted, now_ms=now_ms):
-            return _reschedule(state, wanted, now_ms)
+            return _on_decision(config, state, event)
+        case Rescheduled(schedule=schedule, now_ms=now_ms):
+            return _reschedule(state, schedule, now_ms)
         case Written(revision=revision):
             status = state.writing or state.status
             return _on_written(state, status, revision), ()
@@ -99,10 +99,10 @@ def _on_store_event(
     return _on_status(config, state, event)
 
 
-def _reschedule(state: RoundState, wanted: RoundSchedule, now_ms: int) -> Transition:
+def _reschedule(state: RoundState, schedule: RoundSchedule, now_ms: int) -> Transition:
     if state.status is None or _is_busy(state):
         return state, ()
-    return _put(state, reschedule_round(state.status, wanted, now_ms=now_ms))
+    return _put(state, reschedule_round(state.status, schedule, now_ms=now_ms))
 
 
 def _on_written(state: RoundState, status: ScalingStatus | None, revision: int) -> RoundState:
@@ -110,27 +110,27 @@ def _on_written(state: RoundState, status: ScalingStatus | None, revision: int) 
 
 
 def _on_status(config: RoundConfig, state: RoundState, event: StatusSeen) -> Transition:
-    seen, known = event.status, state.status
-    if seen is None:
-        primed = (PrimeWindows(known.expect),) if state.is_reading and known is not None else ()
-        gone = replace(state, revision=ABSENT, is_reading=False, is_unreadable=False)
-        return gone, primed
+    stored, last = event.status, state.status
+    if stored is None:
+        primed = (PrimeWindows(last.expect),) if state.is_reading and last is not None else ()
+        absent = replace(state, revision=ABSENT, is_reading=False, is_unreadable=False)
+        return absent, primed
     if event.revision < state.revision:
         return state, ()
-    problem = status_problem(seen, limits=config.limits, now_ms=event.now_ms)
-    is_gone = state.revision == ABSENT
-    if not problem and known is not None and not is_gone and seen.generation < known.generation:
-        problem = f"Its generation went back from {known.generation} to {seen.generation}."
+    problem = status_problem(stored, limits=config.limits, now_ms=event.now_ms)
+    is_absent = state.revision == ABSENT
+    if not problem and last is not None and not is_absent and stored.generation < last.generation:
+        problem = f"Its generation went back from {last.generation} to {stored.generation}."
     if problem:
         message = f"The stored status is invalid: {problem} Using the last valid one."
-        rejected = max(state.refused_generation, seen.generation)
+        rejected = max(state.rejected_generation, stored.generation)
         state = replace(state, revision=event.revision, is_reading=False)
-        return replace(state, refused_generation=rejected), (ReportProblem(message),)
+        return replace(state, rejected_generation=rejected), (ReportProblem(message),)
     was_reading = state.is_reading
     state = replace(
-        state, status=seen, revision=event.revision, is_reading=False, is_unreadable=False
+        state, status=stored, revision=event.revision, is_reading=False, is_unreadable=False
     )
-    return state, (PrimeWindows(seen.expect),) if was_reading else ()
+    return state, (PrimeWindows(stored.expect),) if was_reading else ()
 
 
 def _on_unreadable(state: RoundState, event: StatusUnreadable) -> Transition:
@@ -155,10 +155,10 @@ def _on_decision(config: RoundConfig, state: RoundState, event: Decided) -> Tran
         generation = status.generation + 1
         if state.revision == ABSENT:
             generation = _generation_after(status, event.now_ms)
-        again = replace(status, generation=generation, written_ms=event.now_ms)
-        return _put(state, again)
-    found = _next(config, state, status, event)
-    return _put(state, found) if found is not None else (state, ())
+        restored = replace(status, generation=generation, written_ms=event.now_ms)
+        return _put(state, restored)
+    next_status = _next_status(config, state, status, event)
+    return _put(state, next_status) if next_status is not None else (state, ())
 
 
 def _seed_status(state: RoundState, event: Decided) -> Transition:
@@ -178,24 +178,24 @@ def _generation_after(status: ScalingStatus | None, now_ms: int) -> int:
     Generations start at the Unix time in seconds and increase far less than once per second, so the
     clock is always ahead.
     """
-    known = status.generation if status is not None else 0
-    return max(known + 1, now_ms // _SECOND_MS)
+    last = status.generation if status is not None else 0
+    return max(last + 1, now_ms // _SECOND_MS)
 
 
-def _next(
+def _next_status(
     config: RoundConfig, state: RoundState, status: ScalingStatus, event: Decided
 ) -> ScalingStatus | None:
     now_ms, knobs = event.now_ms, config.knobs
-    at = phase(status, now_ms, knobs=knobs)
-    if at is RoundPhase.DONE and event.replicas == status.expect:
+    round_phase = phase(status, now_ms, knobs=knobs)
+    if round_phase is RoundPhase.DONE and event.replicas == status.expect:
         return finish_round(status, now_ms=now_ms) if status.current != status.expect else None
-    if at is not RoundPhase.DONE and _should_cancel(config, state, status, event):
+    if round_phase is not RoundPhase.DONE and _should_cancel(config, state, status, event):
         return cancel_round(status, now_ms=now_ms)
-    grows = knobs.preempt_up and event.replicas > status.expect
-    if event.are_victims_drained and not grows and is_due(status, now_ms, knobs=knobs):
+    preempts = knobs.preempt_up and event.replicas > status.expect
+    if event.are_victims_drained and not preempts and is_due(status, now_ms, knobs=knobs):
         return finish_round(status, now_ms=now_ms)
-    is_free = at is RoundPhase.DONE or grows
-    if not is_free:
+    can_start = round_phase is RoundPhase.DONE or preempts
+    if not can_start:
         return None
     current = current_replicas(status, now_ms, knobs=knobs)
     decision = RoundDecision(current=current, expect=event.replicas, why=event.why)
@@ -209,8 +209,8 @@ def _should_cancel(
     if since_ms is None or config.cancel_after_ms <= 0 or status.expect >= status.current:
         return False
     is_pending = phase(status, event.now_ms, knobs=config.knobs) is RoundPhase.PENDING
-    is_long = event.now_ms - since_ms > config.cancel_after_ms
-    return is_pending and is_long and event.replicas <= status.expect
+    is_expired = event.now_ms - since_ms > config.cancel_after_ms
+    return is_pending and is_expired and event.replicas <= status.expect
 
 
 def _unknown_since(state: RoundState, event: Decided) -> int | None:
@@ -225,6 +225,6 @@ def _is_busy(state: RoundState) -> bool:
 
 def _put(state: RoundState, status: ScalingStatus) -> Transition:
     """Write a status, with a generation above that of any rejected one."""
-    if status.generation <= state.refused_generation:
-        status = replace(status, generation=state.refused_generation + 1)
+    if status.generation <= state.rejected_generation:
+        status = replace(status, generation=state.rejected_generation + 1)
     return replace(state, writing=status), (PutStatus(status, state.revision),)

@@ -25,48 +25,48 @@ class QueryRows(msgspec.Struct, frozen=True, kw_only=True):
     fresh_values: tuple[Decimal, ...] = ()
 
 
-def rows_of(answer: QuerySucceeded, reduction: Reduction) -> QueryRows:
+def rows_of(result: QuerySucceeded, reduction: Reduction) -> QueryRows:
     """Split a result by its row label; unlabeled series are values."""
-    values = _labelled(answer.series, VALUE_ROW)
+    values = _labelled(result.series, VALUE_ROW)
     return QueryRows(
-        values=tuple(reduce_series(each, reduction) for each in values),
-        at_ms=max((each.samples[-1].at_ms for each in answer.series), default=None),
-        count=_least(_labelled(answer.series, COUNT_ROW)),
-        age_s=_largest(_labelled(answer.series, AGE_ROW)),
-        warnings=answer.warnings,
+        values=tuple(reduce_series(series, reduction) for series in values),
+        at_ms=max((series.samples[-1].at_ms for series in result.series), default=None),
+        count=_smallest(_labelled(result.series, COUNT_ROW)),
+        age_s=_largest(_labelled(result.series, AGE_ROW)),
+        warnings=result.warnings,
         fresh_values=tuple(
-            reduce_series(each, reduction) for each in _labelled(answer.series, FRESH_ROW)
+            reduce_series(series, reduction) for series in _labelled(result.series, FRESH_ROW)
         ),
     )
 
 
 def reduce_series(series: TimeSeries, reduction: Reduction) -> Decimal:
-    numbers = [each.value for each in series.samples]
+    numbers = [sample.value for sample in series.samples]
     if len(numbers) == 1:
         return numbers[0]
-    if not all(each.is_finite() for each in numbers):
+    if not all(number.is_finite() for number in numbers):
         return Decimal("NaN")
     return _REDUCERS[reduction](numbers)
 
 
 def total(numbers: Iterable[Decimal]) -> Decimal:
     """Return the exact sum."""
-    whole = Decimal(0)
-    for each in numbers:
-        whole = _EXACT.add(whole, each)
-    return whole
+    result = Decimal(0)
+    for number in numbers:
+        result = _EXACT.add(result, number)
+    return result
 
 
 def _labelled(series: Iterable[TimeSeries], row: str) -> list[TimeSeries]:
-    return [each for each in series if each.labels.get(ROW_LABEL, VALUE_ROW) == row]
+    return [item for item in series if item.labels.get(ROW_LABEL, VALUE_ROW) == row]
 
 
-def _least(series: list[TimeSeries]) -> Decimal | None:
-    return min((_last_value(each) for each in series), default=None)
+def _smallest(series: list[TimeSeries]) -> Decimal | None:
+    return min((_last_value(item) for item in series), default=None)
 
 
 def _largest(series: list[TimeSeries]) -> Decimal | None:
-    return max((_last_value(each) for each in series), default=None)
+    return max((_last_value(item) for item in series), default=None)
 
 
 def _last_value(series: TimeSeries) -> Decimal:

@@ -26,26 +26,28 @@ def selectors(
     without: Iterable[str] = (),
 ) -> tuple[LabelMatcher, ...]:
     """Return the matchers of a query, by label; the labels of `exact` are not normalized."""
-    found = {each.label: each for each in _automatic(workload)}
-    for each in added:
-        label = label_name(each.label)
-        found[label] = msgspec.structs.replace(each, label=label)
-    found.update((each.label, each) for each in exact)
-    omitted = {label_name(each) for each in without}
-    return tuple(found[label] for label in sorted(found) if label not in omitted)
+    by_label = {matcher.label: matcher for matcher in _automatic(workload)}
+    for matcher in added:
+        label = label_name(matcher.label)
+        by_label[label] = msgspec.structs.replace(matcher, label=label)
+    by_label.update((matcher.label, matcher) for matcher in exact)
+    omitted = {label_name(name) for name in without}
+    return tuple(by_label[label] for label in sorted(by_label) if label not in omitted)
 
 
 def is_scoped(matchers: Iterable[LabelMatcher]) -> bool:
     """Return whether only members of one workload can match."""
     return any(
-        each.label == TARGET_NAME and each.operator is MatchOperator.EQUAL and each.value
-        for each in matchers
+        matcher.label == TARGET_NAME and matcher.operator is MatchOperator.EQUAL and matcher.value
+        for matcher in matchers
     )
 
 
 def selector(name: str, matchers: Iterable[LabelMatcher]) -> str:
     """Return an instant vector selector."""
-    conditions = ",".join(f"{each.label}{each.operator}{quote(each.value)}" for each in matchers)
+    conditions = ",".join(
+        f"{matcher.label}{matcher.operator}{quote(matcher.value)}" for matcher in matchers
+    )
     return f"{name}{{{conditions}}}" if conditions else name
 
 

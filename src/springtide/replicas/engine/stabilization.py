@@ -18,11 +18,11 @@ class Recommendation(msgspec.Struct, frozen=True, gc=False):
 
 
 class StabilizationWindows(msgspec.Struct, frozen=True, kw_only=True):
-    """The window lengths and the recent recommendations (`asked`)."""
+    """The window lengths and the recent recommendations."""
 
     up_ms: int = 0
     down_ms: int = 0
-    asked: tuple[Recommendation, ...] = ()
+    recommendations: tuple[Recommendation, ...] = ()
 
 
 class StabilizationResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,49 +34,49 @@ def reset_windows(
     windows: StabilizationWindows, *, now_ms: int, expect: int
 ) -> StabilizationWindows:
     """Seed the windows with `expect`, which blocks changes for one full window."""
-    return msgspec.structs.replace(windows, asked=(Recommendation(now_ms, expect),))
+    return msgspec.structs.replace(windows, recommendations=(Recommendation(now_ms, expect),))
 
 
 def reset_if_idle(
-    windows: StabilizationWindows, *, now_ms: int, expect: int, silence_ms: int = 0
+    windows: StabilizationWindows, *, now_ms: int, expect: int, idle_ms_max: int = 0
 ) -> StabilizationWindows:
-    """Reset the windows after a gap longer than both of them and `silence_ms`."""
-    last = windows.asked[-1].at_ms if windows.asked else None
-    longest_ms = max(windows.up_ms, windows.down_ms, silence_ms)
-    is_silent = last is None or now_ms - last > longest_ms
-    return reset_windows(windows, now_ms=now_ms, expect=expect) if is_silent else windows
+    """Reset the windows after a gap longer than both of them and `idle_ms_max`."""
+    last = windows.recommendations[-1].at_ms if windows.recommendations else None
+    longest_ms = max(windows.up_ms, windows.down_ms, idle_ms_max)
+    is_idle = last is None or now_ms - last > longest_ms
+    return reset_windows(windows, now_ms=now_ms, expect=expect) if is_idle else windows
 
 
 def stabilize(
     windows: StabilizationWindows, raw: int, *, now_ms: int, expect: int
 ) -> StabilizationResult:
     """Record the recommendation `raw` and return the stabilized count."""
-    history = windows.asked
-    least = min([raw, *_within(history, now_ms - windows.up_ms)])
-    most = max([raw, *_within(history, now_ms - windows.down_ms)])
-    replicas = min(max(expect, least), most)
+    history = windows.recommendations
+    lowest = min([raw, *_within(history, now_ms - windows.up_ms)])
+    highest = max([raw, *_within(history, now_ms - windows.down_ms)])
+    replicas = min(max(expect, lowest), highest)
     return StabilizationResult(
         replicas=replicas, windows=_record(windows, Recommendation(now_ms, raw))
     )
 
 
-def _within(asked: tuple[Recommendation, ...], after_ms: int) -> list[int]:
-    return [each.replicas for each in asked if each.at_ms > after_ms]
+def _within(recommendations: tuple[Recommendation, ...], after_ms: int) -> list[int]:
+    return [record.replicas for record in recommendations if record.at_ms > after_ms]
 
 
 def _record(windows: StabilizationWindows, new: Recommendation) -> StabilizationWindows:
     after_ms = new.at_ms - max(windows.up_ms, windows.down_ms)
-    kept = tuple(each for each in windows.asked if each.at_ms > after_ms)
-    return msgspec.structs.replace(windows, asked=(*_compact(kept), new))
+    records = tuple(record for record in windows.recommendations if record.at_ms > after_ms)
+    return msgspec.structs.replace(windows, recommendations=(*_compact(records), new))
 
 
-def _compact(kept: tuple[Recommendation, ...]) -> tuple[Recommendation, ...]:
+def _compact(records: tuple[Recommendation, ...]) -> tuple[Recommendation, ...]:
     """Merge the two oldest records when the history is full.
 
     The later time and the larger count are kept, because losing state is worse than scaling late.
     """
-    if len(kept) < RECORDS_MAX:
-        return kept
-    first, second, *rest = kept
-    joined = Recommendation(second.at_ms, max(first.replicas, second.replicas))
-    return (joined, *rest)
+    if len(records) < RECORDS_MAX:
+        return records
+    first, second, *rest = records
+    merged = Recommendation(second.at_ms, max(first.replicas, second.replicas))
+    return (merged, *rest)

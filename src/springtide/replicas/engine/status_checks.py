@@ -11,8 +11,8 @@ AHEAD_MS_MAX: Final = 24 * 3600 * 1000
 
 def status_problem(status: ScalingStatus, *, limits: ReplicaLimits, now_ms: int) -> str:
     """Return why the status is invalid, or an empty string."""
-    if not 1 <= status.expect <= 2 * limits.most:
-        return f"It expects {status.expect} replicas; the valid range is 1 to {2 * limits.most}."
+    if not 1 <= status.expect <= 2 * limits.maximum:
+        return f"It expects {status.expect} replicas; the valid range is 1 to {2 * limits.maximum}."
     if status.current < 0:
         return f"Its current replica count is negative ({status.current})."
     if not status.start_ms <= status.end_ms <= status.scaling_ms:

@@ -37,10 +37,10 @@ class ReplicaSuggestion(msgspec.Struct, frozen=True):
 
 def combine(readings: Iterable[PolicyReading], *, is_truncated: bool = False) -> ReplicaSuggestion:
     """Return the joint suggestion of all policies."""
-    listed = tuple(readings)
-    up = up_suggestions(listed, is_truncated=is_truncated)
-    down = down_suggestions(listed, is_truncated=is_truncated)
-    return max_suggestion((each.replicas for each in up), (each.replicas for each in down or ()))
+    all_readings = tuple(readings)
+    up = up_suggestions(all_readings, is_truncated=is_truncated)
+    down = down_suggestions(all_readings, is_truncated=is_truncated)
+    return max_suggestion((item.replicas for item in up), (item.replicas for item in down or ()))
 
 
 def max_suggestion(up: Iterable[int], down: Iterable[int]) -> ReplicaSuggestion:
@@ -53,9 +53,9 @@ def up_suggestions(
 ) -> tuple[PolicySuggestion, ...]:
     formula = suggest_truncated if is_truncated else suggest
     return tuple(
-        PolicySuggestion(each.policy, formula(each.up_total, each.up_per_replica))
-        for each in readings
-        if each.up_per_replica > 0 and each.up_total is not None
+        PolicySuggestion(reading.policy, formula(reading.up_total, reading.up_per_replica))
+        for reading in readings
+        if reading.up_per_replica > 0 and reading.up_total is not None
     )
 
 
@@ -63,10 +63,10 @@ def down_suggestions(
     readings: Iterable[PolicyReading], *, is_truncated: bool = False
 ) -> tuple[PolicySuggestion, ...] | None:
     """Return the scale-down suggestions, or None if a required metric is unknown."""
-    listed = tuple(readings)
+    all_readings = tuple(readings)
     return (
-        known_down_suggestions(listed, is_truncated=is_truncated)
-        if may_scale_down(listed)
+        known_down_suggestions(all_readings, is_truncated=is_truncated)
+        if may_scale_down(all_readings)
         else None
     )
 
@@ -74,9 +74,9 @@ def down_suggestions(
 def may_scale_down(readings: Iterable[PolicyReading]) -> bool:
     """Return whether all required metrics are known."""
     return all(
-        each.down_total is not None
-        for each in readings
-        if each.is_required and each.down_per_replica > 0
+        reading.down_total is not None
+        for reading in readings
+        if reading.is_required and reading.down_per_replica > 0
     )
 
 
@@ -85,9 +85,9 @@ def known_down_suggestions(
 ) -> tuple[PolicySuggestion, ...]:
     formula = suggest_truncated if is_truncated else suggest
     return tuple(
-        PolicySuggestion(each.policy, formula(each.down_total, each.down_per_replica))
-        for each in readings
-        if each.down_per_replica > 0 and each.down_total is not None
+        PolicySuggestion(reading.policy, formula(reading.down_total, reading.down_per_replica))
+        for reading in readings
+        if reading.down_per_replica > 0 and reading.down_total is not None
     )
 
 
@@ -118,7 +118,7 @@ def suggest(total: Decimal, per_replica: float) -> int:
     numerator, denominator = total.as_integer_ratio()
     # str() recovers the decimal that was configured: 2.1 / 0.7 is exactly 3.
     threshold, scale = Decimal(str(per_replica)).as_integer_ratio()
-    return _clamp(-(-numerator * scale // (denominator * threshold)), least=1)
+    return _clamp(-(-numerator * scale // (denominator * threshold)), minimum=1)
 
 
 def suggest_truncated(total: Decimal, per_replica: float) -> int:
@@ -128,8 +128,8 @@ def suggest_truncated(total: Decimal, per_replica: float) -> int:
         return suggest(total, per_replica)  # Truncation is defined for whole thresholds only.
     below = int(total) - 1
     quotient = abs(below) // int(per_replica)
-    return _clamp((quotient if below >= 0 else -quotient) + 1, least=0)
+    return _clamp((quotient if below >= 0 else -quotient) + 1, minimum=0)
 
 
-def _clamp(replicas: int, *, least: int) -> int:
-    return max(least, min(replicas, REPLICAS_MAX))
+def _clamp(replicas: int, *, minimum: int) -> int:
+    return max(minimum, min(replicas, REPLICAS_MAX))

@@ -48,10 +48,10 @@ class ScaleDirection(StrEnum):
 
 
 class UnknownValue(msgspec.Struct, frozen=True):
-    """`words` is the message; `detail` is the HTTP status or Prometheus error type."""
+    """`detail` is the HTTP status or Prometheus error type."""
 
     reason: UnknownReason
-    words: str
+    message: str
     detail: str = ""
 
     @property
@@ -78,29 +78,29 @@ class ValidityContext(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 def validate_result(
-    policy: MetricPolicy, answer: QueryResult, circumstance: ValidityContext
+    policy: MetricPolicy, result: QueryResult, context: ValidityContext
 ) -> PolicyValues:
-    if not isinstance(answer, QuerySucceeded):
-        error = _query_failure(answer)
+    if not isinstance(result, QuerySucceeded):
+        error = _query_failure(result)
         return PolicyValues(up=error, down=error)
-    rows = rows_of(answer, policy.reduction)
+    rows = rows_of(result, policy.reduction)
     fresh = rows
     if rows.fresh_values:
         # Collectors repeat a dead member's last sample. The other members still justify a scale-up.
         fresh = msgspec.structs.replace(rows, values=rows.fresh_values, age_s=Decimal(0))
     return PolicyValues(
-        up=_validate(policy, fresh, circumstance, ScaleDirection.UP),
-        down=_validate(policy, rows, circumstance, ScaleDirection.DOWN),
+        up=_validate(policy, fresh, context, ScaleDirection.UP),
+        down=_validate(policy, rows, context, ScaleDirection.DOWN),
     )
 
 
-def is_retryable(verdict: PolicyValue) -> bool:
+def is_retryable(value: PolicyValue) -> bool:
     """Return whether the error is transient and warrants an early retry."""
-    if not isinstance(verdict, UnknownValue):
+    if not isinstance(value, UnknownValue):
         return False
-    if verdict.reason is UnknownReason.API:
-        return verdict.detail in {"timeout", "canceled", "unavailable", "internal", "not_found"}
-    return verdict.reason in {UnknownReason.TRANSPORT, UnknownReason.HTTP}
+    if value.reason is UnknownReason.API:
+        return value.detail in {"timeout", "canceled", "unavailable", "internal", "not_found"}
+    return value.reason in {UnknownReason.TRANSPORT, UnknownReason.HTTP}
 
 
 def _query_failure(result: QueryRejected | HttpFailed | Unreadable | Unreachable) -> UnknownValue:
@@ -108,10 +108,10 @@ def _query_failure(result: QueryRejected | HttpFailed | Unreadable | Unreachable
         case Unreachable(why=why):
             return UnknownValue(UnknownReason.TRANSPORT, f"The Prometheus request failed: {why}.")
         case HttpFailed(status=status):
-            words = (
+            text = (
                 f"The server returned HTTP {status} without a Prometheus response; check the URL."
             )
-            return UnknownValue(UnknownReason.HTTP, words, str(status))
+            return UnknownValue(UnknownReason.HTTP, text, str(status))
         case QueryRejected(kind=kind, message=message):
             return UnknownValue(
                 UnknownReason.API, f"Prometheus rejected the query: {message}.", kind
@@ -131,7 +131,7 @@ def _value(policy: MetricPolicy, rows: QueryRows) -> PolicyValue:
     if len(values) > 1 and policy.multi is MultiSeriesMode.ERROR:
         message = f"Expected one total, got {len(values)} series; aggregate them."
         return UnknownValue(UnknownReason.AMBIGUOUS, message)
-    if not all(each.is_finite() for each in values):
+    if not all(value.is_finite() for value in values):
         return UnknownValue(UnknownReason.NAN, "The value is not a finite number.")
     return total(values) if policy.multi is MultiSeriesMode.SUM else max(values)
 
@@ -152,13 +152,13 @@ def _validate(
 
 
 def _check_range(validity: Validity, value: Decimal) -> Iterator[UnknownValue]:
-    least, most = (
-        None if each is None else Decimal(str(each))
-        for each in (validity.value_min, validity.value_max)
+    minimum, maximum = (
+        None if bound is None else Decimal(str(bound))
+        for bound in (validity.value_min, validity.value_max)
     )
     if value < 0:
         yield UnknownValue(UnknownReason.NEGATIVE, f"The total is negative ({value}).")
-    if (least is not None and value < least) or (most is not None and value > most):
+    if (minimum is not None and value < minimum) or (maximum is not None and value > maximum):
         yield UnknownValue(
             UnknownReason.BOUNDS, f"The total {value} is outside valueMin and valueMax."
         )
@@ -168,7 +168,7 @@ def _check_freshness(
     policy: MetricPolicy, rows: QueryRows, context: ValidityContext
 ) -> Iterator[UnknownValue]:
     age_s = rows.age_s
-    is_missing = age_s is None and rows.count is not None and policy.is_aged
+    is_missing = age_s is None and rows.count is not None and policy.checks_age
     if is_missing or (age_s is not None and not _is_fresh(age_s, policy.validity)):
         age = "unknown" if age_s is None else f"{age_s:f} s"
         message = f"The age of the oldest member data is {age}; the limit is"
@@ -198,12 +198,12 @@ def _check_coverage(
     needed = -(-permille * context.members_expected // 1000)
     count = rows.count if rows.count is not None and rows.count.is_finite() else Decimal(0)
     # Without count and age all members are dead, and the value is a leftover.
-    has_no_members = rows.count is None and rows.age_s is None and policy.is_aged
-    if policy.is_counted and (count < needed or has_no_members):
+    has_no_members = rows.count is None and rows.age_s is None and policy.checks_age
+    if policy.checks_coverage and (count < needed or has_no_members):
         message = f"{count} of {context.members_expected} members report; {needed} are needed."
         yield UnknownValue(UnknownReason.COVERAGE, message)
-    do_block = validity.do_warnings_block_up if is_up else validity.do_warnings_block_down
-    if rows.warnings and do_block:
+    warnings_block = validity.do_warnings_block_up if is_up else validity.do_warnings_block_down
+    if rows.warnings and warnings_block:
         message = f"Prometheus warns that data may be missing: {rows.warnings[0]}."
         yield UnknownValue(UnknownReason.WARNING, message)
 

@@ -30,26 +30,26 @@ class DeploymentPod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class VictimState(msgspec.Struct, frozen=True, kw_only=True):
-    """`leaving` counts expected deletions; `wrong` names pods deleted while serving."""
+    """`wrong_victims` names the pods that were deleted while serving."""
 
     pods: tuple[DeploymentPod, ...] = ()
     expect: int = 0
     replicas: int | None = None
-    leaving: int = 0
+    expected_deletions: int = 0
     patched_ms: dict[str, int] = {}
-    wrong: tuple[str, ...] = ()
+    wrong_victims: tuple[str, ...] = ()
 
     @property
     def are_drained(self) -> bool:
         """Whether it is safe to scale down to `expect`."""
-        return not self.wrong and are_drained(self.pods, self.expect)
+        return not self.wrong_victims and are_drained(self.pods, self.expect)
 
     @property
     def holds(self) -> tuple[str, ...]:
         """The reasons that block scale-down, if any."""
-        if not self.wrong:
+        if not self.wrong_victims:
             return ()
-        message = f"{', '.join(self.wrong)} was deleted while serving"
+        message = f"{', '.join(self.wrong_victims)} was deleted while serving"
         return (f"{message}; investigate, then run `springtide replicas thaw`.",)
 
 
@@ -62,7 +62,7 @@ class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     pods: tuple[DeploymentPod, ...]
     expect: int
-    steady_ms: int
+    monotonic_ms: int
     cause: str
     replicas: int | None = None
     is_leader: bool = True
@@ -83,7 +83,7 @@ class WrongVictim(msgspec.Struct, frozen=True):
     """Report that a serving member was deleted."""
 
     pod: str
-    words: str
+    message: str
 
 
 Event: TypeAlias = PodsSeen | Thawed
@@ -93,39 +93,39 @@ Transition: TypeAlias = tuple[VictimState, tuple[Command, ...]]
 
 def stateful_count(pods: Iterable[DeploymentPod]) -> int:
     """Return the number of Ready members, which is the floor without ordinals."""
-    return sum(1 for each in pods if each.is_ready)
+    return sum(1 for pod in pods if pod.is_ready)
 
 
 def victims(pods: Iterable[DeploymentPod], expect: int) -> tuple[DeploymentPod, ...]:
     """Return the surplus members, highest index first."""
-    leaving = [each for each in pods if each.index > expect]
-    return tuple(sorted(leaving, key=lambda each: -each.index))
+    surplus = [pod for pod in pods if pod.index > expect]
+    return tuple(sorted(surplus, key=lambda pod: -pod.index))
 
 
 def are_drained(pods: Iterable[DeploymentPod], expect: int) -> bool:
     """Return whether scaling to `expect` would delete only drained members."""
-    listed = tuple(pods)
-    staying = [each for each in listed if not _is_drained(each, expect)]
-    drained = [each for each in listed if _is_drained(each, expect)]
-    excess = len(listed) - expect
+    all_pods = tuple(pods)
+    remaining = [pod for pod in all_pods if not _is_drained(pod, expect)]
+    drained = [pod for pod in all_pods if _is_drained(pod, expect)]
+    excess = len(all_pods) - expect
     if excess <= 0:
         return True
-    if not all(each.is_pod_ready for each in staying):
+    if not all(pod.is_pod_ready for pod in remaining):
         return False
-    cheapest = min((each.cost for each in staying), default=SERVING_COST)
-    return sum(1 for each in drained if not each.is_pod_ready or each.cost < cheapest) >= excess
+    cheapest = min((pod.cost for pod in remaining), default=SERVING_COST)
+    return sum(1 for pod in drained if not pod.is_pod_ready or pod.cost < cheapest) >= excess
 
 
 def step(state: VictimState, event: Event) -> Transition:
     match event:
         case PodsSeen():
-            state, wrong = _verify_deletions(_thawed_elsewhere(state, event), event)
+            state, wrong = _verify_deletions(_apply_remote_thaw(state, event), event)
             if not event.is_leader:
                 return state, wrong
             state, costs = _update_costs(state, event)
             return state, (*wrong, *costs)
         case Thawed():
-            return replace(state, wrong=()), ()
+            return replace(state, wrong_victims=()), ()
         case _:
             assert_never(event)
 
@@ -134,54 +134,55 @@ def _is_drained(pod: DeploymentPod, expect: int) -> bool:
     return pod.index > expect and not pod.is_target and not pod.is_ready
 
 
-def _thawed_elsewhere(state: VictimState, seen: PodsSeen) -> VictimState:
+def _apply_remote_thaw(state: VictimState, event: PodsSeen) -> VictimState:
     """Unfreeze a follower when the leader scales down again, which implies a thaw."""
-    is_over = not seen.is_leader and seen.expect < state.expect
-    return replace(state, wrong=()) if is_over else state
+    is_thawed = not event.is_leader and event.expect < state.expect
+    return replace(state, wrong_victims=()) if is_thawed else state
 
 
 def _verify_deletions(
-    state: VictimState, seen: PodsSeen
+    state: VictimState, event: PodsSeen
 ) -> tuple[VictimState, tuple[WrongVictim, ...]]:
     """Attribute deleted pods to the scale-down, drained ones first."""
-    leaving = _leaving(state, seen)
-    present = {each.name for each in seen.pods}
-    gone = [each for each in state.pods if each.name not in present]
-    picked = sorted(gone, key=lambda each: each.is_ready)[:leaving]
-    wrong = tuple(each.name for each in picked if each.is_ready)
-    replicas = state.replicas if seen.replicas is None else seen.replicas
-    excess = len(seen.pods) - replicas if replicas is not None else 0
+    expected = _expected_deletions(state, event)
+    present = {pod.name for pod in event.pods}
+    deleted = [pod for pod in state.pods if pod.name not in present]
+    picked = sorted(deleted, key=lambda pod: pod.is_ready)[:expected]
+    wrong = tuple(pod.name for pod in picked if pod.is_ready)
+    replicas = state.replicas if event.replicas is None else event.replicas
+    excess = len(event.pods) - replicas if replicas is not None else 0
     state = replace(
         state,
-        pods=seen.pods,
-        expect=seen.expect,
+        pods=event.pods,
+        expect=event.expect,
         replicas=replicas,
-        leaving=min(leaving - len(picked), max(0, excess)),
-        wrong=state.wrong + wrong,
+        expected_deletions=min(expected - len(picked), max(0, excess)),
+        wrong_victims=state.wrong_victims + wrong,
     )
-    return state, tuple(WrongVictim(each, _wrong_victim_message(each)) for each in wrong)
+    return state, tuple(WrongVictim(name, _wrong_victim_message(name)) for name in wrong)
 
 
-def _leaving(state: VictimState, seen: PodsSeen) -> int:
-    if state.replicas is None or seen.replicas is None:
-        return state.leaving
-    return max(0, state.leaving + state.replicas - seen.replicas)
+def _expected_deletions(state: VictimState, event: PodsSeen) -> int:
+    if state.replicas is None or event.replicas is None:
+        return state.expected_deletions
+    return max(0, state.expected_deletions + state.replicas - event.replicas)
 
 
 def _wrong_victim_message(pod: str) -> str:
     return f"{pod} was deleted while serving; scale-down is now frozen."
 
 
-def _update_costs(state: VictimState, seen: PodsSeen) -> tuple[VictimState, tuple[SetCost, ...]]:
-    alive = {each.name for each in seen.pods}
+def _update_costs(state: VictimState, event: PodsSeen) -> tuple[VictimState, tuple[SetCost, ...]]:
+    alive = {pod.name for pod in event.pods}
     patched = {name: at_ms for name, at_ms in state.patched_ms.items() if name in alive}
     costs = tuple(
-        SetCost(each.name, _cost(each, seen.expect))
-        for each in seen.pods
-        if each.cost != _cost(each, seen.expect)
-        and seen.steady_ms - patched.get(each.name, seen.steady_ms - PATCH_GAP_MS) >= PATCH_GAP_MS
+        SetCost(pod.name, _cost(pod, event.expect))
+        for pod in event.pods
+        if pod.cost != _cost(pod, event.expect)
+        and event.monotonic_ms - patched.get(pod.name, event.monotonic_ms - PATCH_GAP_MS)
+        >= PATCH_GAP_MS
     )
-    patched |= {each.pod: seen.steady_ms for each in costs}
+    patched |= {command.pod: event.monotonic_ms for command in costs}
     return replace(state, patched_ms=patched), costs
 
 

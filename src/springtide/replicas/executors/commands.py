@@ -34,13 +34,13 @@ class CommandExecutor:
     async def observe(self) -> MemberObservation:
         command = self._config.observe
         try:
-            finished = await run(command, environ=self._environ, timeout_s=self._config.timeout_s)
+            completed = await run(command, environ=self._environ, timeout_s=self._config.timeout_s)
         except (ActionFailedError, OutcomeUnknownError) as error:
             raise ObservationError(str(error)) from error
-        if finished.code:
-            raise ObservationError(f"{command[0]} exited with {finished.code}{finished.words}.")
+        if completed.code:
+            raise ObservationError(f"{command[0]} exited with {completed.code}{completed.excerpt}.")
         try:
-            return read_observation(finished.output)
+            return read_observation(completed.stdout)
         except MalformedObjectError as error:
             raise ObservationError(f"The output of {command[0]} cannot be read: {error}") from error
 
@@ -53,11 +53,15 @@ class CommandExecutor:
             "HPA_KEEP": ",".join(map(str, order.keep)),
         }
         command = self._config.command
-        finished = await run(command, environ=environ, timeout_s=self._config.timeout_s)
-        if finished.code < 0 or finished.code == EX_TEMPFAIL:
-            raise OutcomeUnknownError(f"{command[0]} exited with {finished.code}{finished.words}.")
-        if finished.code:
-            raise ActionFailedError(f"{command[0]} exited with {finished.code}{finished.words}.")
+        completed = await run(command, environ=environ, timeout_s=self._config.timeout_s)
+        if completed.code < 0 or completed.code == EX_TEMPFAIL:
+            raise OutcomeUnknownError(
+                f"{command[0]} exited with {completed.code}{completed.excerpt}."
+            )
+        if completed.code:
+            raise ActionFailedError(
+                f"{command[0]} exited with {completed.code}{completed.excerpt}."
+            )
 
     @property
     def _environ(self) -> dict[str, str]:

@@ -37,9 +37,9 @@ class ScaleTargetRef(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def path(self) -> str:
         """The API path of the scale subresource."""
-        space, name = quote(self.namespace, safe=""), quote(self.name, safe="")
+        namespace, name = quote(self.namespace, safe=""), quote(self.name, safe="")
         root = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
-        return f"{root}/namespaces/{space}/{self.resource}/{name}/scale"
+        return f"{root}/namespaces/{namespace}/{self.resource}/{name}/scale"
 
 
 class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
@@ -62,25 +62,27 @@ _SCALE: Final = msgspec.json.Decoder(_Scale)
 class KubeScaleExecutor:
     def __init__(self, api: ApiTransport, place: ScaleTargetRef) -> None:
         self._api = api
-        self._place = place
+        self._target = place
         self._version = ""
 
     async def observe(self) -> MemberObservation:
         """Derive the members and their states from `spec.replicas` and `status.replicas`."""
         try:
-            response = await self._send(ApiRequest(method="GET", path=self._place.path))
+            response = await self._send(ApiRequest(method="GET", path=self._target.path))
             scale = _SCALE.decode(response.body)
         except ClusterError as error:
             raise ObservationError(str(error)) from error
         except msgspec.DecodeError as error:
             raise ObservationError(
-                f"The scale of {self._place.name} cannot be read: {error}."
+                f"The scale of {self._target.name} cannot be read: {error}."
             ) from error
         self._version = scale.metadata.resource_version
         desired, current = max(0, scale.spec.replicas), max(0, scale.status.replicas)
         nodes = tuple(
             MemberInstance(
-                id=f"{self._place.name}/{index}", index=index, state=_state(index, desired, current)
+                id=f"{self._target.name}/{index}",
+                index=index,
+                state=_state(index, desired, current),
             )
             for index in range(1, max(desired, current) + 1)
         )
@@ -92,7 +94,7 @@ class KubeScaleExecutor:
             "spec": {"replicas": order.desired},
         }
         request = ApiRequest(
-            method="PATCH", path=self._place.path, body=body, content_type=MERGE_PATCH
+            method="PATCH", path=self._target.path, body=body, content_type=MERGE_PATCH
         )
         try:
             await self._send(request)
@@ -104,8 +106,8 @@ class KubeScaleExecutor:
     async def _send(self, request: ApiRequest) -> ApiResponse:
         response = await self._api.send(request)
         if response.status != _OK:
-            what = f"the scale of {self._place.resource} {self._place.name}"
-            raise object_error(response, what)
+            subject = f"the scale of {self._target.resource} {self._target.name}"
+            raise object_error(response, subject)
         return response
 
 

@@ -11,21 +11,23 @@ from collections.abc import Sequence
 
 
 def main(arguments: Sequence[str]) -> int:
-    record, boot, folder, *command = arguments
+    pid_file, boot, directory, *command = arguments
     read_fd, write_fd = os.pipe()
     if os.fork() == 0:
         os.close(read_fd)
         os.setsid()
-        _exec_member(record, boot, folder, command, write_fd)
+        _exec_member(pid_file, boot, directory, command, write_fd)
     os.close(write_fd)
     return int(os.read(read_fd, 16) or 0)
 
 
-def _exec_member(record: str, boot: str, folder: str, command: list[str], write_fd: int) -> None:
+def _exec_member(
+    pid_file: str, boot: str, directory: str, command: list[str], write_fd: int
+) -> None:
     try:
-        _write(record, boot)
-        if folder:
-            os.chdir(folder)
+        _write_pid_file(pid_file, boot)
+        if directory:
+            os.chdir(directory)
         # Python ignores these signals, and the member would inherit that.
         for number in (signal.SIGPIPE, signal.SIGXFSZ):
             signal.signal(number, signal.SIG_DFL)
@@ -36,13 +38,13 @@ def _exec_member(record: str, boot: str, folder: str, command: list[str], write_
         os._exit(1)
 
 
-def _write(record: str, boot: str) -> None:
+def _write_pid_file(pid_file: str, boot: str) -> None:
     """Write the PID file atomically."""
     with open("/proc/self/stat", "rb") as file:  # noqa: PTH123 - loading pathlib takes time
         data = boot.encode() + b"\n" + file.read()
-    with open(f"{record}.part", "wb") as file:  # noqa: PTH123
+    with open(f"{pid_file}.part", "wb") as file:  # noqa: PTH123
         file.write(data)
-    os.replace(f"{record}.part", record)  # noqa: PTH105
+    os.replace(f"{pid_file}.part", pid_file)  # noqa: PTH105
 
 
 if __name__ == "__main__":

@@ -48,14 +48,14 @@ def read_identity(path: Path) -> ProcessIdentity | None:
         return None
 
 
-def is_running(birth: ProcessIdentity) -> bool:
+def is_running(identity: ProcessIdentity) -> bool:
     """Return whether the PID still belongs to this process and it has not exited."""
     try:
-        found = _stat(Path(f"/proc/{birth.pid}/stat").read_text("utf-8", errors="replace"))
+        stat = _stat(Path(f"/proc/{identity.pid}/stat").read_text("utf-8", errors="replace"))
     except (OSError, ValueError, IndexError):
         return False
-    is_same = found.started == birth.started and birth.boot == boot_id()
-    return is_same and found.state not in _ENDED
+    is_same = stat.started == identity.started and identity.boot == boot_id()
+    return is_same and stat.state not in _ENDED
 
 
 def is_locked(path: Path) -> bool:

@@ -47,39 +47,39 @@ class ProcessExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 class ProcessExecutor:
     def __init__(self, pool: ProcessExecutorConfig) -> None:
-        self._pool = pool
+        self._config = pool
 
     async def observe(self) -> MemberObservation:
         try:
-            self._pool.folder.mkdir(parents=True, exist_ok=True)
-            names = [_LOCK.fullmatch(each.name) for each in self._pool.folder.iterdir()]
-            indexes = sorted(int(each[1]) for each in names if each is not None)
-            found = [self._node(index) for index in indexes]
+            self._config.folder.mkdir(parents=True, exist_ok=True)
+            matches = [_LOCK.fullmatch(path.name) for path in self._config.folder.iterdir()]
+            indexes = sorted(int(match[1]) for match in matches if match is not None)
+            members = [self._node(index) for index in indexes]
         except OSError as error:
-            why = f"{self._pool.folder} cannot be read: {error.strerror or error}."
+            why = f"{self._config.folder} cannot be read: {error.strerror or error}."
             raise ObservationError(f"{why} Check the directory's permissions.") from error
-        nodes = tuple(each for each in found if each is not None)
+        nodes = tuple(member for member in members if member is not None)
         return MemberObservation(replicas=len(nodes), nodes=nodes)
 
     async def start(self, index: int) -> None:
         if self._node(index) is not None:
             return
         try:
-            self._pool.folder.mkdir(parents=True, exist_ok=True)
-            with pid_files.try_lock(self._lock(index)) as lock:
+            self._config.folder.mkdir(parents=True, exist_ok=True)
+            with pid_files.try_lock(self._lock_file(index)) as lock:
                 if lock is not None:
                     await self._launch(index, lock)
         except OSError as error:
-            why = f"{error.filename or self._pool.folder}: {error.strerror or error}"
+            why = f"{error.filename or self._config.folder}: {error.strerror or error}"
             raise ActionFailedError(
                 f"Member {index} cannot be started: {why}. Correct the path."
             ) from error
 
     async def stop(self, index: int) -> None:
         with suppress(ProcessLookupError):
-            self._signal(index, self._pool.stop_signal)
+            self._signal(index, self._config.stop_signal)
             # Created after the signal, so that the marker proves it was sent.
-            self._stopping(index).touch()
+            self._stop_marker(index).touch()
 
     async def kill(self, index: int) -> None:
         """Kill the member's process group."""
@@ -87,15 +87,15 @@ class ProcessExecutor:
             self._signal(index, signal.SIGKILL)
 
     async def _launch(self, index: int, lock: int) -> None:
-        pool = self._pool
-        pid_files.remove(self._record(index), self._stopping(index))
-        command = [_substitute_index(each, index) for each in pool.command]
-        launcher = [sys.executable, "-I", "-S", str(LAUNCHER), str(self._record(index))]
-        with _open_log(_substitute_index(pool.log, index)) as log:
+        config = self._config
+        pid_files.remove(self._pid_file(index), self._stop_marker(index))
+        command = [_substitute_index(argument, index) for argument in config.command]
+        launcher = [sys.executable, "-I", "-S", str(LAUNCHER), str(self._pid_file(index))]
+        with _open_log(_substitute_index(config.log, index)) as log:
             process = await asyncio.create_subprocess_exec(
                 *launcher,
                 pid_files.boot_id(),
-                _substitute_index(pool.directory, index),
+                _substitute_index(config.directory, index),
                 *command,
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=log,
@@ -103,7 +103,7 @@ class ProcessExecutor:
                 env=self._environ(index),
                 pass_fds=(lock,),
             )
-        code = await self._ended(process, index)
+        code = await self._wait_for_launcher(process, index)
         if code:
             why = os.strerror(code)
             raise ActionFailedError(
@@ -111,60 +111,62 @@ class ProcessExecutor:
                 "executor.process.command."
             )
 
-    async def _ended(self, process: asyncio.subprocess.Process, index: int) -> int:
+    async def _wait_for_launcher(self, process: asyncio.subprocess.Process, index: int) -> int:
         """Wait for the launcher, which exits once the member is running."""
         try:
-            async with asyncio.timeout(self._pool.timeout_s):
+            async with asyncio.timeout(self._config.timeout_s):
                 return await process.wait()
         except TimeoutError as error:
-            took = f"{self._pool.timeout_s:g} s"
-            raise OutcomeUnknownError(f"Member {index} did not start within {took}.") from error
+            timeout = f"{self._config.timeout_s:g} s"
+            raise OutcomeUnknownError(f"Member {index} did not start within {timeout}.") from error
         finally:
             if process.returncode is None:
                 process.kill()
                 await process.wait()
 
     def _environ(self, index: int) -> Mapping[str, str]:
-        given = {name: _substitute_index(each, index) for name, each in self._pool.environ.items()}
-        return {**os.environ, **given, "HPA_INDEX": str(index)}
+        configured = {
+            name: _substitute_index(value, index) for name, value in self._config.environ.items()
+        }
+        return {**os.environ, **configured, "HPA_INDEX": str(index)}
 
     def _node(self, index: int) -> MemberInstance | None:
         """Return the member if it is running; otherwise remove its stale files."""
-        record, stopping = self._record(index), self._stopping(index)
+        pid_file, stop_marker = self._pid_file(index), self._stop_marker(index)
         is_locked, identity = (
-            pid_files.is_locked(self._lock(index)),
-            pid_files.read_identity(record),
+            pid_files.is_locked(self._lock_file(index)),
+            pid_files.read_identity(pid_file),
         )
         if not is_locked and (identity is None or not pid_files.is_running(identity)):
-            pid_files.remove(record, stopping)
+            pid_files.remove(pid_file, stop_marker)
             return None
         state = InstanceState.RUNNING if identity is not None else InstanceState.STARTING
-        if stopping.exists():
+        if stop_marker.exists():
             state = InstanceState.STOPPING
         return MemberInstance(id=f"pid-{identity.pid if identity else 0}", index=index, state=state)
 
     def _signal(self, index: int, number: signal.Signals) -> None:
         """Signal the member, or its process group for SIGKILL or if only children remain."""
-        identity = pid_files.read_identity(self._record(index))
+        identity = pid_files.read_identity(self._pid_file(index))
         if identity is None:
-            if pid_files.is_locked(self._lock(index)):
+            if pid_files.is_locked(self._lock_file(index)):
                 raise ActionFailedError(
                     f"Member {index} is still starting; it will be stopped once it runs."
                 )
             return
         if pid_files.is_running(identity) and number is not signal.SIGKILL:
             _send(identity, number)
-        elif pid_files.is_running(identity) or pid_files.is_locked(self._lock(index)):
+        elif pid_files.is_running(identity) or pid_files.is_locked(self._lock_file(index)):
             os.killpg(identity.pid, number)
 
-    def _lock(self, index: int) -> Path:
-        return self._pool.folder / f"{index}.lock"
+    def _lock_file(self, index: int) -> Path:
+        return self._config.folder / f"{index}.lock"
 
-    def _record(self, index: int) -> Path:
-        return self._pool.folder / f"{index}.born"
+    def _pid_file(self, index: int) -> Path:
+        return self._config.folder / f"{index}.born"
 
-    def _stopping(self, index: int) -> Path:
-        return self._pool.folder / f"{index}.stopping"
+    def _stop_marker(self, index: int) -> Path:
+        return self._config.folder / f"{index}.stopping"
 
 
 def _send(identity: ProcessIdentity, number: signal.Signals) -> None:

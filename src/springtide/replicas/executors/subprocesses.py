@@ -16,16 +16,14 @@ EXCERPT_CHARS_MAX: Final = 300
 
 
 class CompletedCommand(msgspec.Struct, frozen=True, kw_only=True):
-    """Exit code, standard output and standard error (`complaint`)."""
-
     code: int
-    output: bytes = b""
-    complaint: bytes = b""
+    stdout: bytes = b""
+    stderr: bytes = b""
 
     @property
-    def words(self) -> str:
+    def excerpt(self) -> str:
         """The end of the output, as a suffix for error messages."""
-        text = (self.complaint or self.output).decode(errors="replace").strip()
+        text = (self.stderr or self.stdout).decode(errors="replace").strip()
         return f": {text[-EXCERPT_CHARS_MAX:]}" if text else ""
 
 
@@ -34,7 +32,7 @@ async def run(
     *,
     timeout_s: float,
     environ: Mapping[str, str] | None = None,
-    handed: Sequence[int] = (),
+    pass_fds: Sequence[int] = (),
 ) -> CompletedCommand:
     """Run a command, or raise ActionFailedError if it cannot start.
 
@@ -47,7 +45,7 @@ async def run(
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
             env={**os.environ, **(environ or {})},
-            pass_fds=tuple(handed),
+            pass_fds=tuple(pass_fds),
             start_new_session=True,
         )
     except (OSError, ValueError) as error:
@@ -70,13 +68,13 @@ async def run(
 async def _communicate(process: asyncio.subprocess.Process) -> CompletedCommand:
     assert process.stdout is not None
     assert process.stderr is not None
-    output, stderr = await asyncio.gather(_read(process.stdout), _read(process.stderr))
-    return CompletedCommand(code=await process.wait(), output=output, complaint=stderr)
+    stdout, stderr = await asyncio.gather(_read(process.stdout), _read(process.stderr))
+    return CompletedCommand(code=await process.wait(), stdout=stdout, stderr=stderr)
 
 
 async def _read(stream: asyncio.StreamReader) -> bytes:
     """Read to the end, discarding output beyond the limit."""
-    kept = bytearray()
-    while part := await stream.read(1 << 16):
-        kept += part[: OUTPUT_BYTES_MAX - len(kept)]
-    return bytes(kept)
+    data = bytearray()
+    while chunk := await stream.read(1 << 16):
+        data += chunk[: OUTPUT_BYTES_MAX - len(data)]
+    return bytes(data)

@@ -40,44 +40,48 @@ class SystemdExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 class SystemdExecutor:
     def __init__(self, units: SystemdExecutorConfig) -> None:
-        self._units = units
+        self._config = units
 
     async def observe(self) -> MemberObservation:
-        pattern = self._units.unit("*")
+        pattern = self._config.unit("*")
         try:
             output = await self._systemctl("show", "--property=Id,ActiveState,Job", "--", pattern)
         except ActionFailedError as error:
             raise ObservationError(str(error)) from error
         blocks = output.decode(errors="replace").strip().split("\n\n")
-        found = [self._node(each) for each in blocks if each]
-        nodes = tuple(sorted((each for each in found if each), key=lambda node: node.index))
+        members = [self._node(block) for block in blocks if block]
+        nodes = tuple(sorted((member for member in members if member), key=lambda node: node.index))
         return MemberObservation(replicas=len(nodes), nodes=nodes)
 
     async def start(self, index: int) -> None:
         """Start the unit and wait for the job to finish."""
-        await self._systemctl("start", "--", self._units.unit(str(index)))
+        await self._systemctl("start", "--", self._config.unit(str(index)))
 
     async def stop(self, index: int) -> None:
-        await self._systemctl("stop", "--no-block", "--", self._units.unit(str(index)))
+        await self._systemctl("stop", "--no-block", "--", self._config.unit(str(index)))
 
     async def kill(self, index: int) -> None:
-        await self._systemctl("kill", "--signal=SIGKILL", "--", self._units.unit(str(index)))
+        await self._systemctl("kill", "--signal=SIGKILL", "--", self._config.unit(str(index)))
 
     async def _systemctl(self, *arguments: str) -> bytes:
-        scope = ("--user",) if self._units.is_of_user else ()
+        scope = ("--user",) if self._config.is_of_user else ()
         command = (PROGRAM, *scope, "--no-ask-password", *arguments)
-        finished = await run(command, environ=self._units.environ, timeout_s=self._units.timeout_s)
-        if finished.code:
-            what = f"{PROGRAM} {arguments[0]} {arguments[-1]}"
-            raise ActionFailedError(f"{what} exited with {finished.code}{finished.words}.")
-        return finished.output
+        completed = await run(
+            command, environ=self._config.environ, timeout_s=self._config.timeout_s
+        )
+        if completed.code:
+            description = f"{PROGRAM} {arguments[0]} {arguments[-1]}"
+            raise ActionFailedError(
+                f"{description} exited with {completed.code}{completed.excerpt}."
+            )
+        return completed.stdout
 
     def _node(self, block: str) -> MemberInstance | None:
         properties = dict(line.partition("=")[::2] for line in block.splitlines())
         name = properties.get("Id", "")
-        before, after = self._units.unit("\n").split("\n")
+        before, after = self._config.unit("\n").split("\n")
         instance = name.removeprefix(before).removesuffix(after)
-        if name != self._units.unit(instance) or not _NUMBER.fullmatch(instance):
+        if name != self._config.unit(instance) or not _NUMBER.fullmatch(instance):
             return None
         state = _STATES.get(properties.get("ActiveState", ""))
         if state is None and properties.get("Job", "0") not in ("", "0"):

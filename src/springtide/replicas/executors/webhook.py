@@ -70,7 +70,7 @@ class _PendingRequest(msgspec.Struct, kw_only=True):
 
 class WebhookExecutor(HttpClientOwner):
     def __init__(self, hook: WebhookExecutorConfig) -> None:
-        self._hook = hook
+        self._config = hook
         self._pending: _PendingRequest | None = None
         self._generation: int | None = None
         self._used_counts: set[int] = set()
@@ -81,7 +81,7 @@ class WebhookExecutor(HttpClientOwner):
         )
 
     async def observe(self) -> MemberObservation:
-        url = self._hook.observe_url
+        url = self._config.observe_url
         try:
             status, body = await self._send("GET", url)
         except ExecutorError as error:
@@ -100,52 +100,52 @@ class WebhookExecutor(HttpClientOwner):
         return observation
 
     async def scale(self, order: ScaleRequest) -> None:
-        hook = self._hook
-        body = _Body(hook.workload, order.generation, order.desired, order.current, order.keep)
-        pending = self._pending = self._order_for(order)
+        config = self._config
+        body = _Body(config.workload, order.generation, order.desired, order.current, order.keep)
+        pending = self._pending = self._pending_for(order)
         status, _ = await self._send(
-            "POST", hook.url, body=msgspec.json.encode(body), key=pending.key
+            "POST", config.url, body=msgspec.json.encode(body), key=pending.key
         )
         if status in _SUCCESS:
             pending.accepted += 1
             return
-        what = f"{hook.url} returned HTTP {status}."
+        message = f"{config.url} returned HTTP {status}."
         if status in _REJECTED and status not in _AMBIGUOUS:
-            raise ActionFailedError(what)
-        raise OutcomeUnknownError(what)
+            raise ActionFailedError(message)
+        raise OutcomeUnknownError(message)
 
-    def _order_for(self, order: ScaleRequest) -> _PendingRequest:
+    def _pending_for(self, request: ScaleRequest) -> _PendingRequest:
         """Return the pending request for a retry, or a new one with an unused key."""
-        if self._generation not in {None, order.generation}:
+        if self._generation not in {None, request.generation}:
             self._pending, self._used_counts = None, set()
-        self._generation = order.generation
+        self._generation = request.generation
         pending = self._pending
-        if pending and pending.desired == order.desired and pending.accepted < ACCEPTED_MAX:
+        if pending and pending.desired == request.desired and pending.accepted < ACCEPTED_MAX:
             return pending
         # The first key is deterministic, so that a retry after a restart shares it.
-        key = f"{quote(self._hook.workload, safe='')}/{order.generation}/{order.desired}"
-        if order.desired in self._used_counts:
+        key = f"{quote(self._config.workload, safe='')}/{request.generation}/{request.desired}"
+        if request.desired in self._used_counts:
             key += f"/{uuid.uuid4().hex}"
-        self._used_counts.add(order.desired)
+        self._used_counts.add(request.desired)
         return _PendingRequest(
-            key=key, desired=order.desired, gap=abs(order.desired - order.current)
+            key=key, desired=request.desired, gap=abs(request.desired - request.current)
         )
 
     async def _send(
         self, method: str, url: str, *, body: bytes | None = None, key: str = ""
     ) -> tuple[int, bytes]:
         try:
-            headers = dict(bearer(self._hook.token_file))
+            headers = dict(bearer(self._config.token_file))
         except http.HttpConfigError as error:
             raise ActionFailedError(str(error)) from error
         if body is not None:
             headers |= {"Content-Type": "application/json", KEY: key}
         try:
-            async with asyncio.timeout(self._hook.timeout_s):
-                return await self._answered(method, url, headers, body)
+            async with asyncio.timeout(self._config.timeout_s):
+                return await self._request(method, url, headers, body)
         except TimeoutError as error:
-            took = f"{self._hook.timeout_s:g} s"
-            raise OutcomeUnknownError(f"{url} timed out after {took}.") from error
+            timeout = f"{self._config.timeout_s:g} s"
+            raise OutcomeUnknownError(f"{url} timed out after {timeout}.") from error
         except (httpx2.ConnectError, httpx2.InvalidURL, httpx2.UnsupportedProtocol) as error:
             raise ActionFailedError(f"{url} cannot be reached: {describe_error(error)}.") from error
         except (httpx2.RequestError, OSError) as error:
@@ -153,17 +153,17 @@ class WebhookExecutor(HttpClientOwner):
                 f"The connection to {url} failed: {describe_error(error)}."
             ) from error
 
-    async def _answered(
+    async def _request(
         self, method: str, url: str, headers: Mapping[str, str], body: bytes | None
     ) -> tuple[int, bytes]:
         async with self._client.stream(
             method, url, headers=dict(headers), content=body
         ) as response:
-            kept = bytearray()
-            async for part in response.aiter_bytes():
-                kept += part
-                if len(kept) > RESPONSE_BYTES_MAX:
+            data = bytearray()
+            async for chunk in response.aiter_bytes():
+                data += chunk
+                if len(data) > RESPONSE_BYTES_MAX:
                     raise OutcomeUnknownError(
                         f"{url} returned more than {RESPONSE_BYTES_MAX >> 20} MiB."
                     )
-            return response.status_code, bytes(kept)
+            return response.status_code, bytes(data)

@@ -47,18 +47,18 @@ class Callback(msgspec.Struct, frozen=True):
                 return await result if inspect.isawaitable(result) else result
         except TimeoutError:
             return Failed(f"timed out after {self.timeout_s:g} s")
-        except Exception as error:  # noqa: BLE001 - whatever the application raises, it gave no answer
+        except Exception as error:  # noqa: BLE001 - any error of the application means no result
             return Failed(str(error) if isinstance(error, SpringtideError) else repr(error))
 
 
 class ApplicationChecks:
-    """The ready and stateful checks; `untold` holds failures not yet reported."""
+    """The ready and stateful checks, and their failures that are not yet reported."""
 
     def __init__(self) -> None:
         self._ready: Callback | None = None
         self._stateful: Callback | None = None
         self._failing: set[str] = set()
-        self.untold: list[str] = []
+        self.unreported: list[str] = []
 
     @property
     def has_ready(self) -> bool:
@@ -76,13 +76,13 @@ class ApplicationChecks:
 
     async def ready(self) -> CheckResult:
         """Run the ready check; a failure counts as NO."""
-        found = await self._request(self._ready, READY_CHECK_FAILED)
-        return CheckResult.NO if found is CheckResult.UNKNOWN else found
+        result = await self._run_check(self._ready, READY_CHECK_FAILED)
+        return CheckResult.NO if result is CheckResult.UNKNOWN else result
 
     async def stateful(self) -> CheckResult:
-        return await self._request(self._stateful, STATEFUL_CHECK_FAILED)
+        return await self._run_check(self._stateful, STATEFUL_CHECK_FAILED)
 
-    async def _request(self, callback: Callback | None, template: str) -> CheckResult:
+    async def _run_check(self, callback: Callback | None, template: str) -> CheckResult:
         if callback is None:
             return CheckResult.ABSENT
         result = await callback.call()
@@ -91,7 +91,7 @@ class ApplicationChecks:
             return CheckResult.YES if result else CheckResult.NO
         if template not in self._failing:
             self._failing.add(template)
-            self.untold.append(template.format(why=_describe_failure(result)))
+            self.unreported.append(template.format(why=_describe_failure(result)))
         return CheckResult.UNKNOWN
 
 

@@ -39,10 +39,10 @@ def build_registry(
 ) -> CollectorRegistry:
     """Return a registry with only this member's metrics."""
     naming = MetricNaming(suffix=suffix, service=identity.service, discovery_labels=identity.labels)
-    exported = MemberExporter(
+    exporter = MemberExporter(
         snapshot, settings, observers=observers, load=load, calendar=calendar, naming=naming
     )
-    return registry_of(exported)
+    return registry_of(exporter)
 
 
 def registry_of(exported: MemberExporter) -> CollectorRegistry:
@@ -58,13 +58,13 @@ def render_metrics(made: CollectorRegistry) -> bytes:
 
 class ReplicaCollector(Collector):
     def __init__(self, exported: MemberExporter) -> None:
-        self._exported = exported
+        self._exporter = exported
 
     def collect(self) -> Iterator[Metric]:
         """Yield the metrics that have samples."""
-        for each in self._exported.collect():
-            if each.samples:
-                yield _family(each)
+        for metric in self._exporter.collect():
+            if metric.samples:
+                yield _family(metric)
 
 
 def _family(series: CollectedMetric) -> Metric:

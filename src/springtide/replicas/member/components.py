@@ -25,65 +25,65 @@ RESTART_S_MAX: Final = 30.0
 
 class ControllerComponents:
     def __init__(
-        self, context: MemberContext, metrics: Metrics, *, drawn_permille: Callable[[], int]
+        self, context: MemberContext, metrics: Metrics, *, random_permille: Callable[[], int]
     ) -> None:
         self._context = context
-        is_ordered = context.settings.knobs.election is ElectionMode.DETERMINISTIC
-        order = DeterministicLock(is_in_use=is_ordered)
-        self.pulls = MetricPoller(context, metrics, drawn=drawn_permille)
-        self.labelling = LabelPublisher(context)
-        self.performing = DecisionRunner(context)
-        self.evaluating = EvaluationInputs(
-            context, pulls=self.pulls, labelling=self.labelling, performing=self.performing
+        is_deterministic = context.settings.knobs.election is ElectionMode.DETERMINISTIC
+        lock = DeterministicLock(is_in_use=is_deterministic)
+        self.poller = MetricPoller(context, metrics, random_permille=random_permille)
+        self.labels = LabelPublisher(context)
+        self.runner = DecisionRunner(context)
+        self.inputs = EvaluationInputs(
+            context, poller=self.poller, labels=self.labels, runner=self.runner
         )
-        self.leading = LeaderLoop(
-            context, self.pulls, performing=self.performing, evaluating=self.evaluating
+        self.leader = LeaderLoop(context, self.poller, runner=self.runner, inputs=self.inputs)
+        self.elector = MemberElector(
+            context, lock if is_deterministic else context.store, self.leader
         )
-        self.electing = MemberElector(context, order if is_ordered else context.store, self.leading)
-        self.leading.electing = self.electing
-        self.numbering = IndexAllocator(context, self.labelling)
-        self.discoveries = DiscoveryRegistry(context, metrics, drawn=drawn_permille)
-        self.following = StoreWatcher(
+        self.leader.elector = self.elector
+        self.allocator = IndexAllocator(context, self.labels)
+        self.discoveries = DiscoveryRegistry(context, metrics, random_permille=random_permille)
+        self.watcher = StoreWatcher(
             context,
-            labelling=self.labelling,
-            leading=self.leading,
-            electing=self.electing,
-            pulls=self.pulls,
-            order=order,
-            recovering=self.evaluating.recovering,
-            numbering=self.numbering,
+            labels=self.labels,
+            leader=self.leader,
+            elector=self.elector,
+            poller=self.poller,
+            lock=lock,
+            outages=self.inputs.outages,
+            allocator=self.allocator,
             discoveries=self.discoveries,
         )
-        self.showing = SnapshotBuilder(
+        self.snapshots = SnapshotBuilder(
             context,
-            labelling=self.labelling,
-            leading=self.leading,
-            following=self.following,
-            pulls=self.pulls,
-            performing=self.performing,
-            coordinating=self.evaluating.coordinating,
+            labels=self.labels,
+            leader=self.leader,
+            watcher=self.watcher,
+            poller=self.poller,
+            runner=self.runner,
+            coordinator=self.inputs.coordinator,
         )
 
     async def run(self) -> None:
-        works = {
-            "store": self.following.follow,
-            "following": self.following.run,
-            "labels": self.labelling.run,
-            "election": self.electing.run,
-            "leading": self.leading.run,
-            "numbering": self.numbering.run,
+        loops = {
+            "store": self.watcher.watch,
+            "following": self.watcher.run,
+            "labels": self.labels.run,
+            "election": self.elector.run,
+            "leading": self.leader.run,
+            "numbering": self.allocator.run,
             "discoveries": self.discoveries.run,
         }
         async with asyncio.TaskGroup() as group:
-            for name, work in works.items():
-                group.create_task(self._supervise(name, work))
+            for name, run in loops.items():
+                group.create_task(self._supervise(name, run))
 
-    async def _supervise(self, name: str, work: Callable[[], Awaitable[Never]]) -> Never:
+    async def _supervise(self, name: str, run: Callable[[], Awaitable[Never]]) -> Never:
         """Run a component; after an exception, log it and restart with the state intact."""
         delays_s = backoff_delays(RESTART_S_MIN, RESTART_S_MAX)
         while True:
             try:
-                await work()
-            except Exception as error:  # noqa: BLE001 - the other parts still protect what is held
+                await run()
+            except Exception as error:  # noqa: BLE001 - the other components still protect the state
                 log_exception(self._context.log, name, error)
             await asyncio.sleep(next(delays_s))

@@ -47,18 +47,18 @@ class MemberConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     def log_warnings(self, log: Log) -> None:
         """Log settings that are valid but probably unintended."""
-        for each in lint(self.document, origin=self.origin):
-            log("configuration", is_fault=True, field=each.field, message=each.words)
+        for warning in lint(self.document, origin=self.origin):
+            log("configuration", is_fault=True, field=warning.field, message=warning.message)
 
 
 def read_configuration(config: str) -> MemberConfiguration:
     """Read a file, or standard input for `-`; raises FileError or DocumentError."""
     source = files.read((config,), sys.stdin.buffer if config == _STDIN else io.BytesIO())[0]
-    found = yaml.load_documents(source.data, source.name)
-    if len(found) != 1:
-        reason = f"the file contains {len(found)} documents; expected exactly one."
-        raise Origin(source=source.name).fault((), reason)
-    return _validate(found[0].value, Origin(source=source.name, document=found[0]))
+    documents = yaml.load_documents(source.data, source.name)
+    if len(documents) != 1:
+        reason = f"the file contains {len(documents)} documents; expected exactly one."
+        raise Origin(source=source.name).error((), reason)
+    return _validate(documents[0].value, Origin(source=source.name, document=documents[0]))
 
 
 def _validate(value: Any, origin: Origin) -> MemberConfiguration:
@@ -86,16 +86,16 @@ async def watch_configuration(
     """Apply changes to the file until cancelled, and pass `on_reload` the values in use."""
     if config == _STDIN:
         return
-    written, running, last_error = initial.value, initial, ""
+    last_value, running, last_error = initial.value, initial, ""
     while True:
         await asyncio.sleep(RELOAD_S)
         try:
-            wanted = read_configuration(config)
-            if wanted.value != written:
-                usable, pending = _without_restart(running, wanted)
+            desired = read_configuration(config)
+            if desired.value != last_value:
+                usable, pending = _without_restart(running, desired)
                 if usable.settings != running.settings:
                     await controller.reload(usable.settings)
-                written, running = wanted.value, usable
+                last_value, running = desired.value, usable
                 on_reload(running)
                 if pending:
                     await controller.report(
@@ -111,15 +111,16 @@ async def watch_configuration(
 
 
 def _without_restart(
-    running: MemberConfiguration, wanted: MemberConfiguration
+    running: MemberConfiguration, desired: MemberConfiguration
 ) -> tuple[MemberConfiguration, list[str]]:
-    """Return what a running member can use of `wanted`, and the fields that need a restart."""
-    value, pending = deepcopy(wanted.value), []
+    """Return what a running member can use of `desired`, and the fields that need a restart."""
+    value, pending = deepcopy(desired.value), []
     inherited = ("metrics.pullTimeout",) if _inherits_timeout(running.value) else ()
     for field in (*_READ_AT_START, *inherited):
         section, _, name = field.rpartition(".")
         old, new = (
-            (each.get(section) or {}) if section else each for each in (running.value, value)
+            (document.get(section) or {}) if section else document
+            for document in (running.value, value)
         )
         if old.get(name) == new.get(name):
             continue
@@ -129,7 +130,7 @@ def _without_restart(
             new[name] = old[name]
         if section:
             value[section] = new
-    return _validate(value, wanted.origin), pending
+    return _validate(value, desired.origin), pending
 
 
 def redact(value: object) -> object:
@@ -137,13 +138,13 @@ def redact(value: object) -> object:
     match value:
         case dict():
             return {
-                key: dict.fromkeys(each, REDACTED)
-                if key == "headers" and isinstance(each, dict)
-                else redact(each)
-                for key, each in value.items()
+                key: dict.fromkeys(item, REDACTED)
+                if key == "headers" and isinstance(item, dict)
+                else redact(item)
+                for key, item in value.items()
             }
         case list():
-            return [redact(each) for each in value]
+            return [redact(item) for item in value]
         case str():
             return _URL_CREDENTIALS.sub(rf"\1{REDACTED}@", value)
         case _:

@@ -6,6 +6,7 @@ from collections import Counter
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.json_log import Log
 from springtide.replicas.member.callbacks import ApplicationChecks
@@ -15,7 +16,7 @@ from springtide.replicas.model.behavior import IndexAllocation
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.store import Store
 
-COMPLAINTS_MAX = 20
+PROBLEMS_MAX = 20
 """Number of recent problems kept for the status."""
 TIMED_OUT = "The store did not respond before the deadline."
 """The reason logged for a TimeoutError, which has no message."""
@@ -41,11 +42,12 @@ class Identity(msgspec.Struct, frozen=True, kw_only=True):
         return self.index is not None
 
 
+@deprecated_aliases(steady_ms="monotonic_ms")
 class MemberClocks(msgspec.Struct, frozen=True):
     clock: Clock
     calendar: WallClock
 
-    def steady_ms(self) -> int:
+    def monotonic_ms(self) -> int:
         """Return monotonic milliseconds."""
         return int(self.clock.monotonic_s() * 1000)
 
@@ -63,20 +65,20 @@ class MemberContext:
         settings: ReplicaSettings,
         *,
         store: Store,
-        times: MemberClocks,
+        clocks: MemberClocks,
         log: Log,
     ) -> None:
         self.identity = identity
         self.settings = settings
         self.store = store
-        self.times = times
+        self.clocks = clocks
         self.log = log
         self.boot = uuid.uuid4().hex
-        self.booted_ms = times.now_ms()
+        self.booted_ms = clocks.now_ms()
         self.checks = ApplicationChecks()
         self.listeners = EventDispatcher(log)
-        self.complaints: list[ReportedProblem] = []
-        self.stirred = asyncio.Event()
+        self.problems: list[ReportedProblem] = []
+        self.changed = asyncio.Event()
         """Set when the snapshot may be out of date."""
         self._transitions: Counter[tuple[str, str]] = Counter()
         self._backend_errors: Counter[str] = Counter()
@@ -85,16 +87,16 @@ class MemberContext:
     @property
     def is_allocated(self) -> bool:
         """Whether this member claims a stable index from the store."""
-        is_chosen = self.settings.knobs.allocation is IndexAllocation.ALLOCATED
-        return is_chosen and not self.identity.has_ordinal
+        is_configured = self.settings.knobs.allocation is IndexAllocation.ALLOCATED
+        return is_configured and not self.identity.has_ordinal
 
-    async def complain(self, words: str) -> None:
+    async def report(self, message: str) -> None:
         """Log a problem, add it to the status and emit a `complaint` event."""
-        self.log("complaint", is_fault=True, message=words)
-        problem = ReportedProblem(self.times.now_ms(), words)
-        self.complaints = [*self.complaints, problem][-COMPLAINTS_MAX:]
-        self.stirred.set()
-        await self.listeners.tell(Complaint(words))
+        self.log("complaint", is_fault=True, message=message)
+        problem = ReportedProblem(self.clocks.now_ms(), message)
+        self.problems = [*self.problems, problem][-PROBLEMS_MAX:]
+        self.changed.set()
+        await self.listeners.emit(Complaint(message))
 
     def count_transition(self, label: str, value: str) -> None:
         self._transitions[label, value] += 1
@@ -107,7 +109,7 @@ class MemberContext:
     def count_exit(self, kind: str) -> None:
         self._exits[kind] += 1
 
-    def tally(self, *, wrong_victims: int = 0) -> MemberCounters:
+    def counters(self, *, wrong_victims: int = 0) -> MemberCounters:
         """Return a copy of the counters."""
         return MemberCounters(
             label_transitions=dict(self._transitions),

@@ -8,6 +8,7 @@ from typing import Any, Final, Literal, TypeAlias
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.json_log import Log
 from springtide.replicas.engine.label_messages import AvailabilityChanged, StopRequested
@@ -46,6 +47,7 @@ class _Hooks(msgspec.Struct, frozen=True):
     cleanup: dict[str, list[PolicyHook]]
 
 
+@deprecated_aliases(everybody="all_members", orders="overrides")
 class ReplicaController:
     """Maintains one member's labels and takes part in deciding the replica count.
 
@@ -66,17 +68,19 @@ class ReplicaController:
         drawn_permille: Callable[[], int] | None = None,
     ) -> None:
         self._context = MemberContext(
-            identity, settings, store=store, times=MemberClocks(clock, calendar), log=log
+            identity, settings, store=store, clocks=MemberClocks(clock, calendar), log=log
         )
-        self._parts = ControllerComponents(
-            self._context, metrics or NoMetrics(), drawn_permille=drawn_permille or _random_permille
+        self._components = ControllerComponents(
+            self._context,
+            metrics or NoMetrics(),
+            random_permille=drawn_permille or _random_permille,
         )
-        self.orders = ManualOverrides(self._context, self._parts)
+        self.overrides = ManualOverrides(self._context, self._components)
         self._hooks = _Hooks({}, {})
-        self._running: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[None] | None = None
         self._drained = asyncio.Event()
-        self._snapshot = self._parts.showing.snapshot()
-        self._parts.labelling.renew = self._renew
+        self._snapshot = self._components.snapshots.snapshot()
+        self._components.labels.on_change = self._refresh_snapshot
 
     # Thread-safe getters
 
@@ -90,33 +94,33 @@ class ReplicaController:
 
     def is_ready(self) -> bool:
         """Return whether this member may serve. More current than the snapshot."""
-        return self._parts.labelling.is_ready
+        return self._components.labels.is_ready
 
     def is_target(self) -> bool:
         """Return whether this member takes new state. More current than the snapshot."""
-        return self._parts.labelling.is_target
+        return self._components.labels.is_target
 
     def is_leader(self) -> bool:
-        return self._parts.leading.is_leader
+        return self._components.leader.is_leader
 
-    def everybody(self) -> tuple[Member, ...]:
+    def all_members(self) -> tuple[Member, ...]:
         """Return the members of all services visible in the store."""
-        return self._parts.following.everybody
+        return self._components.watcher.all_members
 
     def exits(self) -> dict[str, int]:
         """Return exit counts by kind, `drained` or `forced`."""
-        return self._context.tally().exits
+        return self._context.counters().exits
 
     def select(self, service: str, mode: SelectMode = "ready") -> list[Member]:
         """Return a service's Ready members, or its Target members."""
-        found = self.everybody()
+        members = self.all_members()
         if mode == "target":
-            return [each for each in found if each.service == service and each.is_target]
-        return [each for each in found if each.service == service and each.is_ready]
+            return [member for member in members if member.service == service and member.is_target]
+        return [member for member in members if member.service == service and member.is_ready]
 
     def policy(self, name: str) -> PolicyPull:
         """Return a policy for subscribing to its results; raise KeyError if unknown."""
-        return self._parts.pulls.pulls[name]
+        return self._components.poller.pulls[name]
 
     # Application hooks
 
@@ -142,13 +146,13 @@ class ReplicaController:
 
     def set_available(self, *, is_available: bool) -> None:
         """Withdraw Target while the application cannot take state; Ready and the floor stay."""
-        self._parts.labelling.tell(
+        self._components.labels.handle(
             AvailabilityChanged(is_available=is_available, cause="application")
         )
 
     async def report(self, message: str) -> None:
         """Report a problem in the log, in the status and as a `complaint` event."""
-        await self._context.complain(message)
+        await self._context.report(message)
 
     def subscribe(
         self,
@@ -165,7 +169,7 @@ class ReplicaController:
         self, name: str, provider: ReplicaProvider, *, priority: int = 0
     ) -> Unsubscribe:
         """Add a provider and return a function that removes it. Higher priorities run first."""
-        providers = self._parts.performing.providers
+        providers = self._components.runner.providers
         providers.add(name, provider, priority=priority)
         return lambda: providers.remove(name)
 
@@ -176,20 +180,22 @@ class ReplicaController:
 
         An existing discovery of this name is kept, with the new path and setup.
         """
-        return self._parts.discoveries.create(name, setup, domain=domain, with_target=with_target)
+        return self._components.discoveries.create(
+            name, setup, domain=domain, with_target=with_target
+        )
 
     def find_discovery(self, name: str) -> Discovery | None:
-        return self._parts.discoveries.find(name)
+        return self._components.discoveries.find(name)
 
     def remove_discovery(self, name: str) -> bool:
         """Remove a discovery and return whether it existed. Its values stay in the store."""
-        return self._parts.discoveries.remove(name)
+        return self._components.discoveries.remove(name)
 
     def on_setup(self, policy: str, function: PolicyHook) -> None:
         """Call `function` with the named policy now and after each reload, to add observers."""
         self._hooks.setup.setdefault(policy, []).append(function)
-        if policy in self._parts.pulls.pulls:
-            function(self, self._parts.pulls.pulls[policy])
+        if policy in self._components.poller.pulls:
+            function(self, self._components.poller.pulls[policy])
 
     def on_cleanup(self, policy: str, function: PolicyHook) -> None:
         """Call `function` before the named policy is discarded, on reload and on close."""
@@ -197,24 +203,26 @@ class ReplicaController:
 
     async def declare_recovered(self, *, holds_state: bool) -> None:
         """Declare whether this process recovered the state of its previous run."""
-        index = self._parts.labelling.state.plan.index
+        index = self._components.labels.state.plan.index
         if index is None:
             return
         record = ProtectionRecord(
             member=self._context.identity.name,
             boot=self._context.boot,
-            at_ms=self._context.times.now_ms(),
+            at_ms=self._context.clocks.now_ms(),
         )
         event = Recovered(index=index, record=record, holds_state=holds_state, cause="application")
-        await self._parts.labelling.keep(self._parts.labelling.tell_records(event))
+        await self._components.labels.write_records(
+            self._components.labels.handle_protection(event)
+        )
 
     # Lifecycle
 
     async def start(self) -> None:
         """Register this member and start the background task."""
-        assert self._running is None, "a controller starts once"
-        await self._parts.labelling.register()
-        self._running = asyncio.create_task(self._run(), name="springtide-replicas")
+        assert self._task is None, "a controller starts once"
+        await self._components.labels.register()
+        self._task = asyncio.create_task(self._run(), name="springtide-replicas")
 
     async def reload(self, settings: ReplicaSettings) -> None:
         """Apply new settings. Windows reset only if they or the thresholds changed."""
@@ -233,11 +241,11 @@ class ReplicaController:
             )
         self._call_hooks(self._hooks.cleanup)
         self._context.settings = settings
-        self._parts.pulls.reload()
-        self._parts.leading.reload(before)
+        self._components.poller.reload()
+        self._components.leader.reload(before)
         self._call_hooks(self._hooks.setup)
-        await self._parts.discoveries.reload()
-        self._parts.following.stand()
+        await self._components.discoveries.reload()
+        self._components.watcher.update_candidacy()
         self._context.log("reloaded")
 
     async def stop(
@@ -251,17 +259,17 @@ class ReplicaController:
 
         Poll this method or await `drained`. Of several calls, the earliest deadlines apply.
         """
-        self._parts.labelling.tell(
+        self._components.labels.handle(
             StopRequested(
-                now_ms=self._context.times.now_ms(),
+                now_ms=self._context.clocks.now_ms(),
                 cause="stop",
-                is_ahead=prestop,
+                is_prestop=prestop,
                 target_offset_ms=_whole_ms(target_offset_s),
                 ready_offset_ms=_whole_ms(ready_offset_s),
             )
         )
-        self._parts.following.stand()
-        await self._parts.labelling.register()
+        self._components.watcher.update_candidacy()
+        await self._components.labels.register()
         return 0 if self._is_drained() else 1
 
     async def drained(self) -> None:
@@ -270,41 +278,41 @@ class ReplicaController:
 
     async def close(self) -> None:
         """Shut down immediately, without draining."""
-        running, self._running = self._running, None
-        self._parts.discoveries.close()
-        if running is None:
+        task, self._task = self._task, None
+        self._components.discoveries.close()
+        if task is None:
             return
         self._call_hooks(self._hooks.cleanup)
-        if not self._is_drained() and self._parts.labelling.state.is_ready:
+        if not self._is_drained() and self._components.labels.state.is_ready:
             self._context.count_exit("forced")
-        self._parts.labelling.tell(
-            StopRequested(now_ms=self._context.times.now_ms(), cause="close", is_ahead=False)
+        self._components.labels.handle(
+            StopRequested(now_ms=self._context.clocks.now_ms(), cause="close", is_prestop=False)
         )
-        self._parts.following.stand()
-        running.cancel()
-        await asyncio.wait([running])
+        self._components.watcher.update_candidacy()
+        task.cancel()
+        await asyncio.wait([task])
         await self._leave()
 
-    def _renew(self) -> Snapshot:
-        self._snapshot = self._parts.showing.snapshot()
+    def _refresh_snapshot(self) -> Snapshot:
+        self._snapshot = self._components.snapshots.snapshot()
         return self._snapshot
 
     async def _run(self) -> None:
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._parts.run())
+            group.create_task(self._components.run())
             group.create_task(self._watch())
 
     async def _watch(self) -> None:
         """Refresh the snapshot and emit round phase changes."""
-        seen: tuple[object, ...] = (None, None)
+        last_round: tuple[object, ...] = (None, None)
         while True:
-            found = self._renew()
-            if found.status is not None and found.phase is not None:
-                now = (found.status.generation, found.phase)
-                if now != seen:
-                    seen = now
-                    await self._context.listeners.tell(
-                        RoundChanged(phase=found.phase, status=found.status)
+            snapshot = self._refresh_snapshot()
+            if snapshot.status is not None and snapshot.phase is not None:
+                current_round = (snapshot.status.generation, snapshot.phase)
+                if current_round != last_round:
+                    last_round = current_round
+                    await self._context.listeners.emit(
+                        RoundChanged(phase=snapshot.phase, status=snapshot.status)
                     )
             if self._is_drained():
                 self._drained.set()
@@ -312,34 +320,34 @@ class ReplicaController:
 
     async def _wait_for_change(self) -> None:
         """Wait for a change or the refresh interval."""
-        found = self._snapshot
-        is_idle = found.phase in {None, RoundPhase.DONE} and not found.is_stopping
-        changed = self._context.stirred
+        snapshot = self._snapshot
+        is_idle = snapshot.phase in {None, RoundPhase.DONE} and not snapshot.is_stopping
+        changed = self._context.changed
         with suppress(TimeoutError):
             async with asyncio.timeout(IDLE_REFRESH_S if is_idle else ACTIVE_REFRESH_S):
                 await changed.wait()
         changed.clear()
 
     def _is_drained(self) -> bool:
-        state = self._parts.labelling.state
-        if not state.plan.is_stopping or state.is_ready or not self._parts.labelling.is_idle:
+        state = self._components.labels.state
+        if not state.plan.is_stopping or state.is_ready or not self._components.labels.is_idle:
             return False
-        return self._parts.showing.has_lingered()
+        return self._components.snapshots.has_lingered()
 
     async def _leave(self) -> None:
         try:
             async with asyncio.timeout(LEAVE_S_MAX):
-                await self._parts.electing.close()
+                await self._components.elector.close()
                 await self._context.store.leave()
         except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("leave", str(error))
 
     def _call_hooks(self, hooks: dict[str, list[PolicyHook]]) -> None:
         for name, functions in hooks.items():
-            pull = self._parts.pulls.pulls.get(name)
-            for each in functions if pull is not None else ():
+            pull = self._components.poller.pulls.get(name)
+            for hook in functions if pull is not None else ():
                 assert pull is not None
-                each(self, pull)
+                hook(self, pull)
 
 
 def _immutable_settings(settings: ReplicaSettings) -> tuple[object, ...]:

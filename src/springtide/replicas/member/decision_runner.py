@@ -44,23 +44,25 @@ class DecisionRunner:
         self.providers = ProviderRegistry()
         self.token: int | None = None
         self.must_read = False
-        self.shown = LastEvaluation()
+        self.last_evaluation = LastEvaluation()
 
     async def perform(self, command: Command) -> Event | None:
         """Perform a command and return the resulting event, if any."""
         match command:
             case CallProvider():
-                return await self.providers.ask(command)
+                return await self.providers.call(command)
             case Evaluated(suggestion=suggestion, why=why):
-                self.shown = LastEvaluation(up=suggestion.up, down=suggestion.down, why=why)
+                self.last_evaluation = LastEvaluation(
+                    up=suggestion.up, down=suggestion.down, why=why
+                )
                 self._context.log("evaluated", replicas=command.replicas, why=why)
                 return None
             case PutStatus():
                 return await self._put(command)
             case ReadStatus():
                 return await self.read()
-            case ReportProblem(words=words):
-                await self._context.complain(words)
+            case ReportProblem(message=message):
+                await self._context.report(message)
                 return None
             case _:
                 assert_never(command)
@@ -75,14 +77,16 @@ class DecisionRunner:
             self.must_read = True
             return None
         self.must_read = False
-        return self.seen(event)
+        return self.to_round_event(event)
 
-    def seen(self, told: StatusRead | StatusDamaged) -> StatusSeen | StatusUnreadable:
+    def to_round_event(self, update: StatusRead | StatusDamaged) -> StatusSeen | StatusUnreadable:
         """Convert a store event to a round event."""
-        if isinstance(told, StatusDamaged):
-            return StatusUnreadable(why=told.why, revision=told.revision, cause="store")
-        now_ms = self._context.times.now_ms()
-        return StatusSeen(status=told.status, revision=told.revision, now_ms=now_ms, cause="store")
+        if isinstance(update, StatusDamaged):
+            return StatusUnreadable(why=update.why, revision=update.revision, cause="store")
+        now_ms = self._context.clocks.now_ms()
+        return StatusSeen(
+            status=update.status, revision=update.revision, now_ms=now_ms, cause="store"
+        )
 
     async def replicas(self) -> int | None:
         """Return the workload's replica count, or None if it is unknown."""
@@ -98,10 +102,10 @@ class DecisionRunner:
         if token is None:
             return NotWritten(cause="deposed")
         status = replace(command.status, controller_id=identity.id, controller_name=identity.name)
-        offer = StatusWrite(token=token, revision=command.revision, status=status)
+        write = StatusWrite(token=token, revision=command.revision, status=status)
         try:
             async with asyncio.timeout(STORE_S_MAX):
-                revision = await self._context.store.put_status(offer)
+                revision = await self._context.store.put_status(write)
         except StoreConflictError as error:
             self._context.log("status_not_written", why=str(error))
             return NotWritten(cause="conflict")

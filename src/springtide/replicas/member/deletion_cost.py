@@ -23,15 +23,15 @@ CHECK_INTERVAL_MS: Final = 5_000
 
 
 class DeletionCoordinator:
-    def __init__(self, context: MemberContext, performing: DecisionRunner) -> None:
+    def __init__(self, context: MemberContext, runner: DecisionRunner) -> None:
         self._context = context
-        self._runner = performing
-        self._looked_ms: int | None = None
+        self._runner = runner
+        self._checked_ms: int | None = None
         self.wrong_victims = 0
         self.state = VictimState()
 
     @property
-    def is_wanted(self) -> bool:
+    def is_enabled(self) -> bool:
         """Whether Deployment coordination is enabled."""
         return self._context.settings.is_coordinated
 
@@ -41,20 +41,20 @@ class DeletionCoordinator:
 
     def stateful_count(self, members: tuple[Member, ...]) -> int | None:
         """Return the number of Ready members, or None without coordination."""
-        if not self.is_wanted:
+        if not self.is_enabled:
             return None
         return stateful_count(deployment_pods(members))
 
-    async def look(self, members: tuple[Member, ...], expect: int, *, is_leader: bool) -> None:
+    async def reconcile(self, members: tuple[Member, ...], expect: int, *, is_leader: bool) -> None:
         """Report wrongly deleted pods and, on the leader, update deletion costs."""
-        steady_ms = self._context.times.steady_ms()
-        if self._looked_ms is not None and steady_ms - self._looked_ms < CHECK_INTERVAL_MS:
+        monotonic_ms = self._context.clocks.monotonic_ms()
+        if self._checked_ms is not None and monotonic_ms - self._checked_ms < CHECK_INTERVAL_MS:
             return
-        self._looked_ms = steady_ms
+        self._checked_ms = monotonic_ms
         event = PodsSeen(
             pods=deployment_pods(members),
             expect=expect,
-            steady_ms=steady_ms,
+            monotonic_ms=monotonic_ms,
             cause="look",
             # Read after the pods, so that the count accounts for every deletion.
             replicas=await self._runner.replicas(),
@@ -65,10 +65,10 @@ class DeletionCoordinator:
             match command:
                 case SetCost(pod=pod, cost=cost):
                     await self._set_cost(pod, cost)
-                case WrongVictim(pod=pod, words=words):
+                case WrongVictim(pod=pod, message=message):
                     self.wrong_victims += 1
                     self._context.log("wrong_victim", is_fault=True, pod=pod)
-                    await self._context.complain(words)
+                    await self._context.report(message)
 
     async def _set_cost(self, pod: str, cost: int) -> None:
         try:
@@ -82,16 +82,16 @@ class DeletionCoordinator:
 
 def deployment_pods(members: tuple[Member, ...]) -> tuple[DeploymentPod, ...]:
     """Return the live members, indexed by rank."""
-    ordered = sorted(members, key=lambda each: (each.id, each.name))
+    ordered = sorted(members, key=lambda member: (member.id, member.name))
     return tuple(
         DeploymentPod(
-            name=each.name,
-            index=number,
-            is_target=each.is_target,
-            is_ready=each.is_ready,
-            is_pod_ready=each.is_pod_ready,
-            cost=each.deletion_cost,
+            name=member.name,
+            index=index,
+            is_target=member.is_target,
+            is_ready=member.is_ready,
+            is_pod_ready=member.is_pod_ready,
+            cost=member.deletion_cost,
         )
-        for number, each in enumerate(ordered, start=1)
-        if each.is_alive
+        for index, member in enumerate(ordered, start=1)
+        if member.is_alive
     )

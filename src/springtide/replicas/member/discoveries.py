@@ -19,11 +19,11 @@ DiscoverySetup: TypeAlias = Callable[[Discovery], None]
 
 class DiscoveryRegistry:
     def __init__(
-        self, context: MemberContext, metrics: Metrics, *, drawn: Callable[[], int]
+        self, context: MemberContext, metrics: Metrics, *, random_permille: Callable[[], int]
     ) -> None:
         self._context = context
         self._metrics = metrics
-        self._drawn = drawn
+        self._random_permille = random_permille
         self._by_name: dict[str, tuple[Discovery, DiscoverySetup]] = {}
         self._members: tuple[Member, ...] = ()
         self._changed = asyncio.Event()
@@ -38,23 +38,23 @@ class DiscoveryRegistry:
         why = key_problem(ValueKey(folder))
         if why:
             raise ValueError(why)
-        known = self.find(name)
-        if known is None and len(self._by_name) >= DISCOVERIES_MAX:
+        existing = self.find(name)
+        if existing is None and len(self._by_name) >= DISCOVERIES_MAX:
             raise ValueError(
                 f"The limit of {DISCOVERIES_MAX} discoveries is reached; remove one first."
             )
-        return self._new(folder, setup) if known is None else self._moved(known, folder, setup)
+        return self._add(folder, setup) if existing is None else self._move(existing, folder, setup)
 
     def find(self, name: str) -> Discovery | None:
-        found = self._by_name.get(name)
-        return None if found is None else found[0]
+        entry = self._by_name.get(name)
+        return None if entry is None else entry[0]
 
     def remove(self, name: str) -> bool:
         """Remove a discovery and return whether it existed. Queued writes still complete."""
-        found = self._by_name.pop(name, None)
-        if found is None:
+        entry = self._by_name.pop(name, None)
+        if entry is None:
             return False
-        found[0].woken = _noop
+        entry[0].wake = _noop
         self._wake()
         return True
 
@@ -63,27 +63,27 @@ class DiscoveryRegistry:
         for discovery, setup in list(self._by_name.values()):
             try:
                 discovery.set_up(setup)
-            except Exception as error:  # noqa: BLE001 - it is the application's, and the others go on
+            except Exception as error:  # noqa: BLE001 - one failing listener must not stop the others
                 message = (
                     f'The setup of discovery "{discovery.name}" failed, so it keeps its previous '
                     f"configuration: {error!r}."
                 )
-                await self._context.complain(message)
+                await self._context.report(message)
         self._wake()
 
-    def see(self, values: dict[ValueFolder, dict[str, str]]) -> None:
+    def on_values(self, values: dict[ValueFolder, dict[str, str]]) -> None:
         """Apply values from the store, skipping folders that have not been read yet."""
         for discovery, _ in self._by_name.values():
             stored = values.get(discovery.folder)
             if stored is not None and discovery.is_watching:
-                discovery.see(stored)
+                discovery.on_values(stored)
         self._changed.set()
 
-    def see_members(self, members: tuple[Member, ...]) -> None:
+    def on_members(self, members: tuple[Member, ...]) -> None:
         """Update the members used for coverage checks."""
         self._members = members
         for discovery, _ in self._by_name.values():
-            discovery.pulls.members = members
+            discovery.poller.members = members
 
     async def run(self) -> Never:
         """Write values, poll policies and notify listeners until cancelled."""
@@ -96,12 +96,12 @@ class DiscoveryRegistry:
         """Fail all queued writes."""
         self.writes.close()
 
-    def _new(self, folder: ValueFolder, setup: DiscoverySetup) -> Discovery:
+    def _add(self, folder: ValueFolder, setup: DiscoverySetup) -> Discovery:
         discovery = Discovery(
-            self._context, folder, writes=self.writes, make_pulls=self._make_pulls
+            self._context, folder, writes=self.writes, make_pulls=self._make_poller
         )
         self._by_name[folder.name] = discovery, setup
-        discovery.woken = self._wake
+        discovery.wake = self._wake
         try:
             discovery.set_up(setup)
         except BaseException:
@@ -109,7 +109,7 @@ class DiscoveryRegistry:
             raise
         return discovery
 
-    def _moved(self, discovery: Discovery, folder: ValueFolder, setup: DiscoverySetup) -> Discovery:
+    def _move(self, discovery: Discovery, folder: ValueFolder, setup: DiscoverySetup) -> Discovery:
         """Change the folder. Cached values stay until the new folder has been read."""
         before, discovery.folder = discovery.folder, folder
         try:
@@ -122,16 +122,21 @@ class DiscoveryRegistry:
         self._by_name[folder.name] = discovery, setup
         return discovery
 
-    def _make_pulls(self) -> MetricPoller:
-        pulls = MetricPoller(
-            self._context, self._metrics, drawn=self._drawn, policies_of=lambda _: ()
+    def _make_poller(self) -> MetricPoller:
+        poller = MetricPoller(
+            self._context,
+            self._metrics,
+            random_permille=self._random_permille,
+            policies_of=lambda _: (),
         )
-        pulls.members = self._members
-        return pulls
+        poller.members = self._members
+        return poller
 
     def _wake(self) -> None:
         """Update the watched folders and wake the background tasks."""
-        watched = {each.folder for each, _ in self._by_name.values() if each.is_watching}
+        watched = {
+            discovery.folder for discovery, _ in self._by_name.values() if discovery.is_watching
+        }
         self._context.store.look_at(watched)
         self._changed.set()
         self._due.set()
@@ -143,12 +148,12 @@ class DiscoveryRegistry:
                 for discovery, _ in self._by_name.values():
                     group.create_task(discovery.pull())
             self._changed.set()
-            await self._until_due()
+            await self._wait_until_due()
 
-    async def _until_due(self) -> None:
-        now_ms = self._context.times.steady_ms()
-        dues = (each.due_ms() for each, _ in self._by_name.values())
-        waits_s = [max(0, each - now_ms) / 1000 for each in dues if each is not None]
+    async def _wait_until_due(self) -> None:
+        now_ms = self._context.clocks.monotonic_ms()
+        due_times = (discovery.due_ms() for discovery, _ in self._by_name.values())
+        waits_s = [max(0, due_ms - now_ms) / 1000 for due_ms in due_times if due_ms is not None]
         try:
             async with asyncio.timeout(min([WAIT_S_MAX, *waits_s])):
                 await self._due.wait()
@@ -160,7 +165,7 @@ class DiscoveryRegistry:
             await self._changed.wait()
             self._changed.clear()
             for discovery, _ in list(self._by_name.values()):
-                await discovery.tell()
+                await discovery.notify()
 
 
 def _noop() -> None:

@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Final, Literal, TypeAlias, get_args
 
+from springtide._compat.members import deprecated_aliases
 from springtide.replicas.engine import providers
 from springtide.replicas.engine.readings import policy_readings
 from springtide.replicas.engine.suggestions import ReplicaSuggestion, clamp_scale_down, combine
@@ -22,7 +23,7 @@ from springtide.replicas.model.values import ValueFolder, ValueKey
 
 Unsubscribe: TypeAlias = Callable[[], None]
 
-WANTED_INTERVALS: Final = 2
+KEEP_POLLING_INTERVALS: Final = 2
 """Polling continues for this many intervals after a call of `suggestion`."""
 PROVIDERS_MAX: Final = 256
 
@@ -34,26 +35,26 @@ class _Listener:
     def __init__(self, subkey: str | None, callback: Callback) -> None:
         self.subkey = subkey
         self.callback = callback
-        self.told: dict[str, str] = {}
-        self.is_told = False
+        self.delivered: dict[str, str] = {}
+        self.is_notified = False
 
     def is_same(self, subkey: str | None, callback: Callback) -> bool:
         return self.subkey == subkey and self.callback == callback
 
-    def note(self, subkey: str, text: str) -> None:
+    def record(self, subkey: str, text: str) -> None:
         """Record a delivered value."""
         if text:
-            self.told[subkey] = text
+            self.delivered[subkey] = text
         else:
-            self.told.pop(subkey, None)
+            self.delivered.pop(subkey, None)
 
-    def news(self, values: dict[str, str]) -> dict[str, str]:
+    def changes(self, values: dict[str, str]) -> dict[str, str]:
         """Return the undelivered changes, with an empty string for deletions."""
-        wanted = {each for each in {**self.told, **values} if self.subkey in (None, each)}
+        keys = {key for key in {**self.delivered, **values} if self.subkey in (None, key)}
         return {
-            each: values.get(each, "")
-            for each in sorted(wanted)
-            if self.told.get(each, "") != values.get(each, "")
+            key: values.get(key, "")
+            for key in sorted(keys)
+            if self.delivered.get(key, "") != values.get(key, "")
         }
 
 
@@ -65,7 +66,7 @@ class ValueListeners:
         self._listeners: list[_Listener] = []
         self._ready: list[_Listener] = []
         self.values: dict[str, str] = {}
-        self.are_told = False
+        self.is_synced = False
 
     def add(self, subkey: str | None, callback: Callback) -> Unsubscribe:
         return _add_listener(self._listeners, subkey, callback)
@@ -75,30 +76,30 @@ class ValueListeners:
 
     @property
     def awaits_ready(self) -> bool:
-        return any(not each.is_told for each in self._ready)
+        return any(not listener.is_notified for listener in self._ready)
 
-    def see(self, values: dict[str, str]) -> None:
+    def set_values(self, values: dict[str, str]) -> None:
         """Replace the cached values."""
-        self.values, self.are_told = values, True
+        self.values, self.is_synced = values, True
 
-    def unready(self) -> None:
+    def rearm(self) -> None:
         """Re-arm the readiness listeners."""
-        for each in self._ready:
-            each.is_told = False
+        for listener in self._ready:
+            listener.is_notified = False
 
-    async def tell(self) -> None:
+    async def notify(self) -> None:
         """Deliver pending changes."""
-        for each in list(self._listeners):
-            for subkey, text in each.news(self.values).items():
-                each.note(subkey, text)
-                if each in self._listeners:
-                    await self._call(each, subkey, text)
+        for listener in list(self._listeners):
+            for subkey, text in listener.changes(self.values).items():
+                listener.record(subkey, text)
+                if listener in self._listeners:
+                    await self._call(listener, subkey, text)
 
-    async def tell_ready(self) -> None:
+    async def notify_ready(self) -> None:
         """Notify the pending readiness listeners."""
-        for each in [each for each in self._ready if not each.is_told]:
-            each.is_told = True
-            await self._call(each)
+        for listener in [listener for listener in self._ready if not listener.is_notified]:
+            listener.is_notified = True
+            await self._call(listener)
 
     async def _call(self, listener: _Listener, *arguments: str) -> None:
         result = await listener.callback.call(*arguments)
@@ -109,19 +110,22 @@ class ValueListeners:
 def _add_listener(
     listeners: list[_Listener], subkey: str | None, callback: Callback
 ) -> Unsubscribe:
-    one = next((each for each in listeners if each.is_same(subkey, callback)), None)
-    if one is None:
-        one = _Listener(subkey, callback)
-        listeners.append(one)
-    added = one
+    listener = next(
+        (existing for existing in listeners if existing.is_same(subkey, callback)), None
+    )
+    if listener is None:
+        listener = _Listener(subkey, callback)
+        listeners.append(listener)
+    added = listener
 
-    def end() -> None:
+    def unsubscribe() -> None:
         if added in listeners:
             listeners.remove(added)
 
-    return end
+    return unsubscribe
 
 
+@deprecated_aliases(see="on_values", tell="notify", pulls="poller", woken="wake")
 class Discovery:
     """Created by `ReplicaController.create_discovery`; its setup reruns after each reload."""
 
@@ -135,15 +139,15 @@ class Discovery:
     ) -> None:
         self._context = context
         self._writes = writes
-        self._make_pulls = make_pulls
+        self._make_poller = make_pulls
         self._providers = ProviderRegistry()
-        self._pulling = asyncio.Lock()
-        self._wanted_until_ms = 0
+        self._poll_lock = asyncio.Lock()
+        self._poll_until_ms = 0
         self._mode: WatchMode = "off"
         self.folder = folder
-        self.pulls = make_pulls()
+        self.poller = make_pulls()
         self.listeners = ValueListeners(context)
-        self.woken: Callable[[], None] = lambda: None
+        self.wake: Callable[[], None] = lambda: None
 
     @property
     def name(self) -> str:
@@ -153,12 +157,12 @@ class Discovery:
 
     def reset(self) -> None:
         """Drop all policies with their callbacks, and all providers."""
-        self.pulls, self._providers = self._make_pulls(), ProviderRegistry()
+        self.poller, self._providers = self._make_poller(), ProviderRegistry()
 
     def add_policy(self, policy: MetricPolicy) -> PolicyPull:
         """Add a policy and return it for subscribing to its results."""
-        pull = self.pulls.add(policy)
-        self.woken()
+        pull = self.poller.add(policy)
+        self.wake()
         return pull
 
     def add_provider(
@@ -173,26 +177,30 @@ class Discovery:
     @property
     def is_ready(self) -> bool:
         """Whether every policy has been polled and the watched values have been read."""
-        return self.pulls.is_whole and (self._mode == "off" or self.listeners.are_told)
+        return self.poller.has_polled_all and (self._mode == "off" or self.listeners.is_synced)
 
     async def suggestion(self) -> ReplicaSuggestion:
         """Return the replica counts that the policies and providers suggest."""
-        settings, times = self._context.settings, self._context.times
-        self._wanted_until_ms = times.steady_ms() + WANTED_INTERVALS * settings.pull.interval_ms
+        settings, clocks = self._context.settings, self._context.clocks
+        self._poll_until_ms = (
+            clocks.monotonic_ms() + KEEP_POLLING_INTERVALS * settings.pull.interval_ms
+        )
         await self.pull()
-        policies = tuple(each.policy for each in self.pulls.pulls.values())
+        policies = tuple(pull.policy for pull in self.poller.pulls.values())
         is_truncated = settings.knobs.rounding is Rounding.TRUNCATE
-        pending = combine(policy_readings(policies, self.pulls.judged()), is_truncated=is_truncated)
-        return clamp_scale_down(await self._folded(pending))
+        combined = combine(
+            policy_readings(policies, self.poller.revalidate()), is_truncated=is_truncated
+        )
+        return clamp_scale_down(await self._apply_providers(combined))
 
     async def pull(self) -> None:
         """Poll the policies that are due. Concurrent calls are serialized."""
-        async with self._pulling:
-            await self.pulls.pull_due(is_leader=self._is_wanted)
+        async with self._poll_lock:
+            await self.poller.pull_due(is_leader=self._needs_polling)
 
     def due_ms(self) -> int | None:
         """Return the next poll time, or None if polling is idle."""
-        return self.pulls.due_ms(is_leader=self._is_wanted)
+        return self.poller.due_ms(is_leader=self._needs_polling)
 
     # Values
 
@@ -206,7 +214,7 @@ class Discovery:
             raise ValueError(f'"{mode}" is not one of {", ".join(get_args(WatchMode))}.')
         before, self._mode = self._mode, mode
         try:
-            self.woken()
+            self.wake()
         except BaseException:
             self._mode = before
             raise
@@ -224,15 +232,15 @@ class Discovery:
         """
         if self._mode == "off":
             self.watch("all")
-        end = self.listeners.add(subkey, Callback(function, is_blocking))
-        self.woken()
-        return end
+        unsubscribe = self.listeners.add(subkey, Callback(function, is_blocking))
+        self.wake()
+        return unsubscribe
 
     def on_ready(self, function: Callable[[], Any], *, is_blocking: bool = False) -> Unsubscribe:
         """Call `function` once ready, and again after each reload; poll until then."""
-        end = self.listeners.add_ready(Callback(function, is_blocking))
-        self.woken()
-        return end
+        unsubscribe = self.listeners.add_ready(Callback(function, is_blocking))
+        self.wake()
+        return unsubscribe
 
     @property
     def values(self) -> dict[str, str]:
@@ -245,39 +253,39 @@ class Discovery:
     def is_watching(self) -> bool:
         return self._mode != "off"
 
-    def see(self, values: dict[str, str]) -> None:
+    def on_values(self, values: dict[str, str]) -> None:
         """Replace the cached values."""
         own = {"": values[""]} if "" in values else {}
-        self.listeners.see(own if self._mode == "own" else values)
+        self.listeners.set_values(own if self._mode == "own" else values)
 
-    async def tell(self) -> None:
+    async def notify(self) -> None:
         """Deliver pending value and readiness notifications."""
-        await self.listeners.tell()
+        await self.listeners.notify()
         if self.is_ready:
-            await self.listeners.tell_ready()
+            await self.listeners.notify_ready()
 
     def set_up(self, setup: Callable[["Discovery"], None]) -> None:
         """Run the setup, restoring the previous policies and providers if it fails."""
-        previous = self.pulls, self._providers
+        previous = self.poller, self._providers
         try:
             setup(self)
         except BaseException:
-            self.pulls, self._providers = previous
+            self.poller, self._providers = previous
             raise
-        self.pulls.members = previous[0].members
-        self.listeners.unready()
+        self.poller.members = previous[0].members
+        self.listeners.rearm()
 
     @property
-    def _is_wanted(self) -> bool:
-        is_requested = self._context.times.steady_ms() < self._wanted_until_ms
-        return is_requested or (self.listeners.awaits_ready and not self.pulls.is_whole)
+    def _needs_polling(self) -> bool:
+        is_requested = self._context.clocks.monotonic_ms() < self._poll_until_ms
+        return is_requested or (self.listeners.awaits_ready and not self.poller.has_polled_all)
 
-    async def _folded(self, suggestion: ReplicaSuggestion) -> ReplicaSuggestion:
-        chain, pending = providers.begin(self._providers.listed, suggestion)
+    async def _apply_providers(self, suggestion: ReplicaSuggestion) -> ReplicaSuggestion:
+        chain, pending = providers.begin(self._providers.refs, suggestion)
         for _ in range(PROVIDERS_MAX):
             if not pending:
                 break
-            chain, pending = providers.step(chain, await self._providers.ask(pending[0]))
-        for message in chain.complaints:
-            await self._context.complain(message)
+            chain, pending = providers.step(chain, await self._providers.call(pending[0]))
+        for message in chain.errors:
+            await self._context.report(message)
         return chain.suggestion

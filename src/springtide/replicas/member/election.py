@@ -54,14 +54,14 @@ class DeterministicLock:
 
     def __init__(self, *, is_in_use: bool) -> None:
         self.is_in_use = is_in_use
-        self.is_ours = False
+        self.is_first = False
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
         del holder, ttl_ms
-        return LockGrant(ABSENT) if self.is_ours else None
+        return LockGrant(ABSENT) if self.is_first else None
 
     async def renew(self, token: int) -> None:
-        if not self.is_ours:
+        if not self.is_first:
             raise StoreConflictError("NotFirst", "Another member now leads by member order.")
 
     async def release(self, token: int) -> None:
@@ -70,18 +70,18 @@ class DeterministicLock:
 
 class MemberElector:
     def __init__(
-        self, context: MemberContext, lock: LeaderLock, office: LeadershipCallbacks
+        self, context: MemberContext, lock: LeaderLock, callbacks: LeadershipCallbacks
     ) -> None:
         self._context = context
         self._lock = lock
-        self._callbacks = office
+        self._callbacks = callbacks
         self._wakeup = asyncio.Event()
-        self._wanted: list[Command] = []
+        self._pending: list[Command] = []
         self._next_renewal_ms = 0
         self._is_free = False
         self.state = LeadershipState()
 
-    def tell(self, event: Event) -> None:
+    def handle(self, event: Event) -> None:
         """Apply an event. Callbacks run immediately; lock operations are queued."""
         self._apply(event)
         self._wakeup.set()
@@ -95,24 +95,24 @@ class MemberElector:
                 case EndLeading():
                     self._callbacks.end()
                 case TryLock() | ReleaseLock():
-                    self._wanted.append(command)
+                    self._pending.append(command)
                 case WakeAt():
                     pass
                 case _:
                     assert_never(command)
 
-    def see_lock(self, token: int) -> None:
+    def on_lock(self, token: int) -> None:
         """Record the lock's current token."""
-        now_ms = self._context.times.steady_ms()
+        now_ms = self._context.clocks.monotonic_ms()
         self._is_free = token == ABSENT
         if self.state.holds_lock and token not in {ABSENT, self.state.token}:
-            self.tell(Deposed(token=self.state.token, cause="lock"))
-        self.tell(LockSeen(is_free=self._is_free, now_ms=now_ms, cause="lock"))
+            self.handle(Deposed(token=self.state.token, cause="lock"))
+        self.handle(LockSeen(is_free=self._is_free, now_ms=now_ms, cause="lock"))
 
     async def run(self) -> Never:
         """Acquire and renew the lock until cancelled."""
         while True:
-            await self._until_due()
+            await self._wait_until_due()
             self._tick()
             await self.close()
             if self.state.holds_lock and self._is_renewal_due:
@@ -120,22 +120,22 @@ class MemberElector:
 
     async def close(self) -> None:
         """Perform the queued lock operations."""
-        while self._wanted:
-            await self._perform(self._wanted.pop(0))
+        while self._pending:
+            await self._perform(self._pending.pop(0))
 
     def _tick(self) -> None:
         """Advance the clock, and retry a free lock after a failed attempt."""
-        now_ms = self._context.times.steady_ms()
+        now_ms = self._context.clocks.monotonic_ms()
         self._apply(Tick(now_ms=now_ms, cause="clock"))
         if self._is_free and self.state.stage is LeadershipStage.FOLLOWER:
             self._apply(LockSeen(is_free=True, now_ms=now_ms, cause="clock"))
 
     @property
     def _is_renewal_due(self) -> bool:
-        return self._context.times.steady_ms() >= self._next_renewal_ms
+        return self._context.clocks.monotonic_ms() >= self._next_renewal_ms
 
-    async def _until_due(self) -> None:
-        now_ms = self._context.times.steady_ms()
+    async def _wait_until_due(self) -> None:
+        now_ms = self._context.clocks.monotonic_ms()
         waits_s = [TICK_S_MAX]
         if self.state.holds_lock:
             waits_s.append(max(0, self._next_renewal_ms - now_ms) / 1000)
@@ -151,18 +151,18 @@ class MemberElector:
     async def _perform(self, command: Command) -> None:
         match command:
             case TryLock():
-                await self._try()
+                await self._try_acquire()
             case ReleaseLock(token=token):
                 await self._release(token)
             case _:
                 pass
 
-    async def _try(self) -> None:
-        times, timing = self._context.times, leadership_timing(self._context.settings)
-        sent_ms = times.steady_ms()
+    async def _try_acquire(self) -> None:
+        clocks, timing = self._context.clocks, leadership_timing(self._context.settings)
+        sent_ms = clocks.monotonic_ms()
         grant = None
         try:
-            async with asyncio.timeout(timing.renewed_ms_max / 1000):
+            async with asyncio.timeout(timing.renew_deadline_ms / 1000):
                 grant = await self._lock.acquire(self._context.identity.name, ttl_ms=timing.ttl_ms)
         except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("acquire", str(error))
@@ -170,12 +170,14 @@ class MemberElector:
             self._apply(NotWon(cause="lock"))
             return
         self._next_renewal_ms = sent_ms + timing.ttl_ms // RENEWALS
-        won = Won(token=grant.token, asked_ms=sent_ms, now_ms=times.steady_ms(), cause="lock")
+        won = Won(
+            token=grant.token, requested_ms=sent_ms, now_ms=clocks.monotonic_ms(), cause="lock"
+        )
         self._apply(won)
 
     async def _renew(self) -> None:
-        times, timing = self._context.times, leadership_timing(self._context.settings)
-        sent_ms, token = times.steady_ms(), self.state.token
+        clocks, timing = self._context.clocks, leadership_timing(self._context.settings)
+        sent_ms, token = clocks.monotonic_ms(), self.state.token
         self._next_renewal_ms = sent_ms + timing.ttl_ms // RENEWALS
         try:
             async with asyncio.timeout(timing.ttl_ms / RENEWALS / 1000):
@@ -186,7 +188,7 @@ class MemberElector:
         except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("renew", str(error))
         else:
-            self._apply(Renewed(asked_ms=sent_ms, cause="lock"))
+            self._apply(Renewed(requested_ms=sent_ms, cause="lock"))
 
     async def _release(self, token: int) -> None:
         try:

@@ -7,6 +7,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from typing import Any
 
+from springtide._compat.members import deprecated_aliases
 from springtide.edge.json_log import JsonLogger, Log
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng, random_seed
 from springtide.edge.serving import Route
@@ -31,6 +32,7 @@ from springtide.wire.openapi import Endpoint
 from springtide.wire.origin import Origin
 
 
+@deprecated_aliases(exported="exporter")
 class EmbeddedMember:
     """A running member: its `controller`, its metric `observers` and its Prometheus `registry`."""
 
@@ -41,7 +43,7 @@ class EmbeddedMember:
         self.observers = Observers(machine.clock)
         load = built_in_load(machine.clock, config.settings)
         self.tasks = load.tasks
-        self.exported = MemberExporter(
+        self.exporter = MemberExporter(
             controller.snapshot,
             config.settings,
             observers=self.observers,
@@ -49,7 +51,7 @@ class EmbeddedMember:
             calendar=machine.calendar,
             naming=MetricNaming(service=controller.identity.service),
         )
-        self.registry = registry_of(self.exported)
+        self.registry = registry_of(self.exporter)
         self._grace_s = config.grace_s
 
     async def run_until_stopped(self, stop: asyncio.Event | None = None) -> bool:
@@ -85,35 +87,35 @@ async def start_member(
     _check_callbacks(
         config, metrics or {}, {"ready": ready, "stateful": stateful, "events": listeners}
     )
-    machine = SystemServices(
+    system = SystemServices(
         clock=MachineClock(), calendar=MachineWallClock(), rng=SeededRng(random_seed()), log=log
     )
-    here = _pod_identity(name, address)
+    pod = _pod_identity(name, address)
     async with AsyncExitStack() as stack:
         controller = await stack.enter_async_context(
             open_controller(
-                config.document, config.settings, here, machine=machine, origin=config.origin
+                config.document, config.settings, pod, machine=system, origin=config.origin
             )
         )
         controller.set_ready_check(ready)
         controller.set_stateful_check(stateful)
         for kind, listener in (listeners or {}).items():
             controller.subscribe(kind, listener)
-        member = EmbeddedMember(controller, config, machine)
+        member = EmbeddedMember(controller, config, system)
         for policy, observe in (metrics or {}).items():
             member.observers.add(policy, observe)
         if config.document.process.metrics_bind_address:
             await stack.enter_async_context(_serve(member, config.document.process, log))
         await controller.start()
         stack.push_async_callback(controller.close)
-        watching = watch_configuration(
+        watch = watch_configuration(
             file,
             config,
             controller,
-            on_reload=lambda new: member.exported.reload(new.settings),
+            on_reload=lambda new: member.exporter.reload(new.settings),
             log=log,
         )
-        stack.callback(asyncio.create_task(watching).cancel)
+        stack.callback(asyncio.create_task(watch).cancel)
         yield member
 
 
@@ -124,18 +126,18 @@ def _check_callbacks(
     for field, callback in callbacks.items():
         if getattr(config.document.application, field) and callback is None:
             reason = "an embedded member calls no URLs; pass a function to start_member instead."
-            raise config.origin.fault(("application", field), reason)
-    policies = {each.name for each in (*config.settings.built_in, *config.settings.custom)}
+            raise config.origin.error(("application", field), reason)
+    policies = {policy.name for policy in (*config.settings.built_in, *config.settings.custom)}
     if unknown := sorted(metrics.keys() - policies):
         reason = f"start_member got the metric {unknown[0]}, which has no policy; add one or correct the name."
-        raise config.origin.fault(("policies",), reason)
+        raise config.origin.error(("policies",), reason)
 
 
 def _pod_identity(name: str, address: str) -> PodEnvironment:
     variables = os.environ
     start = variables.get("ORDINALS_START", "")
     if start and not start.isdecimal():
-        raise Origin(source="ORDINALS_START").fault(
+        raise Origin(source="ORDINALS_START").error(
             (), f'"{start}" is not an ordinal; set it to 0 or more.'
         )
     return PodEnvironment(
@@ -151,7 +153,7 @@ def _pod_identity(name: str, address: str) -> PodEnvironment:
 async def _serve(member: EmbeddedMember, entry: ProcessEntry, log: Log) -> AsyncIterator[None]:
     routes = [metrics_route(member.registry)]
     if entry.prestop_on_metrics:
-        prestop = Endpoint(method="GET", path="/hpa/prestop", summary="Drain", replies={})
+        prestop = Endpoint(method="GET", path="/hpa/prestop", summary="Drain", responses={})
         routes.append(Route(endpoint=prestop, answer=partial(handle_prestop, member.controller)))
     stop = asyncio.Event()
     with open_listeners(entry.metrics_bind_address) as listeners:

@@ -32,37 +32,37 @@ class OutageTracker:
         self._context = context
         self.state = RecoveryState()
 
-    def note(self, source: OutageSource, *, is_away: bool) -> None:
+    def record(self, source: OutageSource, *, is_unavailable: bool) -> None:
         """Record whether a source is available."""
-        steady_ms = self._context.times.steady_ms()
-        kind = SourceUnavailable if is_away else SourceAvailable
-        self._step(kind(source=source, steady_ms=steady_ms, cause=OUTAGE_CAUSE))
+        monotonic_ms = self._context.clocks.monotonic_ms()
+        kind = SourceUnavailable if is_unavailable else SourceAvailable
+        self._step(kind(source=source, monotonic_ms=monotonic_ms, cause=OUTAGE_CAUSE))
 
-    async def survey(
+    async def check_distribution(
         self,
         status: ScalingStatus,
         members: tuple[Member, ...],
         *,
-        numbers: dict[str, int],
+        indexes: dict[str, int],
         replicas: int | None,
         floor: int,
     ) -> None:
         """Compare the workload with the status and report mismatches."""
-        times = self._context.times
-        living = [each for each in members if each.is_alive and each.name in numbers]
+        clocks = self._context.clocks
+        live = [member for member in members if member.is_alive and member.name in indexes]
         event = DistributionSeen(
             status=status,
-            members=frozenset(numbers[each.name] for each in living),
-            owners=frozenset(numbers[each.name] for each in living if each.is_target),
-            now_ms=times.now_ms(),
-            steady_ms=times.steady_ms(),
+            members=frozenset(indexes[member.name] for member in live),
+            owners=frozenset(indexes[member.name] for member in live if member.is_target),
+            now_ms=clocks.now_ms(),
+            monotonic_ms=clocks.monotonic_ms(),
             cause=OUTAGE_CAUSE,
             replicas=replicas,
             floor=floor,
         )
         for mismatch in self._step(event):
-            self._context.log("distribution_mismatch", is_fault=True, message=mismatch.words)
-            await self._context.complain(mismatch.words)
+            self._context.log("distribution_mismatch", is_fault=True, message=mismatch.message)
+            await self._context.report(mismatch.message)
 
     def _step(self, event: recovery.Event) -> tuple[recovery.DistributionMismatch, ...]:
         self.state, commands = recovery.step(
@@ -76,63 +76,67 @@ class EvaluationInputs:
         self,
         context: MemberContext,
         *,
-        pulls: MetricPoller,
-        labelling: LabelPublisher,
-        performing: DecisionRunner,
+        poller: MetricPoller,
+        labels: LabelPublisher,
+        runner: DecisionRunner,
     ) -> None:
         self._context = context
-        self._poller = pulls
-        self._labels = labelling
-        self._runner = performing
-        self.recovering = OutageTracker(context)
-        self.coordinating = DeletionCoordinator(context, performing)
+        self._poller = poller
+        self._labels = labels
+        self._runner = runner
+        self.outages = OutageTracker(context)
+        self.coordinator = DeletionCoordinator(context, runner)
 
-    async def due(self, status: ScalingStatus | None) -> EvaluationDue:
+    async def collect(self, status: ScalingStatus | None) -> EvaluationDue:
         """Build the event for an evaluation now."""
         members = self._poller.members
-        needs_replicas = status is None or self.recovering.state.is_due
+        needs_replicas = status is None or self.outages.state.is_due
         replicas = await self._runner.replicas() if needs_replicas else None
-        if status is not None and self.recovering.state.is_due:
-            await self.recovering.survey(
+        if status is not None and self.outages.state.is_due:
+            await self.outages.check_distribution(
                 status,
                 members,
-                numbers=member_indexes(members),
+                indexes=member_indexes(members),
                 replicas=replicas,
                 floor=floor(self._labels.protection.records),
             )
-        times = self._context.times
+        clocks = self._context.clocks
         return EvaluationDue(
-            judged=self._poller.judged(),
+            values=self._poller.revalidate(),
             observed=max(observed_replicas(members), replicas or 0, 1),
-            now_ms=times.now_ms(),
-            steady_ms=times.steady_ms(),
+            now_ms=clocks.now_ms(),
+            monotonic_ms=clocks.monotonic_ms(),
             cause="interval",
             floor=self._floor(),
             holds=self._holds(members),
-            are_victims_drained=self.coordinating.state.are_drained,
+            are_victims_drained=self.coordinator.state.are_drained,
         )
 
-    def note_metrics(self) -> None:
+    def record_metrics_outage(self) -> None:
         """Record a metrics outage if every query failed."""
-        results = [each.came for each in self._poller.pulls.values() if each.came is not None]
+        results = [
+            pull.last_poll for pull in self._poller.pulls.values() if pull.last_poll is not None
+        ]
         if results:
-            is_unavailable = not any(isinstance(each.answer, QuerySucceeded) for each in results)
-            self.recovering.note(OutageSource.METRICS, is_away=is_unavailable)
+            is_unavailable = not any(
+                isinstance(polled.result, QuerySucceeded) for polled in results
+            )
+            self.outages.record(OutageSource.METRICS, is_unavailable=is_unavailable)
 
     async def coordinate(self, status: ScalingStatus | None, *, is_leader: bool) -> None:
         """Run Deployment coordination, if it is enabled."""
-        if status is not None and self.coordinating.is_wanted:
+        if status is not None and self.coordinator.is_enabled:
             members = self._poller.members
-            await self.coordinating.look(members, status.expect, is_leader=is_leader)
+            await self.coordinator.reconcile(members, status.expect, is_leader=is_leader)
 
     def _holds(self, members: tuple[Member, ...]) -> tuple[str, ...]:
         offset_ms = self._poller.clock_offset_ms
-        living = [each.index for each in members if each.index is not None and each.is_alive]
+        live = [member.index for member in members if member.index is not None and member.is_alive]
         has_stable_indexes = self._context.identity.has_ordinal or self._context.is_allocated
         return (
-            *self.recovering.state.holds,
-            *self.coordinating.state.holds,
-            *(gap_holds(living) if has_stable_indexes else ()),
+            *self.outages.state.holds,
+            *self.coordinator.state.holds,
+            *(gap_holds(live) if has_stable_indexes else ()),
             *(clock_holds(offset_ms) if offset_ms is not None else ()),
         )
 
@@ -145,4 +149,4 @@ class EvaluationInputs:
 
 def observed_replicas(members: tuple[Member, ...]) -> int:
     """Return the member count or the highest index, whichever is larger."""
-    return max([len(members), *(each.index for each in members if each.index is not None)])
+    return max([len(members), *(member.index for member in members if member.index is not None)])

@@ -103,22 +103,22 @@ _KINDS: Final[dict[type, Kind]] = {
 }
 
 
-def kind_of(occurrence: MemberEvent) -> Kind:
+def kind_of(event: MemberEvent) -> Kind:
     """Return the name used to subscribe to this event."""
-    return _KINDS[type(occurrence)]
+    return _KINDS[type(event)]
 
 
 class EventDispatcher:
     def __init__(self, log: Log) -> None:
         self._log = log
-        self._listening: dict[Kind, list[Callback]] = {}
+        self._listeners: dict[Kind, list[Callback]] = {}
 
     def subscribe(self, kind: Kind, callback: Callback) -> Callable[[], None]:
         """Add a listener; return a function that removes it."""
         if kind not in KINDS:
-            known = ", ".join(KINDS)
-            raise ValueError(f'Unknown event kind "{kind}"; use one of: {known}.')
-        listeners = self._listening.setdefault(kind, [])
+            kinds = ", ".join(KINDS)
+            raise ValueError(f'Unknown event kind "{kind}"; use one of: {kinds}.')
+        listeners = self._listeners.setdefault(kind, [])
         if len(listeners) >= LISTENERS_MAX:
             raise ValueError(
                 f"The limit of {LISTENERS_MAX} listeners for {kind} is reached; unsubscribe some "
@@ -126,17 +126,17 @@ class EventDispatcher:
             )
         listeners.append(callback)
 
-        def end() -> None:
+        def unsubscribe() -> None:
             if callback in listeners:
                 listeners.remove(callback)
 
-        return end
+        return unsubscribe
 
-    async def tell(self, occurrence: MemberEvent) -> None:
+    async def emit(self, event: MemberEvent) -> None:
         """Call the event's listeners in order."""
-        kind = kind_of(occurrence)
-        for each in list(self._listening.get(kind, ())):
-            result = await each.call(occurrence)
+        kind = kind_of(event)
+        for listener in list(self._listeners.get(kind, ())):
+            result = await listener.call(event)
             if isinstance(result, Failed):
-                name: Any = getattr(each.function, "__qualname__", repr(each.function))
+                name: Any = getattr(listener.function, "__qualname__", repr(listener.function))
                 self._log("listener_failed", is_fault=True, kind=kind, name=name, why=result.why)

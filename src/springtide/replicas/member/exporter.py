@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.usage import MachineUsage
 from springtide.replicas.engine.config import policies
@@ -59,6 +60,7 @@ class CollectedMetric(msgspec.Struct, frozen=True, kw_only=True):
     samples: list[tuple[dict[str, str], float]]
 
 
+@deprecated_aliases(figure="member_metric", moment="capture")
 class MemberExporter:
     """A sidecar passes no `load`, because its own process is not what is being scaled."""
 
@@ -89,9 +91,9 @@ class MemberExporter:
 
     def collect(self) -> Iterator[CollectedMetric]:
         """Yield all metrics, including those without samples."""
-        moment, labels = self.moment(), self.labels()
-        for figure in MEMBER_METRICS:
-            yield self._series(figure, moment, labels)
+        inputs, labels = self.capture(), self.labels()
+        for metric in MEMBER_METRICS:
+            yield self._series(metric, inputs, labels)
         for name, text in BUILT_IN.items():
             yield self._built_in(name, text, labels)
         for name in self.policies:
@@ -99,9 +101,9 @@ class MemberExporter:
             if custom is not None:
                 yield custom
 
-    def figure(self, figure: MemberMetric) -> CollectedMetric:
+    def member_metric(self, figure: MemberMetric) -> CollectedMetric:
         """Collect one of `MEMBER_METRICS`."""
-        return self._series(figure, self.moment(), self.labels())
+        return self._series(figure, self.capture(), self.labels())
 
     def built_in(self, name: str) -> CollectedMetric:
         """Collect one process metric."""
@@ -111,7 +113,7 @@ class MemberExporter:
         """Collect one application metric, or return None if there is no such metric."""
         return self._custom(name, self.labels())
 
-    def moment(self) -> CollectionInput:
+    def capture(self) -> CollectionInput:
         """Capture the input of a collection."""
         return CollectionInput(
             snapshot=self._snapshot(),
@@ -139,18 +141,18 @@ class MemberExporter:
         return figure.name + (self.naming.suffix if figure.has_suffix else "")
 
     def _series(
-        self, figure: MemberMetric, moment: CollectionInput, labels: Mapping[str, str]
+        self, metric: MemberMetric, inputs: CollectionInput, labels: Mapping[str, str]
     ) -> CollectedMetric:
         shared = dict(labels)
-        if figure.name in _DISCOVERED:
+        if metric.name in _DISCOVERED:
             added = self.naming.discovery_labels
             shared = {**{label_name(name): value for name, value in added.items()}, **shared}
         samples = [
-            ({**shared, **dict(zip(figure.labels, own, strict=True))}, float(value))
-            for own, value in figure.rows(moment)
+            ({**shared, **dict(zip(metric.labels, label_values, strict=True))}, float(value))
+            for label_values, value in metric.rows(inputs)
         ]
         return CollectedMetric(
-            name=self.name(figure), text=figure.text, kind=figure.kind, samples=samples
+            name=self.name(metric), text=metric.text, kind=metric.kind, samples=samples
         )
 
     def _built_in(self, name: str, text: str, labels: Mapping[str, str]) -> CollectedMetric:
@@ -168,7 +170,7 @@ class MemberExporter:
         if (
             policy is None
             or name in BUILT_IN
-            or any(self.name(each) == name for each in MEMBER_METRICS)
+            or any(self.name(metric) == name for metric in MEMBER_METRICS)
         ):
             return None
         observed = self._observed(policy)
@@ -200,16 +202,16 @@ _READ: Final[dict[str, Callable[[BuiltInLoad], int | None]]] = {
 }
 
 
-def _by_metric(listed: Iterable[MetricPolicy]) -> dict[str, MetricPolicy]:
+def _by_metric(configured: Iterable[MetricPolicy]) -> dict[str, MetricPolicy]:
     """Index policies by series name; the first of duplicates wins."""
-    found: dict[str, MetricPolicy] = {}
-    for each in listed:
-        found.setdefault(series_name(each), each)
-    return found
+    by_name: dict[str, MetricPolicy] = {}
+    for policy in configured:
+        by_name.setdefault(series_name(policy), policy)
+    return by_name
 
 
 def _labelled(
     samples: Iterable[tuple[Labels, float]], labels: Mapping[str, str]
 ) -> list[tuple[dict[str, str], float]]:
     """Add the member's labels, which override the observer's."""
-    return [({**dict(own), **labels}, value) for own, value in samples]
+    return [({**dict(sample_labels), **labels}, value) for sample_labels, value in samples]

@@ -82,12 +82,14 @@ async def open_controller(
 ) -> AsyncIterator[ReplicaController]:
     """Yield a controller that is not yet started; raises `InvalidDocumentError` or StoreFault."""
     async with AsyncExitStack() as stack:
-        store, here = await _store(stack, document, settings, here, machine=machine, origin=origin)
+        store, here = await _open_store(
+            stack, document, settings, here, system=machine, origin=origin
+        )
         identity = resolve_identity(document, here, log=machine.log)
         metrics = None
         if document.prometheus is not None:
-            access = prometheus_config(document.prometheus, origin=origin)
-            metrics = await stack.enter_async_context(PrometheusClient(access))
+            config = prometheus_config(document.prometheus, origin=origin)
+            metrics = await stack.enter_async_context(PrometheusClient(config))
         yield ReplicaController(
             settings,
             identity,
@@ -100,13 +102,13 @@ async def open_controller(
         )
 
 
-async def _store(
+async def _open_store(
     stack: AsyncExitStack,
     document: ReplicasDocument,
     settings: ReplicaSettings,
-    here: PodEnvironment,
+    pod: PodEnvironment,
     *,
-    machine: SystemServices,
+    system: SystemServices,
     origin: Origin,
 ) -> tuple[Store, PodEnvironment]:
     """Open the store, and complete the pod environment from it."""
@@ -115,20 +117,20 @@ async def _store(
     if entry.etcd is not None:
         is_observing = settings.knobs.mode is ControllerMode.OBSERVE
         store = etcd_store(
-            entry.etcd, settings.workload, origin=origin, rng=machine.rng, is_observing=is_observing
+            entry.etcd, settings.workload, origin=origin, rng=system.rng, is_observing=is_observing
         )
-        return await stack.enter_async_context(store), here
+        return await stack.enter_async_context(store), pod
     assert entry.kubernetes is not None, "the document was checked"
-    return await _kubernetes(stack, entry.kubernetes, settings, here, machine=machine)
+    return await _open_kubernetes_store(stack, entry.kubernetes, settings, pod, system=system)
 
 
-async def _kubernetes(
+async def _open_kubernetes_store(
     stack: AsyncExitStack,
     entry: KubernetesEntry,
     settings: ReplicaSettings,
-    here: PodEnvironment,
+    pod: PodEnvironment,
     *,
-    machine: SystemServices,
+    system: SystemServices,
 ) -> tuple[Store, PodEnvironment]:
     # Importing the Kubernetes client takes a second.
     from springtide.edge import kube  # noqa: PLC0415
@@ -142,32 +144,32 @@ async def _kubernetes(
         kube.ConnectionOptions(kubeconfig=entry.kubeconfig, context=entry.context)
     )
     await stack.enter_async_context(connection)
-    access = KubernetesStoreConfig(
-        namespace=here.namespace or "default",
-        pod=here.name or socket.gethostname(),
+    config = KubernetesStoreConfig(
+        namespace=pod.namespace or "default",
+        pod=pod.name or socket.gethostname(),
         workload=settings.workload.name,
         kind=settings.workload.kind,
         selector=entry.selector,
-        ordinals_start=here.ordinals_start,
+        ordinals_start=pod.ordinals_start,
         port=entry.port,
         container=entry.container,
         is_observing=settings.knobs.mode is ControllerMode.OBSERVE,
     )
-    pace = KubernetesStoreTiming(clock=machine.clock, calendar=machine.calendar, rng=machine.rng)
-    waiting = kube.InformerTiming(clock=machine.clock, rng=machine.rng)
-    cluster = kube.KubeCluster(connection, waiting=waiting)
-    store = KubernetesStore(cluster, access, pace=pace)
-    start = await _wait_for_ordinals_start(store.ordinals_start, machine)
-    return store, replace(here, ordinals_start=start, namespace=access.namespace)
+    timing = KubernetesStoreTiming(clock=system.clock, calendar=system.calendar, rng=system.rng)
+    informer_timing = kube.InformerTiming(clock=system.clock, rng=system.rng)
+    cluster = kube.KubeCluster(connection, waiting=informer_timing)
+    store = KubernetesStore(cluster, config, pace=timing)
+    start = await _wait_for_ordinals_start(store.ordinals_start, system)
+    return store, replace(pod, ordinals_start=start, namespace=config.namespace)
 
 
 async def _wait_for_ordinals_start(
-    read: Callable[[], Awaitable[int]], machine: SystemServices
+    read: Callable[[], Awaitable[int]], system: SystemServices
 ) -> int:
     """Retry until the start ordinal is known; a guess could take another member's index."""
     while True:
         try:
             return await read()
         except StoreUnreachableError as error:
-            machine.log("ordinals_unknown", is_fault=True, why=str(error))
+            system.log("ordinals_unknown", is_fault=True, why=str(error))
         await asyncio.sleep(RETRY_S)

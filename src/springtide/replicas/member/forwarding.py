@@ -64,9 +64,11 @@ class Forwarding(msgspec.Struct, frozen=True, kw_only=True):
             return Serve()
         if hops >= self.hops_max:
             return self._unavailable(f"{key} is migrating: the request was forwarded {hops} times.")
-        given = next((each for each in members if each.name == given_to and each.is_alive), None)
-        if given is not None:
-            return Forward(given, hops + 1)
+        recipient = next(
+            (member for member in members if member.name == given_to and member.is_alive), None
+        )
+        if recipient is not None:
+            return Forward(recipient, hops + 1)
         return self._to_owner(key, hops, count, members)
 
     def _to_owner(
@@ -94,9 +96,9 @@ def hops_of(header: str | None) -> int:
 
 def members_by_index(members: Iterable[Member]) -> dict[int, Member]:
     """Return the live members by their own index, or else by rank."""
-    ordered = sorted((each for each in members), key=lambda each: (each.id, each.name))
+    ordered = sorted((member for member in members), key=lambda member: (member.id, member.name))
     return {
-        place if each.index is None else each.index: each
-        for place, each in enumerate(ordered, start=1)
-        if each.is_alive
+        rank if member.index is None else member.index: member
+        for rank, member in enumerate(ordered, start=1)
+        if member.is_alive
     }

@@ -24,20 +24,20 @@ RETRY_S_MAX: Final = 5.0
 
 
 class IndexAllocator:
-    def __init__(self, context: MemberContext, labelling: LabelPublisher) -> None:
+    def __init__(self, context: MemberContext, labels: LabelPublisher) -> None:
         self._context = context
-        self._labels = labelling
+        self._labels = labels
         self._holders: dict[int, str] = {}
         self._is_claimed = False
         self._wakeup = asyncio.Event()
 
-    def see_members(self, members: tuple[Member, ...]) -> None:
+    def on_members(self, members: tuple[Member, ...]) -> None:
         """Update the index, if it is the member's rank."""
         identity = self._context.identity
         if not (identity.has_ordinal or self._context.is_allocated):
-            self._know(rank(members, identity.id, identity.name))
+            self._set_index(rank(members, identity.id, identity.name))
 
-    def see_numbers(self, holders: dict[int, str]) -> None:
+    def on_holders(self, holders: dict[int, str]) -> None:
         """Record the current holder of each index."""
         self._holders = holders
         self._is_claimed = self._is_claimed and self._context.identity.name in holders.values()
@@ -53,43 +53,43 @@ class IndexAllocator:
             await self._wakeup.wait()
             self._wakeup.clear()
             delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
-            while self._context.is_allocated and not await self._is_settled():
+            while self._context.is_allocated and not await self._ensure_claimed():
                 delay_s = next(delays_s)
                 await asyncio.sleep(delay_s)
 
-    async def _is_settled(self) -> bool:
+    async def _ensure_claimed(self) -> bool:
         """Claim an index if necessary; return whether one is held.
 
         An index held by the previous boot must be claimed again, because that lease will expire.
         """
         if self._is_claimed:
             return True
-        index = await self._claimed()
+        index = await self._claim()
         self._is_claimed = index is not None
-        if index is not None and self._know(index):
+        if index is not None and self._set_index(index):
             await self._labels.register()
         return self._is_claimed
 
-    async def _claimed(self) -> int | None:
-        taken = dict(self._holders)
-        before, own = self._labels.state.plan.index, self._context.identity.name
+    async def _claim(self) -> int | None:
+        holders = dict(self._holders)
+        previous, name = self._labels.state.plan.index, self._context.identity.name
         try:
             async with asyncio.timeout(CLAIM_S_MAX):
                 for _ in range(CLAIMS_MAX):
-                    index = allocate_index(taken, own, before=before)
+                    index = allocate_index(holders, name, previous=previous)
                     if await self._context.store.claim_index(index):
                         return index
-                    taken[index] = _OTHER_HOLDER
+                    holders[index] = _OTHER_HOLDER
         except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("claim_index", str(error))
         return None
 
-    def _know(self, index: int | None) -> bool:
+    def _set_index(self, index: int | None) -> bool:
         """Set the index; return whether it changed."""
         if index == self._labels.state.plan.index:
             return False
         self._context.log("number", index=index, allocation=self._allocation)
-        self._labels.tell(IndexKnown(index=index, cause="members"))
+        self._labels.handle(IndexKnown(index=index, cause="members"))
         return True
 
     @property

@@ -38,7 +38,7 @@ RETRY_S_MIN: Final = 0.2
 RETRY_S_MAX: Final = 5.0
 LEAVING_S_MAX: Final = 10.0
 """How long a store outage may delay notifying the application of a lost label."""
-LABELS_AT_ONCE: Final = 8
+STEPS_PER_WAKEUP_MAX: Final = 8
 UNPROTECTED: Final = (
     "No stateful check is set, so this member stops serving even if it holds state. Set one with "
     "set_stateful_check."
@@ -56,13 +56,13 @@ class LabelPublisher:
             plan=LabelPlan(booted_ms=context.booted_ms, index=context.identity.index)
         )
         self.protection = ProtectionState()
-        self._todo: deque[Command] = deque()
+        self._pending: deque[Command] = deque()
         self._wakeup = asyncio.Event()
-        self._shown = (False, False)
+        self._published = (False, False)
         self._has_target = False
         self._has_ready = False
-        self._unready_ms = context.times.steady_ms()
-        self.renew: Callable[[], object] = _noop
+        self._unready_ms = context.clocks.monotonic_ms()
+        self.on_change: Callable[[], object] = _noop
         """Called after a label changes and before the application is notified."""
         self.is_idle = True
         """Whether no commands are pending."""
@@ -77,37 +77,37 @@ class LabelPublisher:
         """Becomes true once recorded and published, and false immediately."""
         return self.state.is_ready and self._has_ready
 
-    def tell(self, event: Event) -> None:
+    def handle(self, event: Event) -> None:
         """Apply an event and wake the loop."""
         rules = label_rules(self._context.settings, has_ordinals=self._context.identity.has_ordinal)
         before = self.state
         self.state, commands = labels.step(rules, self.state, event)
         if self.state != before:
-            self._context.stirred.set()
+            self._context.changed.set()
         if before.is_ready and not self.state.is_ready:
-            self._unready_ms = self._context.times.steady_ms()
-        self._todo.extend(commands)
-        self.is_idle = self.is_idle and not self._todo
+            self._unready_ms = self._context.clocks.monotonic_ms()
+        self._pending.extend(commands)
+        self.is_idle = self.is_idle and not self._pending
         self._wakeup.set()
 
     def unready_ms(self) -> int | None:
         """Return how long this member has not been Ready, or None if it is."""
         if self.state.is_ready:
             return None
-        return self._context.times.steady_ms() - self._unready_ms
+        return self._context.clocks.monotonic_ms() - self._unready_ms
 
-    def tell_records(self, event: protection.Event) -> tuple[protection.Command, ...]:
+    def handle_protection(self, event: protection.Event) -> tuple[protection.Command, ...]:
         """Apply a protection event and return its commands."""
         self.protection, commands = protection.step(self.protection, event)
-        index = self.state.protected
+        index = self.state.protected_index
         if isinstance(event, protection.RecordsSeen) and index is not None:
-            self._protect_again(index)
+            self._restore_record(index)
         return commands
 
-    def _protect_again(self, index: int) -> None:
+    def _restore_record(self, index: int) -> None:
         """Rewrite this member's record if the store lost it."""
-        if index not in self.protection.records and Protect(index) not in self._todo:
-            self._todo.append(Protect(index))
+        if index not in self.protection.records and Protect(index) not in self._pending:
+            self._pending.append(Protect(index))
             self.is_idle = False
             self._wakeup.set()
 
@@ -132,14 +132,14 @@ class LabelPublisher:
 
     async def run(self) -> Never:
         while True:
-            await self._until_due()
-            for _ in range(LABELS_AT_ONCE):
+            await self._wait_until_due()
+            for _ in range(STEPS_PER_WAKEUP_MAX):
                 await self._perform_all()
                 if not await self._poll():
                     break
-            self.is_idle = not self._todo
+            self.is_idle = not self._pending
 
-    async def _until_due(self) -> None:
+    async def _wait_until_due(self) -> None:
         wait_s = POLL_STOPPING_S if self.state.plan.is_stopping else self._wait_s()
         try:
             async with asyncio.timeout(wait_s):
@@ -153,9 +153,9 @@ class LabelPublisher:
         status = self.state.plan.status
         if status is None:
             return POLL_S
-        now_ms = self._context.times.now_ms()
+        now_ms = self._context.clocks.now_ms()
         times = (status.start_ms, status.end_ms, status.scaling_ms)
-        return min([POLL_S, *((each - now_ms) / 1000 for each in times if each > now_ms)])
+        return min([POLL_S, *((at_ms - now_ms) / 1000 for at_ms in times if at_ms > now_ms)])
 
     async def _poll(self) -> bool:
         """Run the relevant checks; return whether commands are pending."""
@@ -166,39 +166,39 @@ class LabelPublisher:
         stateful = CheckResult.ABSENT
         if state.is_ready and not state.is_target and checks.has_stateful:
             stateful = await checks.stateful()
-        while checks.untold:
-            await self._context.complain(checks.untold.pop(0))
-        now_ms = self._context.times.now_ms()
-        self.tell(ChecksPolled(now_ms=now_ms, cause="look", ready=ready, stateful=stateful))
+        while checks.unreported:
+            await self._context.report(checks.unreported.pop(0))
+        now_ms = self._context.clocks.now_ms()
+        self.handle(ChecksPolled(now_ms=now_ms, cause="look", ready=ready, stateful=stateful))
         self._wakeup.clear()
-        return bool(self._todo)
+        return bool(self._pending)
 
     async def _perform_all(self) -> None:
-        while self._todo:
-            await self._perform(self._todo[0])
-            self._todo.popleft()
+        while self._pending:
+            await self._perform(self._pending[0])
+            self._pending.popleft()
 
     async def _perform(self, command: Command) -> None:
-        notify = self._context.listeners.tell
+        notify = self._context.listeners.emit
         match command:
             case Protect(index=index):
                 await self._protect(index)
             case Drained(index=index):
-                await self._drained(index)
+                await self._delete_record(index)
             case PublishLabels():
                 await self._publish(command)
             case NotifyTarget(is_target=is_target):
                 self._has_target = is_target
                 self._count(TARGET_LABEL, is_on=is_target)
-                self.renew()
+                self.on_change()
                 await notify(events.TargetChanged(is_target=is_target))
             case NotifyReady(is_ready=is_ready):
                 self._has_ready = is_ready
                 self._count(READY_LABEL, is_on=is_ready)
-                self.renew()
+                self.on_change()
                 await notify(events.ReadyChanged(is_ready=is_ready))
             case WarnUnprotected():
-                await self._context.complain(UNPROTECTED)
+                await self._context.report(UNPROTECTED)
             case _:
                 assert_never(command)
 
@@ -207,41 +207,45 @@ class LabelPublisher:
         self._context.count_transition(label, value)
         self._context.log("label", label=label, value=value)
 
-    async def _publish(self, wanted: PublishLabels) -> None:
+    async def _publish(self, command: PublishLabels) -> None:
         """Publish both labels. A gain is retried indefinitely, a loss for a limited time."""
-        was_target, was_ready = self._shown
-        self._shown = (wanted.is_target, wanted.is_ready)
-        is_loss = was_target > wanted.is_target or was_ready > wanted.is_ready
-        await self._until_done("join", self._join, is_patient=not is_loss)
+        was_target, was_ready = self._published
+        self._published = (command.is_target, command.is_ready)
+        is_loss = was_target > command.is_target or was_ready > command.is_ready
+        await self._retry("join", self._join, retries_forever=not is_loss)
 
     async def _join(self) -> None:
         await self._context.store.join(self.member())
 
-    async def _until_done(
-        self, operation: str, do: Callable[[], Awaitable[None]], *, is_patient: bool = True
+    async def _retry(
+        self,
+        operation: str,
+        attempt: Callable[[], Awaitable[None]],
+        *,
+        retries_forever: bool = True,
     ) -> None:
-        """Retry a store operation; give up after LEAVING_S_MAX if stopping or not patient."""
-        clock = self._context.times.clock
+        """Retry a store operation; give up after LEAVING_S_MAX if stopping or a label is lost."""
+        clock = self._context.clocks.clock
         started_s = clock.monotonic_s()
         delays_s = backoff_delays(RETRY_S_MIN, RETRY_S_MAX)
         while True:
             try:
-                return await do()
+                return await attempt()
             except StoreFault as error:
                 self._context.count_backend_error(operation, str(error))
-            may_give_up = not is_patient or self.state.plan.is_stopping
+            may_give_up = not retries_forever or self.state.plan.is_stopping
             if may_give_up and clock.monotonic_s() - started_s > LEAVING_S_MAX:
-                return await self._context.complain(UNPUBLISHED)
+                return await self._context.report(UNPUBLISHED)
             await asyncio.sleep(next(delays_s))
 
     async def _protect(self, index: int) -> None:
         """Write the protection record. A restarted member takes over its previous one."""
-        if self.state.protected != index:
+        if self.state.protected_index != index:
             return
         record = ProtectionRecord(
             member=self._context.identity.name,
             boot=self._context.boot,
-            at_ms=self._context.times.now_ms(),
+            at_ms=self._context.clocks.now_ms(),
         )
         existing = self.protection.records.get(index)
         event: protection.Event = protection.BecameReady(index=index, record=record, cause="ready")
@@ -249,11 +253,11 @@ class LabelPublisher:
             event = protection.Recovered(
                 index=index, record=record, holds_state=True, cause="ready"
             )
-        await self.keep(self.tell_records(event))
+        await self.write_records(self.handle_protection(event))
 
-    async def _drained(self, index: int) -> None:
+    async def _delete_record(self, index: int) -> None:
         event = protection.DrainedFully(index=index, boot=self._context.boot, cause="drained")
-        await self.keep(self.tell_records(event))
+        await self.write_records(self.handle_protection(event))
         self._context.count_exit("drained")
 
     async def register(self) -> None:
@@ -264,17 +268,15 @@ class LabelPublisher:
         except (StoreFault, TimeoutError) as error:
             self._context.count_backend_error("join", str(error))
 
-    async def keep(self, commands: tuple[protection.Command, ...]) -> None:
+    async def write_records(self, commands: tuple[protection.Command, ...]) -> None:
         """Perform record writes and deletions."""
         store = self._context.store
         for command in commands:
             match command:
                 case protection.PutRecord(index=index, record=record):
-                    await self._until_done("put_record", lambda: store.put_record(index, record))
+                    await self._retry("put_record", lambda: store.put_record(index, record))
                 case protection.DeleteRecord(index=index, boot=boot):
-                    await self._until_done(
-                        "delete_record", lambda: store.delete_record(index, boot)
-                    )
+                    await self._retry("delete_record", lambda: store.delete_record(index, boot))
                 case _:
                     pass
 

@@ -41,22 +41,22 @@ class LeaderLoop:
     def __init__(
         self,
         context: MemberContext,
-        pulls: MetricPoller,
+        poller: MetricPoller,
         *,
-        performing: DecisionRunner,
-        evaluating: EvaluationInputs,
+        runner: DecisionRunner,
+        inputs: EvaluationInputs,
     ) -> None:
         self._context = context
-        self._poller = pulls
-        self._runner = performing
-        self._inputs = evaluating
+        self._poller = poller
+        self._runner = runner
+        self._inputs = inputs
         self._has_begun = False
         self._wakeup = asyncio.Event()
         self.has_led = False
-        self.electing: MemberElector | None = None
+        self.elector: MemberElector | None = None
         self.next_evaluation_ms: int | None = None
-        windows = initial_windows(context.settings, now_ms=context.times.steady_ms(), expect=1)
-        self.state = DecisionState(windows=replace(windows, asked=()))
+        windows = initial_windows(context.settings, now_ms=context.clocks.monotonic_ms(), expect=1)
+        self.state = DecisionState(windows=replace(windows, recommendations=()))
 
     @property
     def is_leader(self) -> bool:
@@ -69,7 +69,7 @@ class LeaderLoop:
 
     def begin(self, token: int) -> None:
         """Start leading."""
-        now_ms = self._context.times.steady_ms()
+        now_ms = self._context.clocks.monotonic_ms()
         self._runner.token, self._has_begun, self.has_led = token, False, True
         self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms
         self._poller.begin()
@@ -86,22 +86,24 @@ class LeaderLoop:
             self.state.windows,
             before,
             self._context.settings,
-            now_ms=self._context.times.steady_ms(),
+            now_ms=self._context.clocks.monotonic_ms(),
             expect=expect,
         )
-        policies = policy_windows_after_reload(self.state.policies, before, self._context.settings)
-        self.state = replace(self.state, windows=windows, policies=policies)
+        policies = policy_windows_after_reload(
+            self.state.policy_windows, before, self._context.settings
+        )
+        self.state = replace(self.state, windows=windows, policy_windows=policies)
         self._wakeup.set()
 
-    async def see(self, told: StatusRead | StatusDamaged) -> None:
+    async def on_status(self, update: StatusRead | StatusDamaged) -> None:
         """Apply a status read from the store."""
-        await self._apply(self._runner.seen(told))
+        await self._apply(self._runner.to_round_event(update))
 
-    async def order(self, event: OverrideSet | round_messages.Rescheduled) -> None:
+    async def apply_override(self, event: OverrideSet | round_messages.Rescheduled) -> None:
         """Apply a manual override. A replica override triggers an evaluation immediately."""
         await self._apply(event)
         if self.is_leader and isinstance(event, OverrideSet):
-            self.next_evaluation_ms = self._context.times.steady_ms()
+            self.next_evaluation_ms = self._context.clocks.monotonic_ms()
             self._wakeup.set()
 
     async def run(self) -> Never:
@@ -110,51 +112,51 @@ class LeaderLoop:
             if self.is_leader != was_leader:
                 was_leader = self.is_leader
                 self._context.log("leader", is_leader=was_leader)
-                self._context.stirred.set()
-                await self._context.listeners.tell(LeaderChanged(is_leader=was_leader))
+                self._context.changed.set()
+                await self._context.listeners.emit(LeaderChanged(is_leader=was_leader))
                 if not was_leader:
-                    await self._drop_order()
-            await self._turn()
-            await self._until_due()
+                    await self._clear_override()
+            await self._step()
+            await self._wait_until_due()
 
-    async def _drop_order(self) -> None:
+    async def _clear_override(self) -> None:
         """Clear the override and report that, because the next leader does not inherit it."""
-        ordered = self.state.ordered
-        if ordered is not None:
+        override = self.state.override
+        if override is not None:
             await self._apply(OverrideSet(replicas=None, cause="deposed"))
-            await self._context.complain(OVERRIDE_LOST.format(ordered=ordered))
+            await self._context.report(OVERRIDE_LOST.format(ordered=override))
 
-    async def _turn(self) -> None:
+    async def _step(self) -> None:
         if self.is_leader and not self._has_begun:
             self._has_begun = True
             await self._apply(LeadershipStarted(cause="lead"))
         elif self.is_leader and self._runner.must_read:
-            await self._read_again()
+            await self._reread_status()
         await self._poller.pull_due(is_leader=self.is_leader)
-        self._inputs.note_metrics()
-        if not self.is_leader or self.electing is None:
+        self._inputs.record_metrics_outage()
+        if not self.is_leader or self.elector is None:
             await self._inputs.coordinate(self.status, is_leader=False)
             return
-        now_ms = self._context.times.steady_ms()
-        if self._poller.is_whole:
-            self.electing.tell(Pulled(now_ms=now_ms, cause="pull"))
+        now_ms = self._context.clocks.monotonic_ms()
+        if self._poller.has_polled_all:
+            self.elector.handle(Pulled(now_ms=now_ms, cause="pull"))
         await self._inputs.coordinate(self.status, is_leader=True)
         is_due = (self.next_evaluation_ms or 0) <= now_ms
-        if is_due and self.electing.state.stage is LeadershipStage.LEADING:
+        if is_due and self.elector.state.stage is LeadershipStage.LEADING:
             self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms
-            await self._apply(await self._inputs.due(self.status))
+            await self._apply(await self._inputs.collect(self.status))
 
-    async def _read_again(self) -> None:
+    async def _reread_status(self) -> None:
         event = await self._runner.read()
         if event is not None:
             await self._apply(event)
 
-    async def _until_due(self) -> None:
-        now_ms = self._context.times.steady_ms()
+    async def _wait_until_due(self) -> None:
+        now_ms = self._context.clocks.monotonic_ms()
         due = [self._poller.due_ms(is_leader=self.is_leader)]
         if self.is_leader:
             due.append(self.next_evaluation_ms)
-        waits_s = [(each - now_ms) / 1000 for each in due if each is not None and each > now_ms]
+        waits_s = [(at_ms - now_ms) / 1000 for at_ms in due if at_ms is not None and at_ms > now_ms]
         try:
             async with asyncio.timeout(min([WAIT_S_MAX, *waits_s])):
                 await self._wakeup.wait()
@@ -164,7 +166,7 @@ class LeaderLoop:
 
     async def _apply(self, event: Event) -> None:
         """Apply an event, perform its commands, and feed their results back."""
-        self._context.stirred.set()
+        self._context.changed.set()
         events: list[Event] = [event]
         for _ in range(COMMANDS_MAX):
             if not events:
@@ -178,7 +180,7 @@ class LeaderLoop:
     def _config(self) -> DecisionConfig:
         settings = self._context.settings
         return DecisionConfig(
-            policies=tuple(each.policy for each in self._poller.pulls.values()),
-            course=round_config(settings),
-            providers=self._runner.providers.listed,
+            policies=tuple(pull.policy for pull in self._poller.pulls.values()),
+            rounds=round_config(settings),
+            providers=self._runner.providers.refs,
         )

@@ -7,6 +7,7 @@ from typing import Final, Literal, Protocol, TypeAlias, get_args
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.replicas.engine.config import policies, query_config
 from springtide.replicas.engine.members import expected_reporters
 from springtide.replicas.engine.poll_schedule import next_pull_ms, received_ago_ms_max
@@ -55,41 +56,48 @@ class NoMetrics:
 
 
 class PollResult(msgspec.Struct, frozen=True, kw_only=True):
-    """A query result and its arrival in Unix (`at_ms`) and monotonic (`steady_ms`) time."""
+    """A query result and its arrival in Unix and monotonic time."""
 
-    answer: QueryResult
+    result: QueryResult
     at_ms: int
-    steady_ms: int
+    monotonic_ms: int
     members_expected: int
 
 
 class PolicySubscription(msgspec.Struct, frozen=True):
     """An active subscription makes followers poll the policy too."""
 
-    moment: PollEvent
+    event: PollEvent
     callback: Callback
     is_active: bool
 
 
+@deprecated_aliases(
+    shown="snapshot",
+    came="last_poll",
+    judged="values",
+    unknown="unknown_counts",
+    subscribed="subscriptions",
+)
 class PolicyPull:
-    """A policy with its last result (`came`), validated values (`judged`) and next poll."""
+    """A policy with its last result, validated values and next poll."""
 
     def __init__(self, policy: MetricPolicy, query: str) -> None:
         self.policy = policy
         self.query = query
         self.due_ms = 0
-        self.came: PollResult | None = None
-        self.judged: PolicyValues | None = None
+        self.last_poll: PollResult | None = None
+        self.values: PolicyValues | None = None
         self.is_ready = False
-        self.unknown: Counter[str] = Counter()
-        self.subscribed: list[PolicySubscription] = []
-        self._known: tuple[PollResult | None, PolicyValues | None] = (None, None)
-        self._shown: PolicySnapshot | None = None
+        self.unknown_counts: Counter[str] = Counter()
+        self.subscriptions: list[PolicySubscription] = []
+        self._snapshot_key: tuple[PollResult | None, PolicyValues | None] = (None, None)
+        self._snapshot: PolicySnapshot | None = None
 
     @property
     def is_active(self) -> bool:
         """Whether a subscription requires polling on followers too."""
-        return any(each.is_active for each in self.subscribed)
+        return any(subscription.is_active for subscription in self.subscriptions)
 
     def on(
         self, moment: PollEvent, callback: Callback, *, is_active: bool = False
@@ -97,27 +105,29 @@ class PolicyPull:
         """Subscribe to a poll event; return a function that unsubscribes."""
         if moment not in get_args(PollEvent):
             raise ValueError(f'"{moment}" is not one of {", ".join(get_args(PollEvent))}.')
-        one = PolicySubscription(moment, callback, is_active)
-        self.subscribed.append(one)
+        subscription = PolicySubscription(moment, callback, is_active)
+        self.subscriptions.append(subscription)
 
-        def end() -> None:
-            if one in self.subscribed:
-                self.subscribed.remove(one)
+        def unsubscribe() -> None:
+            if subscription in self.subscriptions:
+                self.subscriptions.remove(subscription)
 
-        return end
+        return unsubscribe
 
-    def shown(self) -> PolicySnapshot:
+    def snapshot(self) -> PolicySnapshot:
         """Return a snapshot, cached until the result or its validity changes."""
-        known = (self.came, self.judged)
-        if self._shown is None or any(a is not b for a, b in zip(self._known, known, strict=True)):
-            self._known, self._shown = known, self._made()
-        return self._shown
+        key = (self.last_poll, self.values)
+        if self._snapshot is None or any(
+            a is not b for a, b in zip(self._snapshot_key, key, strict=True)
+        ):
+            self._snapshot_key, self._snapshot = key, self._build_snapshot()
+        return self._snapshot
 
-    def _made(self) -> PolicySnapshot:
-        polled, judged, policy = self.came, self.judged, self.policy
-        values = () if polled is None else _values(polled.answer, policy)
-        up = judged.up if judged is not None else None
-        down = judged.down if judged is not None else None
+    def _build_snapshot(self) -> PolicySnapshot:
+        polled, validated, policy = self.last_poll, self.values, self.policy
+        values = () if polled is None else _values(polled.result, policy)
+        up = validated.up if validated is not None else None
+        down = validated.down if validated is not None else None
         return PolicySnapshot(
             name=policy.name,
             query=self.query,
@@ -125,18 +135,18 @@ class PolicyPull:
             pulled_ms=polled.at_ms if polled is not None else None,
             up_unknown=up.label if isinstance(up, UnknownValue) else "",
             down_unknown=down.label if isinstance(down, UnknownValue) else "",
-            words=down.words if isinstance(down, UnknownValue) else "",
+            words=down.message if isinstance(down, UnknownValue) else "",
             is_checked=policy.is_checked,
             up_per_replica=policy.up_per_replica,
             down_per_replica=policy.down_per_replica,
-            unknown_counts=dict(self.unknown),
+            unknown_counts=dict(self.unknown_counts),
         )
 
 
-def _values(answer: QueryResult, policy: MetricPolicy) -> tuple[float, ...]:
-    if not isinstance(answer, QuerySucceeded):
+def _values(result: QueryResult, policy: MetricPolicy) -> tuple[float, ...]:
+    if not isinstance(result, QuerySucceeded):
         return ()
-    return tuple(float(each) for each in rows_of(answer, policy.reduction).values)
+    return tuple(float(value) for value in rows_of(result, policy.reduction).values)
 
 
 class MetricPoller:
@@ -145,12 +155,12 @@ class MetricPoller:
         context: MemberContext,
         metrics: Metrics,
         *,
-        drawn: Callable[[], int],
+        random_permille: Callable[[], int],
         policies_of: Callable[[ReplicaSettings], Iterable[MetricPolicy]] = policies,
     ) -> None:
         self._context = context
         self._metrics = metrics
-        self._drawn = drawn
+        self._random_permille = random_permille
         self._policies_of = policies_of
         self.members: tuple[Member, ...] = ()
         self.clock_offset_ms: int | None = None
@@ -159,12 +169,12 @@ class MetricPoller:
 
     def reload(self) -> None:
         """Rebuild the policies from the settings, keeping subscriptions by name."""
-        before, self.pulls = self.pulls, {}
+        previous, self.pulls = self.pulls, {}
         for policy in self._policies_of(self._context.settings):
             pull = self.add(policy)
-            known = before.get(policy.name)
-            if known is not None:
-                pull.subscribed, pull.unknown = known.subscribed, known.unknown
+            old = previous.get(policy.name)
+            if old is not None:
+                pull.subscriptions, pull.unknown_counts = old.subscriptions, old.unknown_counts
 
     def add(self, policy: MetricPolicy) -> PolicyPull:
         """Add a policy, replacing any of the same name."""
@@ -177,117 +187,117 @@ class MetricPoller:
     def begin(self) -> None:
         """Discard all results, so that a new leader polls everything."""
         for pull in self.pulls.values():
-            pull.came, pull.judged, pull.is_ready, pull.due_ms = None, None, False, 0
+            pull.last_poll, pull.values, pull.is_ready, pull.due_ms = None, None, False, 0
 
     @property
-    def is_whole(self) -> bool:
+    def has_polled_all(self) -> bool:
         """Whether every policy has been polled, successfully or not."""
-        return all(each.came is not None for each in self.pulls.values())
+        return all(pull.last_poll is not None for pull in self.pulls.values())
 
     def due_ms(self, *, is_leader: bool) -> int | None:
         """Return the next poll time, if any."""
-        wanted = [each.due_ms for each in self.pulls.values() if is_leader or each.is_active]
-        return min(wanted, default=None)
+        due_times = [pull.due_ms for pull in self.pulls.values() if is_leader or pull.is_active]
+        return min(due_times, default=None)
 
     async def pull_due(self, *, is_leader: bool) -> None:
         """Poll the policies that are due, with bounded concurrency."""
-        now_ms = self._context.times.steady_ms()
+        now_ms = self._context.clocks.monotonic_ms()
         due = [
-            each
-            for each in self.pulls.values()
-            if each.due_ms <= now_ms and (is_leader or each.is_active)
+            pull
+            for pull in self.pulls.values()
+            if pull.due_ms <= now_ms and (is_leader or pull.is_active)
         ]
         slots = asyncio.Semaphore(CONCURRENCY_MAX)
         async with asyncio.TaskGroup() as group:
-            for each in due:
-                group.create_task(self._pull(each, slots))
+            for pull in due:
+                group.create_task(self._pull(pull, slots))
 
-    def judged(self) -> dict[str, PolicyValues]:
+    def revalidate(self) -> dict[str, PolicyValues]:
         """Revalidate the results, which expire over time, and return them by policy."""
-        now_ms = self._context.times.steady_ms()
-        found = {}
+        now_ms = self._context.clocks.monotonic_ms()
+        values = {}
         for name, pull in self.pulls.items():
-            if pull.came is not None:
-                pull.judged = self._validate(pull, pull.came, now_ms)
-                found[name] = pull.judged
-        return found
+            if pull.last_poll is not None:
+                pull.values = self._validate(pull, pull.last_poll, now_ms)
+                values[name] = pull.values
+        return values
 
     async def _pull(self, pull: PolicyPull, slots: asyncio.Semaphore) -> None:
-        settings, times = self._context.settings.pull, self._context.times
+        settings, clocks = self._context.settings.pull, self._context.clocks
         async with slots:
-            sent_ms = times.steady_ms()
+            sent_ms = clocks.monotonic_ms()
             pull.due_ms = sent_ms + settings.interval_ms
             try:
                 async with asyncio.timeout((settings.timeout_ms + MARGIN_MS) / 1000):
                     result = await self._metrics.answer(pull.query)
             except TimeoutError:
                 result = Unreachable(f"timed out after {settings.timeout_ms / 1000:g} s")
-        now_ms = times.steady_ms()
+        now_ms = clocks.monotonic_ms()
         polled = PollResult(
-            answer=result,
-            at_ms=times.now_ms(),
-            steady_ms=now_ms,
+            result=result,
+            at_ms=clocks.now_ms(),
+            monotonic_ms=now_ms,
             members_expected=self._members_expected(),
         )
-        pull.came, pull.judged = polled, self._validate(pull, polled, now_ms)
+        pull.last_poll, pull.values = polled, self._validate(pull, polled, now_ms)
         pull.due_ms = next_pull_ms(
-            settings, pull.judged, now_ms=sent_ms, drawn_permille=self._drawn()
+            settings, pull.values, now_ms=sent_ms, random_permille=self._random_permille()
         )
-        self._note_clock(polled)
+        self._update_clock_offset(polled)
         await self._notify(pull, polled)
 
     def _members_expected(self) -> int:
         warmup_ms = self._context.settings.labels.init_wait_ms
         return expected_reporters(
-            self.members, now_ms=self._context.times.now_ms(), warmup_ms=warmup_ms
+            self.members, now_ms=self._context.clocks.now_ms(), warmup_ms=warmup_ms
         )
 
     def _validate(self, pull: PolicyPull, polled: PollResult, now_ms: int) -> PolicyValues:
         context = ValidityContext(
             now_ms=polled.at_ms,
             members_expected=polled.members_expected,
-            received_ago_ms=now_ms - polled.steady_ms,
+            received_ago_ms=now_ms - polled.monotonic_ms,
             received_ago_max_ms=received_ago_ms_max(self._context.settings.pull),
         )
-        return validate_result(pull.policy, polled.answer, context)
+        return validate_result(pull.policy, polled.result, context)
 
-    def _note_clock(self, polled: PollResult) -> None:
-        if isinstance(polled.answer, QuerySucceeded):
-            times = [each.samples[-1].at_ms for each in polled.answer.series]
+    def _update_clock_offset(self, polled: PollResult) -> None:
+        if isinstance(polled.result, QuerySucceeded):
+            times = [series.samples[-1].at_ms for series in polled.result.series]
             if times:
                 self.clock_offset_ms = max(times) - polled.at_ms
 
     async def _notify(self, pull: PolicyPull, polled: PollResult) -> None:
-        judged = pull.judged
-        if judged is not None and isinstance(judged.down, UnknownValue):
-            pull.unknown[judged.down.label] += 1
-            unknown = judged.down
-            self._context.log("input_unknown", policy=pull.policy.name, why=unknown.words)
-            await self._context.listeners.tell(
-                InputUnknown(policy=pull.policy.name, reason=unknown.label, words=unknown.words)
+        values = pull.values
+        if values is not None and isinstance(values.down, UnknownValue):
+            pull.unknown_counts[values.down.label] += 1
+            unknown = values.down
+            self._context.log("input_unknown", policy=pull.policy.name, why=unknown.message)
+            await self._context.listeners.emit(
+                InputUnknown(policy=pull.policy.name, reason=unknown.label, words=unknown.message)
             )
-        for moment, argument in _poll_events(polled.answer, pull.policy):
-            await self._call(pull, moment, argument)
-        if isinstance(polled.answer, QuerySucceeded) and not pull.is_ready:
+        for event, argument in _poll_events(polled.result, pull.policy):
+            await self._call(pull, event, argument)
+        if isinstance(polled.result, QuerySucceeded) and not pull.is_ready:
             pull.is_ready = True
             await self._call(pull, "ready", None)
 
-    async def _call(self, pull: PolicyPull, moment: PollEvent, argument: object) -> None:
+    async def _call(self, pull: PolicyPull, event: PollEvent, argument: object) -> None:
         arguments = () if argument is None else (argument,)
-        for each in list(pull.subscribed):
-            if each.moment == moment:
-                await each.callback.call(*arguments)
+        for subscription in list(pull.subscriptions):
+            if subscription.event == event:
+                await subscription.callback.call(*arguments)
 
 
-def _poll_events(answer: QueryResult, policy: MetricPolicy) -> list[tuple[PollEvent, object]]:
-    if not isinstance(answer, QuerySucceeded):
-        why = answer.message if isinstance(answer, QueryRejected) else str(answer)
+def _poll_events(result: QueryResult, policy: MetricPolicy) -> list[tuple[PollEvent, object]]:
+    if not isinstance(result, QuerySucceeded):
+        why = result.message if isinstance(result, QueryRejected) else str(result)
         return [("error", why)]
-    events: list[tuple[PollEvent, object]] = [("warning", each) for each in answer.warnings]
-    events.append(("instant", rows_of(answer, policy.reduction).values))
-    events.append(("range", answer.series))
+    events: list[tuple[PollEvent, object]] = [("warning", warning) for warning in result.warnings]
+    events.append(("instant", rows_of(result, policy.reduction).values))
+    events.append(("range", result.series))
     return events
 
 
-def policy_snapshots(pulls: MetricPoller) -> tuple[PolicySnapshot, ...]:
-    return tuple(each.shown() for each in pulls.pulls.values())
+def policy_snapshots(poller: MetricPoller) -> tuple[PolicySnapshot, ...]:
+    return tuple(pull.snapshot() for pull in poller.pulls.values())

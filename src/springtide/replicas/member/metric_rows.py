@@ -36,71 +36,71 @@ class CollectionInput(msgspec.Struct, frozen=True, kw_only=True):
         return age_s if is_current else None
 
 
-def single(said: Callable[[CollectionInput], float | None]) -> Rows:
+def single(getter: Callable[[CollectionInput], float | None]) -> Rows:
     """Adapt a getter to an unlabeled metric, which is absent while it returns None."""
 
-    def rows(moment: CollectionInput) -> Iterator[Row]:
-        value = said(moment)
+    def rows(inputs: CollectionInput) -> Iterator[Row]:
+        value = getter(inputs)
         if value is not None:
             yield (), value
 
     return rows
 
 
-def expected(moment: CollectionInput, *, mode: ControllerMode) -> int | None:
+def expected(inputs: CollectionInput, *, mode: ControllerMode) -> int | None:
     """Return the desired count if the controller is in `mode`."""
-    return moment.snapshot.expected if moment.snapshot.mode is mode else None
+    return inputs.snapshot.expected if inputs.snapshot.mode is mode else None
 
 
-def generation(moment: CollectionInput) -> int | None:
-    status = moment.snapshot.status
+def generation(inputs: CollectionInput) -> int | None:
+    status = inputs.snapshot.status
     return None if status is None else status.generation
 
 
-def phase(moment: CollectionInput) -> int:
-    at = moment.snapshot.phase
-    return 0 if at is None else PHASE_NUMBERS[at]
+def phase(inputs: CollectionInput) -> int:
+    current = inputs.snapshot.phase
+    return 0 if current is None else PHASE_NUMBERS[current]
 
 
-def clock_offset_s(moment: CollectionInput) -> float | None:
-    offset_ms = moment.snapshot.clock_offset_ms
+def clock_offset_s(inputs: CollectionInput) -> float | None:
+    offset_ms = inputs.snapshot.clock_offset_ms
     return None if offset_ms is None else offset_ms / 1000
 
 
-def valid(moment: CollectionInput) -> Iterator[Row]:
-    for each in moment.snapshot.policies:
-        if moment.age_s(each) is not None:
-            yield (each.name, "up"), float(not each.up_unknown)
-            yield (each.name, "down"), float(not each.down_unknown)
+def valid(inputs: CollectionInput) -> Iterator[Row]:
+    for policy in inputs.snapshot.policies:
+        if inputs.age_s(policy) is not None:
+            yield (policy.name, "up"), float(not policy.up_unknown)
+            yield (policy.name, "down"), float(not policy.down_unknown)
 
 
-def values(moment: CollectionInput) -> Iterator[Row]:
-    for each in moment.snapshot.policies:
-        if each.value is not None and moment.age_s(each) is not None:
-            yield (each.name,), each.value
+def values(inputs: CollectionInput) -> Iterator[Row]:
+    for policy in inputs.snapshot.policies:
+        if policy.value is not None and inputs.age_s(policy) is not None:
+            yield (policy.name,), policy.value
 
 
-def ages(moment: CollectionInput) -> Iterator[Row]:
-    for each in moment.snapshot.policies:
-        age_s = moment.age_s(each)
+def ages(inputs: CollectionInput) -> Iterator[Row]:
+    for policy in inputs.snapshot.policies:
+        age_s = inputs.age_s(policy)
         if age_s is not None:
-            yield (each.name,), age_s
+            yield (policy.name,), age_s
 
 
-def checked(moment: CollectionInput) -> Iterator[Row]:
-    for each in moment.snapshot.policies:
-        yield (each.name,), float(each.is_checked)
+def checked(inputs: CollectionInput) -> Iterator[Row]:
+    for policy in inputs.snapshot.policies:
+        yield (policy.name,), float(policy.is_checked)
 
 
-def unknown(moment: CollectionInput) -> Iterator[Row]:
-    for each in moment.snapshot.policies:
-        for reason, count in each.unknown_counts.items():
-            yield (each.name, reason), count
+def unknown(inputs: CollectionInput) -> Iterator[Row]:
+    for policy in inputs.snapshot.policies:
+        for reason, count in policy.unknown_counts.items():
+            yield (policy.name, reason), count
 
 
-def suggestions(moment: CollectionInput) -> Iterator[Row]:
+def suggestions(inputs: CollectionInput) -> Iterator[Row]:
     """Yield the suggested counts, on the leader only."""
-    snapshot = moment.snapshot
+    snapshot = inputs.snapshot
     if not snapshot.is_leader:
         return
     for direction, replicas in (("up", snapshot.suggestion_up), ("down", snapshot.suggestion_down)):
@@ -108,20 +108,20 @@ def suggestions(moment: CollectionInput) -> Iterator[Row]:
             yield (direction,), replicas
 
 
-def transitions(moment: CollectionInput) -> Iterator[Row]:
-    none = {(label, to): 0 for label in _LABELS for to in ("0", "1")}
-    yield from {**none, **moment.snapshot.tally.label_transitions}.items()
+def transitions(inputs: CollectionInput) -> Iterator[Row]:
+    zeros = {(label, to): 0 for label in _LABELS for to in ("0", "1")}
+    yield from {**zeros, **inputs.snapshot.tally.label_transitions}.items()
 
 
-def backend_errors(moment: CollectionInput) -> Iterator[Row]:
-    for operation, count in moment.snapshot.tally.backend_errors.items():
+def backend_errors(inputs: CollectionInput) -> Iterator[Row]:
+    for operation, count in inputs.snapshot.tally.backend_errors.items():
         yield (operation,), count
 
 
-def exits(moment: CollectionInput) -> Iterator[Row]:
-    for kind, count in moment.snapshot.tally.exits.items():
+def exits(inputs: CollectionInput) -> Iterator[Row]:
+    for kind, count in inputs.snapshot.tally.exits.items():
         yield (kind,), count
 
 
-def skipped(moment: CollectionInput) -> Iterator[Row]:
-    yield from moment.skipped.items()
+def skipped(inputs: CollectionInput) -> Iterator[Row]:
+    yield from inputs.skipped.items()

@@ -28,7 +28,7 @@ MEMBER_METRICS: Final = (
         name=EXPECT,
         text="Desired number of replicas.",
         rows=metric_rows.single(
-            lambda moment: metric_rows.expected(moment, mode=ControllerMode.ACTIVE)
+            lambda inputs: metric_rows.expected(inputs, mode=ControllerMode.ACTIVE)
         ),
         has_suffix=True,
     ),
@@ -36,41 +36,41 @@ MEMBER_METRICS: Final = (
         name=EXPECT_OBSERVED,
         text="Desired number of replicas in observe mode; not applied.",
         rows=metric_rows.single(
-            lambda moment: metric_rows.expected(moment, mode=ControllerMode.OBSERVE)
+            lambda inputs: metric_rows.expected(inputs, mode=ControllerMode.OBSERVE)
         ),
         has_suffix=True,
     ),
     MemberMetric(
         name=STATEFUL_INDEX,
         text="Highest member index known to be Ready or to hold state; 0 if none.",
-        rows=metric_rows.single(lambda moment: moment.snapshot.stateful_index),
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.stateful_index),
         has_suffix=True,
     ),
     MemberMetric(
         name=HEARTBEAT,
         text="Unix time of this collection.",
-        rows=metric_rows.single(lambda moment: moment.now_s),
+        rows=metric_rows.single(lambda inputs: inputs.now_s),
     ),
     MemberMetric(
         name="hpa_rule_controller_status",
         text="Status bit mask: leader 1, has an ordinal 2, Ready 16, Target 32, and the round "
         "phase.",
-        rows=metric_rows.single(lambda moment: moment.snapshot.mask),
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.mask),
     ),
     MemberMetric(
         name="hpa_scaling_target",
         text="Whether this member takes new state.",
-        rows=metric_rows.single(lambda moment: moment.snapshot.is_target),
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.is_target),
     ),
     MemberMetric(
         name="hpa_scaling_ready",
         text="Whether this member may serve.",
-        rows=metric_rows.single(lambda moment: moment.snapshot.is_ready),
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.is_ready),
     ),
     MemberMetric(
         name="hpa_leader",
         text="Whether this member is the leader.",
-        rows=metric_rows.single(lambda moment: moment.snapshot.is_leader),
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.is_leader),
     ),
     MemberMetric(
         name="hpa_status_generation",
@@ -81,7 +81,7 @@ MEMBER_METRICS: Final = (
         name="hpa_status_age_seconds",
         text="Time since the store last confirmed the status.",
         rows=metric_rows.single(
-            lambda moment: moment.snapshot.status_age_s(int(moment.now_s * 1000))
+            lambda inputs: inputs.snapshot.status_age_s(int(inputs.now_s * 1000))
         ),
     ),
     MemberMetric(
@@ -92,12 +92,12 @@ MEMBER_METRICS: Final = (
     MemberMetric(
         name="hpa_drain_overdue_seconds",
         text="Time that this member has held state past its drain deadline.",
-        rows=metric_rows.single(lambda moment: moment.snapshot.overdue_ms / 1000),
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.overdue_ms / 1000),
     ),
     MemberMetric(
         name="hpa_stateful_check_registered",
         text="Whether a stateful check is registered; without one, state is unprotected.",
-        rows=metric_rows.single(lambda moment: moment.snapshot.has_stateful_check),
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.has_stateful_check),
     ),
     MemberMetric(
         name="hpa_clock_offset_seconds",
@@ -166,7 +166,7 @@ MEMBER_METRICS: Final = (
     MemberMetric(
         name="hpa_wrong_victim_total",
         text="Serving members that a scale-down deleted.",
-        rows=metric_rows.single(lambda moment: moment.snapshot.tally.wrong_victims),
+        rows=metric_rows.single(lambda inputs: inputs.snapshot.tally.wrong_victims),
         kind=MetricKind.COUNTER,
     ),
     MemberMetric(

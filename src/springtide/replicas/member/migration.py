@@ -10,6 +10,7 @@ from typing import Final, Self
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.errors import SpringtideError
 
 UNKNOWN: Final = 0
@@ -25,6 +26,7 @@ class OutdatedVersionError(SpringtideError):
         self.offered = offered
 
 
+@deprecated_aliases(take="record")
 class Versions:
     """The last known version of each object that this member holds or held.
 
@@ -33,32 +35,32 @@ class Versions:
     """
 
     def __init__(self, known: Mapping[str, int] | None = None) -> None:
-        self._known = dict(known or {})
+        self._versions = dict(known or {})
 
     def of(self, key: str) -> int:
         """Return the last known version, UNKNOWN if there is none."""
-        return self._known.get(key, UNKNOWN)
+        return self._versions.get(key, UNKNOWN)
 
     def accepts(self, key: str, version: int) -> bool:
         """Return whether `version` is newer than the known one."""
         return version > self.of(key)
 
-    def take(self, key: str, version: int) -> None:
+    def record(self, key: str, version: int) -> None:
         """Record an incoming version; raise OutdatedVersionError unless it is newer."""
         if not self.accepts(key, version):
             raise OutdatedVersionError(key, known=self.of(key), offered=version)
-        self._known[key] = version
+        self._versions[key] = version
 
     def write(self, key: str, seen: int) -> int:
         """Increment and return the version; raise OutdatedVersionError if `seen` is stale."""
         if seen != self.of(key):
             raise OutdatedVersionError(key, known=self.of(key), offered=seen)
-        self._known[key] = seen + 1
+        self._versions[key] = seen + 1
         return seen + 1
 
     def forget(self, key: str) -> None:
         """Drop an object's version. Safe only when no transfer of it can be in flight."""
-        self._known.pop(key, None)
+        self._versions.pop(key, None)
 
 
 class InFlight:
@@ -73,9 +75,9 @@ class InFlight:
 
     def __exit__(
         self,
-        kind: type[BaseException] | None,
-        fault: BaseException | None,
-        trace: TracebackType | None,
+        exc_type: type[BaseException] | None,
+        exc: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
         self.count -= 1
         assert self.count >= 0
@@ -85,11 +87,11 @@ class InFlight:
 
     async def __aexit__(
         self,
-        kind: type[BaseException] | None,
-        fault: BaseException | None,
-        trace: TracebackType | None,
+        exc_type: type[BaseException] | None,
+        exc: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
-        self.__exit__(kind, fault, trace)
+        self.__exit__(exc_type, exc, traceback)
 
 
 class RemainingState(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -107,6 +109,7 @@ class RemainingState(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         )
 
 
+@deprecated_aliases(left="remaining")
 class Draining:
     """Implements the stateful check from owned objects, requests and sessions.
 
@@ -124,7 +127,7 @@ class Draining:
         self._in_flight = in_flight or InFlight()
         self._sessions = sessions or InFlight()
 
-    def left(self) -> RemainingState:
+    def remaining(self) -> RemainingState:
         """Return the counts that remain."""
         return RemainingState(
             owned=self._owned(), in_flight=self._in_flight.count, sessions=self._sessions.count
@@ -132,4 +135,4 @@ class Draining:
 
     def holds_state(self) -> bool:
         """Return whether anything remains. Pass this to `set_stateful_check`."""
-        return self.left().is_any
+        return self.remaining().is_any

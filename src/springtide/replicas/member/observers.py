@@ -58,7 +58,7 @@ class _Observer(msgspec.Struct, eq=False):
     labels: Labels
     is_blocking: bool
     is_running: bool = False
-    said: tuple[float, list[tuple[Labels, float]]] | None = None
+    last_result: tuple[float, list[tuple[Labels, float]]] | None = None
 
 
 class Observers:
@@ -93,21 +93,21 @@ class Observers:
         key = _labels(labels or {}, policy)
         observer = _Observer(function, key, is_blocking)
         with self._lock:
-            before = self._observers.get(policy, {})
-            count = sum(len(each) for each in self._observers.values())
-            if key not in before and count >= OBSERVERS_MAX:
+            existing = self._observers.get(policy, {})
+            count = sum(len(observers) for observers in self._observers.values())
+            if key not in existing and count >= OBSERVERS_MAX:
                 raise ValueError(
                     f"The limit of {OBSERVERS_MAX} observers is reached; remove some first."
                 )
-            self._observers[policy] = {**before, key: observer}
+            self._observers[policy] = {**existing, key: observer}
 
-        def end() -> None:
+        def remove() -> None:
             with self._lock:
-                kept = self._observers.get(policy, {})
-                if kept.get(key) is observer:
-                    self._observers[policy] = {k: v for k, v in kept.items() if k != key}
+                current = self._observers.get(policy, {})
+                if current.get(key) is observer:
+                    self._observers[policy] = {k: v for k, v in current.items() if k != key}
 
-        return end
+        return remove
 
     def has(self, policy: str) -> bool:
         return bool(self._observers.get(policy))
@@ -119,23 +119,23 @@ class Observers:
 
     def samples(self, policy: str) -> list[tuple[Labels, float]]:
         """Run a policy's observers and return one sample per label set."""
-        found: dict[Labels, float] = {}
-        for each in list(self._observers.get(policy, {}).values()):
+        samples: dict[Labels, float] = {}
+        for observer in list(self._observers.get(policy, {}).values()):
             try:
                 result = (
-                    self._last(policy, each)
-                    if each.is_blocking
-                    else self._call_observer(policy, each)
+                    self._last_result(policy, observer)
+                    if observer.is_blocking
+                    else self._call_observer(policy, observer)
                 )
             except _SkippedSampleError as skip:
                 self._skip(policy, str(skip))
                 continue
             for labels, value in result:
-                if labels not in found and self._may_show(policy, labels):
-                    found[labels] = value
+                if labels not in samples and self._admit_series(policy, labels):
+                    samples[labels] = value
                 else:
                     self._skip(policy, "refused")
-        return list(found.items())
+        return list(samples.items())
 
     def _call_observer(self, policy: str, observer: _Observer) -> list[tuple[Labels, float]]:
         started_s = self._clock.monotonic_s()
@@ -147,41 +147,41 @@ class Observers:
             raise _SkippedSampleError("slow")
         return result
 
-    def _last(self, policy: str, observer: _Observer) -> list[tuple[Labels, float]]:
+    def _last_result(self, policy: str, observer: _Observer) -> list[tuple[Labels, float]]:
         """Return a blocking observer's last result and start a refresh."""
         with self._lock:
-            is_first, observer.is_running = not observer.is_running, True
-        if is_first:
-            self._spawn(lambda: self._work(policy, observer))
-        result = observer.said
+            is_idle, observer.is_running = not observer.is_running, True
+        if is_idle:
+            self._spawn(lambda: self._refresh(policy, observer))
+        result = observer.last_result
         if result is not None and self._clock.monotonic_s() - result[0] <= STALE_S_MAX:
             return result[1]
-        if is_first:
+        if is_idle:
             return []
         raise _SkippedSampleError("slow")
 
-    def _work(self, policy: str, observer: _Observer) -> None:
+    def _refresh(self, policy: str, observer: _Observer) -> None:
         try:
-            observer.said = (self._clock.monotonic_s(), _read(observer, policy))
-        except Exception:  # noqa: BLE001 - whatever the application raises, it said nothing
-            observer.said = None
+            observer.last_result = (self._clock.monotonic_s(), _read(observer, policy))
+        except Exception:  # noqa: BLE001 - any error of the application means no value
+            observer.last_result = None
             self._skip(policy, "failed")
         finally:
             observer.is_running = False
 
-    def _may_show(self, policy: str, labels: Labels) -> bool:
+    def _admit_series(self, policy: str, labels: Labels) -> bool:
         with self._lock:
-            known = self._series.setdefault(policy, set())
-            if labels in known:
+            series = self._series.setdefault(policy, set())
+            if labels in series:
                 return True
-            if len(known) >= SERIES_MAX:
+            if len(series) >= SERIES_MAX:
                 return False
-            known.add(labels)
+            series.add(labels)
             return True
 
-    def _skip(self, policy: str, why: str) -> None:
+    def _skip(self, policy: str, reason: str) -> None:
         with self._lock:
-            self._skipped[policy, why] += 1
+            self._skipped[policy, reason] += 1
 
 
 def _read(observer: _Observer, policy: str) -> list[tuple[Labels, float]]:
@@ -196,9 +196,9 @@ def _read(observer: _Observer, policy: str) -> list[tuple[Labels, float]]:
         result = (Observed(result),)
     # One extra sample is enough to detect that the limit is exceeded.
     return [
-        (_labels({**dict(observer.labels), **each.labels}, policy), float(each.value))
-        for each in islice(result, SERIES_MAX + 1)
-        if _is_number(each.value)
+        (_labels({**dict(observer.labels), **sample.labels}, policy), float(sample.value))
+        for sample in islice(result, SERIES_MAX + 1)
+        if _is_number(sample.value)
     ]
 
 

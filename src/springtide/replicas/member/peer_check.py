@@ -30,18 +30,20 @@ class PeerCheck:
     async def check(self, members: Sequence[Member], *, least: int = 1) -> bool:
         """Return whether `least` other Target members respond, or all if there are fewer."""
         others = [
-            each for each in members if each.is_target and each.is_alive and each.name != self._name
+            member
+            for member in members
+            if member.is_target and member.is_alive and member.name != self._name
         ]
         slots = asyncio.Semaphore(PROBES_MAX)
-        results = await asyncio.gather(*(self._reaches(each, slots) for each in others))
-        found = zip(others, results, strict=True)
-        self.unreached = tuple(each.name for each, is_reached in found if not is_reached)
+        results = await asyncio.gather(*(self._is_reachable(member, slots) for member in others))
+        outcomes = zip(others, results, strict=True)
+        self.unreached = tuple(member.name for member, is_reached in outcomes if not is_reached)
         return sum(results) >= min(least, len(others))
 
-    async def _reaches(self, member: Member, slots: asyncio.Semaphore) -> bool:
+    async def _is_reachable(self, member: Member, slots: asyncio.Semaphore) -> bool:
         async with slots:
             try:
                 async with asyncio.timeout(self._timeout_s):
                     return await self._probe(member)
-            except Exception:  # noqa: BLE001 - whatever the application raises, nobody was reached
+            except Exception:  # noqa: BLE001 - any error of the application means unreachable
                 return False

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from threading import Lock
 from typing import Final
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.edge.usage import ProcessUsage
 
@@ -37,7 +38,7 @@ class ProcessLoad:
 
     def cpu_permillage(self) -> int | None:
         """Return the process's CPU usage, which may exceed 1000 with several threads."""
-        measured = self._fresh()[0][0]
+        measured = self._measure()[0][0]
         added, until_s = self._fake
         if self._clock.monotonic_s() >= until_s:
             return measured
@@ -56,13 +57,13 @@ class ProcessLoad:
 
     def main_thread_permillage(self) -> int | None:
         """Return the CPU usage of the event loop's thread."""
-        return self._fresh()[0][1]
+        return self._measure()[0][1]
 
     def memory_bytes(self) -> int | None:
         """Return the resident memory."""
-        return self._fresh()[1]
+        return self._measure()[1]
 
-    def _fresh(self) -> tuple[tuple[int | None, int | None], int | None]:
+    def _measure(self) -> tuple[tuple[int | None, int | None], int | None]:
         with self._lock:
             now_s = self._clock.monotonic_s()
             wall_s = now_s - self._at_s
@@ -78,6 +79,7 @@ class ProcessLoad:
             return self._permille, self._resident_bytes
 
 
+@deprecated_aliases(seen="set_count")
 class RecentTasks:
     """Peak concurrent tasks over the last one to two export intervals.
 
@@ -89,8 +91,8 @@ class RecentTasks:
         self.period_s = period_s
         self._lock = Lock()
         self._since_s = clock.monotonic_s()
-        self._now = 0
-        self._most: tuple[int, int] = (0, 0)
+        self._current = 0
+        self._peaks: tuple[int, int] = (0, 0)
         self._is_counted = False
 
     @contextmanager
@@ -102,36 +104,36 @@ class RecentTasks:
         finally:
             self._add(-1)
 
-    def seen(self, count: int) -> None:
+    def set_count(self, count: int) -> None:
         """Set the current count, for applications that track it themselves."""
         with self._lock:
-            self._turn()
+            self._rotate()
             self._set(count)
 
     def recent_max(self) -> int | None:
         with self._lock:
-            self._turn()
-            return max(self._most) if self._is_counted else None
+            self._rotate()
+            return max(self._peaks) if self._is_counted else None
 
-    def _add(self, more: int) -> None:
+    def _add(self, delta: int) -> None:
         with self._lock:
-            self._turn()
-            self._set(self._now + more)
+            self._rotate()
+            self._set(self._current + delta)
 
     def _set(self, count: int) -> None:
         self._is_counted = True
-        self._now = count
-        before, lately = self._most
-        self._most = (before, max(lately, count))
+        self._current = count
+        previous, current = self._peaks
+        self._peaks = (previous, max(current, count))
 
-    def _turn(self) -> None:
+    def _rotate(self) -> None:
         """Rotate the period; running tasks carry over."""
-        passed_s = self._clock.monotonic_s() - self._since_s
-        if passed_s < self.period_s:
+        elapsed_s = self._clock.monotonic_s() - self._since_s
+        if elapsed_s < self.period_s:
             return
-        before = self._most[1] if passed_s < 2 * self.period_s else self._now
-        self._most = (before, self._now)
-        self._since_s += passed_s
+        previous = self._peaks[1] if elapsed_s < 2 * self.period_s else self._current
+        self._peaks = (previous, self._current)
+        self._since_s += elapsed_s
 
 
 def _share(before_s: float | None, after_s: float | None, wall_s: float) -> int | None:

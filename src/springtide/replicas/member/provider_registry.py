@@ -34,23 +34,25 @@ class RegisteredProvider(msgspec.Struct, frozen=True, kw_only=True):
 
 class ProviderRegistry:
     def __init__(self) -> None:
-        self._given: dict[str, RegisteredProvider] = {}
+        self._providers: dict[str, RegisteredProvider] = {}
 
     def add(self, name: str, provider: ReplicaProvider, *, priority: int) -> None:
-        self._given[name] = RegisteredProvider(
+        self._providers[name] = RegisteredProvider(
             up=Callback(provider.up), down=Callback(provider.down), priority=priority
         )
 
     def remove(self, name: str) -> None:
-        self._given.pop(name, None)
+        self._providers.pop(name, None)
 
     @property
-    def listed(self) -> tuple[ProviderRef, ...]:
-        return tuple(ProviderRef(name, each.priority) for name, each in self._given.items())
+    def refs(self) -> tuple[ProviderRef, ...]:
+        return tuple(
+            ProviderRef(name, provider.priority) for name, provider in self._providers.items()
+        )
 
-    async def ask(self, command: CallProvider) -> ProviderReturned | ProviderFailed:
+    async def call(self, command: CallProvider) -> ProviderReturned | ProviderFailed:
         """Call a provider for both directions."""
-        provider = self._given.get(command.name)
+        provider = self._providers.get(command.name)
         if provider is None:
             return ProviderFailed(name=command.name, why="it was removed", cause="provider")
         up = await provider.up.call(command.suggestion.up)

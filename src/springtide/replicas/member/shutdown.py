@@ -45,15 +45,15 @@ async def run_until_stopped(
     interrupted = asyncio.create_task(second_signal.wait())
     await asyncio.wait([draining, interrupted], return_when=asyncio.FIRST_COMPLETED)
     was_drained = draining.done() and draining.result()
-    for each in (draining, interrupted):
-        each.cancel()
+    for task in (draining, interrupted):
+        task.cancel()
     await controller.close()
     return was_drained
 
 
 def _install_signal_handlers(first_signal: asyncio.Event, second_signal: asyncio.Event) -> None:
-    def tell() -> None:
+    def on_signal() -> None:
         (second_signal if first_signal.is_set() else first_signal).set()
 
     for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, tell)
+        asyncio.get_running_loop().add_signal_handler(number, on_signal)

@@ -29,29 +29,29 @@ class SnapshotBuilder:
         self,
         context: MemberContext,
         *,
-        labelling: LabelPublisher,
-        leading: LeaderLoop,
-        following: StoreWatcher,
-        pulls: MetricPoller,
-        performing: DecisionRunner,
-        coordinating: DeletionCoordinator,
+        labels: LabelPublisher,
+        leader: LeaderLoop,
+        watcher: StoreWatcher,
+        poller: MetricPoller,
+        runner: DecisionRunner,
+        coordinator: DeletionCoordinator,
     ) -> None:
         self._context = context
-        self._labels = labelling
-        self._leader = leading
-        self._watcher = following
-        self._poller = pulls
-        self._runner = performing
-        self._coordinator = coordinating
+        self._labels = labels
+        self._leader = leader
+        self._watcher = watcher
+        self._poller = poller
+        self._runner = runner
+        self._coordinator = coordinator
 
     def snapshot(self) -> Snapshot:
-        context, labelling, leading = self._context, self._labels, self._leader
-        settings, now_ms = context.settings, context.times.now_ms()
-        state, status, following = labelling.state, leading.status, self._watcher
-        performing = self._runner
-        at = None if status is None else phase(status, now_ms, knobs=settings.knobs)
-        exported = exported_values(export_rules(settings), self._seat())
-        recorded = floor(labelling.protection.records)
+        context, labels, leader = self._context, self._labels, self._leader
+        settings, now_ms = context.settings, context.clocks.now_ms()
+        state, status, watcher = labels.state, leader.status, self._watcher
+        runner = self._runner
+        round_phase = None if status is None else phase(status, now_ms, knobs=settings.knobs)
+        exported = exported_values(export_rules(settings), self._export_input())
+        recorded = floor(labels.protection.records)
         return Snapshot(
             name=context.identity.name,
             boot=context.boot,
@@ -60,42 +60,42 @@ class SnapshotBuilder:
             is_enabled=settings.is_enabled,
             index=state.plan.index,
             has_ordinal=context.identity.has_ordinal,
-            is_target=labelling.is_target,
-            is_ready=labelling.is_ready,
-            is_leader=leading.is_leader,
+            is_target=labels.is_target,
+            is_ready=labels.is_ready,
+            is_leader=leader.is_leader,
             is_stopping=state.plan.is_stopping,
             has_ready_check=context.checks.has_ready,
             has_stateful_check=context.checks.has_stateful,
             status=status,
-            status_confirmed_ms=following.confirmed_ms,
-            store_fault=following.away_why,
-            phase=at,
+            status_confirmed_ms=watcher.confirmed_ms,
+            store_fault=watcher.outage_reason,
+            phase=round_phase,
             expected=exported.expect,
             stateful_index=self._stateful_index(exported, recorded=recorded),
             mask=exported.mask,
             overdue_ms=state.overdue_ms(now_ms),
             clock_offset_ms=self._poller.clock_offset_ms,
-            leader=following.leader,
-            suggestion_up=performing.shown.up,
-            suggestion_down=performing.shown.down,
-            why=performing.shown.why,
+            leader=watcher.leader,
+            suggestion_up=runner.last_evaluation.up,
+            suggestion_down=runner.last_evaluation.down,
+            why=runner.last_evaluation.why,
             next_evaluation_ms=self._next_evaluation_ms(now_ms),
-            ordered=leading.state.ordered,
+            ordered=leader.state.override,
             floor=recorded,
-            complaints=tuple(context.complaints),
+            complaints=tuple(context.problems),
             policies=policy_snapshots(self._poller),
-            members=following.members,
-            tally=context.tally(wrong_victims=self._coordinator.wrong_victims),
+            members=watcher.members,
+            tally=context.counters(wrong_victims=self._coordinator.wrong_victims),
         )
 
     def has_lingered(self) -> bool:
         """Return whether a stopping member has exported zero long enough to be scraped."""
-        return has_lingered(export_rules(self._context.settings), self._seat())
+        return has_lingered(export_rules(self._context.settings), self._export_input())
 
-    def _seat(self) -> ExportInput:
-        times, following = self._context.times, self._watcher
-        now_ms = times.now_ms()
-        confirmed_ms = following.confirmed_ms
+    def _export_input(self) -> ExportInput:
+        clocks, watcher = self._context.clocks, self._watcher
+        now_ms = clocks.now_ms()
+        confirmed_ms = watcher.confirmed_ms
         return ExportInput(
             now_ms=now_ms,
             labels=self._labels.state,
@@ -105,7 +105,7 @@ class SnapshotBuilder:
             has_led=self._leader.has_led,
             has_ordinal=self._context.identity.has_ordinal,
             unready_ms=self._labels.unready_ms(),
-            stateful_count=self._coordinator.stateful_count(following.members),
+            stateful_count=self._coordinator.stateful_count(watcher.members),
         )
 
     def _stateful_index(self, exported: ExportedValues, *, recorded: int) -> int | None:
@@ -115,8 +115,8 @@ class SnapshotBuilder:
         together.
         """
         own, pull = exported.stateful_index, self._context.settings.pull
-        is_known = exported.status_age_ms <= pull.status_max_age_ms
-        if own is None or self._coordinator.is_wanted or not is_known:
+        is_fresh = exported.status_age_ms <= pull.status_max_age_ms
+        if own is None or self._coordinator.is_enabled or not is_fresh:
             return own
         return max(own, recorded)
 
@@ -124,4 +124,4 @@ class SnapshotBuilder:
         due_ms = self._leader.next_evaluation_ms
         if due_ms is None:
             return None
-        return now_ms + due_ms - self._context.times.steady_ms()
+        return now_ms + due_ms - self._context.clocks.monotonic_ms()

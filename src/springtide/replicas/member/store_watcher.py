@@ -43,33 +43,33 @@ class StoreWatcher:
         self,
         context: MemberContext,
         *,
-        labelling: LabelPublisher,
-        leading: LeaderLoop,
-        electing: MemberElector,
-        pulls: MetricPoller,
-        order: DeterministicLock,
-        recovering: OutageTracker,
-        numbering: IndexAllocator,
+        labels: LabelPublisher,
+        leader: LeaderLoop,
+        elector: MemberElector,
+        poller: MetricPoller,
+        lock: DeterministicLock,
+        outages: OutageTracker,
+        allocator: IndexAllocator,
         discoveries: DiscoveryRegistry,
     ) -> None:
         self._context = context
-        self._labels = labelling
-        self._leader = leading
-        self._elector = electing
-        self._poller = pulls
-        self._order = order
-        self._outages = recovering
-        self._indexing = numbering
+        self._labels = labels
+        self._leader = leader
+        self._elector = elector
+        self._poller = poller
+        self._lock = lock
+        self._outages = outages
+        self._allocator = allocator
         self._discoveries = discoveries
         self._events: asyncio.Queue[StoreEvent] = asyncio.Queue(EVENTS_MAX)
         self._losses = LossDetector(context.boot)
-        self.everybody: tuple[Member, ...] = ()
+        self.all_members: tuple[Member, ...] = ()
         self.members: tuple[Member, ...] = ()
         self.leader = ""
         self.confirmed_ms: int | None = None
-        self.away_why = ""
+        self.outage_reason = ""
 
-    async def follow(self) -> Never:
+    async def watch(self) -> Never:
         """Queue store events until cancelled."""
         await self._context.store.follow(self._events.put_nowait)
 
@@ -82,12 +82,12 @@ class StoreWatcher:
             except TimeoutError:
                 pass
             else:
-                await self._take(update)
-                self._context.stirred.set()
-            if self._events.empty() and not self.away_why:
+                await self._on_event(update)
+                self._context.changed.set()
+            if self._events.empty() and not self.outage_reason:
                 await self._report_losses()
 
-    def stand(self) -> None:
+    def update_candidacy(self) -> None:
         """Update this member's eligibility and rank in the election."""
         plan, status = self._labels.state.plan, self._leader.status
         is_desired = status is None or plan.index is None or plan.index <= status.expect
@@ -97,10 +97,10 @@ class StoreWatcher:
             and not self._was_shut_down()
             and (is_desired or not self._context.settings.labels.is_led)
         )
-        now_ms = self._context.times.steady_ms()
-        self._elector.tell(
+        now_ms = self._context.clocks.monotonic_ms()
+        self._elector.handle(
             EligibilitySeen(
-                is_eligible=is_eligible, place=self._place(), now_ms=now_ms, cause="members"
+                is_eligible=is_eligible, rank=self._rank(), now_ms=now_ms, cause="members"
             )
         )
 
@@ -110,107 +110,115 @@ class StoreWatcher:
         Deterministic election ignores shutdowns, to agree with legacy members.
         """
         labels = self._labels.state
-        if self._order.is_in_use or labels.plan.shutdown_ms is None or labels.is_target:
+        if self._lock.is_in_use or labels.plan.shutdown_ms is None or labels.is_target:
             return False
         own = self._context.identity.name
-        candidates = (each for each in self.members if each.is_alive and not each.is_stopping)
-        return any(each.is_target and each.name != own for each in candidates)
+        candidates = (
+            member for member in self.members if member.is_alive and not member.is_stopping
+        )
+        return any(member.is_target and member.name != own for member in candidates)
 
-    async def _take(self, update: StoreEvent) -> None:
+    async def _on_event(self, update: StoreEvent) -> None:
         match update:
             case StoreUnavailable(why=why):
-                self.away_why = why
+                self.outage_reason = why
                 self._context.count_backend_error("follow", why)
-                self._outages.note(OutageSource.STORE, is_away=True)
-                self._labels.tell(StatusLost(cause="store"))
+                self._outages.record(OutageSource.STORE, is_unavailable=True)
+                self._labels.handle(StatusLost(cause="store"))
             case Confirmed():
-                self._confirmed()
-                self._indexing.confirm()
+                self._on_confirmed()
+                self._allocator.confirm()
             case StatusRead() | StatusDamaged():
-                await self._take_status(update)
+                await self._on_status(update)
             case MembersRead(members=members):
-                await self._take_members(members)
+                await self._on_members(members)
             case RecordsRead(records=records):
                 event = RecordsSeen(records=records, cause="store")
-                self._suspect(self._labels.tell_records(event))
+                self._suspect(self._labels.handle_protection(event))
             case LockRead(token=token, holder=holder):
                 self.leader = holder
-                self._elector.see_lock(token)
+                self._elector.on_lock(token)
             case NumbersRead(holders=holders):
-                self._indexing.see_numbers(holders)
+                self._allocator.on_holders(holders)
             case ValuesRead(values=values):
-                self._discoveries.see(values)
+                self._discoveries.on_values(values)
             case _:
                 assert_never(update)
 
-    def _confirmed(self) -> None:
-        if self.away_why:
+    def _on_confirmed(self) -> None:
+        if self.outage_reason:
             self._pause_losses()
-        self.away_why = ""
-        self.confirmed_ms = self._context.times.now_ms()
-        self._outages.note(OutageSource.STORE, is_away=False)
+        self.outage_reason = ""
+        self.confirmed_ms = self._context.clocks.now_ms()
+        self._outages.record(OutageSource.STORE, is_unavailable=False)
 
-    async def _take_status(self, update: StatusRead | StatusDamaged) -> None:
-        self._confirmed()
+    async def _on_status(self, update: StatusRead | StatusDamaged) -> None:
+        self._on_confirmed()
         had_status = self._leader.status is not None
-        await self._leader.see(update)
+        await self._leader.on_status(update)
         status = self._leader.status
         if isinstance(update, StatusRead) and update.status is None:
-            self._labels.tell(StatusLost(cause="deleted"))
+            self._labels.handle(StatusLost(cause="deleted"))
             if had_status:
                 self._pause_losses()
         elif status is not None:
-            self._labels.tell(StatusKnown(status=status, cause="store"))
-        self.stand()
+            self._labels.handle(StatusKnown(status=status, cause="store"))
+        self.update_candidacy()
 
-    async def _take_members(self, all_members: tuple[Member, ...]) -> None:
+    async def _on_members(self, all_members: tuple[Member, ...]) -> None:
         context, identity = self._context, self._context.identity
         target = context.settings.workload.name
-        self.everybody = all_members
-        self.members = tuple(each for each in all_members if each.target == target)
+        self.all_members = all_members
+        self.members = tuple(member for member in all_members if member.target == target)
         self._poller.members = self.members
-        self._discoveries.see_members(self.members)
-        self._indexing.see_members(self.members)
+        self._discoveries.on_members(self.members)
+        self._allocator.on_members(self.members)
         first = first_leader(self.members)
-        self._order.is_ours = first is not None and first.name == identity.name
-        if self._order.is_in_use:
+        self._lock.is_first = first is not None and first.name == identity.name
+        if self._lock.is_in_use:
             self.leader = "" if first is None else first.name
-            self._elector.see_lock(ABSENT if self._order.is_ours else OTHER_LEADER_TOKEN)
-        seen = MembersSeen(living=live_boots(self.members), cause="store")
-        if context.boot in self._labels.protection.living - seen.living:
+            self._elector.on_lock(ABSENT if self._lock.is_first else OTHER_LEADER_TOKEN)
+        event = MembersSeen(live_boots=live_boots(self.members), cause="store")
+        if context.boot in self._labels.protection.live_boots - event.live_boots:
             context.log("registration_lost", is_fault=True)
             self._pause_losses()
-        self._suspect(self._labels.tell_records(seen))
-        self.stand()
-        await context.listeners.tell(events.MembersChanged(all_members))
+        self._suspect(self._labels.handle_protection(event))
+        self.update_candidacy()
+        await context.listeners.emit(events.MembersChanged(all_members))
 
     def _suspect(self, commands: tuple[object, ...]) -> None:
         for command in commands:
             if isinstance(command, MemberLost):
-                self._losses.suspect(command, now_ms=self._context.times.steady_ms())
+                self._losses.suspect(command, now_ms=self._context.clocks.monotonic_ms())
 
     def _pause_losses(self) -> None:
         context = self._context
-        self._losses.pause(now_ms=context.times.steady_ms(), lease_ms=context.settings.lease_ttl_ms)
+        self._losses.pause(
+            now_ms=context.clocks.monotonic_ms(), lease_ms=context.settings.lease_ttl_ms
+        )
 
     async def _report_losses(self) -> None:
         context = self._context
-        for loss in self._losses.confirm(self._labels.protection, now_ms=context.times.steady_ms()):
-            await context.complain(
+        for loss in self._losses.confirm(
+            self._labels.protection, now_ms=context.clocks.monotonic_ms()
+        ):
+            await context.report(
                 f"Index {loss.index} was lost and may hold state: {loss.record.member} did not "
                 "drain."
             )
-            await context.listeners.tell(events.MemberLost(index=loss.index, record=loss.record))
+            await context.listeners.emit(events.MemberLost(index=loss.index, record=loss.record))
 
-    def _place(self) -> int:
+    def _rank(self) -> int:
         """Return the number of live members preferred as leader over this one."""
 
-        def order(member: Member) -> tuple[int, int, str]:
+        def preference(member: Member) -> tuple[int, int, str]:
             return (member.index or 0, member.id, member.name)
 
-        mine = order(self._labels.member())
-        candidates = (each for each in self.members if not each.is_stopping and each.is_alive)
-        return sum(1 for each in candidates if order(each) < mine)
+        own = preference(self._labels.member())
+        candidates = (
+            member for member in self.members if not member.is_stopping and member.is_alive
+        )
+        return sum(1 for member in candidates if preference(member) < own)
 
 
 OTHER_LEADER_TOKEN: Final = -1

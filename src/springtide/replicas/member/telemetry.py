@@ -33,32 +33,32 @@ class Telemetry:
         except ImportError as error:
             raise TelemetryUnavailableError(MISSING) from error
         self._observation = Observation
-        self._exported = exported
+        self._exporter = exported
         self._meter = meter
-        self._known: set[str] = set()
+        self._created: set[str] = set()
 
     def instrument(self) -> None:
         """Create the instruments that do not exist yet."""
-        exporter = self._exported
-        for figure in MEMBER_METRICS:
-            read: Read = partial(exporter.figure, figure)
-            self._make(exporter.name(figure), figure.text, figure.kind, read)
+        exporter = self._exporter
+        for metric in MEMBER_METRICS:
+            read: Read = partial(exporter.member_metric, metric)
+            self._create(exporter.name(metric), metric.text, metric.kind, read)
         for name, text in BUILT_IN.items():
-            self._make(name, text, MetricKind.GAUGE, partial(exporter.built_in, name))
+            self._create(name, text, MetricKind.GAUGE, partial(exporter.built_in, name))
         for name, policy in exporter.policies.items():
             text = f"Application-reported value for the policy {policy.name}."
-            self._make(name, text, policy.kind, partial(exporter.custom, name))
+            self._create(name, text, policy.kind, partial(exporter.custom, name))
 
-    def _make(self, name: str, text: str, kind: MetricKind, read: Read) -> None:
-        if name in self._known:
+    def _create(self, name: str, text: str, kind: MetricKind, read: Read) -> None:
+        if name in self._created:
             return
-        self._known.add(name)
-        make = (
+        self._created.add(name)
+        create = (
             self._meter.create_observable_counter
             if kind is MetricKind.COUNTER
             else self._meter.create_observable_gauge
         )
-        make(name, callbacks=[self._callback(read)], description=text)
+        create(name, callbacks=[self._callback(read)], description=text)
 
     def _callback(self, read: Read) -> "Callable[[CallbackOptions], Iterable[Observation]]":
         def observe(_options: "CallbackOptions") -> "Iterable[Observation]":

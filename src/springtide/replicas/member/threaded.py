@@ -29,9 +29,11 @@ class ThreadedController:
 
     def __init__(self, open_controller: ControllerFactory) -> None:
         self._open = open_controller
-        self._thread = threading.Thread(target=self._work, name="springtide-replicas", daemon=True)
+        self._thread = threading.Thread(
+            target=self._thread_main, name="springtide-replicas", daemon=True
+        )
         self._ready: Future[tuple[asyncio.AbstractEventLoop, ReplicaController]] = Future()
-        self._end: asyncio.Event | None = None
+        self._stop: asyncio.Event | None = None
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -40,9 +42,9 @@ class ThreadedController:
 
     def __exit__(
         self,
-        kind: type[BaseException] | None,
-        fault: BaseException | None,
-        trace: TracebackType | None,
+        exc_type: type[BaseException] | None,
+        exc: BaseException | None,
+        traceback: TracebackType | None,
     ) -> None:
         self.close()
 
@@ -73,11 +75,11 @@ class ThreadedController:
         if not self._ready.done() or self._ready.exception() is not None:
             return
         loop, _ = self._ready.result(0)
-        if self._thread.is_alive() and self._end is not None:
-            loop.call_soon_threadsafe(self._end.set)
+        if self._thread.is_alive() and self._stop is not None:
+            loop.call_soon_threadsafe(self._stop.set)
         self._thread.join(START_S_MAX)
 
-    def _work(self) -> None:
+    def _thread_main(self) -> None:
         try:
             asyncio.run(self._run())
         except BaseException as error:
@@ -87,9 +89,9 @@ class ThreadedController:
                 raise
 
     async def _run(self) -> None:
-        self._end = asyncio.Event()
+        self._stop = asyncio.Event()
         async with self._open() as controller:
             await controller.start()
             self._ready.set_result((asyncio.get_running_loop(), controller))
-            await self._end.wait()
+            await self._stop.wait()
             await controller.close()

@@ -17,7 +17,7 @@ from springtide.replicas.store import (
 )
 
 WRITE_S_MAX: Final = 10.0
-WAITING_MAX: Final = 256
+QUEUED_MAX: Final = 256
 REPLACED: Final = "Replaced"
 """Conflict reason of a queued write that a newer value replaced."""
 
@@ -53,22 +53,22 @@ class Write:
 class ValueWriteQueue:
     def __init__(self, context: MemberContext) -> None:
         self._context = context
-        self._waiting: dict[ValueKey, Write] = {}
+        self._queued: dict[ValueKey, Write] = {}
         self._wakeup = asyncio.Event()
         self._is_closed = False
 
     def start(self, key: ValueKey, text: str) -> Write:
         """Queue a write, or raise StoreLimitError if it is invalid or the queue is full."""
         why = key_problem(key) or size_problem(key, text)
-        if not why and key not in self._waiting and len(self._waiting) >= WAITING_MAX:
-            why = f"{WAITING_MAX} writes are already queued; wait for one to complete."
+        if not why and key not in self._queued and len(self._queued) >= QUEUED_MAX:
+            why = f"{QUEUED_MAX} writes are already queued; wait for one to complete."
         if why:
             raise StoreLimitError(why)
         write = Write(key, text)
         if self._is_closed:
             write.fail(_closed_error(key))
             return write
-        replaced, self._waiting[key] = self._waiting.pop(key, None), write
+        replaced, self._queued[key] = self._queued.pop(key, None), write
         if replaced is not None:
             message = (
                 f'The write was replaced by a newer value of "{key.folder.name}/{key.subkey}".'
@@ -82,14 +82,14 @@ class ValueWriteQueue:
         while True:
             await self._wakeup.wait()
             self._wakeup.clear()
-            while self._waiting:
-                await self._write(self._waiting.pop(next(iter(self._waiting))))
+            while self._queued:
+                await self._write(self._queued.pop(next(iter(self._queued))))
 
     def close(self) -> None:
         """Fail all queued and future writes."""
         self._is_closed = True
-        while self._waiting:
-            key, write = self._waiting.popitem()
+        while self._queued:
+            key, write = self._queued.popitem()
             write.fail(_closed_error(key))
 
     async def _write(self, write: Write) -> None:
@@ -97,16 +97,16 @@ class ValueWriteQueue:
             async with asyncio.timeout(WRITE_S_MAX):
                 write.end(await self._context.store.put_value(write.key, write.text))
         except StoreFault as error:
-            self._failed(write, error)
+            self._fail(write, error)
         except TimeoutError:
-            self._failed(
+            self._fail(
                 write, StoreUnreachableError(f"The store timed out after {WRITE_S_MAX:g} s.")
             )
         finally:
             # This has an effect only after cancellation.
             write.fail(_closed_error(write.key))
 
-    def _failed(self, write: Write, error: StoreFault) -> None:
+    def _fail(self, write: Write, error: StoreFault) -> None:
         self._context.count_backend_error("put_value", str(error))
         write.fail(error)
 

@@ -4,10 +4,13 @@ from typing import Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
+
 REPLICAS_MAX: Final = 2**31 - 1
 """The maximum of `spec.replicas`."""
 
 
+@deprecated_aliases(least="minimum", most="maximum")
 class ReplicaLimits(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A step limit or maximum of 0 means unlimited."""
 
@@ -18,12 +21,12 @@ class ReplicaLimits(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     allows_zero: bool = False
 
     @property
-    def least(self) -> int:
+    def minimum(self) -> int:
         """The effective minimum; only the legacy profile allows 0."""
         return max(0 if self.allows_zero else 1, self.replicas_min)
 
     @property
-    def most(self) -> int:
+    def maximum(self) -> int:
         """The effective maximum."""
         return self.replicas_max if self.replicas_max > 0 else REPLICAS_MAX
 

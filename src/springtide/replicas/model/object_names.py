@@ -18,10 +18,10 @@ class StoreObjectNames(msgspec.Struct, frozen=True, kw_only=True):
 
 def store_object_names(workload: str, *, is_observing: bool = False) -> StoreObjectNames:
     """Return the default names. Observe mode has its own status and lock."""
-    own = OBSERVE_SUFFIX if is_observing else ""
+    suffix = OBSERVE_SUFFIX if is_observing else ""
     return StoreObjectNames(
-        status=f"{workload}-hpa-status{own}",
+        status=f"{workload}-hpa-status{suffix}",
         records=f"{workload}-hpa-records",
-        lock=f"{workload}-hpa-leader{own}",
+        lock=f"{workload}-hpa-leader{suffix}",
         values=f"{workload}-hpa-values",
     )

@@ -4,6 +4,8 @@ from enum import StrEnum
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
+
 
 class MatchOperator(StrEnum):
     EQUAL = "="
@@ -115,6 +117,7 @@ class PolicyFallback(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     failures: int = 3
 
 
+@deprecated_aliases(is_counted="checks_coverage", is_aged="checks_age")
 class MetricPolicy(msgspec.Struct, frozen=True, kw_only=True):
     """A metric to scale by. Zero disables a threshold, step limit or window."""
 
@@ -144,16 +147,16 @@ class MetricPolicy(msgspec.Struct, frozen=True, kw_only=True):
     has_exact_names: bool = False
 
     @property
-    def is_counted(self) -> bool:
+    def checks_coverage(self) -> bool:
         """Whether coverage can be checked; a custom query needs `coverage_query`."""
         return not self.query or bool(self.coverage_query)
 
     @property
-    def is_aged(self) -> bool:
+    def checks_age(self) -> bool:
         """Whether data age can be checked; a custom query needs `age_query`."""
         return not self.query or bool(self.age_query)
 
     @property
     def is_checked(self) -> bool:
         """Whether both coverage and age can be checked."""
-        return self.is_counted and self.is_aged
+        return self.checks_coverage and self.checks_age

@@ -39,7 +39,7 @@ def key_problem(key: ValueKey) -> str:
                 "slashes or a leading dot."
             )
     parts = key.subkey.split("/") if key.subkey else []
-    if any(not each or each.startswith(".") for each in parts):
+    if any(not part or part.startswith(".") for part in parts):
         return (
             f'"{key.subkey}" is not a valid subkey: separate segments with single slashes, and '
             "start none with a dot."
@@ -73,9 +73,9 @@ def folder_full_message(key: ValueKey) -> str:
 
 def limit_values(values: Mapping[str, str]) -> dict[str, str]:
     """Return the first VALUES_MAX values by subkey, skipping empty and oversized ones."""
-    kept = [
+    valid = [
         (subkey, text)
         for subkey, text in sorted(values.items())
         if text and len(text.encode()) <= VALUE_BYTES_MAX
     ]
-    return dict(kept[:VALUES_MAX])
+    return dict(valid[:VALUES_MAX])

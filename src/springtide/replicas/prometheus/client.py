@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 import httpx2
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.edge import http
 from springtide.edge.http.bearer import bearer
 from springtide.edge.http.client_factory import HttpClientOwner, describe_error, new_client
@@ -53,13 +54,14 @@ class PrometheusConfig(msgspec.Struct, frozen=True, kw_only=True):
     server_name: str = ""
 
 
+@deprecated_aliases(asked="request_count")
 class PrometheusClient(HttpClientOwner):
     def __init__(self, access: PrometheusConfig) -> None:
         self._config = access
         self._slots = asyncio.Semaphore(access.queries_max)
         url = urlsplit(access.url)
         self._url = url._replace(path=url.path.rstrip("/") + _PATH).geturl()
-        self.asked = 0
+        self.request_count = 0
         limits = httpx2.Limits(
             max_connections=access.queries_max, max_keepalive_connections=access.queries_max
         )
@@ -92,7 +94,7 @@ class PrometheusClient(HttpClientOwner):
             credentials = bearer(self._config.token_file)
         except http.HttpConfigError as error:
             raise PrometheusTokenError(str(error)) from error
-        async with self._turn():
+        async with self._slot():
             try:
                 async with asyncio.timeout(self._config.timeout_s):
                     return await self._post(form, credentials)
@@ -106,7 +108,7 @@ class PrometheusClient(HttpClientOwner):
                 ) from error
 
     @asynccontextmanager
-    async def _turn(self) -> AsyncIterator[None]:
+    async def _slot(self) -> AsyncIterator[None]:
         try:
             async with asyncio.timeout(QUEUE_TIMEOUT_S):
                 await self._slots.acquire()
@@ -122,13 +124,13 @@ class PrometheusClient(HttpClientOwner):
     async def _post(
         self, form: Mapping[str, str], credentials: Mapping[str, str]
     ) -> tuple[int, bytes]:
-        self.asked += 1
+        self.request_count += 1
         async with self._client.stream(
             "POST", self._url, data=dict(form), headers=dict(credentials)
         ) as response:
             body = bytearray()
-            async for part in response.aiter_bytes():
-                body += part
+            async for chunk in response.aiter_bytes():
+                body += chunk
                 if len(body) > RESPONSE_BYTES_MAX:
                     raise QueryResultTooLargeError(
                         f"Prometheus returned more than {RESPONSE_BYTES_MAX >> 20} MiB. Narrow "

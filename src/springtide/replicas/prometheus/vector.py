@@ -13,7 +13,7 @@ from springtide.replicas.wire.prometheus import data_warnings
 SERIES_MAX: Final = 200_000
 _OK: Final = 200
 _REDIRECTS: Final = range(300, 400)
-_ADDRESS: Final = "Check the Prometheus URL in the configuration."
+_CHECK_URL: Final = "Check the Prometheus URL in the configuration."
 
 
 class VectorElement(msgspec.Struct, frozen=True):
@@ -61,7 +61,7 @@ def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
         kind = envelope.error_type or f"http_{status}"
         raise QueryRejectedError(kind, envelope.error or "no details were given.")
     if envelope.data is None:
-        raise MalformedQueryResultError(f"Prometheus returned no data. {_ADDRESS}")
+        raise MalformedQueryResultError(f"Prometheus returned no data. {_CHECK_URL}")
     try:
         elements = _elements(envelope.data)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -80,13 +80,13 @@ def _elements(data: _Data) -> list[VectorElement]:
         case "scalar":
             return [VectorElement({}, _SCALAR.decode(data.result))]
         case other:
-            raise MalformedQueryResultError(f"An instant query returned a {other}. {_ADDRESS}")
+            raise MalformedQueryResultError(f"An instant query returned a {other}. {_CHECK_URL}")
 
 
 def _non_prometheus_error(status: int) -> QueryRejectedError | MalformedQueryResultError:
     if status == _OK:
-        return MalformedQueryResultError(f"The response is not Prometheus JSON. {_ADDRESS}")
-    where = "redirected" if status in _REDIRECTS else "rejected"
+        return MalformedQueryResultError(f"The response is not Prometheus JSON. {_CHECK_URL}")
+    action = "redirected" if status in _REDIRECTS else "rejected"
     return QueryRejectedError(
-        f"http_{status}", f"the query was {where} by a proxy or another server. {_ADDRESS}"
+        f"http_{status}", f"the query was {action} by a proxy or another server. {_CHECK_URL}"
     )

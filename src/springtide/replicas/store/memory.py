@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Callable, Set
 from typing import Final, Never, Protocol, TypeAlias
 
+from springtide._compat.members import deprecated_aliases
 from springtide.replicas.model.member import Member, ProtectionRecord
 from springtide.replicas.model.values import ValueFolder, ValueKey
 from springtide.replicas.store.errors import StoreUnreachableError
@@ -37,6 +38,7 @@ _NO_STATUS: Final = StatusRead(status=None)
 _NO_VALUES: Final = ValuesRead({})
 
 
+@deprecated_aliases(is_cut="is_partitioned")
 class MemoryStore:
     """One member's connection to a `MemoryBackend`."""
 
@@ -47,101 +49,101 @@ class MemoryStore:
         self._replicas = replicas
         self._delay_s = delay_s
         self._member: Member | None = None
-        self._is_cut = False
+        self._is_partitioned = False
         self._watched = WatchedFolders()
 
     @property
-    def is_cut(self) -> bool:
+    def is_partitioned(self) -> bool:
         """Whether this member is partitioned from the backend."""
-        return self._is_cut
+        return self._is_partitioned
 
-    @is_cut.setter
-    def is_cut(self, is_cut: bool) -> None:
-        self._is_cut = is_cut
+    @is_partitioned.setter
+    def is_partitioned(self, is_cut: bool) -> None:
+        self._is_partitioned = is_cut
         self._backend.wake()
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
-        clock, emitted = self._backend.clock, MemoryNotifier(deliver, self._watched)
-        keep_s = self._backend.member_ttl_s / KEEPALIVES_PER_TTL
+        clock, notifier = self._backend.clock, MemoryNotifier(deliver, self._watched)
+        keepalive_s = self._backend.member_ttl_s / KEEPALIVES_PER_TTL
         while True:
             if self._is_unavailable:
-                emitted.away("The store is unreachable.")
+                notifier.report_outage("The store is unreachable.")
             else:
                 if self._member is not None:
-                    self._backend.enter(self._member)
-                emitted.tell(self._backend, now_s=clock.monotonic_s())
-            wait_s = self._backend.next_end_s - clock.monotonic_s()
-            await self._backend.changed(timeout_s=min(wait_s, keep_s))
+                    self._backend.register(self._member)
+                notifier.emit_changes(self._backend, now_s=clock.monotonic_s())
+            wait_s = self._backend.next_expiry_s - clock.monotonic_s()
+            await self._backend.wait_for_change(timeout_s=min(wait_s, keepalive_s))
             await asyncio.sleep(BATCH_S)
 
     async def join(self, member: Member) -> None:
         self._member = member
-        await self._reach()
-        self._backend.enter(member)
+        await self._round_trip()
+        self._backend.register(member)
 
     async def leave(self) -> None:
         member, self._member = self._member, None
-        await self._reach()
+        await self._round_trip()
         if member is not None:
             self._backend.remove(member)
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        await self._reach()
-        return self._backend.take(holder, ttl_s=ttl_ms / 1000)
+        await self._round_trip()
+        return self._backend.acquire(holder, ttl_s=ttl_ms / 1000)
 
     async def renew(self, token: int) -> None:
-        await self._reach()
+        await self._round_trip()
         self._backend.renew(token)
 
     async def release(self, token: int) -> None:
-        await self._reach()
+        await self._round_trip()
         self._backend.release(token)
 
     async def put_status(self, offer: StatusWrite) -> int:
-        await self._reach()
+        await self._round_trip()
         return self._backend.put(offer)
 
     async def read_status(self) -> StatusRead | StatusDamaged:
-        await self._reach()
+        await self._round_trip()
         return self._backend.status
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
-        await self._reach()
+        await self._round_trip()
         self._backend.record(index, record)
 
     async def delete_record(self, index: int, boot: str) -> None:
-        await self._reach()
+        await self._round_trip()
         existing = self._backend.records.get(index)
         if existing is not None and existing.boot == boot:
             self._backend.record(index, None)
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
-        self._watched.at(folders)
+        self._watched.replace(folders)
         self._backend.wake()
 
     async def put_value(self, key: ValueKey, text: str) -> int:
-        await self._reach()
+        await self._round_trip()
         return self._backend.put_value(key, text)
 
     async def claim_index(self, index: int) -> bool:
-        await self._reach()
+        await self._round_trip()
         assert self._member is not None, "a member must join before it claims an index"
         return self._backend.claim(self._member, index)
 
     async def set_cost(self, member: str, cost: int) -> None:
-        await self._reach()
+        await self._round_trip()
         self._backend.costs[member] = cost
         self._backend.wake()
 
     async def replicas(self) -> int | None:
-        await self._reach()
+        await self._round_trip()
         return self._replicas() if callable(self._replicas) else self._replicas
 
     @property
     def _is_unavailable(self) -> bool:
-        return self.is_cut or self._backend.is_down
+        return self.is_partitioned or self._backend.is_down
 
-    async def _reach(self) -> None:
+    async def _round_trip(self) -> None:
         await asyncio.sleep(self._delay_s)
         if self._is_unavailable:
             raise StoreUnreachableError("The store is unreachable.")
@@ -173,6 +175,7 @@ class StoreContents(Protocol):
         ...
 
 
+@deprecated_aliases(away="report_outage", tell="emit_changes")
 class MemoryNotifier:
     """Emits deduplicated store events."""
 
@@ -180,21 +183,21 @@ class MemoryNotifier:
         self._deliver = deliver
         self._watched = looking
         self._wipes: int | None = None
-        self._seen: tuple[object, ...] = ()
+        self._emitted: tuple[object, ...] = ()
         self._confirm_s = 0.0
         self._is_unavailable = False
 
-    def away(self, why: str) -> None:
+    def report_outage(self, why: str) -> None:
         """Report an outage once. The full state is emitted again after it."""
         if not self._is_unavailable:
-            self._is_unavailable, self._seen = True, ()
+            self._is_unavailable, self._emitted = True, ()
             self._deliver(StoreUnavailable(why))
 
-    def tell(self, site: StoreContents, *, now_s: float) -> None:
+    def emit_changes(self, site: StoreContents, *, now_s: float) -> None:
         """Emit the changes since the last call."""
-        was_away, self._is_unavailable = self._is_unavailable, False
+        was_unavailable, self._is_unavailable = self._is_unavailable, False
         if self._wipes not in (None, site.wipes):
-            self._seen = (_NO_STATUS, *self._seen[1:])
+            self._emitted = (_NO_STATUS, *self._emitted[1:])
             self._deliver(_NO_STATUS)
         self._wipes = site.wipes
         events = (
@@ -203,14 +206,14 @@ class MemoryNotifier:
             RecordsRead(dict(site.records)),
             site.lock,
             NumbersRead(site.numbers),
-            ValuesRead({each: site.values(each) for each in sorted(self._watched.folders)}),
+            ValuesRead({folder: site.values(folder) for folder in sorted(self._watched.folders)}),
         )
-        unseen = (*(None,) * (len(events) - 1), _NO_VALUES)
-        before = (*self._seen, *unseen[len(self._seen) :])
+        initial = (*(None,) * (len(events) - 1), _NO_VALUES)
+        before = (*self._emitted, *initial[len(self._emitted) :])
         for event, emitted in zip(events, before, strict=True):
             if event != emitted:
                 self._deliver(event)
-        self._seen = events
-        if was_away or now_s >= self._confirm_s:
+        self._emitted = events
+        if was_unavailable or now_s >= self._confirm_s:
             self._confirm_s = now_s + CONFIRM_S - CONFIRM_AHEAD_S
             self._deliver(Confirmed())

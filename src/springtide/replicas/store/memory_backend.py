@@ -5,6 +5,7 @@ from typing import Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.replicas.model.member import Member, ProtectionRecord
 from springtide.replicas.model.status import ScalingStatus
@@ -29,9 +30,12 @@ class _Lock(msgspec.Struct, frozen=True, kw_only=True):
     token: int
     holder: str
     ttl_s: float
-    ends_s: float
+    expires_s: float
 
 
+@deprecated_aliases(
+    next_end_s="next_expiry_s", changed="wait_for_change", enter="register", take="acquire"
+)
 class MemoryBackend:
     def __init__(self, clock: Clock, *, member_ttl_s: float = MEMBER_TTL_S) -> None:
         self.clock = clock
@@ -44,9 +48,9 @@ class MemoryBackend:
         self._is_down = False
         self._lock: _Lock | None = None
         self._members: dict[str, tuple[Member, float]] = {}
-        self._numbers: dict[str, int] = {}
+        self._indexes: dict[str, int] = {}
         self._values: dict[ValueFolder, dict[str, str]] = {}
-        self._waiting: list[asyncio.Event] = []
+        self._waiters: list[asyncio.Event] = []
 
     @property
     def is_down(self) -> bool:
@@ -59,80 +63,83 @@ class MemoryBackend:
         self.wake()
 
     @property
-    def next_end_s(self) -> float:
+    def next_expiry_s(self) -> float:
         """The next expiry of a registration or the lock."""
         now_s = self.clock.monotonic_s()
-        ends_s = [each for _, each in self._members.values()]
+        expiries_s = [expires_s for _, expires_s in self._members.values()]
         if self._lock is not None:
-            ends_s.append(self._lock.ends_s)
-        return min((each for each in ends_s if each > now_s), default=now_s + self.member_ttl_s)
+            expiries_s.append(self._lock.expires_s)
+        return min(
+            (expires_s for expires_s in expiries_s if expires_s > now_s),
+            default=now_s + self.member_ttl_s,
+        )
 
     def wake(self) -> None:
-        """Wake all callers of `changed`."""
-        for each in self._waiting:
-            each.set()
+        """Wake all callers of `wait_for_change`."""
+        for waiter in self._waiters:
+            waiter.set()
 
-    async def changed(self, *, timeout_s: float) -> None:
+    async def wait_for_change(self, *, timeout_s: float) -> None:
         """Wait for a change or the timeout."""
-        woken = asyncio.Event()
-        self._waiting.append(woken)
+        waiter = asyncio.Event()
+        self._waiters.append(waiter)
         try:
             async with asyncio.timeout(timeout_s):
-                await woken.wait()
+                await waiter.wait()
         except TimeoutError:
             pass
         finally:
-            self._waiting.remove(woken)
+            self._waiters.remove(waiter)
 
     @property
     def lock(self) -> LockRead:
         lock = self._lock
-        if lock is None or self.clock.monotonic_s() >= lock.ends_s:
+        if lock is None or self.clock.monotonic_s() >= lock.expires_s:
             return LockRead(ABSENT)
         return LockRead(lock.token, lock.holder)
 
     @property
     def members(self) -> tuple[Member, ...]:
         now_s = self.clock.monotonic_s()
-        living = [each for each, ends_s in self._members.values() if now_s < ends_s]
-        found = [
-            msgspec.structs.replace(each, deletion_cost=self.costs.get(each.name, 0))
-            for each in living
+        live = [member for member, expires_s in self._members.values() if now_s < expires_s]
+        members = [
+            msgspec.structs.replace(member, deletion_cost=self.costs.get(member.name, 0))
+            for member in live
         ]
-        return tuple(sorted(found, key=lambda each: (each.id, each.name)))
+        return tuple(sorted(members, key=lambda member: (member.id, member.name)))
 
-    def enter(self, member: Member) -> None:
+    def register(self, member: Member) -> None:
         """Register a member or renew its lease."""
         before = self._members.get(member.name)
         if before is None or self.clock.monotonic_s() >= before[1]:
             # A claimed index expires with the lease.
-            self._numbers.pop(member.name, None)
+            self._indexes.pop(member.name, None)
         self._members[member.name] = (member, self.clock.monotonic_s() + self.member_ttl_s)
         if before is None or before[0] != member:
-            self._changed()
+            self._next_revision()
 
     def remove(self, member: Member) -> None:
         """Deregister the member if its boot matches."""
         before = self._members.get(member.name)
         if before is not None and before[0].boot == member.boot:
             del self._members[member.name]
-            self._changed()
+            self._next_revision()
 
     @property
     def numbers(self) -> dict[int, str]:
         """The holder of each claimed index."""
-        living = {each.name for each in self.members}
-        held = sorted((index, name) for name, index in self._numbers.items() if name in living)
-        return dict(held)
+        live = {member.name for member in self.members}
+        claims = sorted((index, name) for name, index in self._indexes.items() if name in live)
+        return dict(claims)
 
     def claim(self, member: Member, index: int) -> bool:
         """Claim an index; return False if another member holds it."""
         if self.numbers.get(index, member.name) != member.name:
             return False
-        self.enter(member)
-        if self._numbers.get(member.name) != index:
-            self._numbers[member.name] = index
-            self._changed()
+        self.register(member)
+        if self._indexes.get(member.name) != index:
+            self._indexes[member.name] = index
+            self._next_revision()
         return True
 
     def values(self, folder: ValueFolder) -> dict[str, str]:
@@ -150,14 +157,14 @@ class MemoryBackend:
             values[key.subkey] = text
         else:
             values.pop(key.subkey, None)
-        return self._changed()
+        return self._next_revision()
 
-    def take(self, holder: str, *, ttl_s: float) -> LockGrant | None:
+    def acquire(self, holder: str, *, ttl_s: float) -> LockGrant | None:
         """Acquire the lock if it is free."""
         if self.lock.token != ABSENT:
             return None
-        token = self._changed()
-        self._lock = _Lock(token=token, holder=holder, ttl_s=ttl_s, ends_s=self._ends(ttl_s))
+        token = self._next_revision()
+        self._lock = _Lock(token=token, holder=holder, ttl_s=ttl_s, expires_s=self._expiry_s(ttl_s))
         return LockGrant(token)
 
     def renew(self, token: int) -> None:
@@ -166,32 +173,32 @@ class MemoryBackend:
             raise StoreConflictError(
                 FenceReason.DEPOSED, "The lock expired; another member may hold it."
             )
-        self._lock = msgspec.structs.replace(lock, ends_s=self._ends(lock.ttl_s))
+        self._lock = msgspec.structs.replace(lock, expires_s=self._expiry_s(lock.ttl_s))
 
     def release(self, token: int) -> None:
         if self.lock.token == token:
             self._lock = None
-            self._changed()
+            self._next_revision()
 
     def put(self, offer: StatusWrite) -> int:
         """Write the status, subject to fencing."""
-        found = self.status
-        status = found.status if isinstance(found, StatusRead) else None
-        stored = StoredStatus(token=self.lock.token, revision=found.revision, status=status)
+        current = self.status
+        status = current.status if isinstance(current, StatusRead) else None
+        stored = StoredStatus(token=self.lock.token, revision=current.revision, status=status)
         reason = check_fence(stored, offer)
         if reason is not None:
             raise StoreConflictError(reason, f"The status was not written ({reason}).")
-        self.status = StatusRead(status=offer.status, revision=self._changed())
+        self.status = StatusRead(status=offer.status, revision=self._next_revision())
         return self.revision
 
     def replace(self, status: ScalingStatus | None) -> None:
         """Overwrite or delete the status, bypassing fencing."""
-        revision = self._changed()
+        revision = self._next_revision()
         self.status = StatusRead(status=status, revision=revision if status else ABSENT)
 
     def damage(self, why: str) -> None:
         """Simulate an undecodable status."""
-        self.status = StatusDamaged(why=why, revision=self._changed())
+        self.status = StatusDamaged(why=why, revision=self._next_revision())
 
     def record(self, index: int, record: ProtectionRecord | None) -> None:
         """Write or delete a record."""
@@ -199,7 +206,7 @@ class MemoryBackend:
             self.records.pop(index, None)
         else:
             self.records[index] = record
-        self._changed()
+        self._next_revision()
 
     def wipe(self) -> None:
         """Simulate the loss of all data."""
@@ -207,16 +214,16 @@ class MemoryBackend:
         self.records = {}
         self._lock = None
         self._members = {}
-        self._numbers = {}
+        self._indexes = {}
         self._values = {}
         self.revision = 0
         self.wipes += 1
         self.wake()
 
-    def _changed(self) -> int:
+    def _next_revision(self) -> int:
         self.revision += 1
         self.wake()
         return self.revision
 
-    def _ends(self, ttl_s: float) -> float:
+    def _expiry_s(self, ttl_s: float) -> float:
         return self.clock.monotonic_s() + ttl_s

@@ -3,22 +3,24 @@
 import asyncio
 from collections.abc import Set
 
+from springtide._compat.members import deprecated_aliases
 from springtide.replicas.model.values import ValueFolder
 
 
+@deprecated_aliases(at="replace", until_other="wait_for_change")
 class WatchedFolders:
     def __init__(self) -> None:
         self.folders: frozenset[ValueFolder] = frozenset()
         self._changed = asyncio.Event()
 
-    def at(self, folders: Set[ValueFolder]) -> None:
+    def replace(self, folders: Set[ValueFolder]) -> None:
         """Replace the set, and wake waiters if it changed."""
         if frozenset(folders) != self.folders:
             self.folders = frozenset(folders)
-            woken, self._changed = self._changed, asyncio.Event()
-            woken.set()
+            changed, self._changed = self._changed, asyncio.Event()
+            changed.set()
 
-    async def until_other(self, than: Set[ValueFolder]) -> None:
+    async def wait_for_change(self, than: Set[ValueFolder]) -> None:
         """Wait until the set differs from `than`."""
         while self.folders == than:
             await self._changed.wait()

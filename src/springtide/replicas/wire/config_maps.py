@@ -30,12 +30,12 @@ _ESCAPED: Final = re.compile(r"_([0-9a-f]{2})")
 
 
 class StatusMapData(msgspec.Struct, frozen=True, kw_only=True):
-    """`why` is the decoding error of an unreadable status."""
+    """`error` is set if the status cannot be decoded."""
 
     token: int = 0
     revision: int = 0
     status: ScalingStatus | None = None
-    why: str = ""
+    error: str = ""
 
 
 def read_status_map(config: ConfigMap | None) -> StatusMapData:
@@ -49,7 +49,7 @@ def read_status_map(config: ConfigMap | None) -> StatusMapData:
     try:
         return StatusMapData(token=token, revision=revision, status=read_status(text.encode()))
     except DocumentError as error:
-        return StatusMapData(token=token, revision=revision, why=str(error))
+        return StatusMapData(token=token, revision=revision, error=str(error))
 
 
 def token_data(token: int) -> dict[str, str | None]:
@@ -77,19 +77,19 @@ def record_data(index: int, record: ProtectionRecord | None) -> dict[str, str | 
 
 def read_values(config: ConfigMap | None, folder: ValueFolder) -> dict[str, str]:
     data = {} if config is None else config.data
-    own = value_name(ValueKey(folder))
-    below = f"{own}."
+    own_name = value_name(ValueKey(folder))
+    prefix = f"{own_name}."
     return {
-        _unescape(name.removeprefix(own).removeprefix(".")): text
+        _unescape(name.removeprefix(own_name).removeprefix(".")): text
         for name, text in data.items()
-        if name == own or name.startswith(below)
+        if name == own_name or name.startswith(prefix)
     }
 
 
 def value_name(key: ValueKey) -> str:
     """Return a value's ConfigMap key."""
     parts = (key.folder.domain, key.folder.name, *([key.subkey] if key.subkey else []))
-    return ".".join(_escape(each) for each in parts)
+    return ".".join(_escape(part) for part in parts)
 
 
 def value_data(key: ValueKey, text: str) -> dict[str, str | None]:
@@ -108,14 +108,14 @@ def _escape(part: str) -> str:
 
 
 def _unescape(part: str) -> str:
-    data = _ESCAPED.sub(lambda found: chr(int(found[1], 16)), part).encode("latin-1", "replace")
+    data = _ESCAPED.sub(lambda match: chr(int(match[1], 16)), part).encode("latin-1", "replace")
     return data.decode(errors="replace")
 
 
 def _revision(config: ConfigMap, text: str) -> int:
-    revision, _, check = config.data.get(REVISION, "").partition(" ")
-    is_ours = check == _checksum(text) and _number(revision) > 0
-    return _number(revision) if is_ours else _version_number(config.version)
+    revision, _, checksum = config.data.get(REVISION, "").partition(" ")
+    is_unedited = checksum == _checksum(text) and _number(revision) > 0
+    return _number(revision) if is_unedited else _version_number(config.version)
 
 
 def _version_number(version: str) -> int:
@@ -124,8 +124,8 @@ def _version_number(version: str) -> int:
 
 
 def _number(text: str) -> int:
-    is_one = text.isascii() and text.isdecimal() and len(text) <= _DIGITS_MAX
-    return int(text) if is_one else 0
+    is_number = text.isascii() and text.isdecimal() and len(text) <= _DIGITS_MAX
+    return int(text) if is_number else 0
 
 
 def _checksum(text: str) -> str:

@@ -40,52 +40,51 @@ class WorkloadKeys(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.status}{INTERNAL_PREFIX}leader"
 
     @property
-    def beside(self) -> str:
-        """The prefix of all internal keys."""
+    def internal_prefix(self) -> str:
         return f"{self.base}{INTERNAL_PREFIX}"
 
     @property
-    def numbers(self) -> str:
+    def claims_prefix(self) -> str:
         """The prefix of index claims."""
         return f"{self.base}{INTERNAL_PREFIX}index/"
 
-    def number(self, index: int) -> str:
+    def claim(self, index: int) -> str:
         """Return the key of an index claim."""
-        return f"{self.numbers}{index}"
+        return f"{self.claims_prefix}{index}"
 
-    def claimed(self, key: str) -> int | None:
+    def claim_index(self, key: str) -> int | None:
         """Return the index of a claim key, or None for other keys."""
-        return _number(key, self.numbers)
+        return _number(key, self.claims_prefix)
 
     @property
-    def records(self) -> str:
+    def records_prefix(self) -> str:
         """The prefix of protection records."""
         return f"{self.base}{INTERNAL_PREFIX}ready/"
 
     def record(self, index: int) -> str:
         """Return the key of a protection record."""
-        return f"{self.records}{index}"
+        return f"{self.records_prefix}{index}"
 
-    def index(self, key: str) -> int | None:
+    def record_index(self, key: str) -> int | None:
         """Return the index of a record key, or None for other keys."""
-        return _number(key, self.records)
+        return _number(key, self.records_prefix)
 
 
-def workload_keys(place: KeyScope) -> WorkloadKeys:
-    domain = CUSTOM if place.discovery else DOMAIN
-    base = _path(place, domain, place.discovery)
+def workload_keys(scope: KeyScope) -> WorkloadKeys:
+    domain = CUSTOM if scope.discovery else DOMAIN
+    base = _path(scope, domain, scope.discovery)
     return WorkloadKeys(
-        base=base, status=f"{base}{INTERNAL_PREFIX}observe" if place.is_observing else base
+        base=base, status=f"{base}{INTERNAL_PREFIX}observe" if scope.is_observing else base
     )
 
 
-def folder_key(place: KeyScope, folder: ValueFolder) -> str:
+def folder_key(scope: KeyScope, folder: ValueFolder) -> str:
     """Return the key of a folder's own value; its subkeys are below it."""
-    return _path(place, folder.domain, folder.name, has_target=folder.has_target)
+    return _path(scope, folder.domain, folder.name, has_target=folder.has_target)
 
 
-def value_key(place: KeyScope, key: ValueKey) -> str:
-    base = folder_key(place, key.folder)
+def value_key(scope: KeyScope, key: ValueKey) -> str:
+    base = folder_key(scope, key.folder)
     return f"{base}/{key.subkey}" if key.subkey else base
 
 
@@ -105,7 +104,7 @@ def member_keys(
     folders = ["by_id", "by_name"]
     folders += [f"by_type_id/{type_id}"] if type_id else []
     folders += [f"by_type_name/{type_name}"] if type_name else []
-    return [f"{discovery.rstrip('/')}/{each}/{leaf}" for each in folders]
+    return [f"{discovery.rstrip('/')}/{folder}/{leaf}" for folder in folders]
 
 
 def members_prefix(discovery: str) -> str:
@@ -113,21 +112,21 @@ def members_prefix(discovery: str) -> str:
     return f"{discovery.rstrip('/')}/by_name/"
 
 
-def _path(place: KeyScope, domain: str, discovery: str, *, has_target: bool = True) -> str:
-    workload = place.workload
+def _path(scope: KeyScope, domain: str, discovery: str, *, has_target: bool = True) -> str:
+    workload = scope.workload
     target = _join(workload.kind, workload.api_version, workload.name) if has_target else ""
     environment = workload.environment.strip("/")
     if environment and target.startswith(f"{environment}/"):
         environment = ""
-    return f"{place.prefix.rstrip('/')}/{_join(environment, domain, target, discovery)}"
+    return f"{scope.prefix.rstrip('/')}/{_join(environment, domain, target, discovery)}"
 
 
 def _number(key: str, prefix: str) -> int | None:
     tail = key.removeprefix(prefix)
-    is_one = tail != key and tail.isascii() and tail.isdecimal() and str(int(tail)) == tail
-    return int(tail) if is_one else None
+    is_number = tail != key and tail.isascii() and tail.isdecimal() and str(int(tail)) == tail
+    return int(tail) if is_number else None
 
 
 def _join(*parts: str) -> str:
-    stripped = (each.strip("/") for each in parts)
-    return "/".join(each for each in stripped if each)
+    stripped = (part.strip("/") for part in parts)
+    return "/".join(part for part in stripped if part)

@@ -79,21 +79,21 @@ def write_member(member: Member, workload: WorkloadIdentity, *, type_id: int = 0
 def read_member(data: bytes) -> Member:
     """Return the member, or raise MalformedObjectError."""
     # Legacy members may write numbers as strings.
-    found = _decode(data, _Document, "member")
-    if not 0 <= found.id <= _ID_MAX:
-        raise MalformedObjectError("id", f"{found.id} is out of range; use 0 to {_ID_MAX}.")
-    labels, annotations = found.metadata.labels, found.metadata.annotations
+    document = _decode(data, _Document, "member")
+    if not 0 <= document.id <= _ID_MAX:
+        raise MalformedObjectError("id", f"{document.id} is out of range; use 0 to {_ID_MAX}.")
+    labels, annotations = document.metadata.labels, document.metadata.annotations
     return Member(
-        id=found.id,
-        name=found.name,
+        id=document.id,
+        name=document.name,
         has_ordinal=labels.get(HAS_ORDINAL) == "1",
         started_ms=_number(annotations, _STARTED) or 0,
         is_stopping=annotations.get(_STOPPING) == "1",
         index=_number(annotations, _INDEX),
-        boot=found.identity,
-        service=found.type_name,
+        boot=document.identity,
+        service=document.type_name,
         target=labels.get(NAME, ""),
-        address=found.listen[0] if found.listen else "",
+        address=document.listen[0] if document.listen else "",
         is_target=labels.get(TARGET_LABEL) == "1",
         is_ready=labels.get(READY_LABEL) == "1",
         labels={key: value for key, value in labels.items() if key not in _RESERVED_LABELS},
@@ -115,10 +115,10 @@ def write_record(record: ProtectionRecord) -> bytes:
 def read_record(data: bytes) -> ProtectionRecord:
     """Decode a record. An unreadable one has no owner but still protects its index."""
     try:
-        found = _decode(data, _Record, "record")
+        stored = _decode(data, _Record, "record")
     except MalformedObjectError:
-        found = _Record()
-    return ProtectionRecord(member=found.member, boot=found.boot, at_ms=found.at_ms)
+        stored = _Record()
+    return ProtectionRecord(member=stored.member, boot=stored.boot, at_ms=stored.at_ms)
 
 
 def _labels(member: Member, workload: WorkloadIdentity) -> dict[str, str]:

@@ -41,32 +41,36 @@ def read_observation(data: bytes) -> MemberObservation:
     if isinstance(value, int) and not isinstance(value, bool):
         value = {"replicas": value}
     try:
-        found = msgspec.convert(value, type=_Document)
+        document = msgspec.convert(value, type=_Document)
     except msgspec.ValidationError as error:
         raise to_object_error(error, value) from error
-    return _validate(found)
+    return _validate(document)
 
 
-def _validate(found: _Document) -> MemberObservation:
-    if not 0 <= found.replicas <= REPLICAS_MAX:
-        reason = f"{found.replicas} is out of range; use 0 to {REPLICAS_MAX}."
+def _validate(document: _Document) -> MemberObservation:
+    if not 0 <= document.replicas <= REPLICAS_MAX:
+        reason = f"{document.replicas} is out of range; use 0 to {REPLICAS_MAX}."
         raise MalformedObjectError("replicas", reason)
-    for place, node in enumerate(found.nodes):
+    for position, node in enumerate(document.nodes):
         if node.index < 1:
-            raise MalformedObjectError(f"nodes[{place}].index", "indexes start at 1.")
-    twice = [
-        index for index, count in Counter(each.index for each in found.nodes).items() if count > 1
+            raise MalformedObjectError(f"nodes[{position}].index", "indexes start at 1.")
+    duplicates = [
+        index
+        for index, count in Counter(node.index for node in document.nodes).items()
+        if count > 1
     ]
-    if twice:
-        raise MalformedObjectError("nodes", f"duplicate index {twice[0]}; list each member once.")
-    if found.nodes and len(found.nodes) != found.replicas:
+    if duplicates:
+        raise MalformedObjectError(
+            "nodes", f"duplicate index {duplicates[0]}; list each member once."
+        )
+    if document.nodes and len(document.nodes) != document.replicas:
         reason = (
-            f"{len(found.nodes)} nodes are listed, but replicas is {found.replicas}; list all or "
+            f"{len(document.nodes)} nodes are listed, but replicas is {document.replicas}; list all or "
             "none."
         )
         raise MalformedObjectError("nodes", reason)
     nodes = tuple(
-        MemberInstance(id=each.id or str(each.index), index=each.index, state=each.state)
-        for each in found.nodes
+        MemberInstance(id=node.id or str(node.index), index=node.index, state=node.state)
+        for node in document.nodes
     )
-    return MemberObservation(replicas=found.replicas, nodes=nodes)
+    return MemberObservation(replicas=document.replicas, nodes=nodes)

@@ -65,14 +65,14 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
     ordinal_label: str = ""
     restarts: int = 0
     is_running: bool = True
-    is_ending: bool = False
+    is_terminating: bool = False
     is_ready: bool = False
     deletion_cost: int = 0
     labels: StringMap = {}
     annotation: str = ""
 
     @property
-    def written(self) -> MemberAnnotation | None:
+    def member_annotation(self) -> MemberAnnotation | None:
         """The decoded annotation, or None if it is missing or invalid."""
         try:
             return _ANNOTATION_DECODER.decode(self.annotation) if self.annotation else None
@@ -131,12 +131,12 @@ _ANNOTATION_DECODER: Final = msgspec.json.Decoder(MemberAnnotation)
 
 def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> ReplicaPod:
     """Decode a pod, using the status of `container` or by default of all containers."""
-    read = decode_typed(data, _POD)
-    metadata, status = read.metadata, read.status
+    decoded = decode_typed(data, _POD)
+    metadata, status = decoded.metadata, decoded.status
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the pod has no name; give it one.")
-    ours = [each for each in status.containers if container in ("", each.name)]
-    ours += [each for each in status.init_containers if each.name == container]
+    containers = [c for c in status.containers if container in ("", c.name)]
+    containers += [c for c in status.init_containers if c.name == container]
     labels = {key: metadata.labels.get(key, "") for key in (TARGET_LABEL, READY_LABEL)}
     return ReplicaPod(
         name=metadata.name,
@@ -144,74 +144,76 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
         phase=status.phase,
         ip=status.pod_ip,
         ordinal_label=metadata.labels.get(ORDINAL_LABEL, ""),
-        restarts=sum(each.restart_count for each in ours),
-        is_running=not ours or any(each.state.running is not None for each in ours),
-        is_ending=bool(metadata.deletion_timestamp),
-        is_ready=any(each == _READY for each in status.conditions),
+        restarts=sum(c.restart_count for c in containers),
+        is_running=not containers or any(c.state.running is not None for c in containers),
+        is_terminating=bool(metadata.deletion_timestamp),
+        is_ready=any(condition == _READY for condition in status.conditions),
         deletion_cost=_cost(metadata.annotations.get(COST, "")),
         labels=labels,
         annotation=metadata.annotations.get(ANNOTATION, ""),
     )
 
 
-def member_of(pod: ReplicaPod, numbering: PodIndexing) -> Member | None:
+def member_of(pod: ReplicaPod, indexing: PodIndexing) -> Member | None:
     """Return the pod's member, or None if it has not started or has left."""
-    written = pod.written
-    is_of_this_run = written is not None and written.restarts == pod.restarts
-    if pod.phase in _TERMINAL or (written is not None and written.has_left and is_of_this_run):
+    annotation = pod.member_annotation
+    is_of_this_run = annotation is not None and annotation.restarts == pod.restarts
+    if pod.phase in _TERMINAL or (
+        annotation is not None and annotation.has_left and is_of_this_run
+    ):
         return None
-    if pod.phase != _RUNNING and written is None:
+    if pod.phase != _RUNNING and annotation is None:
         return None
     # The annotation proves that the process runs, even if the pod phase lags.
     is_started = pod.phase == _RUNNING or (pod.phase == _PENDING and is_of_this_run)
     member = (
-        _annotated_member(pod, written)
-        if written and is_of_this_run
-        else unannotated_member(pod, numbering)
+        _annotated_member(pod, annotation)
+        if annotation and is_of_this_run
+        else unannotated_member(pod, indexing)
     )
     # Labels from before a restart are stale.
-    counts = written is None or is_of_this_run
+    has_current_labels = annotation is None or is_of_this_run
     return replace(
         member,
-        is_target=counts and pod.labels[TARGET_LABEL] == "1",
-        is_ready=counts and pod.labels[READY_LABEL] == "1",
-        is_stopping=member.is_stopping or pod.is_ending,
+        is_target=has_current_labels and pod.labels[TARGET_LABEL] == "1",
+        is_ready=has_current_labels and pod.labels[READY_LABEL] == "1",
+        is_stopping=member.is_stopping or pod.is_terminating,
         is_pod_ready=pod.is_ready,
         deletion_cost=pod.deletion_cost,
-        is_alive=is_started and pod.is_running and not pod.is_ending,
-        address=member.address or pod.address_at(numbering.port),
+        is_alive=is_started and pod.is_running and not pod.is_terminating,
+        address=member.address or pod.address_at(indexing.port),
     )
 
 
-def _annotated_member(pod: ReplicaPod, written: MemberAnnotation) -> Member:
+def _annotated_member(pod: ReplicaPod, annotation: MemberAnnotation) -> Member:
     return Member(
-        id=written.id,
+        id=annotation.id,
         name=pod.name,
-        has_ordinal=written.has_ordinal,
-        started_ms=written.started_ms,
-        is_stopping=written.is_stopping,
-        index=written.index,
-        boot=written.boot,
-        service=written.service,
-        target=written.target,
-        address=written.address,
-        labels=written.labels,
+        has_ordinal=annotation.has_ordinal,
+        started_ms=annotation.started_ms,
+        is_stopping=annotation.is_stopping,
+        index=annotation.index,
+        boot=annotation.boot,
+        service=annotation.service,
+        target=annotation.target,
+        address=annotation.address,
+        labels=annotation.labels,
     )
 
 
-def unannotated_member(pod: ReplicaPod, numbering: PodIndexing) -> Member:
+def unannotated_member(pod: ReplicaPod, indexing: PodIndexing) -> Member:
     """Build a member from a pod that has no current annotation."""
-    name = pod.name if numbering.has_ordinal_names else ""
+    name = pod.name if indexing.has_ordinal_names else ""
     ordinal = pod_ordinal(name, pod_index_label=pod.ordinal_label)
-    start = numbering.ordinals_start
+    start = indexing.ordinals_start
     return Member(
         id=member_id(pod.name, ordinal),
         name=pod.name,
         has_ordinal=ordinal is not None,
         index=pod_index(name, ordinals_start=start, pod_index_label=pod.ordinal_label),
         boot=f"{pod.uid}/{pod.restarts}",
-        target=numbering.target,
-        address=pod.address_at(numbering.port),
+        target=indexing.target,
+        address=pod.address_at(indexing.port),
     )
 
 
@@ -229,15 +231,15 @@ def metadata_changes(
     pod: ReplicaPod, member: Member, *, has_left: bool = False
 ) -> tuple[StringMap, StringMap]:
     """Return the labels and annotations to patch so that the pod matches the member."""
-    is_target, is_ready = (not has_left and each for each in (member.is_target, member.is_ready))
+    is_target, is_ready = (not has_left and flag for flag in (member.is_target, member.is_ready))
     labels = {TARGET_LABEL: "1" if is_target else "0", READY_LABEL: "1" if is_ready else "0"}
     annotation = _annotation(pod, member, has_left=has_left)
-    due = {key: value for key, value in labels.items() if pod.labels[key] != value}
-    return due, {ANNOTATION: annotation} if pod.annotation != annotation else {}
+    changed = {key: value for key, value in labels.items() if pod.labels[key] != value}
+    return changed, {ANNOTATION: annotation} if pod.annotation != annotation else {}
 
 
 def _annotation(pod: ReplicaPod, member: Member, *, has_left: bool) -> str:
-    written = MemberAnnotation(
+    annotation = MemberAnnotation(
         restarts=pod.restarts,
         boot=member.boot,
         id=member.id,
@@ -251,4 +253,4 @@ def _annotation(pod: ReplicaPod, member: Member, *, has_left: bool) -> str:
         labels=member.labels,
         has_left=has_left,
     )
-    return msgspec.json.encode(written, order="deterministic").decode()
+    return msgspec.json.encode(annotation, order="deterministic").decode()

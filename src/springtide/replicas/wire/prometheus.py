@@ -62,8 +62,10 @@ def data_warnings(warnings: Iterable[str] | None, *, is_partial: bool) -> tuple[
 
     Thanos lists informational notes as warnings; VictoriaMetrics sets `isPartial` instead of warning.
     """
-    found = tuple(each for each in warnings or () if not each.startswith("PromQL info:"))
-    return (*found, "the response is partial (isPartial)") if is_partial else found
+    relevant = tuple(
+        warning for warning in warnings or () if not warning.startswith("PromQL info:")
+    )
+    return (*relevant, "the response is partial (isPartial)") if is_partial else relevant
 
 
 def _failure(status: int, body: bytes) -> QueryRejected | HttpFailed:
@@ -99,7 +101,7 @@ def _content(envelope: _Envelope) -> QuerySucceeded | Unreadable:
 def _series(data: object) -> tuple[TimeSeries, ...]:
     match data:
         case {"resultType": "vector" | "matrix", "result": list(items)}:
-            return tuple(_one(each) for each in items)
+            return tuple(_time_series(item) for item in items)
         case {"resultType": "scalar", "result": list(pair)}:
             return (TimeSeries({}, (_sample(pair),)),)
         case {"resultType": str(kind)}:
@@ -108,7 +110,7 @@ def _series(data: object) -> tuple[TimeSeries, ...]:
             raise _UnexpectedDataError("it has no result")
 
 
-def _one(item: object) -> TimeSeries:
+def _time_series(item: object) -> TimeSeries:
     match item:
         case {"histogram": _} | {"histograms": _}:
             raise _UnexpectedDataError("expected a number, got a histogram")

@@ -130,14 +130,14 @@ def read_scale_review(data: bytes) -> ScaleReview:
 
 def _replicas(raw: msgspec.Raw, request: _Request) -> int:
     """Return `spec.replicas`, which defaults to 0 in a Scale and to 1 in a workload."""
-    found = decode_typed(raw, _SCALED).spec.replicas
-    if found is not None:
-        return found
+    replicas = decode_typed(raw, _SCALED).spec.replicas
+    if replicas is not None:
+        return replicas
     return 0 if request.sub_resource == "scale" else 1
 
 
-def _target(found: _Autoscaler, request: _Request) -> ScaledWorkloadRef | None:
-    reference = found.spec.scale_target_ref
+def _target(autoscaler: _Autoscaler, request: _Request) -> ScaledWorkloadRef | None:
+    reference = autoscaler.spec.scale_target_ref
     if reference.kind not in KINDS.values() or not reference.api_version.startswith("apps/"):
         return None
     if not reference.name:

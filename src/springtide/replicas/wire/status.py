@@ -57,19 +57,21 @@ def read_status(data: bytes) -> ScalingStatus:
             "", "the status is not valid JSON; the leader will rewrite it."
         ) from error
     try:
-        found = msgspec.convert(value, type=_Document)
+        document = msgspec.convert(value, type=_Document)
     except msgspec.ValidationError as error:
         raise to_object_error(error, value) from error
-    if found.schema > SCHEMA:
-        reason = f"{found.schema} is newer than the supported schema {SCHEMA}; upgrade this member."
+    if document.schema > SCHEMA:
+        reason = (
+            f"{document.schema} is newer than the supported schema {SCHEMA}; upgrade this member."
+        )
         raise MalformedObjectError("schema", reason)
-    return _status(found)
+    return _status(document)
 
 
 def write_status(status: ScalingStatus, *, has_objects: bool = False) -> bytes:
     """Encode the status; `has_objects` writes times as `{seconds, nanos}`."""
 
-    def moment(at_ms: int) -> str | _Timestamp:
+    def timestamp(at_ms: int) -> str | _Timestamp:
         seconds, ms = divmod(at_ms, _SECOND_MS)
         if has_objects:
             return _Timestamp(seconds, ms * _MS_NS)
@@ -80,14 +82,14 @@ def write_status(status: ScalingStatus, *, has_objects: bool = False) -> bytes:
         _Document(
             current_replicas=status.current,
             expect_replicas=status.expect,
-            expect_replicate_start_timepoint=moment(status.start_ms),
-            expect_replicate_end_timepoint=moment(status.end_ms),
-            expect_scaling_timepoint=moment(status.scaling_ms),
+            expect_replicate_start_timepoint=timestamp(status.start_ms),
+            expect_replicate_end_timepoint=timestamp(status.end_ms),
+            expect_scaling_timepoint=timestamp(status.scaling_ms),
             controller_node_id=status.controller_id,
             controller_node_name=status.controller_name,
             generation=status.generation,
             reason=status.reason,
-            written_at=moment(status.written_ms),
+            written_at=timestamp(status.written_ms),
             schema=SCHEMA,
         )
     )
@@ -96,44 +98,44 @@ def write_status(status: ScalingStatus, *, has_objects: bool = False) -> bytes:
 def has_object_times(data: bytes) -> bool:
     """Return whether a document uses `{seconds, nanos}`, so that a rewrite can keep it."""
     try:
-        found = msgspec.json.decode(data, type=_Document)
+        document = msgspec.json.decode(data, type=_Document)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return False
-    moment = found.expect_scaling_timepoint
-    return isinstance(moment, _Timestamp) and moment != _Timestamp()
+    timestamp = document.expect_scaling_timepoint
+    return isinstance(timestamp, _Timestamp) and timestamp != _Timestamp()
 
 
-def _status(found: _Document) -> ScalingStatus:
+def _status(document: _Document) -> ScalingStatus:
     return ScalingStatus(
-        current=found.current_replicas,
-        expect=found.expect_replicas,
-        start_ms=_ms("expect_replicate_start_timepoint", found.expect_replicate_start_timepoint),
-        end_ms=_ms("expect_replicate_end_timepoint", found.expect_replicate_end_timepoint),
-        scaling_ms=_ms("expect_scaling_timepoint", found.expect_scaling_timepoint),
-        generation=found.generation,
-        controller_id=_parse_int("controller_node_id", found.controller_node_id),
-        controller_name=found.controller_node_name,
-        reason=found.reason,
-        written_ms=_ms("written_at", found.written_at),
+        current=document.current_replicas,
+        expect=document.expect_replicas,
+        start_ms=_ms("expect_replicate_start_timepoint", document.expect_replicate_start_timepoint),
+        end_ms=_ms("expect_replicate_end_timepoint", document.expect_replicate_end_timepoint),
+        scaling_ms=_ms("expect_scaling_timepoint", document.expect_scaling_timepoint),
+        generation=document.generation,
+        controller_id=_parse_int("controller_node_id", document.controller_node_id),
+        controller_name=document.controller_node_name,
+        reason=document.reason,
+        written_ms=_ms("written_at", document.written_at),
     )
 
 
 def _ms(field: str, value: str | _Timestamp) -> int:
     if isinstance(value, _Timestamp):
-        found = _parse_int(field, value.seconds) * _SECOND_MS + value.nanos // _MS_NS
+        at_ms = _parse_int(field, value.seconds) * _SECOND_MS + value.nanos // _MS_NS
     else:
-        found = (_parse_time(field, value) - _EPOCH) // _MILLISECOND
-    if not 0 <= found <= _MS_MAX:
+        at_ms = (_parse_time(field, value) - _EPOCH) // _MILLISECOND
+    if not 0 <= at_ms <= _MS_MAX:
         raise MalformedObjectError(field, "this time is before 1970 or after 9999; correct it.")
-    return found
+    return at_ms
 
 
 def _parse_time(field: str, text: str) -> datetime:
     try:
-        found = datetime.fromisoformat(text)
+        parsed = datetime.fromisoformat(text)
     except ValueError as error:
         raise MalformedObjectError(field, f'expected an RFC 3339 time, got "{text}".') from error
-    return found if found.tzinfo is not None else found.replace(tzinfo=UTC)
+    return parsed if parsed.tzinfo is not None else parsed.replace(tzinfo=UTC)
 
 
 def _parse_int(field: str, value: int | str) -> int:

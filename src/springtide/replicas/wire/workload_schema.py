@@ -40,7 +40,7 @@ class WorkloadPodSpec(ApiStruct, frozen=True):
     @property
     def long_running(self) -> tuple[WorkloadContainer, ...]:
         """Return the regular containers, then the native sidecars."""
-        sidecars = (each for each in self.init_containers if each.restart_policy == "Always")
+        sidecars = (c for c in self.init_containers if c.restart_policy == "Always")
         return (*self.containers, *sidecars)
 
 

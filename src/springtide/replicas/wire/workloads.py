@@ -44,16 +44,16 @@ def read_scaling_objects(sources: Sequence[InputSource]) -> ScalingObjects:
 
 
 def _all_objects(sources: Sequence[InputSource]) -> list[tuple[Mapping[str, Any], Origin]]:
-    found: list[tuple[Mapping[str, Any], Origin]] = []
+    objects: list[tuple[Mapping[str, Any], Origin]] = []
 
     def consume(data: bytes, origin: Origin) -> None:
-        if origin.document is None and any(data == each.data for each in sources):
+        if origin.document is None and any(data == source.data for source in sources):
             # JSON is also YAML, whose parser gives findings their line numbers.
             origin = msgspec.structs.replace(origin, document=LazyLines(data, 1))
-        found.extend(_objects(load(data, origin), origin))
+        objects.extend(_objects(load(data, origin), origin))
 
     DocumentReader(consume).read_completely(sources)
-    return found
+    return objects
 
 
 def _objects(value: object, origin: Origin) -> Iterator[tuple[Mapping[str, Any], Origin]]:
@@ -65,13 +65,13 @@ def _objects(value: object, origin: Origin) -> Iterator[tuple[Mapping[str, Any],
     if not isinstance(value, dict):
         if origin.is_discovered:
             return
-        raise origin.fault((), "expected a Kubernetes object, but the document is not a map.")
+        raise origin.error((), "expected a Kubernetes object, but the document is not a map.")
     items = value.get("items")
     if not str(value.get("kind", "")).endswith("List") or not isinstance(items, list):
         yield value, origin
         return
     if len(items) > OBJECTS_MAX:
-        raise origin.fault(("items",), f"the list has more than {OBJECTS_MAX} objects; pass fewer.")
+        raise origin.error(("items",), f"the list has more than {OBJECTS_MAX} objects; pass fewer.")
     kind = str(value["kind"]).removesuffix("List")
     for index, item in enumerate(items):
         if isinstance(item, dict):
@@ -79,5 +79,5 @@ def _objects(value: object, origin: Origin) -> Iterator[tuple[Mapping[str, Any],
             yield {"kind": kind, **item}, origin.item(index)
 
 
-def _read(value: Mapping[str, Any], of: type[T], origin: Origin) -> T:
-    return strict.read(without_nulls(dict(value)), of, origin=origin)
+def _read(value: Mapping[str, Any], schema: type[T], origin: Origin) -> T:
+    return strict.read(without_nulls(dict(value)), schema, origin=origin)

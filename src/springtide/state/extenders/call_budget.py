@@ -25,44 +25,44 @@ class ExtenderCallOptions(msgspec.Struct, frozen=True, kw_only=True):
 class CallBudget:
     """The time and call budget that all extenders share."""
 
-    def __init__(self, allowed: ExtenderCallOptions) -> None:
-        self._allowed = allowed
+    def __init__(self, options: ExtenderCallOptions) -> None:
+        self._options = options
         self._spent_s = 0.0
         self._calls = 0
 
     @property
     def seconds_left(self) -> float:
-        if not self._allowed.budget_s:
+        if not self._options.budget_s:
             return math.inf
-        return max(0.0, self._allowed.budget_s - self._spent_s)
+        return max(0.0, self._options.budget_s - self._spent_s)
 
-    def calls_left(self, wanted: int) -> int:
-        """Return how many of `wanted` calls the budget allows."""
-        if not self._allowed.calls_max:
-            return wanted
-        return min(wanted, self._allowed.calls_max - self._calls)
+    def calls_left(self, requested: int) -> int:
+        """Return how many of `requested` calls the budget allows."""
+        if not self._options.calls_max:
+            return requested
+        return min(requested, self._options.calls_max - self._calls)
 
     def spend(self, *, seconds: float, calls: int) -> None:
         self._spent_s += seconds
         self._calls += calls
 
     @property
-    def refusal(self) -> str:
+    def rejection(self) -> str:
         """Return why the budget is exhausted, or an empty string."""
         if not self.seconds_left:
-            return self.out_of_time
+            return self.time_exhausted_message
         if not self.calls_left(1):
             return (
-                f"extender budget exhausted: {self._allowed.calls_max} calls were made; raise "
+                f"extender budget exhausted: {self._options.calls_max} calls were made; raise "
                 "--extender-max-calls"
             )
         return ""
 
     @property
-    def out_of_time(self) -> str:
+    def time_exhausted_message(self) -> str:
         """Return the message for an exhausted time budget."""
         return (
-            f"extender budget exhausted: calls took {self._allowed.budget_s:g} s; raise "
+            f"extender budget exhausted: calls took {self._options.budget_s:g} s; raise "
             "--extender-budget"
         )
 
@@ -75,14 +75,14 @@ class CircuitBreaker:
         self._failures = 0
         self._closed_at_s = -math.inf
 
-    def count(self, *, is_reached: bool) -> None:
+    def record(self, *, is_reached: bool) -> None:
         """Record the result of a call."""
         self._failures = 0 if is_reached else self._failures + 1
         if self._failures >= FAILURES_MAX:
             self._closed_at_s = self._clock.monotonic_s() + COOLDOWN_S
 
     @property
-    def refusal(self) -> str:
+    def rejection(self) -> str:
         """Return why calls are suspended, or an empty string."""
         if self._failures < FAILURES_MAX or self._clock.monotonic_s() >= self._closed_at_s:
             return ""

@@ -21,39 +21,43 @@ from springtide.wire.configurations import LoadedSchedulerConfig
 class ConfiguredExtenders(msgspec.Struct, frozen=True, kw_only=True):
     """The extenders with a filter verb, with their indices in the configuration.
 
-    `own` are simulated by the device families. `schedulers` are the profile names; extenders apply
-    to the pods of all profiles.
+    The device families replace the `simulated` ones. `schedulers` are the profile names; extenders
+    apply to the pods of all profiles.
     """
 
-    own: tuple[tuple[int, Extender], ...] = ()
-    others: tuple[tuple[int, Extender], ...] = ()
+    simulated: tuple[tuple[int, Extender], ...] = ()
+    external: tuple[tuple[int, Extender], ...] = ()
     schedulers: frozenset[str] = frozenset()
 
     def is_interested(self, extender: Extender, spec: PodSpec) -> bool:
         """Return whether the extender manages pods with this spec."""
         if spec.scheduler_name not in self.schedulers:
             return False
-        managed = {each.name for each in extender.managed_resources}
+        managed = {resource.name for resource in extender.managed_resources}
         return not managed or not managed.isdisjoint(resource_names(spec))
 
 
 def classify_extenders(
-    given: LoadedSchedulerConfig | None, families: Mapping[str, DeviceFamily]
+    config: LoadedSchedulerConfig | None, families: Mapping[str, DeviceFamily]
 ) -> ConfiguredExtenders:
-    if given is None:
+    if config is None:
         return ConfiguredExtenders()
-    known = frozenset(name for each in families.values() for name in each.resource_names())
-    own: list[tuple[int, Extender]] = []
-    others: list[tuple[int, Extender]] = []
-    for index, extender in enumerate(given.configuration.extenders):
+    device_resources = frozenset(
+        name for family in families.values() for name in family.resource_names()
+    )
+    simulated: list[tuple[int, Extender]] = []
+    external: list[tuple[int, Extender]] = []
+    for index, extender in enumerate(config.configuration.extenders):
         if extender.filter_verb:
-            managed = {each.name for each in extender.managed_resources}
-            (others if managed.isdisjoint(known) else own).append((index, extender))
-    profiles = given.configuration.profiles
+            managed = {resource.name for resource in extender.managed_resources}
+            (external if managed.isdisjoint(device_resources) else simulated).append(
+                (index, extender)
+            )
+    profiles = config.configuration.profiles
     return ConfiguredExtenders(
-        own=tuple(own),
-        others=tuple(others),
-        schedulers=frozenset(each.scheduler_name or "" for each in profiles),
+        simulated=tuple(simulated),
+        external=tuple(external),
+        schedulers=frozenset(profile.scheduler_name or "" for profile in profiles),
     )
 
 
@@ -72,16 +76,16 @@ class ExtenderCallStats(msgspec.Struct, frozen=True, kw_only=True):
     failures: Mapping[ExtenderFailure, int]
 
 
-def summarize_assumed(found: ConfiguredExtenders, pods: Sequence[Pod]) -> ExtenderSummary:
+def summarize_assumed(configured: ConfiguredExtenders, pods: Sequence[Pod]) -> ExtenderSummary:
     """Summarize a plan that calls no extender."""
     counts = {
         extender.url_prefix: count
-        for _, extender in found.others
-        if (count := count_managed_pods(found, extender, pods))
+        for _, extender in configured.external
+        if (count := count_managed_pods(configured, extender, pods))
     }
     return ExtenderSummary(
         reports=(
-            *_simulated(_simulated_names(found, pods)),
+            *_simulated(_simulated_names(configured, pods)),
             *(ExtenderReport(extender=name, treatment="Assumed") for name in counts),
         ),
         notes=tuple(
@@ -93,64 +97,77 @@ def summarize_assumed(found: ConfiguredExtenders, pods: Sequence[Pod]) -> Extend
 
 
 def summarize_called(
-    found: ConfiguredExtenders,
+    configured: ConfiguredExtenders,
     pods: Sequence[Pod],
-    tallies: Sequence[ExtenderCallStats],
+    call_stats: Sequence[ExtenderCallStats],
     *,
     is_configured: bool,
 ) -> ExtenderSummary:
     """Summarize a plan that was made with `--call-extenders`."""
-    own = _simulated_names(found, pods)
+    simulated = _simulated_names(configured, pods)
     return ExtenderSummary(
-        reports=(*_simulated(own), *map(_report, tallies)),
+        reports=(*_simulated(simulated), *map(_report, call_stats)),
         notes=(
-            *(() if found.others or own else (_no_extender_note(is_configured=is_configured),)),
+            *(
+                ()
+                if configured.external or simulated
+                else (_no_extender_note(is_configured=is_configured),)
+            ),
             *(
                 f"The scheduler extender {name} is not called: it manages devices, which "
                 "Springtide simulates itself."
-                for name in own
+                for name in simulated
             ),
             *(
-                _ignored_failure_note(tally)
-                for tally in tallies
-                if tally.extender.ignorable and tally.failures
+                _ignored_failure_note(stats)
+                for stats in call_stats
+                if stats.extender.ignorable and stats.failures
             ),
         ),
     )
 
 
-def count_managed_pods(found: ConfiguredExtenders, extender: Extender, pods: Iterable[Pod]) -> int:
+def count_managed_pods(
+    configured: ConfiguredExtenders, extender: Extender, pods: Iterable[Pod]
+) -> int:
     counts = Counter(pod.spec for pod in pods)
-    return sum(count for spec, count in counts.items() if found.is_interested(extender, spec))
+    return sum(count for spec, count in counts.items() if configured.is_interested(extender, spec))
 
 
-def _simulated_names(found: ConfiguredExtenders, pods: Sequence[Pod]) -> list[str]:
-    return [each.url_prefix for _, each in found.own if count_managed_pods(found, each, pods)]
+def _simulated_names(configured: ConfiguredExtenders, pods: Sequence[Pod]) -> list[str]:
+    return [
+        extender.url_prefix
+        for _, extender in configured.simulated
+        if count_managed_pods(configured, extender, pods)
+    ]
 
 
 def _simulated(names: Iterable[str]) -> list[ExtenderReport]:
     return [ExtenderReport(extender=name, treatment="Simulated") for name in names]
 
 
-def _report(tally: ExtenderCallStats) -> ExtenderReport:
-    failures = tally.failures
+def _report(stats: ExtenderCallStats) -> ExtenderReport:
+    failures = stats.failures
     return ExtenderReport(
-        extender=tally.extender.url_prefix,
+        extender=stats.extender.url_prefix,
         treatment="Called",
-        is_ignorable=tally.extender.ignorable,
-        calls=tally.calls,
+        is_ignorable=stats.extender.ignorable,
+        calls=stats.calls,
         failures=sum(failures.values()),
-        unanswered=sum(count for each, count in failures.items() if not each.is_answer),
-        error=next((each.text for each in sorted(failures, key=lambda each: each.is_answer)), ""),
+        unanswered=sum(count for failure, count in failures.items() if not failure.is_reported),
+        error=next(
+            (failure.text for failure in sorted(failures, key=lambda failure: failure.is_reported)),
+            "",
+        ),
     )
 
 
-def _ignored_failure_note(tally: ExtenderCallStats) -> str:
-    count = sum(tally.failures.values())
+def _ignored_failure_note(stats: ExtenderCallStats) -> str:
+    count = sum(stats.failures.values())
     times = "once" if count == 1 else f"{count} times"
-    first = next(iter(tally.failures)).text
+    first = next(iter(stats.failures)).text
     return (
-        f"The scheduler extender {tally.extender.url_prefix} failed {times} and was skipped, "
+        f"The scheduler extender {stats.extender.url_prefix} failed {times} and was skipped, "
         f"because it is ignorable: {first}."
     )
 

@@ -34,118 +34,121 @@ _NULL_LOGGER: Final = NullLogger()
 
 
 class ExtenderClients(msgspec.Struct, frozen=True, kw_only=True):
-    """The clients and their pod key function, or None; `account` summarizes the calls."""
+    """The extender chain and its pod key function, or None if no extender is called."""
 
-    account: Callable[[], ExtenderSummary]
-    extenders: ExtenderChain | None = None
-    appearance: Callable[[Pod], str] | None = None
+    summarize: Callable[[], ExtenderSummary]
+    chain: ExtenderChain | None = None
+    pod_key: Callable[[Pod], str] | None = None
     problems: tuple[InputProblem, ...] = ()
 
 
 def assume_extenders_agree(
-    found: DecodedInput, picture: ClusterSnapshot, families: Mapping[str, DeviceFamily]
+    decoded: DecodedInput, snapshot: ClusterSnapshot, families: Mapping[str, DeviceFamily]
 ) -> ExtenderClients:
     """Return no clients: every configured extender is assumed to accept every node."""
-    extenders = classify_extenders(found.scheduler, families)
-    return ExtenderClients(account=lambda: summarize_assumed(extenders, picture.waiting))
+    extenders = classify_extenders(decoded.scheduler, families)
+    return ExtenderClients(summarize=lambda: summarize_assumed(extenders, snapshot.pending))
 
 
 @contextmanager
 def open_extenders(
-    found: DecodedInput,
-    picture: ClusterSnapshot,
+    decoded: DecodedInput,
+    snapshot: ClusterSnapshot,
     families: Mapping[str, DeviceFamily],
     *,
-    allowed: ExtenderCallOptions | None,
+    options: ExtenderCallOptions | None,
     clock: Clock,
-    tell: VerboseLogger = _NULL_LOGGER,
+    log: VerboseLogger = _NULL_LOGGER,
 ) -> Iterator[ExtenderClients]:
     """Yield clients for the extenders that manage pending pods.
 
     Raises a document error for an extender with unusable settings.
     """
-    configured = classify_extenders(found.scheduler, families)
+    configured = classify_extenders(decoded.scheduler, families)
     relevant = [
-        (index, each)
-        for index, each in configured.others
-        if count_managed_pods(configured, each, picture.waiting)
+        (index, extender)
+        for index, extender in configured.external
+        if count_managed_pods(configured, extender, snapshot.pending)
     ]
-    if allowed is None:
-        yield assume_extenders_agree(found, picture, families)
+    if options is None:
+        yield assume_extenders_agree(decoded, snapshot, families)
     elif not relevant:
-        is_configured = found.scheduler is not None
+        is_configured = decoded.scheduler is not None
         yield ExtenderClients(
-            account=lambda: summarize_called(
-                configured, picture.waiting, (), is_configured=is_configured
+            summarize=lambda: summarize_called(
+                configured, snapshot.pending, (), is_configured=is_configured
             )
         )
     else:
         with ExitStack() as stack:
             yield _open_clients(
-                found,
-                picture,
+                decoded,
+                snapshot,
                 configured,
                 relevant,
-                allowed=allowed,
+                options=options,
                 clock=clock,
-                tell=tell,
+                log=log,
                 stack=stack,
             )
 
 
 def _open_clients(
-    found: DecodedInput,
-    picture: ClusterSnapshot,
+    decoded: DecodedInput,
+    snapshot: ClusterSnapshot,
     configured: ConfiguredExtenders,
     relevant: list[tuple[int, Extender]],
     *,
-    allowed: ExtenderCallOptions,
+    options: ExtenderCallOptions,
     clock: Clock,
-    tell: VerboseLogger,
+    log: VerboseLogger,
     stack: ExitStack,
 ) -> ExtenderClients:
     # Imported late: it takes as long as a small plan, and most plans call no extender.
     from springtide.edge.http import BatchClient  # noqa: PLC0415
     from springtide.state.extenders import http_filter, request_bodies  # noqa: PLC0415
 
-    given = found.scheduler
-    assert given is not None
+    config = decoded.scheduler
+    assert config is not None
     bodies = request_bodies.RequestBodyCache(
-        found.raws,
-        stored=frozenset(pod.key for pod in found.pods),
+        decoded.raws,
+        stored=frozenset(pod.key for pod in decoded.pods),
         templates=[
-            group.template for group in picture.groups if isinstance(group.template, NodeTemplate)
+            group.template for group in snapshot.groups if isinstance(group.template, NodeTemplate)
         ],
-        concerns=lambda spec: any(configured.is_interested(each, spec) for _, each in relevant),
+        is_managed=lambda spec: any(
+            configured.is_interested(extender, spec) for _, extender in relevant
+        ),
     )
-    caller = http_filter.ExtenderCallContext(
-        found=configured, bodies=bodies, budget=CallBudget(allowed), clock=clock, tell=tell
+    context = http_filter.ExtenderCallContext(
+        configured=configured, bodies=bodies, budget=CallBudget(options), clock=clock, log=log
     )
-    servers = [
-        http_filter.http_target(index, each, given, allowed=allowed) for index, each in relevant
+    targets = [
+        http_filter.http_target(index, extender, config, options=options)
+        for index, extender in relevant
     ]
-    members = [
-        http_filter.HttpFilter(each, stack.enter_context(BatchClient(server)), caller)
-        for (_, each), server in zip(relevant, servers, strict=True)
+    filters = [
+        http_filter.HttpFilter(extender, stack.enter_context(BatchClient(target)), context)
+        for (_, extender), target in zip(relevant, targets, strict=True)
     ]
-    extenders = ExtenderChain(members)
+    chain = ExtenderChain(filters)
 
-    def account() -> ExtenderSummary:
-        tallies = [
+    def summarize() -> ExtenderSummary:
+        call_stats = [
             ExtenderCallStats(
-                extender=each.extender, calls=each.calls, failures=extenders.failures[each]
+                extender=client.extender, calls=client.calls, failures=chain.failures[client]
             )
-            for each in members
+            for client in filters
         ]
-        return summarize_called(configured, picture.waiting, tallies, is_configured=True)
+        return summarize_called(configured, snapshot.pending, call_stats, is_configured=True)
 
     return ExtenderClients(
-        account=account,
-        extenders=extenders,
-        appearance=bodies.appearance,
+        summarize=summarize,
+        chain=chain,
+        pod_key=bodies.pod_key,
         problems=tuple(
-            http_filter.unverified_tls_problem(index, given)
-            for index, each in relevant
-            if http_filter.skips_verification(each)
+            http_filter.unverified_tls_problem(index, config)
+            for index, extender in relevant
+            if http_filter.skips_verification(extender)
         ),
     )

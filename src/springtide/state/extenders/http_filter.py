@@ -24,7 +24,7 @@ from springtide.edge.http import (
     HttpUnreachableError,
     client_context,
 )
-from springtide.engine.placement.extenders import ExtenderFailure, ExtenderQuery, ExtenderVerdict
+from springtide.engine.placement.extenders import ExtenderFailure, ExtenderQuery, ExtenderResult
 from springtide.model.pod import PodSpec
 from springtide.model.problem import InputProblem
 from springtide.model.scheduler_config import Extender, ExtenderTLSConfig
@@ -46,24 +46,24 @@ _NANO = 1_000_000_000
 class ExtenderCallContext(msgspec.Struct, frozen=True, kw_only=True):
     """State shared by the extender clients of one plan."""
 
-    found: ConfiguredExtenders
+    configured: ConfiguredExtenders
     bodies: RequestBodyCache
     budget: CallBudget
     clock: Clock
-    tell: VerboseLogger = NullLogger()
+    log: VerboseLogger = NullLogger()
 
 
 class HttpFilter:
     """The client of one extender. `calls` counts its requests."""
 
     def __init__(
-        self, extender: Extender, exchange: BatchClient, caller: ExtenderCallContext
+        self, extender: Extender, client: BatchClient, context: ExtenderCallContext
     ) -> None:
         self.extender = extender
         self.calls = 0
-        self._exchange = exchange
-        self._caller = caller
-        self._breaker = CircuitBreaker(caller.clock)
+        self._client = client
+        self._context = context
+        self._breaker = CircuitBreaker(context.clock)
         self._timeout_s = extender.call_timeout.nanoseconds / _NANO
 
     @property
@@ -78,53 +78,55 @@ class HttpFilter:
 
     def is_interested(self, spec: PodSpec) -> bool:
         """Return whether the extender manages pods with this spec."""
-        return self._caller.found.is_interested(self.extender, spec)
+        return self._context.configured.is_interested(self.extender, spec)
 
-    def filter(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
+    def filter(self, queries: Sequence[ExtenderQuery]) -> list[ExtenderResult | ExtenderFailure]:
         """Send the requests, as far as the circuit breaker and the budget allow."""
-        budget = self._caller.budget
-        results: list[ExtenderVerdict | ExtenderFailure] = []
-        while left := questions[len(results) :]:
-            rejection = self._breaker.refusal or budget.refusal
+        budget = self._context.budget
+        results: list[ExtenderResult | ExtenderFailure] = []
+        while remaining := queries[len(results) :]:
+            rejection = self._breaker.rejection or budget.rejection
             if rejection:
-                return [*results, *([ExtenderFailure(text=rejection)] * len(left))]
-            results += self._send_batch(left[: budget.calls_left(CONCURRENCY_MAX)])
+                return [*results, *([ExtenderFailure(text=rejection)] * len(remaining))]
+            results += self._send_batch(remaining[: budget.calls_left(CONCURRENCY_MAX)])
         return results
 
     def _send_batch(
-        self, questions: Sequence[ExtenderQuery]
-    ) -> list[ExtenderVerdict | ExtenderFailure]:
+        self, queries: Sequence[ExtenderQuery]
+    ) -> list[ExtenderResult | ExtenderFailure]:
         """Send one batch concurrently."""
-        budget, clock = self._caller.budget, self._caller.clock
-        bodies = [self._body(question) for question in questions]
-        is_short = budget.seconds_left < self._timeout_s
+        budget, clock = self._context.budget, self._context.clock
+        bodies = [self._body(query) for query in queries]
+        is_budget_limited = budget.seconds_left < self._timeout_s
         started_s = clock.monotonic_s()
-        outcomes = self._exchange.post_all(
+        outcomes = self._client.post_all(
             bodies, timeout_s=min(self._timeout_s, budget.seconds_left)
         )
-        took_s = clock.monotonic_s() - started_s
-        budget.spend(seconds=took_s, calls=len(questions))
-        log_calls(self._caller.tell, filter_url(self.extender), bodies, outcomes, took_s=took_s)
-        self.calls += len(questions)
+        elapsed_s = clock.monotonic_s() - started_s
+        budget.spend(seconds=elapsed_s, calls=len(queries))
+        log_calls(
+            self._context.log, filter_url(self.extender), bodies, outcomes, elapsed_s=elapsed_s
+        )
+        self.calls += len(queries)
         for outcome in outcomes:
-            self._breaker.count(
+            self._breaker.record(
                 is_reached=not isinstance(outcome, HttpUnreachableError | HttpTimeoutError)
             )
         return [
-            ExtenderFailure(text=budget.out_of_time)
-            if is_short and isinstance(outcome, HttpTimeoutError)
-            else self._answer(outcome)
+            ExtenderFailure(text=budget.time_exhausted_message)
+            if is_budget_limited and isinstance(outcome, HttpTimeoutError)
+            else self._to_result(outcome)
             for outcome in outcomes
         ]
 
-    def _body(self, question: ExtenderQuery) -> bytes:
-        bodies = self._caller.bodies
-        pod = bodies.pod(question.appearance)
+    def _body(self, query: ExtenderQuery) -> bytes:
+        bodies = self._context.bodies
+        pod = bodies.pod(query.extender_key)
         if self.extender.node_cache_capable:
-            return wire.request_with_names(pod, question.nodes)
-        return wire.request_with_nodes(pod, map(bodies.node, question.nodes))
+            return wire.request_with_names(pod, query.nodes)
+        return wire.request_with_nodes(pod, map(bodies.node, query.nodes))
 
-    def _answer(self, outcome: bytes | HttpError) -> ExtenderVerdict | ExtenderFailure:
+    def _to_result(self, outcome: bytes | HttpError) -> ExtenderResult | ExtenderFailure:
         match outcome:
             case HttpStatusError(status=status):
                 verb, url = self.extender.filter_verb, filter_url(self.extender)
@@ -134,16 +136,16 @@ class HttpFilter:
             case HttpError():
                 return ExtenderFailure(text=str(outcome))
             case _:
-                return self._read(outcome)
+                return self._parse_response(outcome)
 
-    def _read(self, data: bytes) -> ExtenderVerdict | ExtenderFailure:
+    def _parse_response(self, data: bytes) -> ExtenderResult | ExtenderFailure:
         try:
             result = wire.read_filter_response(data, by_name=self.extender.node_cache_capable)
         except wire.MalformedFilterResponseError as error:
             return ExtenderFailure(text=f'Post "{filter_url(self.extender)}": {error}')
         if result.error:
-            return ExtenderFailure(text=result.error, is_answer=True)
-        return ExtenderVerdict(
+            return ExtenderFailure(text=result.error, is_reported=True)
+        return ExtenderResult(
             kept=result.kept, failed=result.failed, unresolvable=result.unresolvable
         )
 
@@ -153,35 +155,35 @@ def filter_url(extender: Extender) -> str:
 
 
 def http_target(
-    index: int, extender: Extender, given: LoadedSchedulerConfig, *, allowed: ExtenderCallOptions
+    index: int, extender: Extender, config: LoadedSchedulerConfig, *, options: ExtenderCallOptions
 ) -> HttpTarget:
     """Return the connection settings of the extender at `index` in the configuration.
 
     Raises a document error for invalid or forbidden TLS settings.
     """
-    if allowed.is_strict_tls and skips_verification(extender):
-        reason = f"{_UNCHECKED} --extender-strict-tls forbids this; {_REMEDY}"
-        raise given.origin.fault(("extenders", index, "enableHTTPS"), reason)
+    if options.is_strict_tls and skips_verification(extender):
+        reason = f"{_UNVERIFIED} --extender-strict-tls forbids this; {_REMEDY}"
+        raise config.origin.error(("extenders", index, "enableHTTPS"), reason)
     is_secure = extender.url_prefix.startswith("https://")
     settings = _tls_config(extender)
     try:
         context = client_context(settings) if is_secure or settings.insecure else None
     except HttpConfigError as error:
         path = ("extenders", index, "tlsConfig", error.field)
-        raise given.origin.fault(path, f"The extender cannot be called: {error.why}") from error
+        raise config.origin.error(path, f"The extender cannot be called: {error.reason}") from error
     return HttpTarget(url=filter_url(extender), tls=context, name=settings.server_name)
 
 
-def unverified_tls_problem(index: int, given: LoadedSchedulerConfig) -> InputProblem:
+def unverified_tls_problem(index: int, config: LoadedSchedulerConfig) -> InputProblem:
     return InputProblem(
-        source=given.origin.label,
+        source=config.origin.label,
         object=SCHEDULER_KIND,
         field=f"extenders[{index}].enableHTTPS",
-        message=f"{_UNCHECKED} {_REMEDY[0].upper()}{_REMEDY[1:]}",
+        message=f"{_UNVERIFIED} {_REMEDY[0].upper()}{_REMEDY[1:]}",
     )
 
 
-_UNCHECKED = (
+_UNVERIFIED = (
     "The server's certificate is not verified, as in kube-scheduler, because enableHTTPS is set "
     "without a CA."
 )
@@ -209,18 +211,18 @@ def _has_ca(settings: ExtenderTLSConfig | None) -> bool:
 
 
 def log_calls(
-    tell: VerboseLogger,
+    log: VerboseLogger,
     url: str,
     bodies: Sequence[bytes],
     outcomes: Sequence[bytes | HttpError],
     *,
-    took_s: float,
+    elapsed_s: float,
 ) -> None:
     """Log each call of a batch, with its bodies at higher verbosity."""
-    if not tell.hears(LogLevel.REQUEST):
+    if not log.hears(LogLevel.REQUEST):
         return
     for body, outcome in zip(bodies, outcomes, strict=True):
-        tell(
+        log(
             LogLevel.REQUEST,
             "extender_called",
             url=without_password(url),
@@ -228,12 +230,12 @@ def log_calls(
             answer=f"{len(outcome)} bytes"
             if isinstance(outcome, bytes)
             else _error_text(outcome, url),
-            round_seconds=round(took_s, 3),
+            round_seconds=round(elapsed_s, 3),
         )
-        if tell.hears(LogLevel.BODY):
-            tell(LogLevel.BODY, "extender_request", body=redact_body(body))
+        if log.hears(LogLevel.BODY):
+            log(LogLevel.BODY, "extender_request", body=redact_body(body))
             if isinstance(outcome, bytes):
-                tell(LogLevel.BODY, "extender_answer", body=redact_body(outcome))
+                log(LogLevel.BODY, "extender_answer", body=redact_body(outcome))
 
 
 def redact_body(body: bytes) -> str:
@@ -261,7 +263,7 @@ def _redact(value: Any) -> Any:
         case dict():
             return {name: _redact_field(name, inner) for name, inner in value.items()}
         case list():
-            return [_redact(each) for each in value]
+            return [_redact(item) for item in value]
         case _:
             return value
 
@@ -270,11 +272,11 @@ def _redact_field(name: str, value: Any) -> Any:
     if name == LAST_APPLIED or (name in SECRET_FIELDS and value):
         return REDACTED
     if name in VALUED_FIELDS and isinstance(value, list):
-        return [_redact_value(each) for each in value]
+        return [_redact_value(item) for item in value]
     return _redact(value)
 
 
-def _redact_value(each: Any) -> Any:
-    if isinstance(each, dict) and "value" in each:
-        return {**each, "value": REDACTED}
-    return each
+def _redact_value(item: Any) -> Any:
+    if isinstance(item, dict) and "value" in item:
+        return {**item, "value": REDACTED}
+    return item

@@ -1,7 +1,7 @@
 """Encodes pods and nodes for extender requests, each once.
 
-Nodes and templates are keyed by their ledger names. Pods are keyed by *appearance*, everything that
-an extender sees of them, and one pod represents all with the same key.
+Nodes and templates are keyed by their ledger names. Pods are keyed by everything that an extender
+sees of them, and one pod represents all with the same key.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -22,56 +22,53 @@ class RequestBodyCache:
         *,
         stored: frozenset[str],
         templates: Iterable[NodeTemplate],
-        concerns: Callable[[PodSpec], bool],
+        is_managed: Callable[[PodSpec], bool],
     ) -> None:
-        """`raws` are the original objects and `stored` the keys of existing pods.
-
-        `concerns` returns whether any extender manages a pod.
-        """
+        """`raws` are the original objects and `stored` the keys of existing pods."""
         self._raws = raws
         self._stored = stored
         self._templates = {template.node.name: template for template in templates}
-        self._concerns = concerns
-        self._concerned: dict[PodSpec, bool] = {}
-        self._appearances: dict[str, str] = {}
+        self._is_managed = is_managed
+        self._managed_by_spec: dict[PodSpec, bool] = {}
+        self._pod_keys: dict[str, str] = {}
         self._by_template: dict[tuple[int, str, PodSpec], str] = {}
         self._pods: dict[str, bytes] = {}
         self._nodes: dict[str, bytes] = {}
 
-    def appearance(self, pod: Pod) -> str:
+    def pod_key(self, pod: Pod) -> str:
         """Return the pod's key, or an empty string if no extender manages it."""
-        found = self._appearances.get(pod.uid)
-        if found is None:
-            found = self._appearances[pod.uid] = self._appearance(pod)
-        return found
+        key = self._pod_keys.get(pod.uid)
+        if key is None:
+            key = self._pod_keys[pod.uid] = self._compute_pod_key(pod)
+        return key
 
-    def pod(self, appearance: str) -> bytes:
+    def pod(self, pod_key: str) -> bytes:
         """Return the first pod with this key."""
-        return self._pods[appearance]
+        return self._pods[pod_key]
 
     def node(self, name: str) -> bytes:
         encoded = self._nodes.get(name)
         if encoded is None:
-            encoded = self._nodes[name] = self._encoded(name)
+            encoded = self._nodes[name] = self._encode_node(name)
         return encoded
 
-    def _appearance(self, pod: Pod) -> str:
-        concerned = self._concerned.get(pod.spec)
-        if concerned is None:
-            concerned = self._concerned[pod.spec] = self._concerns(pod.spec)
-        if not concerned:
+    def _compute_pod_key(self, pod: Pod) -> str:
+        is_managed = self._managed_by_spec.get(pod.spec)
+        if is_managed is None:
+            is_managed = self._managed_by_spec[pod.spec] = self._is_managed(pod.spec)
+        if not is_managed:
             return ""
         raw = self._raws[f"Pod/{pod.key}"]
         # The pods of one manifest share the same template object.
         key = (id(raw), pod.namespace, pod.spec)
-        known = self._by_template.get(key)
-        if known is None:
+        fingerprint = self._by_template.get(key)
+        if fingerprint is None:
             encoded = extender.pod_object(pod, raw, is_stored=pod.key in self._stored)
-            known = self._by_template[key] = extender.pod_fingerprint(encoded)
-            self._pods.setdefault(known, encoded)
-        return known
+            fingerprint = self._by_template[key] = extender.pod_fingerprint(encoded)
+            self._pods.setdefault(fingerprint, encoded)
+        return fingerprint
 
-    def _encoded(self, name: str) -> bytes:
+    def _encode_node(self, name: str) -> bytes:
         template = self._templates.get(name)
         if template is None:
             return extender.node_object(self._raws[f"Node/{name}"])

@@ -16,7 +16,7 @@ from springtide.vendors.ascend.config import FAMILY_NAME, AscendConfig, Chip
 def additions_of(pod: Pod, config: AscendConfig) -> AdmissionAdditions:
     """Return the environment variables and runtime class to add to an admitted pod."""
     containers = (*pod.spec.init_containers, *pod.spec.containers)
-    taken = [
+    requested = [
         chip
         for container in containers
         for chip in config.chips
@@ -29,8 +29,8 @@ def additions_of(pod: Pod, config: AscendConfig) -> AdmissionAdditions:
             for chip in config.chips
             if chip.hides_chips and _limit(container, chip.count_name) is None
         ),
-        runtime_class=next((chip.runtime_class for chip in taken if chip.runtime_class), ""),
-        is_taken=bool(taken),
+        runtime_class=next((chip.runtime_class for chip in requested if chip.runtime_class), ""),
+        is_claimed=bool(requested),
     )
 
 
@@ -42,7 +42,7 @@ def mutate_container(container: Container, chip: Chip, *, is_soft: bool) -> Cont
     count = limit.value()
     if chip.is_paired and chip.is_super_pod:
         if count != 1 and count % 2:
-            return _denied(f"{chip.word} device request must be 1 or 2*n, got {count}")
+            return _denied(f"{chip.common_word} device request must be 1 or 2*n, got {count}")
         if count == 1:
             container = with_amount(container, chip.count_name, 2)
     cores = effective_quantity(container, chip.cores_name)
@@ -63,7 +63,7 @@ def _memory(container: Container, chip: Chip, *, is_soft: bool) -> int | Rejecti
         return chip.allocatable_mib
     if is_soft:
         return limit.value()
-    trimmed = chip.trimmed(limit.value()).memory_mib
+    trimmed = chip.template_for(limit.value()).memory_mib
     if trimmed <= 0:
         return _denied(f"{chip.memory_name} {limit.value()} is invalid")
     return trimmed

@@ -16,7 +16,7 @@ from springtide.engine.devices.standard_request import ChipConfig
 FAMILY_NAME: Final = "Ascend"
 """One family covers all chip types."""
 
-PAIRED_WORD: Final = "Ascend910C"
+PAIRED_MODEL: Final = "Ascend910C"
 """The chip type that comes in modules of two."""
 
 NETWORKED_PREFIX: Final = "Ascend910"
@@ -52,14 +52,14 @@ class Chip(ChipConfig, frozen=True, kw_only=True, cache_hash=True):
     @property
     def is_paired(self) -> bool:
         """Return whether two of these chips form a module."""
-        return self.word == PAIRED_WORD
+        return self.common_word == PAIRED_MODEL
 
     @property
     def is_networked(self) -> bool:
         """Return whether these chips can have a high-speed interconnect."""
-        return self.word.startswith(NETWORKED_PREFIX)
+        return self.common_word.startswith(NETWORKED_PREFIX)
 
-    def trimmed(self, memory_mib: int) -> VnpuTemplate:
+    def template_for(self, memory_mib: int) -> VnpuTemplate:
         """Return the smallest sufficient template, or an unnamed one for the whole chip.
 
         Its memory is 0 if the request exceeds the chip.
@@ -76,12 +76,12 @@ def ascend_chip(chip: ChipConfig) -> Chip:
     return chip
 
 
-def _chip(word: str, *templates: VnpuTemplate, mib: int, is_super_pod: bool = False) -> Chip:
+def _chip(model: str, *templates: VnpuTemplate, mib: int, is_super_pod: bool = False) -> Chip:
     return Chip(
-        word=word,
-        count_name=f"huawei.com/{word}",
-        memory_name=f"huawei.com/{word}-memory",
-        cores_name=f"huawei.com/{word}-core",
+        common_word=model,
+        count_name=f"huawei.com/{model}",
+        memory_name=f"huawei.com/{model}-memory",
+        cores_name=f"huawei.com/{model}-core",
         allocatable_mib=mib,
         capacity_mib=mib,
         is_super_pod=is_super_pod,
@@ -160,8 +160,8 @@ def config_from(document: Mapping[str, object]) -> AscendConfig:
         return DEFAULT_CONFIG
     section = document.get("vnpus") or {}
     # Older configurations have the list of chips here.
-    whole = {"configs": section} if isinstance(section, list) else section
-    config = read_section(whole, AscendConfig, name="vnpus")
+    normalized = {"configs": section} if isinstance(section, list) else section
+    config = read_section(normalized, AscendConfig, name="vnpus")
     return structs.replace(config, chips=tuple(_sort_templates(chip) for chip in config.chips))
 
 

@@ -6,6 +6,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import asdict, replace
 
+from springtide._compat.members import deprecated_aliases
 from springtide.engine.devices.family import AdmissionAdditions, DevicePortion, PodResources
 from springtide.engine.devices.reasons import DeviceReason
 from springtide.engine.devices.standard import StandardFamily
@@ -43,6 +44,7 @@ class _Partition(msgspec.Struct, frozen=True, omit_defaults=True):
     cores: int = msgspec.field(name="core", default=0)
 
 
+@deprecated_aliases(ask="parse_pod_request", spell="to_resources")
 class Ascend(StandardFamily):
     """Ascend NPUs: whole chips, chips partitioned by templates, modules of two, and the soft split."""
 
@@ -73,13 +75,15 @@ class Ascend(StandardFamily):
         super().__init__(node_policy=node_policy, device_policy=device_policy, is_strict=is_strict)
 
     def inventory(self, node: Node) -> Inventory | Rejection | None:
-        found = super().inventory(node)
-        if not isinstance(found, Inventory):
-            return found
+        inventory = super().inventory(node)
+        if not isinstance(inventory, Inventory):
+            return inventory
         override = node.annotations.get(SOFT_SPLIT)
         is_soft = self.config.has_soft_split if override is None else override == "true"
         mode = SOFT if is_soft else ""
-        return Inventory(self.name, tuple(replace(each, mode=mode) for each in found.devices))
+        return Inventory(
+            self.name, tuple(replace(device, mode=mode) for device in inventory.devices)
+        )
 
     def mutate(
         self, container: Container, chip: ChipConfig, options: Mapping[str, str]
@@ -91,16 +95,16 @@ class Ascend(StandardFamily):
     def additions(self, pod: Pod) -> AdmissionAdditions:
         return additions_of(pod, self.config)
 
-    def ask(self, pod: Pod) -> AscendPodRequest | Rejection | None:
-        request = super().ask(pod)
+    def parse_pod_request(self, pod: Pod) -> AscendPodRequest | Rejection | None:
+        request = super().parse_pod_request(pod)
         if not isinstance(request, StandardPodRequest):
             return request
         return AscendPodRequest(**asdict(request), is_soft=pod.annotations.get(SPLIT_MODE) == SOFT)
 
-    def spell(self, portion: DevicePortion) -> PodResources | Rejection:
+    def to_resources(self, portion: DevicePortion) -> PodResources | Rejection:
         if portion.cores:
             return self.reject(f"Ascend cores are shared only with {SPLIT_MODE}: {SOFT}")
-        return super().spell(portion)
+        return super().to_resources(portion)
 
     def default_memory(self, chip: ChipConfig) -> int | None:
         return ascend_chip(chip).allocatable_mib or None
@@ -113,8 +117,10 @@ class Ascend(StandardFamily):
             for grants in allocation.containers
             for grant in grants
         ]
-        written = {PARTITIONS.format(word=chip.word): msgspec.json.encode(partitions).decode()}
-        return written if at_s is None else {**written, PREDICATE_TIME: str(at_s)}
+        annotations = {
+            PARTITIONS.format(word=chip.common_word): msgspec.json.encode(partitions).decode()
+        }
+        return annotations if at_s is None else {**annotations, PREDICATE_TIME: str(at_s)}
 
     def explain(self, pod: StandardPodRequest, devices: tuple[Device, ...]) -> dict[str, str]:
         texts = super().explain(pod, devices)

@@ -38,7 +38,7 @@ class AscendFit(StandardFit):
     def __init__(self, pod: StandardPodRequest) -> None:
         super().__init__(pod)
         self._is_soft = isinstance(pod, AscendPodRequest) and pod.is_soft
-        self.has_bonus = any(ascend_chip(each.chip).is_networked for each in pod.all_requests())
+        self.has_bonus = any(ascend_chip(req.chip).is_networked for req in pod.all_requests())
 
     def search(
         self, request: ChipRequest, trial: StandardTrial, order: list[int]
@@ -54,7 +54,7 @@ class AscendFit(StandardFit):
             return picked
         # HAMi counts pairs out of the requested chips, not out of the candidates.
         return checks.rejection_of(
-            FAMILY_NAME, rejected, picked=len(picked), total=request.count, tells_none=True
+            FAMILY_NAME, rejected, picked=len(picked), total=request.count, reports_zero=True
         )
 
     def select(
@@ -62,7 +62,7 @@ class AscendFit(StandardFit):
     ) -> list[int]:
         if request.count == 1 or not ascend_chip(request.chip).is_networked:
             return super().select(request, trial, passing)
-        candidates = candidate_positions(request.chip.word, trial.inventory)
+        candidates = candidate_positions(request.chip.common_word, trial.inventory)
         if None in [trial.devices[position].network for position in candidates]:
             return super().select(request, trial, passing)
         return nearest(trial.devices, list(passing), request.count)
@@ -71,7 +71,7 @@ class AscendFit(StandardFit):
         grant = super().grant(request, trial, position)
         if self._is_soft:
             return grant
-        return replace(grant, profile=ascend_chip(request.chip).trimmed(grant.memory_mib).name)
+        return replace(grant, profile=ascend_chip(request.chip).template_for(grant.memory_mib).name)
 
     def is_countable(self, request: ChipRequest) -> bool:
         return not needs_pairs(self.pod, request)
@@ -96,14 +96,14 @@ class AscendFit(StandardFit):
 
     def constant_bonus(self, inventory: Inventory) -> float | None:
         total = 0.0
-        by_word: dict[str, list[int]] = {}
+        by_model: dict[str, list[int]] = {}
         for request in self.pod.all_requests():
             if ascend_chip(request.chip).is_networked:
-                by_word.setdefault(request.chip.word, []).append(request.count)
-        for word, counts in by_word.items():
+                by_model.setdefault(request.chip.common_word, []).append(request.count)
+        for model, counts in by_model.items():
             networks = {
                 inventory.devices[position].network
-                for position in candidate_positions(word, inventory)
+                for position in candidate_positions(model, inventory)
             }
             if networks == {None} or not networks:
                 continue
@@ -113,38 +113,40 @@ class AscendFit(StandardFit):
         return _BONUS_SCALE * total
 
     def bonus(self, view: DeviceView, chosen: list[list[int]]) -> float:
-        by_word: dict[str, list[list[int]]] = {}
+        by_model: dict[str, list[list[int]]] = {}
         for request, positions in zip(self.pod.all_requests(), chosen, strict=True):
             if ascend_chip(request.chip).is_networked:
-                by_word.setdefault(request.chip.word, []).append(positions)
+                by_model.setdefault(request.chip.common_word, []).append(positions)
         return _BONUS_SCALE * sum(
-            locality(view.inventory.devices, each) for each in by_word.values()
+            locality(view.inventory.devices, groups) for groups in by_model.values()
         )
 
 
-def scores(ask: AscendPodRequest, columns: DeviceColumns, rows: Rows, *, loads: Float32) -> Float32:
+def scores(
+    request: AscendPodRequest, columns: DeviceColumns, rows: Rows, *, loads: Float32
+) -> Float32:
     """Return each row's score: the load, negated under spread, plus a network bonus."""
-    return AscendFit(ask).scores(columns, rows, loads)
+    return AscendFit(request).scores(columns, rows, loads)
 
 
 def _in_pairs(
-    cells: DeviceCells, request: ChipRequest, found: Codes, accepts: Bool
+    cells: DeviceCells, request: ChipRequest, codes: Codes, accepts: Bool
 ) -> DeviceResults:
     """Check for enough chips in complete modules, pairing once per distinct inventory."""
     present = sorted_unique(cells.inventory)
     partner: Int32 = np.tile(np.arange(cells.columns.width, dtype=np.int32), (len(present), 1))
-    is_clear = np.ones(len(present), np.bool_)
+    is_unambiguous = np.ones(len(present), np.bool_)
     for index, code in enumerate(present.tolist()):
         positions = topology.partners(cells.columns.inventories.values[code]) if code >= 0 else ()
         if positions is None:
-            is_clear[index] = False
+            is_unambiguous[index] = False
         else:
             partner[index, : len(positions)] = positions
-    which = np.searchsorted(present, cells.inventory)
-    others = partner.take(which, axis=0)
-    is_own = others == np.arange(cells.columns.width)
-    paired = accepts & np.take_along_axis(accepts, others, axis=1) & ~is_own
-    clear = is_clear.take(which)
-    enough = np.where(clear, count_per_row(paired), count_per_row(accepts)) >= request.count
+    indices = np.searchsorted(present, cells.inventory)
+    others = partner.take(indices, axis=0)
+    is_unpaired = others == np.arange(cells.columns.width)
+    paired = accepts & np.take_along_axis(accepts, others, axis=1) & ~is_unpaired
+    unambiguous = is_unambiguous.take(indices)
+    enough = np.where(unambiguous, count_per_row(paired), count_per_row(accepts)) >= request.count
     fits: Bool = np.logical_and(enough, request.count % 2 == 0)
-    return DeviceResults(fits=fits, is_exact=fits & clear, codes=found)
+    return DeviceResults(fits=fits, is_exact=fits & unambiguous, codes=codes)

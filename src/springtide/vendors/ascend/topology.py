@@ -12,16 +12,16 @@ from springtide.model.device import Device, Inventory
 _MODULE_SIZE = 2
 
 
-def whole_modules(devices: Sequence[Device], collected: Sequence[int], count: int) -> list[int]:
+def whole_modules(devices: Sequence[Device], passing: Sequence[int], count: int) -> list[int]:
     """Take complete modules in index order, until there are `count` chips or none is left."""
     modules: dict[int, list[int]] = {}
-    for position in collected:
+    for position in passing:
         modules.setdefault(devices[position].index // _MODULE_SIZE, []).append(position)
-    taken: list[int] = []
+    picked: list[int] = []
     for _, module in sorted(modules.items()):
-        if len(taken) < count and len(module) == _MODULE_SIZE:
-            taken += module
-    return taken
+        if len(picked) < count and len(module) == _MODULE_SIZE:
+            picked += module
+    return picked
 
 
 @lru_cache(maxsize=INVENTORIES_MAX)
@@ -35,8 +35,8 @@ def partners(inventory: Inventory) -> tuple[int, ...] | None:
         modules.setdefault(device.index // _MODULE_SIZE, []).append(position)
     if any(len(module) > _MODULE_SIZE for module in modules.values()):
         return None
-    found = list(range(len(inventory.devices)))
+    positions = list(range(len(inventory.devices)))
     for module in modules.values():
         if len(module) == _MODULE_SIZE:
-            found[module[0]], found[module[1]] = module[1], module[0]
-    return tuple(found)
+            positions[module[0]], positions[module[1]] = module[1], module[0]
+    return tuple(positions)

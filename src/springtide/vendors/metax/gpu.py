@@ -46,7 +46,7 @@ class MetaxGpuFit(StandardFit):
             costs = msgspec.json.decode(text, type=dict[int, register.Int32])
         except msgspec.DecodeError:
             costs = {}
-        return _BASE_SCORE - costs.get(sum(each.count for each in self.pod.all_requests()), 0)
+        return _BASE_SCORE - costs.get(sum(request.count for request in self.pod.all_requests()), 0)
 
 
 class MetaxGpu(StandardFamily):
@@ -55,7 +55,7 @@ class MetaxGpu(StandardFamily):
     name = "Metax-GPU"
     title = "MetaX GPU"
     section = "metax"
-    chips = (ChipConfig(word=name, count_name="metax-tech.com/gpu"),)
+    chips = (ChipConfig(common_word=name, count_name="metax-tech.com/gpu"),)
     default_cores = 100
     has_stock_plugin = True
     reader = CapacityReader("metax", slots=1, memory_mib=65536)
@@ -66,6 +66,8 @@ class MetaxGpu(StandardFamily):
     fit = MetaxGpuFit
 
     def read_devices(self, node: Node, chip: ChipConfig) -> Sequence[Device]:
-        given = node.annotations
-        costs = tuple((policy, given[key]) for policy, key in _COSTS.items() if key in given)
-        return [replace(each, status=costs) for each in super().read_devices(node, chip)]
+        annotations = node.annotations
+        costs = tuple(
+            (policy, annotations[key]) for policy, key in _COSTS.items() if key in annotations
+        )
+        return [replace(device, status=costs) for device in super().read_devices(node, chip)]

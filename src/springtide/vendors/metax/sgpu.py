@@ -91,7 +91,7 @@ class MetaxSgpu(StandardFamily):
     config_keys = ("resourceVCountName", "resourceVMemoryName", "resourceVCoreName")
     chips = (
         SgpuConfig(
-            word=name,
+            common_word=name,
             count_name="metax-tech.com/sgpu",
             memory_name="metax-tech.com/vmemory",
             cores_name="metax-tech.com/vcore",
@@ -149,17 +149,19 @@ class MetaxSgpu(StandardFamily):
             chip = replace(chip, memory_factor=1)
         return super().parse_request(replace(container, requests=()), chip)
 
-    def wishes(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
+    def reducible_requests(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
         # A number of bytes would be rewritten without its suffix, and then mean GiB.
-        return tuple(each for each in super().wishes(pod) if each.asked < _MIB)
+        return tuple(
+            request for request in super().reducible_requests(pod) if request.requested < _MIB
+        )
 
     def decode(self, pod: Pod) -> Allocation | Rejection | None:
-        held = super().decode(pod)
-        if not isinstance(held, Allocation):
-            return held
+        allocation = super().decode(pod)
+        if not isinstance(allocation, Allocation):
+            return allocation
         # The device plugin applies a QoS policy only together with its own allocation record.
         applied = pod.annotations if _ALLOCATED in pod.annotations else {**pod.annotations, QOS: ""}
-        return replace(held, tenant=tenant_of(applied))
+        return replace(allocation, tenant=tenant_of(applied))
 
     def shares(self, allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare, ...]:
         shares = super().shares(allocation, inventory)
@@ -169,7 +171,7 @@ class MetaxSgpu(StandardFamily):
         self, chip: ChipConfig, allocation: Allocation, at_s: int | None
     ) -> Mapping[str, str]:
         shares = [
-            [_Share(each.device_id, each.cores, each.memory_mib) for each in grants]
+            [_Share(grant.device_id, grant.cores, grant.memory_mib) for grant in grants]
             for grants in allocation.containers
         ]
         return {

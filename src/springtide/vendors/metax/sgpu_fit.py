@@ -63,17 +63,17 @@ class TenantCheck(ScalarCheck):
     def scalar(self, trial: StandardTrial, position: int) -> int:
         if not trial.slots[position]:
             return 0
-        use = trial.uses[position]
-        online, offline = _class_counts(use.tenants)
+        usage = trial.uses[position]
+        online, offline = _class_counts(usage.tenants)
         has_class = self._class in {ONLINE, OFFLINE}
         if has_class != bool(online or offline) or (online and self._class == OFFLINE):
             return checks.OTHER_APP_CLASS
-        is_own = trial.slots[position] > use.slots
-        if self._class == ONLINE or self.request.cores == PERCENT or is_own:
+        is_used_by_pod = trial.slots[position] > usage.slots
+        if self._class == ONLINE or self.request.cores == PERCENT or is_used_by_pod:
             return 0
         # The device plugin reports a new policy with a delay, so the pods' policy comes first.
-        policy = max((each.partition("/")[2] for each in use.tenants), default="")
-        if policy and (use.slots, use.cores) == (1, PERCENT):
+        policy = max((tenant.partition("/")[2] for tenant in usage.tenants), default="")
+        if policy and (usage.slots, usage.cores) == (1, PERCENT):
             return 0
         policy = policy or dict(trial.devices[position].status).get(QOS, "")
         return 0 if policy in {"", self._qos} else checks.OTHER_QOS
@@ -120,37 +120,39 @@ class SgpuFit(StandardFit):
         if len(free) <= count:
             return free
         if self._class == ONLINE:
-            return sorted(free, key=lambda each: _crowding(trial.uses[each]))[:count]
+            return sorted(free, key=lambda position: _online_sort_key(trial.uses[position]))[:count]
         zones, others = group_by_network(trial.devices, free)
         zones.sort(key=len)
-        large = (zone for zone in zones if len(zone) >= count)
-        return next(large, [*chain(*zones), *others])[:count]
+        sufficient = (zone for zone in zones if len(zone) >= count)
+        return next(sufficient, [*chain(*zones), *others])[:count]
 
     def grant(self, request: ChipRequest, trial: StandardTrial, position: int) -> DeviceGrant:
         grant = super().grant(request, trial, position)
         return replace(grant, cores=0) if self._class == ONLINE else grant
 
     def bonus(self, view: DeviceView, chosen: list[list[int]]) -> float:
-        taken = set(chain(*chosen))
+        picked = set(chain(*chosen))
         if self._class == ONLINE:
-            counts = (_class_counts(view.uses[each].tenants) for each in taken)
+            counts = (_class_counts(view.usages[position].tenants) for position in picked)
             score = -sum(20 * on + 2 * off if on else 100 * off for on, off in counts)
         else:
-            idle = {position for position, use in enumerate(view.uses) if not use.slots}
-            own, before, after = (_link_score(view, each) for each in (taken, idle, idle - taken))
+            idle = {position for position, usage in enumerate(view.usages) if not usage.slots}
+            own, before, after = (
+                _link_score(view, group) for group in (picked, idle, idle - picked)
+            )
             score = 10 * own - (before - own - after)
         return score * (-_BONUS_SCALE if self.pod.node_policy == SPREAD else _BONUS_SCALE)
 
 
 @lru_cache(maxsize=1024)
 def _class_counts(tenants: tuple[str, ...]) -> tuple[int, int]:
-    classes = [each.partition("/")[0] for each in tenants]
+    classes = [tenant.partition("/")[0] for tenant in tenants]
     return classes.count(ONLINE), classes.count(OFFLINE)
 
 
-def _crowding(use: DeviceUsage) -> tuple[bool, int, int]:
+def _online_sort_key(usage: DeviceUsage) -> tuple[bool, int, int]:
     """Order devices for an online pod, which avoids slowing down offline-only devices."""
-    online, offline = _class_counts(use.tenants)
+    online, offline = _class_counts(usage.tenants)
     return offline > 0 and not online, online, offline
 
 

@@ -28,16 +28,16 @@ def admit_spec(spec: PodSpec, config: NvidiaConfig) -> PodSpec | Rejection:
 def additions_of(pod: Pod, config: NvidiaConfig) -> AdmissionAdditions:
     """Return the environment variables and runtime class to add to an admitted pod."""
     containers = (*pod.spec.init_containers, *pod.spec.containers)
-    found = [_has_cards(each, config) for each in containers]
-    pairs = zip(containers, found, strict=True)
+    uses_cards = [_has_cards(container, config) for container in containers]
+    pairs = zip(containers, uses_cards, strict=True)
     return AdmissionAdditions(
         environment=tuple(
             (container.name, name, value)
             for container, has_cards in pairs
             for name, value in _variables(container, config, has_cards=has_cards)
         ),
-        runtime_class=config.runtime_class if any(found) else "",
-        is_taken=any(found),
+        runtime_class=config.runtime_class if any(uses_cards) else "",
+        is_claimed=any(uses_cards),
     )
 
 
@@ -57,8 +57,8 @@ def _has_cards(container: Container, config: NvidiaConfig) -> bool:
     """Return whether the container has a GPU limit, or a GPU request with a core limit."""
     if not config.count_name or effective_quantity(container, config.count_name) is None:
         return False
-    named = (config.count_name, config.cores_name)
-    return any(name and lookup(container.limits, name) is not None for name in named)
+    names = (config.count_name, config.cores_name)
+    return any(name and lookup(container.limits, name) is not None for name in names)
 
 
 def _admit_container(container: Container, config: NvidiaConfig) -> Container | Rejection:
@@ -69,7 +69,7 @@ def _admit_container(container: Container, config: NvidiaConfig) -> Container | 
             reasons=(_denial(container.name, config.percentage_name, pct.value()),),
             is_unresolvable=True,
         )
-    if _misses_count(container, config):
+    if _lacks_count(container, config):
         container = with_amount(container, config.count_name, config.default_count)
     if _is_exclusive(container, config):
         container = with_amount(container, config.cores_name, PERCENT)
@@ -83,7 +83,7 @@ def _denial(container: str, name: str, value: int) -> str:
     )
 
 
-def _misses_count(container: Container, config: NvidiaConfig) -> bool:
+def _lacks_count(container: Container, config: NvidiaConfig) -> bool:
     others = (config.cores_name, config.memory_name, config.percentage_name)
     return (
         config.default_count > 0

@@ -29,7 +29,7 @@ class Eligibility(msgspec.Struct, frozen=True, kw_only=True):
     in_order: tuple[int, ...]
     codes: tuple[int, ...]
     has_mig: bool
-    has_bare: bool
+    has_bare_type: bool
 
     @property
     def candidates(self) -> frozenset[int]:
@@ -38,7 +38,7 @@ class Eligibility(msgspec.Struct, frozen=True, kw_only=True):
 
 
 @lru_cache(maxsize=_ELIGIBILITIES_MAX)
-def eligibility(ask: NvidiaPodRequest, inventory: Inventory) -> Eligibility:
+def eligibility(pod_request: NvidiaPodRequest, inventory: Inventory) -> Eligibility:
     """Run the checks that depend only on the registration."""
     devices = inventory.devices
     candidates = tuple(
@@ -48,63 +48,67 @@ def eligibility(ask: NvidiaPodRequest, inventory: Inventory) -> Eligibility:
     )
     return Eligibility(
         in_order=candidates,
-        codes=tuple(static_rejection_code(ask, device) for device in devices),
+        codes=tuple(static_rejection_code(pod_request, device) for device in devices),
         has_mig=any(devices[position].mode == mig.MODE for position in candidates),
-        has_bare=any(device.type == FAMILY_NAME for device in devices),
+        has_bare_type=any(device.type == FAMILY_NAME for device in devices),
     )
 
 
-def static_rejection_code(ask: NvidiaPodRequest, device: Device) -> int:
+def static_rejection_code(pod_request: NvidiaPodRequest, device: Device) -> int:
     """Return the first failing check that is independent of usage, or 0."""
     if not device.is_healthy:
         return checks.UNHEALTHY
     if device.is_cordoned:
         return checks.CORDONED
-    if not type_ok(device.type, use=ask.use_types, avoid=ask.avoid_types):
+    if not type_ok(device.type, use=pod_request.use_types, avoid=pod_request.avoid_types):
         return checks.OTHER_TYPE
-    if not mode_ok(ask, device.mode):
+    if not mode_ok(pod_request, device.mode):
         return checks.OTHER_TYPE
-    if not uuid_ok(device.id, use=ask.use_ids, avoid=ask.avoid_ids):
+    if not uuid_ok(device.id, use=pod_request.use_ids, avoid=pod_request.avoid_ids):
         return checks.OTHER_ID
     return 0
 
 
-def mode_ok(ask: NvidiaPodRequest, mode: str) -> bool:
+def mode_ok(pod_request: NvidiaPodRequest, mode: str) -> bool:
     """Return whether the pod's mode annotation, if any, contains the card's mode."""
-    return ask.vgpu_mode is None or mode in ask.vgpu_mode
+    return pod_request.vgpu_mode is None or mode in pod_request.vgpu_mode
 
 
 class CardTrial(DeviceTrial):
-    """Tentative card usage, including MIG placements and the pod's quota (`bound`)."""
+    """Tentative card usage, including MIG placements and the pod's quota."""
 
-    __slots__ = ("bound", "eligible", "geometries", "kind", "occupied")
+    __slots__ = ("eligible", "geometries", "kind", "occupied", "quota")
 
     def __init__(
         self,
         view: DeviceView,
-        ask: NvidiaPodRequest,
+        pod_request: NvidiaPodRequest,
         *,
         kind: Inventory,
-        bound: PodQuotaTracker | None = None,
+        quota: PodQuotaTracker | None = None,
         ranks: tuple[int, ...] = (),
     ) -> None:
         super().__init__(view, ranks)
-        self.bound = bound
+        self.quota = quota
         self.kind = kind
-        self.geometries = ask.geometries
-        self.eligible = eligibility(ask, kind)
-        self.occupied = [use.occupied for use in view.uses]
+        self.geometries = pod_request.geometries
+        self.eligible = eligibility(pod_request, kind)
+        self.occupied = [usage.occupied for usage in view.usages]
 
-    def tries(
-        self, ask: NvidiaPodRequest, request: GpuRequest, *, among: Sequence[int] | None = None
+    def ordered_candidates(
+        self,
+        pod_request: NvidiaPodRequest,
+        request: GpuRequest,
+        *,
+        among: Sequence[int] | None = None,
     ) -> list[int]:
         """Return the candidates, or those in `among`, in preference order."""
         return self.order(
-            ask.device_policy,
-            partial(_added, request) if self.eligible.has_bare else None,
-            weights=ask.weights,
-            numa_bind=ask.numa_bind,
-            among=(self.listed or self.eligible.in_order) if among is None else among,
+            pod_request.device_policy,
+            partial(_added_usage, request) if self.eligible.has_bare_type else None,
+            weights=pod_request.weights,
+            numa_bind=pod_request.numa_bind,
+            among=(self.last_order or self.eligible.in_order) if among is None else among,
         )
 
     def occupy(self, position: int, placement: MigPlacement) -> None:
@@ -132,7 +136,7 @@ def requested_memory(request: GpuRequest, device: Device) -> int:
     return device.memory_mib * (request.memory_pct or 0) // 100
 
 
-def _added(request: GpuRequest, device: Device) -> AddedUsage | None:
+def _added_usage(request: GpuRequest, device: Device) -> AddedUsage | None:
     # HAMi adds the request to the score only for the exact type "NVIDIA", which no plugin
     # registers. Real cards are scored by current usage.
     if device.type != FAMILY_NAME:

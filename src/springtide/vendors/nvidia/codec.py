@@ -84,16 +84,16 @@ def decode(
     if text is None or has_failed_bind(pod):
         return None
     try:
-        written = containers.entries(text)
+        decoded = containers.entries(text)
     except MalformedAnnotationError as error:
         return unreadable_allocation(FAMILY_NAME, pod, f"{ALLOCATED}: {error}")
     if "[" in text:
-        written = tuple(tuple(map(decode_instance, grants)) for grants in written)
-    is_aligned = not pod.spec.init_containers and len(written) >= len(pod.spec.containers)
+        decoded = tuple(tuple(map(decode_instance, grants)) for grants in decoded)
+    is_aligned = not pod.spec.init_containers and len(decoded) >= len(pod.spec.containers)
     if is_aligned and MIG_ALLOCATIONS not in pod.annotations:
-        return Allocation(family=FAMILY_NAME, containers=written, init_count=0)
+        return Allocation(family=FAMILY_NAME, containers=decoded, init_count=0)
     reservations = _read_reservations(pod)
-    granted = _with_instances(written, reservations) if reservations else written
+    granted = _with_instances(decoded, reservations) if reservations else decoded
     has_request = _requests_gpus(pod.spec, config)
     aligned = without_finished_init(realign_grants(granted, has_request), pod, is_strict=is_strict)
     return Allocation(
@@ -109,7 +109,8 @@ def decode(
 def _requests_gpus(spec: PodSpec, config: NvidiaConfig) -> tuple[bool, ...]:
     """Return for each container, init containers first, whether it requests GPUs."""
     return tuple(
-        request_of(each, config) is not None for each in (*spec.init_containers, *spec.containers)
+        request_of(container, config) is not None
+        for container in (*spec.init_containers, *spec.containers)
     )
 
 
@@ -122,20 +123,20 @@ def _with_links_and_cordons(
     devices: Sequence[Device], scores: Sequence[tuple[str, links.Links]], cordoned: frozenset[str]
 ) -> tuple[Device, ...]:
     by_id = dict(scores)
-    noted: list[Device] = []
+    updated: list[Device] = []
     for device in devices:
         # With duplicate IDs, only the first card gets the scores.
         pairs = by_id.pop(device.id, ())
         is_cordoned = device.id in cordoned
         if pairs or is_cordoned:
             device = structs.replace(device, links=pairs, is_cordoned=is_cordoned)  # noqa: PLW2901
-        noted.append(device)
-    return tuple(noted)
+        updated.append(device)
+    return tuple(updated)
 
 
 def created_mig_instances(pod: Pod) -> tuple[mig.MigReservation, ...]:
     """Return the MIG instances that the plugin has created; none if malformed."""
-    return tuple(each for each in _read_reservations(pod) if each.is_realised)
+    return tuple(item for item in _read_reservations(pod) if item.is_created)
 
 
 def _reservations(allocated: Sequence[Grants]) -> Sequence[mig.MigReservation]:
@@ -162,18 +163,18 @@ def _read_reservations(pod: Pod) -> tuple[mig.MigReservation, ...]:
 
 
 def _with_instances(
-    written: Sequence[Grants], reservations: Sequence[mig.MigReservation]
+    decoded: Sequence[Grants], reservations: Sequence[mig.MigReservation]
 ) -> tuple[Grants, ...]:
-    places: Mapping[tuple[int, int], mig.MigReservation] = {
+    by_index: Mapping[tuple[int, int], mig.MigReservation] = {
         (reservation.container_index, reservation.device_index): reservation
         for reservation in reservations
     }
     return tuple(
         tuple(
-            _with_instance(grant, places.get((container_index, device_index)))
+            _with_instance(grant, by_index.get((container_index, device_index)))
             for device_index, grant in enumerate(grants)
         )
-        for container_index, grants in enumerate(written)
+        for container_index, grants in enumerate(decoded)
     )
 
 
@@ -186,9 +187,9 @@ def _with_instance(grant: DeviceGrant, reservation: mig.MigReservation | None) -
 def _unclaimed(
     reservations: Sequence[mig.MigReservation], allocated: Sequence[Grants]
 ) -> tuple[tuple[str, MigPlacement], ...]:
-    left = [(reservation.device_id, reservation.placement) for reservation in reservations]
+    unclaimed = [(reservation.device_id, reservation.placement) for reservation in reservations]
     for grants in allocated:
         for grant in grants:
             if grant.mig_placement is not None and not grant.mig_placement.is_in_geometry:
-                left.remove((grant.device_id, grant.mig_placement))
-    return tuple(left)
+                unclaimed.remove((grant.device_id, grant.mig_placement))
+    return tuple(unclaimed)

@@ -5,6 +5,7 @@ from collections.abc import Hashable, Mapping
 import numpy as np
 import numpy.typing as npt
 
+from springtide._compat.members import deprecated_aliases
 from springtide.engine.devices.checks import rejection_of_codes
 from springtide.engine.devices.family import (
     AdmissionAdditions,
@@ -37,6 +38,17 @@ from springtide.vendors.nvidia.request import ANNOTATIONS, NvidiaPodRequest, par
 from springtide.vendors.nvidia.usage import shares_of
 
 
+@deprecated_aliases(
+    ask="parse_pod_request",
+    spell="to_resources",
+    wishes="reducible_requests",
+    fill="headroom",
+    screen="fast_filter",
+    refusal="rejection",
+    stated="declared_charges",
+    most="max_charges",
+    within="with_quota",
+)
 class Nvidia:
     """See `DeviceFamily` for the methods' contracts."""
 
@@ -71,7 +83,7 @@ class Nvidia:
         """Return the registration keys. The NVIDIA plugin never replies to the handshake."""
         return (
             DeviceRegistration(
-                word=FAMILY_NAME,
+                common_word=FAMILY_NAME,
                 annotations=(codec.REGISTER, codec.PAIR_SCORES, codec.DEVICE_CORDON),
                 handshake=codec.HANDSHAKE,
                 count=self.config.count_name,
@@ -88,7 +100,7 @@ class Nvidia:
     def admit(self, pod: Pod) -> PodSpec | Rejection:
         return admit_spec(pod.spec, self.config)
 
-    def ask(self, pod: Pod) -> NvidiaPodRequest | Rejection | None:
+    def parse_pod_request(self, pod: Pod) -> NvidiaPodRequest | Rejection | None:
         return parse_pod_request(
             pod,
             self.config,
@@ -97,25 +109,25 @@ class Nvidia:
             is_strict=self._is_strict,
         )
 
-    def spell(self, portion: DevicePortion) -> PodResources | Rejection:
+    def to_resources(self, portion: DevicePortion) -> PodResources | Rejection:
         return to_pod_resources(portion, self.config)
 
     def portion(self, ask: Hashable, device: Device) -> DevicePortion | None:
         return portion_of(_narrow(ask), device)
 
-    def wishes(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
+    def reducible_requests(self, pod: Pod) -> tuple[ReducibleRequest, ...]:
         return reducible_requests_of(pod, self.config)
 
-    def fill(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
-        return headroom.fill(_narrow(ask), columns, rows)
+    def headroom(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceHeadroom:
+        return headroom.compute_headroom(_narrow(ask), columns, rows)
 
     def evaluate(self, ask: Hashable, columns: DeviceColumns, rows: Rows) -> DeviceResults:
         return vector.evaluate(_narrow(ask), columns, rows)
 
-    def screen(self, ask: Hashable) -> FastFilter | None:
+    def fast_filter(self, ask: Hashable) -> FastFilter | None:
         return fast_filter.build_fast_filter(_narrow(ask))
 
-    def refusal(self, ask: Hashable, codes: npt.NDArray[np.uint8]) -> Rejection:
+    def rejection(self, ask: Hashable, codes: npt.NDArray[np.uint8]) -> Rejection:
         _narrow(ask)
         return rejection_of_codes(FAMILY_NAME, codes)
 
@@ -143,13 +155,13 @@ class Nvidia:
     def charges(self, allocation: Allocation) -> AmountList:
         return quota.charges_of(allocation, self.config)
 
-    def stated(self, pod: Pod) -> AmountList:
+    def declared_charges(self, pod: Pod) -> AmountList:
         return quota.explicit_usage(pod, self.config, is_strict=self._is_strict)
 
-    def most(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
+    def max_charges(self, ask: Hashable, columns: DeviceColumns) -> AmountList:
         return quota.max_usage(_narrow(ask), columns, config=self.config)
 
-    def within(self, ask: Hashable, left: Mapping[str, int]) -> NvidiaPodRequest:
+    def with_quota(self, ask: Hashable, left: Mapping[str, int]) -> NvidiaPodRequest:
         return quota.with_allowance(_narrow(ask), left, config=self.config)
 
     def encode(self, allocation: Allocation, *, at_s: int | None = None) -> dict[str, str]:
@@ -163,6 +175,6 @@ class Nvidia:
         return detail_of(_narrow(ask), inventory, refusal)
 
 
-def _narrow(ask: Hashable) -> NvidiaPodRequest:
-    assert isinstance(ask, NvidiaPodRequest)
-    return ask
+def _narrow(request: Hashable) -> NvidiaPodRequest:
+    assert isinstance(request, NvidiaPodRequest)
+    return request

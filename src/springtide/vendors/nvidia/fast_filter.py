@@ -15,54 +15,56 @@ from springtide.vendors.nvidia.request import GpuRequest, NvidiaPodRequest
 _CEILINGS_MAX: Final = 65_536
 
 
-def build_fast_filter(ask: NvidiaPodRequest) -> FastFilter | None:
+def build_fast_filter(pod_request: NvidiaPodRequest) -> FastFilter | None:
     """Return the fast filter, or None if the result depends on device IDs or a quota."""
-    if ask.reads_ids or ask.allowance is not None:
+    if pod_request.reads_ids or pod_request.allowance is not None:
         return None
-    requests = independent_requests(ask)
+    requests = independent_requests(pod_request)
 
-    def needed_of(inventory: Inventory) -> tuple[RequestCeilings, ...]:
+    def ceilings_of(inventory: Inventory) -> tuple[RequestCeilings, ...]:
         return tuple(
-            RequestCeilings(count=request.count, ceilings=ceilings(ask, request, inventory))
+            RequestCeilings(count=request.count, ceilings=ceilings(pod_request, request, inventory))
             for request in requests
         )
 
-    return FastFilter(needed_of)
+    return FastFilter(ceilings_of)
 
 
-def independent_requests(ask: NvidiaPodRequest) -> tuple[GpuRequest, ...]:
+def independent_requests(pod_request: NvidiaPodRequest) -> tuple[GpuRequest, ...]:
     """Return the distinct requests that do not depend on earlier containers."""
-    independent, _ = split_independent(ask.requests, ask.init_count, ask.sidecars)
+    independent, _ = split_independent(
+        pod_request.requests, pod_request.init_count, pod_request.sidecars
+    )
     return tuple(dict.fromkeys(independent))
 
 
 @lru_cache(maxsize=_CEILINGS_MAX)
 def ceilings(
-    ask: NvidiaPodRequest, request: GpuRequest, inventory: Inventory
+    pod_request: NvidiaPodRequest, request: GpuRequest, inventory: Inventory
 ) -> tuple[UsageCeiling | None, ...]:
     """Return each card's usage ceiling for a request, or None if it can never fit."""
-    eligible = eligibility(ask, inventory)
+    eligible = eligibility(pod_request, inventory)
     is_short = request.count > len(eligible.in_order)
-    if is_short and not (eligible.has_mig and ask.accepts_mig):
+    if is_short and not (eligible.has_mig and pod_request.accepts_mig):
         return (None,) * len(inventory.devices)
-    is_mutex = has_token(ask.device_policy, MUTEX)
-    found: list[UsageCeiling | None] = [None] * len(inventory.devices)
+    is_mutex = has_token(pod_request.device_policy, MUTEX)
+    result: list[UsageCeiling | None] = [None] * len(inventory.devices)
     for position in eligible.in_order:
         if not eligible.codes[position]:
             device = inventory.devices[position]
-            found[position] = _ceiling(request, device, is_mutex=is_mutex)
-    return tuple(found)
+            result[position] = _ceiling(request, device, is_mutex=is_mutex)
+    return tuple(result)
 
 
 def _ceiling(request: GpuRequest, device: Device, *, is_mutex: bool) -> UsageCeiling | None:
     cores = min(request.cores, PERCENT)
-    is_alone = is_mutex or (cores == PERCENT and device.cores == PERCENT)
+    is_exclusive = is_mutex or (cores == PERCENT and device.cores == PERCENT)
     # A request without cores fits any card that has some cores free.
     cores_below = device.cores - (cores or min(device.cores, 1))
     ceiling = UsageCeiling(
         memory_mib=device.memory_mib - requested_memory(request, device),
         cores=cores_below,
-        slots=0 if is_alone and device.slots > 0 else device.slots - 1,
+        slots=0 if is_exclusive and device.slots > 0 else device.slots - 1,
         weight=request.count if device.mode == mig.MODE else 1,
     )
     return None if min(ceiling.memory_mib, ceiling.cores, ceiling.slots) < 0 else ceiling

@@ -39,85 +39,98 @@ _PICKS_MAX: Final = 4_096
 
 
 def place(
-    ask: NvidiaPodRequest, view: DeviceView, *, ranks: tuple[int, ...] = ()
+    pod_request: NvidiaPodRequest, view: DeviceView, *, ranks: tuple[int, ...] = ()
 ) -> Allocation | Rejection:
     """Return the pod's allocation on this node, or the rejection."""
-    kind = view.inventory if ask.reads_ids else view.but_for_ids
-    if len(ask.requests) == 1 and ask.allowance is None and (request := ask.requests[0]):
-        picked = _picks_by_kind(ask, request, kind, view.uses, ranks)
+    kind = view.inventory if pod_request.reads_ids else view.cache_key
+    if (
+        len(pod_request.requests) == 1
+        and pod_request.allowance is None
+        and (request := pod_request.requests[0])
+    ):
+        picked = _picks_by_kind(pod_request, request, kind, view.usages, ranks)
         if picked is not None:
             devices = view.inventory.devices
             return _allocation(
-                ask, (tuple([_shared_grant(request, devices[at]) for at in picked]),)
+                pod_request, (tuple([_shared_grant(request, devices[pos]) for pos in picked]),)
             )
-    bound = None if ask.allowance is None else PodQuotaTracker(ask, ask.allowance)
+    quota = (
+        None
+        if pod_request.allowance is None
+        else PodQuotaTracker(pod_request, pod_request.allowance)
+    )
 
-    def fresh() -> CardTrial:
-        return CardTrial(view, ask, kind=kind, bound=bound, ranks=ranks)
+    def new_trial() -> CardTrial:
+        return CardTrial(view, pod_request, kind=kind, quota=quota, ranks=ranks)
 
     def fit(trial: CardTrial, request: GpuRequest) -> Grants | Rejection:
-        granted = fit_container(ask, request, trial)
-        if bound is not None and not isinstance(granted, Rejection):
-            bound.note(granted)
+        granted = fit_container(pod_request, request, trial)
+        if quota is not None and not isinstance(granted, Rejection):
+            quota.record(granted)
         return granted
 
     containers = place_containers(
-        ask.requests,
-        init_count=ask.init_count,
-        fresh=fresh,
+        pod_request.requests,
+        init_count=pod_request.init_count,
+        new_trial=new_trial,
         fit=fit,
-        sidecars=_additive_init(ask, kind),
+        sidecars=_additive_init(pod_request, kind),
     )
     if isinstance(containers, Rejection):
         return containers
-    return _allocation(ask, containers)
+    return _allocation(pod_request, containers)
 
 
 @lru_cache(maxsize=_PICKS_MAX)
 def _picks_by_kind(
-    ask: NvidiaPodRequest,
+    pod_request: NvidiaPodRequest,
     request: GpuRequest,
     kind: Inventory,
-    uses: tuple[DeviceUsage, ...],
+    usages: tuple[DeviceUsage, ...],
     ranks: tuple[int, ...],
 ) -> Sequence[int] | None:
     """Return `_pick_fast` for a pod's only container. Nodes of one kind share the result."""
-    view = DeviceView(inventory=kind, uses=uses)
-    return _pick_fast(ask, request, CardTrial(view, ask, kind=kind, ranks=ranks))
+    view = DeviceView(inventory=kind, usages=usages)
+    return _pick_fast(pod_request, request, CardTrial(view, pod_request, kind=kind, ranks=ranks))
 
 
-def _allocation(ask: NvidiaPodRequest, containers: tuple[Grants, ...]) -> Allocation:
+def _allocation(pod_request: NvidiaPodRequest, containers: tuple[Grants, ...]) -> Allocation:
     return Allocation(
-        family=FAMILY_NAME, containers=containers, init_count=ask.init_count, sidecars=ask.sidecars
+        family=FAMILY_NAME,
+        containers=containers,
+        init_count=pod_request.init_count,
+        sidecars=pod_request.sidecars,
     )
 
 
-def _additive_init(ask: NvidiaPodRequest, inventory: Inventory) -> Sequence[int]:
+def _additive_init(pod_request: NvidiaPodRequest, inventory: Inventory) -> Sequence[int]:
     """Return the positions of the init containers whose usage later containers must see."""
     # The kubelet allocates for all containers before it starts one, and applying another
     # geometry would destroy the instance of an init container.
-    if ask.geometries and all(map(uses_geometries, inventory.devices)):
-        return range(ask.init_count)
-    return ask.sidecars
+    if pod_request.geometries and all(map(uses_geometries, inventory.devices)):
+        return range(pod_request.init_count)
+    return pod_request.sidecars
 
 
 def fit_container(
-    ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial
+    pod_request: NvidiaPodRequest, request: GpuRequest, trial: CardTrial
 ) -> Grants | Rejection:
     """Allocate one container's cards and charge them to the trial."""
     eligible = trial.eligible
-    may_share_cards = eligible.has_mig and ask.accepts_mig
+    may_share_cards = eligible.has_mig and pod_request.accepts_mig
     if request.count > len(eligible.in_order) and not may_share_cards:
         return checks.node_short(FAMILY_NAME)
-    return fit_cards(ask, request, trial)
+    return fit_cards(pod_request, request, trial)
 
 
-def fit_cards(ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> Grants | Rejection:
+def fit_cards(
+    pod_request: NvidiaPodRequest, request: GpuRequest, trial: CardTrial
+) -> Grants | Rejection:
     """Like `fit_container`, without the initial check of the card count."""
-    picked = _pick_fast(ask, request, trial)
+    picked = _pick_fast(pod_request, request, trial)
     if picked is not None:
         return _grant_all(picked, request, trial)
-    search = _search(ask, request, trial)
+    search = _search(pod_request, request, trial)
     if len(search.picked) < request.count:
         total = len(trial.eligible.in_order)
         return checks.rejection_of(
@@ -127,43 +140,51 @@ def fit_cards(ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> G
 
 
 def _pick_fast(
-    ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial
+    pod_request: NvidiaPodRequest, request: GpuRequest, trial: CardTrial
 ) -> Sequence[int] | None:
     """Pick cards if the picks are independent; return None if a search is needed."""
-    if ask.numa_bind or trial.eligible.has_mig or has_token(ask.device_policy, TOPOLOGY_AWARE):
+    if (
+        pod_request.numa_bind
+        or trial.eligible.has_mig
+        or has_token(pod_request.device_policy, TOPOLOGY_AWARE)
+    ):
         return None
-    if trial.bound is not None:
+    if trial.quota is not None:
         return None
-    feasible = trial.serving(ceilings(ask, request, trial.kind))
+    feasible = trial.serving(ceilings(pod_request, request, trial.kind))
     if len(feasible) < request.count:
         return None
-    if len(ask.requests) - ask.requests.count(None) > 1:
+    if len(pod_request.requests) - pod_request.requests.count(None) > 1:
         # The order of all cards breaks the next container's ties.
-        feasible = [each for each in trial.tries(ask, request) if each in feasible]
+        feasible = [
+            pos for pos in trial.ordered_candidates(pod_request, request) if pos in feasible
+        ]
         return feasible[: request.count]
     if ranks := trial.ranks:
         # Ranks decide first, so the cards with worse ranks need no order.
-        worst = sorted([ranks[each] for each in feasible])[request.count - 1]
-        feasible = [each for each in feasible if ranks[each] <= worst]
+        worst = sorted([ranks[pos] for pos in feasible])[request.count - 1]
+        feasible = [pos for pos in feasible if ranks[pos] <= worst]
     if len(feasible) > 1:
-        feasible = trial.tries(ask, request, among=feasible)
+        feasible = trial.ordered_candidates(pod_request, request, among=feasible)
     return feasible[: request.count]
 
 
-def _search(ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> "_CardSearch":
-    tries = trial.tries(ask, request)
-    if has_token(ask.device_policy, TOPOLOGY_AWARE):
-        search = _CardSearch(ask, request, trial, wants_all=True)
-        search.along(tries)
+def _search(pod_request: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> "_CardSearch":
+    order = trial.ordered_candidates(pod_request, request)
+    if has_token(pod_request.device_policy, TOPOLOGY_AWARE):
+        search = _CardSearch(pod_request, request, trial, collect_all=True)
+        search.run(order)
         if len(search.picked) >= request.count:
             scores = pair_scores(trial.inventory, search.picked)
-            taken = topology.select_cards(scores, request.count, alike=_repeats(search.picked))
-            search.picked = [search.picked[index] for index in taken]
+            selected = topology.select_cards(
+                scores, request.count, is_repeat=_repeats(search.picked)
+            )
+            search.picked = [search.picked[index] for index in selected]
             return search
-        if ask.is_strict or not trial.eligible.has_mig:
+        if pod_request.is_strict or not trial.eligible.has_mig:
             return search
-    search = _CardSearch(ask, request, trial, wants_all=False)
-    search.along(tries)
+    search = _CardSearch(pod_request, request, trial, collect_all=False)
+    search.run(order)
     return search
 
 
@@ -171,41 +192,46 @@ class _CardSearch:
     """One pass over the cards for a request, recording picks and rejection counts."""
 
     __slots__ = (
+        "_collect_all",
         "_cores",
         "_is_mutex",
         "_is_strict",
         "_numa_bind",
         "_request",
         "_trial",
-        "_wants_all",
         "counts",
         "picked",
     )
 
     def __init__(
-        self, ask: NvidiaPodRequest, request: GpuRequest, trial: CardTrial, *, wants_all: bool
+        self,
+        pod_request: NvidiaPodRequest,
+        request: GpuRequest,
+        trial: CardTrial,
+        *,
+        collect_all: bool,
     ) -> None:
         self._request = request
         self._trial = trial
-        self._wants_all = wants_all
-        self._numa_bind = ask.numa_bind
-        self._is_mutex = has_token(ask.device_policy, MUTEX)
-        self._is_strict = ask.is_strict
+        self._collect_all = collect_all
+        self._numa_bind = pod_request.numa_bind
+        self._is_mutex = has_token(pod_request.device_policy, MUTEX)
+        self._is_strict = pod_request.is_strict
         self._cores = min(request.cores, PERCENT)
         self.counts: dict[int, int] = {}
         self.picked: list[int] = []
 
-    def along(self, tries: Sequence[int]) -> None:
-        """Try the cards in order, stopping when there are enough unless `wants_all`."""
+    def run(self, order: Sequence[int]) -> None:
+        """Try the cards in order, stopping when there are enough unless `collect_all`."""
         trial = self._trial
         numa = -1
-        for position in tries:
+        for position in order:
             code = trial.eligible.codes[position]
             if trial.opaque[position] and code != checks.UNHEALTHY:
                 code = checks.OPAQUE
             if self._numa_bind and code not in checks.BEFORE_NUMA:
                 if trial.devices[position].numa != numa:
-                    self._give_up_picks()
+                    self._discard_picks()
                 numa = trial.devices[position].numa
             if code:
                 self._count(code)
@@ -221,9 +247,9 @@ class _CardSearch:
                 self._count(code)
                 return False
             self.picked.append(position)
-            if self._wants_all and not (self._is_strict and is_mig):
+            if self._collect_all and not (self._is_strict and is_mig):
                 return False
-            if len(self.picked) == self._request.count and not self._wants_all:
+            if len(self.picked) == self._request.count and not self._collect_all:
                 return True
             if not is_mig:
                 return False
@@ -248,19 +274,19 @@ class _CardSearch:
     def _check_quota(self, position: int) -> int:
         """Check the namespace quota across all of the pod's cards; return the code or 0."""
         trial = self._trial
-        if trial.bound is None:
+        if trial.quota is None:
             return 0
         grants = [
-            _shared_grant(self._request, trial.devices[at]) for at in (*self.picked, position)
+            _shared_grant(self._request, trial.devices[pos]) for pos in (*self.picked, position)
         ]
-        return 0 if trial.bound.allows(grants) else checks.QUOTA_EXCEEDED
+        return 0 if trial.quota.allows(grants) else checks.QUOTA_EXCEEDED
 
     def _count(self, code: int, number: int = 1) -> None:
         self.counts[code] = self.counts.get(code, 0) + number
 
-    def _give_up_picks(self) -> None:
+    def _discard_picks(self) -> None:
         # When collecting all cards, HAMi drops picks on another NUMA node without a reason.
-        if self.picked and not self._wants_all:
+        if self.picked and not self._collect_all:
             self._count(checks.NUMA_LEFT, len(self.picked))
         self.picked.clear()
 
@@ -269,7 +295,7 @@ def pair_scores(inventory: Inventory, positions: Sequence[int]) -> list[list[int
     """Return the link scores between these cards, 0 where the node publishes none."""
     ids = [inventory.devices[position].id for position in positions]
     links = [dict(inventory.devices[position].links) for position in positions]
-    return [[towards.get(other, 0) for other in ids] for towards in links]
+    return [[scores.get(other, 0) for other in ids] for scores in links]
 
 
 def _repeats(picked: Sequence[int]) -> list[bool]:

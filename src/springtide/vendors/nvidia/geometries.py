@@ -48,9 +48,11 @@ def uses_geometries(device: Device) -> bool:
 
 
 @lru_cache(maxsize=256)
-def profiles_of(known: tuple[ModelGeometries, ...], card_type: str) -> tuple[MigProfile, ...]:
+def profiles_of(configured: tuple[ModelGeometries, ...], card_type: str) -> tuple[MigProfile, ...]:
     """Return a profile for each template of the first matching entry, in configured order."""
-    matching = (each.allowed for each in known if any(model in card_type for model in each.models))
+    matching = (
+        entry.allowed for entry in configured if any(model in card_type for model in entry.models)
+    )
     profiles: list[MigProfile] = []
     for geometry, templates in enumerate(next(matching, ())):
         start = 0
@@ -63,7 +65,7 @@ def profiles_of(known: tuple[ModelGeometries, ...], card_type: str) -> tuple[Mig
                     memory_mib=template.memory_mib,
                     cores=template.cores,
                     slices=1,
-                    placements=tuple(MigPlacement(each, 1, geometry) for each in positions),
+                    placements=tuple(MigPlacement(index, 1, geometry) for index in positions),
                 )
             )
     return tuple(profiles)

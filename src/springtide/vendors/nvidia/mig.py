@@ -44,11 +44,11 @@ def _options(
     profiles: tuple[MigProfile, ...],
 ) -> tuple[tuple[MigProfile, tuple[MigPlacement, ...]], ...]:
     """Return the profiles from small to large, each with its placements in order of preference."""
-    if any(each.is_in_geometry for profile in profiles for each in profile.placements):
+    if any(slot.is_in_geometry for profile in profiles for slot in profile.placements):
         return tuple((profile, profile.placements) for profile in profiles)
-    named = {profile.name: profile for profile in reversed(profiles)}
+    by_name = {profile.name: profile for profile in reversed(profiles)}
     by_size = sorted(profiles, key=lambda profile: (profile.memory_mib, profile.slices))
-    return tuple((profile, _preferred(named[profile.name])) for profile in by_size)
+    return tuple((profile, _preferred(by_name[profile.name])) for profile in by_size)
 
 
 def _preferred(profile: MigProfile) -> tuple[MigPlacement, ...]:

@@ -31,11 +31,11 @@ def to_pod_resources(portion: DevicePortion, config: NvidiaConfig) -> PodResourc
         ("device memory", config.memory_name, memory),
         ("device cores", config.cores_name, portion.cores),
     )
-    for what, name, amount in amounts:
+    for label, name, amount in amounts:
         if amount and not name:
             return Rejection(
                 rule=FAMILY_NAME,
-                reasons=(f"the device configuration of {FAMILY_NAME} has no resource for {what}",),
+                reasons=(f"the device configuration of {FAMILY_NAME} has no resource for {label}",),
                 is_unresolvable=True,
             )
     requests = tuple(sorted((name, from_int(amount)) for _, name, amount in amounts if amount))
@@ -60,12 +60,12 @@ def reducible_requests_of(pod: Pod, config: NvidiaConfig) -> tuple[ReducibleRequ
 
     Admission gives all cores to a request for a whole card, but not once it is reduced.
     """
-    found = find_reducible(pod, _reducible_resources(config))
-    return tuple(replace(each, whole_only="") if _is_partial_card(each) else each for each in found)
+    requests = find_reducible(pod, _reducible_resources(config))
+    return tuple(replace(req, whole_only="") if _is_partial_card(req) else req for req in requests)
 
 
-def _is_partial_card(wish: ReducibleRequest) -> bool:
-    return wish.kind is ReducibleKind.MEMORY_PART and wish.asked < PERCENT
+def _is_partial_card(request: ReducibleRequest) -> bool:
+    return request.kind is ReducibleKind.MEMORY_PART and request.requested < PERCENT
 
 
 def _reducible_resources(config: NvidiaConfig) -> Iterator[ReducibleRequest]:
@@ -82,37 +82,39 @@ def _reducible_resources(config: NvidiaConfig) -> Iterator[ReducibleRequest]:
         resource=config.percentage_name,
         marker=marker,
         default=None if config.default_memory_mib else PERCENT,
-        overruled_by=config.memory_name,
+        overridden_by=config.memory_name,
         whole_only=config.cores_name,
     )
     yield ReducibleRequest(
         kind=ReducibleKind.CORES,
         resource=config.cores_name,
         marker=marker,
-        least=0,
+        minimum=0,
         default=config.default_cores,
     )
     yield ReducibleRequest(kind=ReducibleKind.DEVICES, resource=config.count_name, marker=marker)
 
 
-def portion_of(ask: NvidiaPodRequest, device: Device) -> DevicePortion | None:
+def portion_of(pod_request: NvidiaPodRequest, device: Device) -> DevicePortion | None:
     """Return the request per card of this type, ignoring IDs, or None if it cannot use one."""
-    if not _suits(ask, device):
+    if not _is_eligible(pod_request, device):
         return None
-    init = [each for each in ask.requests[: ask.init_count] if each is not None]
-    together = long_running(ask.requests, ask.init_count, ask.sidecars) or init[:1]
+    init = [req for req in pod_request.requests[: pod_request.init_count] if req is not None]
+    concurrent = (
+        long_running(pod_request.requests, pod_request.init_count, pod_request.sidecars) or init[:1]
+    )
     return DevicePortion(
-        count=sum(each.count for each in together),
-        memory_mib=max(requested_memory(each, device) for each in together),
-        cores=max(min(each.cores, PERCENT) for each in together),
+        count=sum(req.count for req in concurrent),
+        memory_mib=max(requested_memory(req, device) for req in concurrent),
+        cores=max(min(req.cores, PERCENT) for req in concurrent),
     )
 
 
-def _suits(ask: NvidiaPodRequest, device: Device) -> bool:
+def _is_eligible(pod_request: NvidiaPodRequest, device: Device) -> bool:
     if not device.is_healthy or device.is_cordoned:
         return False
     return (
         type_matches(FAMILY_NAME, device.type)
-        and type_ok(device.type, use=ask.use_types, avoid=ask.avoid_types)
-        and mode_ok(ask, device.mode)
+        and type_ok(device.type, use=pod_request.use_types, avoid=pod_request.avoid_types)
+        and mode_ok(pod_request, device.mode)
     )

@@ -19,7 +19,7 @@ from springtide.vendors.nvidia import mig
 from springtide.vendors.nvidia.config import NvidiaConfig
 from springtide.vendors.nvidia.request import GpuAllowance, GpuRequest, NvidiaPodRequest, request_of
 
-_NOTHING = -1
+_EXHAUSTED = -1
 """An allowance that rejects even a request for zero."""
 
 Grants = Sequence[DeviceGrant]
@@ -37,14 +37,16 @@ class PodQuotaTracker:
 
     __slots__ = ("_allowance", "_granted", "_init_count", "_sidecars")
 
-    def __init__(self, ask: NvidiaPodRequest, allowance: GpuAllowance) -> None:
+    def __init__(self, pod_request: NvidiaPodRequest, allowance: GpuAllowance) -> None:
         self._allowance = allowance
-        self._init_count = sum(each is not None for each in ask.requests[: ask.init_count])
-        requesting = [at for at, each in enumerate(ask.requests) if each is not None]
-        self._sidecars = [requesting.index(at) for at in ask.sidecars]
+        self._init_count = sum(
+            req is not None for req in pod_request.requests[: pod_request.init_count]
+        )
+        requesting = [index for index, req in enumerate(pod_request.requests) if req is not None]
+        self._sidecars = [requesting.index(index) for index in pod_request.sidecars]
         self._granted: list[Grants] = []
 
-    def note(self, grants: Grants) -> None:
+    def record(self, grants: Grants) -> None:
         """Record the next container's grants."""
         self._granted.append(grants)
 
@@ -56,8 +58,8 @@ class PodQuotaTracker:
 
 def factors_of(config: NvidiaConfig) -> Mapping[str, int]:
     """Return the quota resources and the multiplier of each limit."""
-    found = {config.memory_name: max(config.memory_factor, 1), config.cores_name: 1}
-    return {name: factor for name, factor in found.items() if name}
+    factors = {config.memory_name: max(config.memory_factor, 1), config.cores_name: 1}
+    return {name: factor for name, factor in factors.items() if name}
 
 
 def charges_of(allocation: Allocation, config: NvidiaConfig) -> AmountList:
@@ -70,20 +72,22 @@ def charges_of(allocation: Allocation, config: NvidiaConfig) -> AmountList:
 def explicit_usage(pod: Pod, config: NvidiaConfig, *, is_strict: bool = False) -> AmountList:
     """Return the peak of the amounts that the pod's containers state explicitly."""
     init = pod.spec.init_containers
-    stated = [_stated(each, config) for each in (*init, *pod.spec.containers)]
-    sidecars = sidecar_positions(pod, stated, is_strict=is_strict)
+    amounts = [_explicit_amounts(container, config) for container in (*init, *pod.spec.containers)]
+    sidecars = sidecar_positions(pod, amounts, is_strict=is_strict)
     memory_mib, cores = (
-        peak([each[part] for each in stated], len(init), sidecars) for part in (0, 1)
+        peak([pair[part] for pair in amounts], len(init), sidecars) for part in (0, 1)
     )
     return _by_resource(GpuTotals(memory_mib, cores), config)
 
 
-def max_usage(ask: NvidiaPodRequest, columns: DeviceColumns, *, config: NvidiaConfig) -> AmountList:
+def max_usage(
+    pod_request: NvidiaPodRequest, columns: DeviceColumns, *, config: NvidiaConfig
+) -> AmountList:
     """Return an upper bound on a pod's quota usage on these cards."""
     largest = columns.largest_mib
-    may_use_mig = ask.accepts_mig and columns.modes.known(mig.MODE) is not None
+    may_use_mig = pod_request.accepts_mig and columns.modes.find(mig.MODE) is not None
     memory_mib = cores = 0
-    for request in _requests(ask):
+    for request in _requests(pod_request):
         mib = request.memory_mib or largest * (request.memory_pct or 0) // PERCENT
         # A MIG instance may be larger than the request.
         memory_mib += request.count * (max(mib, largest) if may_use_mig else mib)
@@ -92,16 +96,16 @@ def max_usage(ask: NvidiaPodRequest, columns: DeviceColumns, *, config: NvidiaCo
 
 
 def with_allowance(
-    ask: NvidiaPodRequest, left: Mapping[str, int], *, config: NvidiaConfig
+    pod_request: NvidiaPodRequest, remaining: Mapping[str, int], *, config: NvidiaConfig
 ) -> NvidiaPodRequest:
     """Return the request, limited to the remaining quota."""
-    least_mib = min(request.memory_mib for request in _requests(ask))
-    least_cores = min(min(request.cores, PERCENT) for request in _requests(ask))
+    min_mib = min(request.memory_mib for request in _requests(pod_request))
+    min_cores = min(min(request.cores, PERCENT) for request in _requests(pod_request))
     allowance = GpuAllowance(
-        memory_mib=_usable(left.get(config.memory_name), least_mib),
-        cores=_usable(left.get(config.cores_name), least_cores),
+        memory_mib=_usable(remaining.get(config.memory_name), min_mib),
+        cores=_usable(remaining.get(config.cores_name), min_cores),
     )
-    return structs.replace(ask, allowance=allowance)
+    return structs.replace(pod_request, allowance=allowance)
 
 
 def total_usage(
@@ -109,23 +113,25 @@ def total_usage(
 ) -> GpuTotals:
     """Sum the peak usage. The first `init_count` containers are init containers."""
     charges = collapse(containers, init_count, sidecars)
-    return GpuTotals(sum(each.memory_mib for each in charges), sum(each.cores for each in charges))
+    return GpuTotals(
+        sum(charge.memory_mib for charge in charges), sum(charge.cores for charge in charges)
+    )
 
 
-def _usable(left: int | None, least: int) -> int | None:
-    """Normalize all remainders that are too small for one card to `_NOTHING`."""
-    return _NOTHING if left is not None and left < least else left
+def _usable(remaining: int | None, minimum: int) -> int | None:
+    """Normalize all remainders that are too small for one card to `_EXHAUSTED`."""
+    return _EXHAUSTED if remaining is not None and remaining < minimum else remaining
 
 
-def _stated(container: Container, config: NvidiaConfig) -> tuple[int, int]:
+def _explicit_amounts(container: Container, config: NvidiaConfig) -> tuple[int, int]:
     request = request_of(container, config)
     if not isinstance(request, GpuRequest):
         return 0, 0
     return request.count * request.memory_mib, request.count * request.cores
 
 
-def _requests(ask: NvidiaPodRequest) -> Iterator[GpuRequest]:
-    return (request for request in ask.requests if request is not None)
+def _requests(pod_request: NvidiaPodRequest) -> Iterator[GpuRequest]:
+    return (request for request in pod_request.requests if request is not None)
 
 
 def _by_resource(sums: GpuTotals, config: NvidiaConfig) -> AmountList:

@@ -27,7 +27,7 @@ def shares_of(allocation: Allocation, inventory: Inventory) -> tuple[DeviceShare
     if not reserved:
         return _without_reservations(charges, inventory)
     shares = [share for charge in charges for share in _charged(charge, inventory, reserved)]
-    shares.extend(_left_over(reserved, inventory))
+    shares.extend(_extra_reservation_shares(reserved, inventory))
     return tuple(shares)
 
 
@@ -56,12 +56,12 @@ def _interned_share(position: int, memory_mib: int, cores: int, mode: str) -> tu
 def _without_reservations(
     charges: Sequence[DeviceCharge], inventory: Inventory
 ) -> tuple[DeviceShare, ...]:
-    found = positions(inventory)
+    positions_by_id = positions(inventory)
     return tuple(
         [
             share_of(charge, position, is_opaque=inventory.devices[position].mode == mig.MODE)
             for charge in charges
-            for position in found.get(charge.device_id, ())
+            for position in positions_by_id.get(charge.device_id, ())
         ]
     )
 
@@ -97,13 +97,13 @@ def _charged(
         )
 
 
-def _left_over(reserved: Reserved, inventory: Inventory) -> Iterator[DeviceShare]:
+def _extra_reservation_shares(reserved: Reserved, inventory: Inventory) -> Iterator[DeviceShare]:
     """Yield shares for the reservations beyond the first of each card."""
     for device_id, placements in reserved.items():
         if not placements:
             continue
-        found = positions(inventory).get(device_id, ())
-        position = found[0] if found else None
+        matches = positions(inventory).get(device_id, ())
+        position = matches[0] if matches else None
         if position is None:
             yield from _closed_mig_cards(inventory)
         elif inventory.devices[position].mode == mig.MODE:

@@ -1,7 +1,7 @@
 """Admission webhooks (`admission.k8s.io`, v1 and v1beta1): reviews of pods that are to be created.
 
-`review` reads the question, `patch` says what is to change about the pod, `answer` writes the answer.
-`shapes` tells documents of an API what both look like.
+`review` decodes the request, `patch` builds the changes to the pod, and `response` encodes the
+result. `api_schema` has the body types for the OpenAPI document.
 """
 
 from springtide.wire.admission.patch import JsonPatch, Operation, add_environment, patch_resources

@@ -24,40 +24,40 @@ class JsonPatch:
 
     def set(self, path: Sequence[Step], value: object) -> None:
         """Add or replace a member, creating missing parent objects."""
-        at = self._object
+        node = self._object
         for depth, step in enumerate(path[:-1]):
-            if not isinstance(step, int) and not isinstance(at.get(step), dict | list):
-                at[step] = {}
+            if not isinstance(step, int) and not isinstance(node.get(step), dict | list):
+                node[step] = {}
                 self._add(path[: depth + 1], {})
-            at = at[step]
-        at[path[-1]] = value
+            node = node[step]
+        node[path[-1]] = value
         self._add(path, value)
 
     def append(self, path: Sequence[Step], value: object) -> None:
         """Append to a list, creating it if needed."""
         *parents, last = path
-        at = self._object
+        node = self._object
         for step in parents:
-            at = at[step]
-        if not isinstance(at.get(last), list):
-            at[last] = []
+            node = node[step]
+        if not isinstance(node.get(last), list):
+            node[last] = []
             self._add(path, [])
-        at[last].append(value)
+        node[last].append(value)
         self._add((*path, "-"), value)
 
     def names(self, path: Sequence[Step], field: str) -> list[object]:
         """Return the names of the entries in a list field of an existing object."""
         entries = reduce(getitem, path, self._object).get(field)
-        listed = entries if isinstance(entries, list) else []
-        return [each.get("name") for each in listed if isinstance(each, dict)]
+        items = entries if isinstance(entries, list) else []
+        return [item.get("name") for item in items if isinstance(item, dict)]
 
     def remove(self, path: Sequence[Step]) -> None:
         """Remove a member if it exists."""
-        at = self._object
+        node = self._object
         for step in path[:-1]:
-            at = at.get(step) if isinstance(at, dict) else None
-        if isinstance(at, dict) and path[-1] in at:
-            del at[path[-1]]
+            node = node.get(step) if isinstance(node, dict) else None
+        if isinstance(node, dict) and path[-1] in node:
+            del node[path[-1]]
             self.operations.append({"op": "remove", "path": _pointer(path)})
 
     def _add(self, path: Sequence[Step], value: object) -> None:
@@ -70,8 +70,8 @@ def patch_resources(patch: JsonPatch, *, before: PodSpec, after: PodSpec) -> Non
         ("initContainers", before.init_containers, after.init_containers),
         ("containers", before.containers, after.containers),
     ):
-        for index, (was, now) in enumerate(zip(old, new, strict=True)):
-            for part, name, amount in _amounts(was, now):
+        for index, (old_container, new_container) in enumerate(zip(old, new, strict=True)):
+            for part, name, amount in _amounts(old_container, new_container):
                 patch.set(("spec", kind, index, "resources", part, name), amount)
 
 
@@ -84,26 +84,26 @@ def add_environment(
 ) -> None:
     """Append environment variables, given as (container, name, value)."""
     paths = {
-        each.name: ("spec", kind, index)
+        entry.name: ("spec", kind, index)
         for kind, containers in (
             ("containers", spec.containers),
             ("initContainers", spec.init_containers),
         )
-        for index, each in enumerate(containers)
+        for index, entry in enumerate(containers)
     }
     for container, name, text in environment:
         if overrides or name not in patch.names(paths[container], "env"):
             patch.append((*paths[container], "env"), {"name": name, "value": text})
 
 
-def _amounts(was: Container, now: Container) -> Iterator[tuple[str, str, str]]:
-    yield from (("limits", *each) for each in _differing(was.limits, now.limits))
-    yield from (("requests", *each) for each in _differing(was.requests, now.requests))
+def _amounts(old: Container, new: Container) -> Iterator[tuple[str, str, str]]:
+    yield from (("limits", *pair) for pair in _differing(old.limits, new.limits))
+    yield from (("requests", *pair) for pair in _differing(old.requests, new.requests))
 
 
-def _differing(was: Resources, now: Resources) -> Iterator[tuple[str, str]]:
-    known = dict(was)
-    return ((name, str(amount)) for name, amount in now if known.get(name) != amount)
+def _differing(old: Resources, new: Resources) -> Iterator[tuple[str, str]]:
+    previous = dict(old)
+    return ((name, str(amount)) for name, amount in new if previous.get(name) != amount)
 
 
 def _pointer(path: Sequence[Step]) -> str:

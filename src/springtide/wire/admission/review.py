@@ -107,7 +107,7 @@ class _AdmissionFields(msgspec.Struct, frozen=True):
     spec: _Spec = _Spec()
 
 
-_value: Final = partial(go_json.decode_member, complain=MalformedReviewError)
+_value: Final = partial(go_json.decode_member, make_error=MalformedReviewError)
 
 
 def read_review(data: bytes) -> PodReview:
@@ -122,15 +122,17 @@ def read_review(data: bytes) -> PodReview:
     )
 
 
-def decode_review_request(data: bytes, of: type[R]) -> tuple[str, R]:
+def decode_review_request(data: bytes, request_type: type[R]) -> tuple[str, R]:
     """Return the API version and typed request, or raise MalformedReviewError."""
-    first = go_json.first_value(data, _BODY, complain=MalformedReviewError)
-    members = go_json.decode_object(first, _BODY, complain=MalformedReviewError)
+    first = go_json.first_value(data, _BODY, make_error=MalformedReviewError)
+    members = go_json.decode_object(first, _BODY, make_error=MalformedReviewError)
     version, kind = _value(members, "apiVersion", str) or "", _value(members, "kind", str) or ""
     if version not in VERSIONS or kind != KIND:
         actual = f"{version or 'no version'} {kind or 'no kind'}"
         raise MalformedReviewError(f"expected an {KIND} of {' or '.join(VERSIONS)}, got {actual}")
-    request = go_json.decode_member(members, "request", of, complain=MalformedReviewError)
+    request = go_json.decode_member(
+        members, "request", request_type, make_error=MalformedReviewError
+    )
     if request is None or not request.uid:
         raise MalformedReviewError("the review has no request with a uid")
     return version, request
@@ -140,18 +142,18 @@ def read_creation(review: PodReview, parts: DecodeCache) -> PodCreation:
     """Decode the pod being created, or raise MalformedObjectError."""
     if not bytes(review.raw) or go_json.is_null(review.raw):
         raise MalformedObjectError("request.object", "the pod is missing.")
-    read, seen = decode_typed(review.raw, _POD), decode_typed(review.raw, _ADMISSION_FIELDS)
+    pod, extra = decode_typed(review.raw, _POD), decode_typed(review.raw, _ADMISSION_FIELDS)
     metadata = replace(
-        read.metadata,
-        name=seen.metadata.name or seen.metadata.generate_name or UNNAMED,
-        namespace=read.metadata.namespace or review.namespace,
+        pod.metadata,
+        name=extra.metadata.name or extra.metadata.generate_name or UNNAMED,
+        namespace=pod.metadata.namespace or review.namespace,
     )
-    containers = (*(seen.spec.init_containers or ()), *(seen.spec.containers or ()))
+    containers = (*(extra.spec.init_containers or ()), *(extra.spec.containers or ()))
     return PodCreation(
-        pod=to_pod(replace(read, metadata=metadata), parts),
-        scheduler_name=seen.spec.scheduler_name,
-        privileged=next((each.name for each in containers if each.is_privileged), ""),
-        has_runtime_class=bool(seen.spec.runtime_class_name),
+        pod=to_pod(replace(pod, metadata=metadata), parts),
+        scheduler_name=extra.spec.scheduler_name,
+        privileged=next((entry.name for entry in containers if entry.is_privileged), ""),
+        has_runtime_class=bool(extra.spec.runtime_class_name),
     )
 
 

@@ -61,19 +61,19 @@ class HealthReports:
         self._has_devices = False
         per_node: dict[str, str | bytes] = {}
         aggregated: dict[str, str | bytes] = {}
-        for each in config_maps:
-            if not keys.is_health_config_map(each.namespace, each.name):
+        for config_map in config_maps:
+            if not keys.is_health_config_map(config_map.namespace, config_map.name):
                 continue
-            if each.name.startswith(keys.CLUSTERD_PREFIXES):
-                aggregated |= self._split(each)
+            if config_map.name.startswith(keys.CLUSTERD_PREFIXES):
+                aggregated |= self._split(config_map)
                 continue
-            node = each.name.split("-", 3)[3]
-            for key in each.data.keys() & _PREFIX_BY_KEY.keys():
-                per_node[_PREFIX_BY_KEY[key] + node] = each.data[key]
+            node = config_map.name.split("-", 3)[3]
+            for key in config_map.data.keys() & _PREFIX_BY_KEY.keys():
+                per_node[_PREFIX_BY_KEY[key] + node] = config_map.data[key]
         self._texts = per_node | aggregated if uses_clusterd else aggregated | per_node
         self._has_devices |= any(key.startswith(keys.DEVICE_INFO_PREFIX) for key in self._texts)
 
-    def of(self, node: str) -> NodeReports:
+    def for_node(self, node: str) -> NodeReports:
         """Return the reports of one node."""
         return NodeReports(
             devices=self._texts.get(keys.DEVICE_INFO_PREFIX + node, "{}"),

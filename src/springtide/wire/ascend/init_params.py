@@ -37,9 +37,9 @@ def read_volcano_config(text: str) -> tuple[GangConfig, list[MalformedObjectErro
     arguments: dict[str, Any] = {}
     try:
         for document in yaml.load_documents(text.encode(), VOLCANO_CONFIG_KEY):
-            for each in msgspec.convert(document.value, _VolcanoConfig).configurations or ():
-                if each.name == "init-params":
-                    arguments |= each.arguments or {}
+            for section in msgspec.convert(document.value, _VolcanoConfig).configurations or ():
+                if section.name == "init-params":
+                    arguments |= section.arguments or {}
     except (DocumentError, msgspec.ValidationError) as error:
         return GangConfig(), [MalformedObjectError(f'data["{VOLCANO_CONFIG_KEY}"]', f"{error}.")]
     return read_init_params(arguments)

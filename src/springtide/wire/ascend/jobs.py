@@ -67,25 +67,25 @@ def read_ranks(pods: Sequence[Pod]) -> dict[str, int]:
         for pod in pods
         if is_integer(text := pod.annotations.get(RANK_ANNOTATION, ""))
     }
-    stated = annotated if len(annotated) == len(pods) else _global_indexes(pods) | annotated
+    preset = annotated if len(annotated) == len(pods) else _global_indexes(pods) | annotated
     ranks: dict[str, int] = {}
-    taken: set[int] = set()
-    live, ended = [], []
+    used: set[int] = set()
+    unranked, ended = [], []
     for pod in sorted(pods, key=lambda pod: (not pod.node_name, len(pod.name), pod.name)):
-        rank = stated.get(pod.uid)
+        rank = preset.get(pod.uid)
         if pod.is_terminating or pod.is_finished:
             ended.append(pod)
-        elif rank is None or rank in taken:
-            live.append(pod)
+        elif rank is None or rank in used:
+            unranked.append(pod)
         else:
             ranks[pod.uid] = rank
-            taken.add(rank)
-    live.sort(key=lambda pod: (not pod.node_name, _role_order(role_of(pod))))
-    free = (rank for rank in count() if rank not in taken)
-    ranks |= {pod.uid: next(free) for pod in live}
+            used.add(rank)
+    unranked.sort(key=lambda pod: (not pod.node_name, _role_order(role_of(pod))))
+    free = (rank for rank in count() if rank not in used)
+    ranks |= {pod.uid: next(free) for pod in unranked}
     bound = {ranks[pod.uid] for pod in pods if pod.node_name and pod.uid in ranks}
     free = (rank for rank in count() if rank not in bound)
-    return ranks | {pod.uid: stated[pod.uid] if pod.uid in stated else next(free) for pod in ended}
+    return ranks | {pod.uid: preset[pod.uid] if pod.uid in preset else next(free) for pod in ended}
 
 
 def _global_indexes(pods: Sequence[Pod]) -> dict[str, int]:

@@ -98,7 +98,7 @@ def base_devices(node: Node) -> dict[int, BaseDevice]:
     """Return the `baseDeviceInfos` annotation by physical id, or raise `MalformedObjectError`."""
     text = node.annotations.get(keys.BASE_DEVICES_ANNOTATION)
     devices = parse_json(text or "{}", _BASE_FIELD, dict[str, BaseDevice])
-    return {chip: each for name, each in devices.items() for chip in parse_chips(name, _BASE_FIELD)}
+    return {chip: info for name, info in devices.items() for chip in parse_chips(name, _BASE_FIELD)}
 
 
 def _subhealthy_chips(text: str, resource: str) -> int:

@@ -58,30 +58,30 @@ def pod_annotations(
     task, grant = assignment.task, assignment.grant
     if task.rank == NO_RANK:
         return {}
-    written = {}
+    annotations = {}
     if not task.pod.annotations.get(keys.RANK_ANNOTATION):
-        written[keys.RANK_ANNOTATION] = str(task.rank)
+        annotations[keys.RANK_ANNOTATION] = str(task.rank)
     if job.is_npu:
-        written["distributed-job"] = str(job.is_distributed).lower()
+        annotations["distributed-job"] = str(job.is_distributed).lower()
     if npu is None or grant is None:
-        return written
+        return annotations
     # A pod copied from one that ran would seem to hold its old chips, leaving the new ones free.
     if keys.REAL_CHIPS_ANNOTATION in task.pod.annotations:
-        written[keys.REAL_CHIPS_ANNOTATION] = ""
+        annotations[keys.REAL_CHIPS_ANNOTATION] = ""
     if assignment.block >= 0 and npu.resource != ASCEND_950:
-        written |= {"super-pod-rank": str(assignment.block), "super-pod-id": str(npu.super_pod)}
+        annotations |= {"super-pod-rank": str(assignment.block), "super-pod-id": str(npu.super_pod)}
     if job.resource == NPU_CORE:
         chips = ",".join(map(str, grant.chips))
-        return written | {NPU_CORE: f"{chips}-{grant.template}" if grant.template else chips}
-    return written | _chip_annotations(task.pod, grant, npu, node)
+        return annotations | {NPU_CORE: f"{chips}-{grant.template}" if grant.template else chips}
+    return annotations | _chip_annotations(task.pod, grant, npu, node)
 
 
 def _chip_annotations(pod: Pod, grant: ChipGrant, npu: NpuNode, node: Node) -> dict[str, str]:
     ids = _device_ids(node)
-    written = {npu.resource: format_chips(npu.resource, (ids.get(i, i) for i in grant.chips))}
+    result = {npu.resource: format_chips(npu.resource, (ids.get(i, i) for i in grant.chips))}
     if quota := grant.quota:
-        written[_CORES], written[_MEMORY] = str(quota.cores_pct), str(quota.memory_mib)
-        written[_SHARING] = quota.policy
+        result[_CORES], result[_MEMORY] = str(quota.cores_pct), str(quota.memory_mib)
+        result[_SHARING] = quota.policy
     # For other pods the device plugin writes these after it has mounted the chips.
     is_whole_node = not quota and chip_mask(grant.chips) == npu.chips
     # It skips a pod that already has the key, even with an empty value.
@@ -89,7 +89,7 @@ def _chip_annotations(pod: Pod, grant: ChipGrant, npu: NpuNode, node: Node) -> d
     is_written = is_whole_node or is_copy or _OPERATOR_LABEL in pod.labels
     devices = base_devices(node) if is_written else {}
     if (devices or is_copy) and not quota:
-        written[keys.REAL_CHIPS_ANNOTATION] = format_chips(npu.resource, grant.chips)
+        result[keys.REAL_CHIPS_ANNOTATION] = format_chips(npu.resource, grant.chips)
     if devices:
         configuration = {
             "pod_name": pod.name,
@@ -103,8 +103,8 @@ def _chip_annotations(pod: Pod, grant: ChipGrant, npu: NpuNode, node: Node) -> d
         }
         family = "npu" if npu.resource == ASCEND_950 else "910"
         key = f"ascend.kubectl.kubernetes.io/ascend-{family}-configuration"
-        written[key] = msgspec.json.encode(configuration).decode()
-    return written
+        result[key] = msgspec.json.encode(configuration).decode()
+    return result
 
 
 def _device_entry(chip: int, device: BaseDevice) -> dict[str, object]:
@@ -121,4 +121,4 @@ def _device_ids(node: Node) -> dict[int, int]:
     if not node.labels.get(keys.CHIP_NAME_LABEL, "").startswith("Ascend950"):
         return {}
     devices = base_devices(node).items()
-    return {chip: each.device_id for chip, each in devices if each.device_id is not None}
+    return {chip: info.device_id for chip, info in devices if info.device_id is not None}

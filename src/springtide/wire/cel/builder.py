@@ -43,7 +43,7 @@ class AstBuilder:
         """Return `condition ? first : second`."""
         return self.call("_?_:_", condition, first, second)
 
-    def fault(self, reason: str) -> Call:
+    def error(self, reason: str) -> Call:
         """Return a call that fails with this message."""
         return self.call(ERROR_FUNCTION, self.text(reason))
 

@@ -1,4 +1,4 @@
-"""Finds what an API server would refuse in an expression that the library itself accepts."""
+"""Finds what an API server would reject in an expression that the library itself accepts."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -38,9 +38,9 @@ def _node_errors(
         case _:
             pass
     # The arguments of `format` may have mixed types.
-    below_is_mixed = isinstance(node, tree.Call) and node.function == "format"
+    allows_mixed = isinstance(node, tree.Call) and node.function == "format"
     for child in tree.children(node):
-        yield from _node_errors(expression, child, is_mixed=below_is_mixed)
+        yield from _node_errors(expression, child, is_mixed=allows_mixed)
 
 
 def _mixed_type_errors(
@@ -48,8 +48,8 @@ def _mixed_type_errors(
 ) -> Iterator[tuple[int, str]]:
     for node in nodes[1:]:
         if expression.types.get(node.id) != expression.types.get(nodes[0].id):
-            wanted, found = expression.kind(nodes[0]), expression.kind(node)
-            yield _offset(expression, node), f"expected type '{wanted}' but found '{found}'"
+            expected, actual = expression.kind(nodes[0]), expression.kind(node)
+            yield _offset(expression, node), f"expected type '{expected}' but found '{actual}'"
 
 
 def _literal_errors(expression: CheckedExpression, call: tree.Call) -> Iterator[tuple[int, str]]:
@@ -73,9 +73,9 @@ def _on_empty_text(call: tree.Call) -> tree.Call:
 
 
 def _evaluation_error(node: Node) -> str | None:
-    alone = CheckedExpression(root=node, types={}, offsets={})
+    standalone = CheckedExpression(root=node, types={}, offsets={})
     program = environment.evaluator().deserialize(
-        serialization.encode_parsed(rewrite_expression(alone).root)
+        serialization.encode_parsed(rewrite_expression(standalone).root)
     )
     value = program.eval(data={})
     return (

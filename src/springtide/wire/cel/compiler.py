@@ -14,7 +14,7 @@ from springtide.wire.cel.program import CelProgram, CompileFailure
 from springtide.wire.cel.rewriter import rewrite_expression
 
 # Device fields are declared as variables, to which `has()` cannot be applied.
-_PRESENCE: Final = re.compile(rf"\bhas\(\s*device\s*\.\s*(?:{'|'.join(DEVICE_FIELDS)})\s*\)")
+_HAS_FIELD: Final = re.compile(rf"\bhas\(\s*device\s*\.\s*(?:{'|'.join(DEVICE_FIELDS)})\s*\)")
 
 
 def compile_expression(text: str) -> CelProgram | CompileFailure:
@@ -22,7 +22,7 @@ def compile_expression(text: str) -> CelProgram | CompileFailure:
     if reason is not None:
         return CompileFailure(reason)
     try:
-        serialized = environment.checker().compile(_PRESENCE.sub(_as_true, text)).serialize()
+        serialized = environment.checker().compile(_HAS_FIELD.sub(_as_true, text)).serialize()
     except RuntimeError as error:
         return CompileFailure(messages.format_compile_error(str(error)))
     return _build_program(text, serialization.decode_checked(serialized))
@@ -34,9 +34,9 @@ def _build_program(
     reason = checking.validate_expression(text, expression)
     if reason is not None:
         return CompileFailure(reason)
-    found = rewrite_expression(expression)
-    program = environment.evaluator().deserialize(serialization.encode_parsed(found.root))
-    return CelProgram(partial(_evaluate, program), tuple(sorted(found.variables)))
+    rewritten = rewrite_expression(expression)
+    program = environment.evaluator().deserialize(serialization.encode_parsed(rewritten.root))
+    return CelProgram(partial(_evaluate, program), tuple(sorted(rewritten.variables)))
 
 
 def _evaluate(program: cel.Expression, variables: Mapping[str, object]) -> bool:
@@ -54,5 +54,5 @@ def _evaluate(program: cel.Expression, variables: Mapping[str, object]) -> bool:
     )
 
 
-def _as_true(presence: re.Match[str]) -> str:
-    return "true".ljust(len(presence[0]))
+def _as_true(match: re.Match[str]) -> str:
+    return "true".ljust(len(match[0]))

@@ -1,7 +1,7 @@
-"""Numbers and versions written so that the order of bytes is their order.
+"""Encodes numbers and versions so that byte order equals their order.
 
-The library compares bytes itself, many times faster than it calls Python, and without the hundred bytes
-that version 0.1.3 loses for good in each such call.
+The library compares bytes many times faster than it calls Python, and version 0.1.3 leaks about
+100 bytes in each such call.
 """
 
 from typing import Final
@@ -27,9 +27,9 @@ def encode_number(number: int) -> bytes:
     return _POSITIVE + encoded if number >= 0 else _NEGATIVE + encoded.translate(_COMPLEMENT)
 
 
-def decode_number(written: bytes) -> int:
-    digits = bytes(written[_SIGN_LENGTH + _LENGTH_DIGITS :])
-    is_negative = written[:_SIGN_LENGTH] == _NEGATIVE
+def decode_number(encoded: bytes) -> int:
+    digits = bytes(encoded[_SIGN_LENGTH + _LENGTH_DIGITS :])
+    is_negative = encoded[:_SIGN_LENGTH] == _NEGATIVE
     return -int(digits.translate(_COMPLEMENT)) if is_negative else int(digits)
 
 
@@ -39,9 +39,9 @@ def encode_semver(version: SemanticVersion) -> bytes:
     return numbers + (b"".join(map(_identifier, version.pre)) or _RELEASE)
 
 
-def decode_version_part(written: bytes, index: int) -> int:
+def decode_version_part(encoded: bytes, index: int) -> int:
     """Decode the major (0), minor (1) or patch (2) number."""
-    return int(written[index * _PART_DIGITS : (index + 1) * _PART_DIGITS])
+    return int(encoded[index * _PART_DIGITS : (index + 1) * _PART_DIGITS])
 
 
 def _identifier(identifier: int | str) -> bytes:

@@ -31,9 +31,9 @@ def is_lookup(node: Node) -> bool:
 class TypeGuards:
     """Wraps calls in run-time checks of their operand types."""
 
-    def __init__(self, expression: CheckedExpression, build: AstBuilder) -> None:
+    def __init__(self, expression: CheckedExpression, builder: AstBuilder) -> None:
         self._expression = expression
-        self._build = build
+        self._builder = builder
 
     def guarded(self, call: Call) -> Node:
         """Return the call, wrapped in a type check if it needs one."""
@@ -41,7 +41,7 @@ class TypeGuards:
         if condition is None:
             return call
         name = call.function.strip("_@")
-        return self._build.choice(condition, self._build.fault(_NO_OVERLOAD.format(name)), call)
+        return self._builder.choice(condition, self._builder.error(_NO_OVERLOAD.format(name)), call)
 
     def may_be_version(self, node: Node) -> bool:
         """Return whether the node is dynamically typed and cheap to inspect."""
@@ -62,26 +62,26 @@ class TypeGuards:
     def _equality(self, left: Node, right: Node) -> Node | None:
         left_kind, right_kind = self._expression.kind(left), self._expression.kind(right)
         if left_kind in _ENCODED_TYPES and self.may_be_version(right):
-            return self._build.call("!_", self._is_bytes(right))
+            return self._builder.call("!_", self._is_bytes(right))
         if right_kind in (*_ENCODED_TYPES, _NULL) or not self.may_be_version(left):
             return None
         if right_kind != DYNAMIC:
             return self._is_bytes(left)
         if not self.may_be_version(right):
             return None
-        other = self._build.call("!_", self._is_bytes(right))
-        return self._build.call("_&&_", self._is_bytes(left), other)
+        other = self._builder.call("!_", self._is_bytes(right))
+        return self._builder.call("_&&_", self._is_bytes(left), other)
 
     def _order(self, left: Node, right: Node) -> Node | None:
-        is_open = self._expression.kind(right) == DYNAMIC and self.may_be_version(left)
-        return self._is_bytes(left) if is_open else None
+        needs_check = self._expression.kind(right) == DYNAMIC and self.may_be_version(left)
+        return self._is_bytes(left) if needs_check else None
 
-    def _membership(self, element: Node, over: Node) -> Node | None:
-        is_constant = isinstance(over, tree.ListLiteral) and all(
+    def _membership(self, element: Node, collection: Node) -> Node | None:
+        is_constant = isinstance(collection, tree.ListLiteral) and all(
             isinstance(other, tree.Constant) and self._expression.kind(other) not in _ENCODED_TYPES
-            for other in over.elements
+            for other in collection.elements
         )
         return self._is_bytes(element) if is_constant and self.may_be_version(element) else None
 
     def _is_bytes(self, node: Node) -> Node:
-        return self._build.has_type(node, "bytes")
+        return self._builder.has_type(node, "bytes")

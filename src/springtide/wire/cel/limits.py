@@ -42,12 +42,12 @@ class _Size(msgspec.Struct, frozen=True):
     def __add__(self, other: "_Size") -> "_Size":
         return _Size(self.length + other.length, max(self.element, other.element))
 
-    def or_either(self, other: "_Size") -> "_Size":
+    def union(self, other: "_Size") -> "_Size":
         return _Size(max(self.length, other.length), max(self.element, other.element))
 
 
-_Bound = Mapping[str, _Size]
-_NOTHING: Final = _Size(0)
+_Scope = Mapping[str, _Size]
+_EMPTY: Final = _Size(0)
 _ATTRIBUTE: Final = _Size(_ATTRIBUTE_LENGTH_MAX)
 _ATTRIBUTES: Final = _Size(_ATTRIBUTES_MAX, _ATTRIBUTE_LENGTH_MAX)
 _DOMAINS: Final = _Size(_ATTRIBUTES_MAX, _ATTRIBUTES.total)
@@ -64,7 +64,7 @@ def length_error(expression: str) -> str | None:
 
 def cost_error(expression: CheckedExpression) -> str | None:
     estimate = _CostEstimator(expression)
-    estimate.size(expression.root, {}, rounds=1)
+    estimate.size(expression.root, {}, repeats=1)
     if estimate.built > BUILT_MAX:
         return f"it is too expensive: it may build more than {BUILT_MAX} characters"
     return None
@@ -77,42 +77,42 @@ class _CostEstimator:
         self._expression = expression
         self.built = 0
 
-    def size(self, node: Node, bound: _Bound, *, rounds: int) -> _Size:
-        size = self._size(node, bound, rounds)
+    def size(self, node: Node, scope: _Scope, *, repeats: int) -> _Size:
+        size = self._size(node, scope, repeats)
         if self._expression.kind(node) in _SCALARS:
             size = _Size()
-        self.built += rounds * (1 if _is_reference(node) else size.total)
+        self.built += repeats * (1 if _is_reference(node) else size.total)
         return size
 
-    def _size(self, node: Node, bound: _Bound, rounds: int) -> _Size:
+    def _size(self, node: Node, scope: _Scope, repeats: int) -> _Size:
         match node:
             case tree.Constant():
                 return _Size(len(node.text or ""))
             case tree.Name():
-                return bound.get(node.name, _variable_size(node.name))
+                return scope.get(node.name, _variable_size(node.name))
             case tree.Select():
-                return _element(self.size(node.operand, bound, rounds=rounds))
+                return _element(self.size(node.operand, scope, repeats=repeats))
             case tree.ListLiteral() | tree.MapLiteral():
-                parts = self._below(node, bound, rounds)
+                parts = self._child_sizes(node, scope, repeats)
                 return _Size(len(parts), max((part.total for part in parts), default=1))
             case Call():
-                return _call_size(node.function, self._below(node, bound, rounds))
+                return _call_size(node.function, self._child_sizes(node, scope, repeats))
             case tree.Comprehension():
-                return self._loop_size(node, bound, rounds)
+                return self._loop_size(node, scope, repeats)
 
-    def _below(self, node: Node, bound: _Bound, rounds: int) -> list[_Size]:
-        return [self.size(child, bound, rounds=rounds) for child in tree.children(node)]
+    def _child_sizes(self, node: Node, scope: _Scope, repeats: int) -> list[_Size]:
+        return [self.size(child, scope, repeats=repeats) for child in tree.children(node)]
 
-    def _loop_size(self, loop: tree.Comprehension, bound: _Bound, rounds: int) -> _Size:
-        over = self.size(loop.over, bound, rounds=rounds)
-        start = self.size(loop.start, bound, rounds=rounds)
-        inner = {**bound, **dict.fromkeys(loop.variables, _element(over))}
-        within = min(ITERATIONS_MAX, rounds * max(1, over.length))
-        self.size(loop.condition, {**inner, loop.accumulator: start}, rounds=within)
-        grown = self.size(loop.step, {**inner, loop.accumulator: _NOTHING}, rounds=within)
+    def _loop_size(self, loop: tree.Comprehension, scope: _Scope, repeats: int) -> _Size:
+        source = self.size(loop.iter_range, scope, repeats=repeats)
+        start = self.size(loop.start, scope, repeats=repeats)
+        inner = {**scope, **dict.fromkeys(loop.variables, _element(source))}
+        iterations = min(ITERATIONS_MAX, repeats * max(1, source.length))
+        self.size(loop.condition, {**inner, loop.accumulator: start}, repeats=iterations)
+        step = self.size(loop.step, {**inner, loop.accumulator: _EMPTY}, repeats=iterations)
         # `cel.bind` expands to a loop without iterations, whose accumulator is its initial value.
-        final = start + _Size(over.length * grown.length, grown.element) if over.length else start
-        return self.size(loop.result, {**bound, loop.accumulator: final}, rounds=rounds)
+        final = start + _Size(source.length * step.length, step.element) if source.length else start
+        return self.size(loop.result, {**scope, loop.accumulator: final}, repeats=repeats)
 
 
 def _is_reference(node: Node) -> bool:
@@ -133,11 +133,11 @@ def _element(size: _Size) -> _Size:
 
 
 def _call_size(function: str, sizes: list[_Size]) -> _Size:
-    first = sizes[0] if sizes else _NOTHING
+    first = sizes[0] if sizes else _EMPTY
     if function in _LOOKUPS:
         return _element(first)
     if function == "_?_:_":
-        return sizes[1].or_either(sizes[2])
+        return sizes[1].union(sizes[2])
     if function == "lists.range":
         return _Size(RANGE_MAX)
     if function == "cel.@mapInsert":
@@ -146,7 +146,7 @@ def _call_size(function: str, sizes: list[_Size]) -> _Size:
 
 
 def _text_size(function: str, first: _Size, sizes: list[_Size]) -> _Size:
-    rest = sum(sizes[1:], _NOTHING)
+    rest = sum(sizes[1:], _EMPTY)
     if function in ("replace", "format"):
         return _Size(max(1, first.length) * (1 + rest.total))
     if function in ("join", "flatten"):

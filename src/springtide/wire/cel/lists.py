@@ -19,10 +19,10 @@ def is_sorted(elements: Elements) -> bool:
 
 def total(elements: Elements) -> int | float:
     _check_comparable(elements)
-    found: int | float = sum(elements)
-    if isinstance(found, int) and not INT64_MIN <= found <= INT64_MAX:
+    result: int | float = sum(elements)
+    if isinstance(result, int) and not INT64_MIN <= result <= INT64_MAX:
         raise ValueError("integer overflow")
-    return found
+    return result
 
 
 def smallest(elements: Elements) -> Any:
@@ -41,8 +41,8 @@ def index_of(elements: Elements, element: object) -> int:
 
 def last_index_of(elements: Elements, element: object) -> int:
     """Return the last position of an element, or -1."""
-    found = index_of(elements[::-1], element)
-    return found if found == _NOT_FOUND else len(elements) - 1 - found
+    index = index_of(elements[::-1], element)
+    return index if index == _NOT_FOUND else len(elements) - 1 - index
 
 
 def limited(elements: Elements, count: int) -> Elements:
@@ -54,12 +54,12 @@ def with_entry(entries: Mapping[object, object], key: object, value: object) -> 
     return with_entries(entries, {key: value})
 
 
-def with_entries(entries: Mapping[object, object], more: Mapping[object, object]) -> object:
+def with_entries(entries: Mapping[object, object], added: Mapping[object, object]) -> object:
     """Merge two maps, failing on a duplicate key."""
-    for key in more:
+    for key in added:
         if key in entries:
             raise ValueError(f"insert failed: key {key} already exists")
-    return {**entries, **more}
+    return {**entries, **added}
 
 
 def _require_elements(elements: Elements, function: str) -> Elements:

@@ -17,7 +17,7 @@ _DEVICE: Final = "undeclared reference to 'device'"
 
 _Replacement = str | Callable[[re.Match[str]], str]
 _COMPILE_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
-    (_FIELD, lambda found: f"undefined field '{found[1]}': device has {', '.join(DEVICE_FIELDS)}"),
+    (_FIELD, lambda match: f"undefined field '{match[1]}': device has {', '.join(DEVICE_FIELDS)}"),
     (
         re.compile(_DEVICE + r"(?! \w)"),
         "device cannot be used as a value: select one of its fields",
@@ -54,7 +54,7 @@ _RUNTIME_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
 def format_compile_error(error: str) -> str:
     """Format the first few compile errors with their positions."""
     error = _STATUS.sub("", error)
-    issues = [_issue(*found) for found in _ISSUE.findall(error) if _CONSEQUENCE not in found[-1]]
+    issues = [_issue(*match) for match in _ISSUE.findall(error) if _CONSEQUENCE not in match[-1]]
     if not issues:
         return _rewrite(error, _COMPILE_REWRITES)
     return "; ".join(dict.fromkeys(issues[:SHOWN_MAX]))
@@ -72,11 +72,11 @@ def format_runtime_error(error: str) -> str:
 
 
 def _issue(line: str, column: str, message: str) -> str:
-    words = _rewrite(message, _COMPILE_REWRITES)
-    return words if line == "-1" else f"line {line}, column {column}: {words}"
+    text = _rewrite(message, _COMPILE_REWRITES)
+    return text if line == "-1" else f"line {line}, column {column}: {text}"
 
 
-def _rewrite(message: str, words: tuple[tuple[re.Pattern[str], _Replacement], ...]) -> str:
-    for pattern, word in words:
-        message = pattern.sub(word, message)
+def _rewrite(message: str, rewrites: tuple[tuple[re.Pattern[str], _Replacement], ...]) -> str:
+    for pattern, replacement in rewrites:
+        message = pattern.sub(replacement, message)
     return message

@@ -26,14 +26,14 @@ def pattern_error(pattern: str) -> str | None:
         return None
     try:
         re.compile(pattern)
-    except re.error as found:
-        return str(found)
+    except re.error as error:
+        return str(error)
     return None
 
 
 def without_captures(pattern: str) -> str:
     """Return an equivalent pattern without capturing groups."""
-    return _ESCAPED_OR_GROUP.sub(lambda found: _uncaptured(found[0]), pattern)
+    return _ESCAPED_OR_GROUP.sub(lambda match: _uncaptured(match[0]), pattern)
 
 
 def _uncaptured(text: str) -> str:

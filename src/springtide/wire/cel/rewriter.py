@@ -38,9 +38,9 @@ class ComparisonRewriter:
     A quantity may end with the non-integer mark, which `left > right + mark` ignores.
     """
 
-    def __init__(self, expression: CheckedExpression, build: AstBuilder) -> None:
+    def __init__(self, expression: CheckedExpression, builder: AstBuilder) -> None:
         self._expression = expression
-        self._build = build
+        self._builder = builder
 
     def method(self, call: Call) -> Node:
         """Return a byte comparison, unless that would compute an operand twice."""
@@ -56,11 +56,11 @@ class ComparisonRewriter:
         # For other run-time types, keep the call so that the library reports the error.
         for operand in (left, right):
             if self._expression.kind(operand) == DYNAMIC:
-                is_version = self._build.has_type(operand, "bytes")
-                ordered = self._build.choice(is_version, ordered, call)
+                is_version = self._builder.has_type(operand, "bytes")
+                ordered = self._builder.choice(is_version, ordered, call)
         return ordered
 
-    def is_of_quantities(self, call: Call) -> bool:
+    def is_quantity_equality(self, call: Call) -> bool:
         """Return whether this is an equality of two quantities."""
         return call.function in _EQUALITIES and all(
             self._expression.kind(operand) == _QUANTITY for operand in call.arguments
@@ -69,14 +69,14 @@ class ComparisonRewriter:
     def equality(self, call: Call) -> Node:
         """Compare two quantities by value."""
         left, right = call.arguments
-        order = self.method(self._build.call("compareTo", right, target=left))
+        order = self.method(self._builder.call("compareTo", right, target=left))
         # Kubernetes' `==` does not recognize a computed quantity as its right operand.
-        is_known = not (isinstance(right, Call) and right.function in _COMPUTING)
-        if is_known:
-            return self._build.call(call.function, order, self._build.number(0))
+        is_recognized = not (isinstance(right, Call) and right.function in _COMPUTING)
+        if is_recognized:
+            return self._builder.call(call.function, order, self._builder.number(0))
         if call.function == "_==_":
-            return self._build.fault("no such overload: == with a computed quantity on the right")
-        return self._build.call(call.function, order, self._build.number(2))
+            return self._builder.error("no such overload: == with a computed quantity on the right")
+        return self._builder.call(call.function, order, self._builder.number(2))
 
     def _ordered(self, method: str, left: Node, right: Node, *, is_marked: bool) -> Node:
         is_greater = self._is_above(left, right, is_marked=is_marked)
@@ -85,13 +85,13 @@ class ComparisonRewriter:
         is_less = self._is_above(right, left, is_marked=is_marked)
         if method == "isLessThan":
             return is_less
-        below = self._build.choice(is_less, self._build.number(-1), self._build.number(0))
-        return self._build.choice(is_greater, self._build.number(1), below)
+        otherwise = self._builder.choice(is_less, self._builder.number(-1), self._builder.number(0))
+        return self._builder.choice(is_greater, self._builder.number(1), otherwise)
 
     def _is_above(self, left: Node, right: Node, *, is_marked: bool) -> Node:
         if is_marked:
-            right = self._build.call("_+_", right, self._build.data(values.MARK))
-        return self._build.call("_>_", left, right)
+            right = self._builder.call("_+_", right, self._builder.data(values.MARK))
+        return self._builder.call("_>_", left, right)
 
 
 class RewrittenExpression(msgspec.Struct, frozen=True):
@@ -102,7 +102,7 @@ class RewrittenExpression(msgspec.Struct, frozen=True):
 
 
 def rewrite_expression(expression: CheckedExpression) -> RewrittenExpression:
-    root = _Rewriter(expression).node(expression.root)
+    root = _Rewriter(expression).rewrite(expression.root)
     names = (node.name for node in tree.walk(root) if isinstance(node, tree.Name))
     return RewrittenExpression(
         root, frozenset(name for name in names if name.startswith("device."))
@@ -113,9 +113,9 @@ class _Rewriter:
     """Rewrites one tree bottom-up."""
 
     def __init__(self, expression: CheckedExpression) -> None:
-        self._build = AstBuilder(expression.root)
-        self._guards = TypeGuards(expression, self._build)
-        self._ordering = ComparisonRewriter(expression, self._build)
+        self._builder = AstBuilder(expression.root)
+        self._guards = TypeGuards(expression, self._builder)
+        self._ordering = ComparisonRewriter(expression, self._builder)
         self._aliases: dict[str, str] = {}
         self._rules: dict[str, Callable[[Call], Node]] = {
             "_[_]": self._index,
@@ -130,82 +130,84 @@ class _Rewriter:
             "lists.range": self._range,
         }
 
-    def node(self, node: Node) -> Node:
+    def rewrite(self, node: Node) -> Node:
         match node:
             case tree.Constant() | tree.Name():
                 return node
             case tree.Select():
-                return self._selected(replace(node, operand=self.node(node.operand)))
+                return self._select(replace(node, operand=self.rewrite(node.operand)))
             case Call():
-                return self._called(node)
+                return self._call(node)
             case ListLiteral():
-                return replace(node, elements=tuple(map(self.node, node.elements)))
+                return replace(node, elements=tuple(map(self.rewrite, node.elements)))
             case tree.MapLiteral():
                 return replace(node, entries=tuple(map(self._entry, node.entries)))
             case tree.Comprehension():
-                return self._looped(node)
+                return self._loop(node)
 
-    def _called(self, call: Call) -> Node:
-        below = replace(
+    def _call(self, call: Call) -> Node:
+        rewritten = replace(
             call,
-            target=None if call.target is None else self.node(call.target),
-            arguments=tuple(map(self.node, call.arguments)),
+            target=None if call.target is None else self.rewrite(call.target),
+            arguments=tuple(map(self.rewrite, call.arguments)),
         )
-        if self._ordering.is_of_quantities(call):
-            return self._ordering.equality(below)
-        return self._rules.get(call.function, self._guards.guarded)(below)
+        if self._ordering.is_quantity_equality(call):
+            return self._ordering.equality(rewritten)
+        return self._rules.get(call.function, self._guards.guarded)(rewritten)
 
     def _entry(self, entry: tree.MapEntry) -> tree.MapEntry:
-        key = None if entry.key is None else self.node(entry.key)
-        return replace(entry, key=key, value=self.node(entry.value))
+        key = None if entry.key is None else self.rewrite(entry.key)
+        return replace(entry, key=key, value=self.rewrite(entry.value))
 
-    def _looped(self, loop: tree.Comprehension) -> tree.Comprehension:
-        start = self.node(loop.start)
-        over, condition, step = map(self.node, (loop.over, loop.condition, loop.step))
+    def _loop(self, loop: tree.Comprehension) -> tree.Comprehension:
+        start = self.rewrite(loop.start)
+        source, condition, step = map(self.rewrite, (loop.iter_range, loop.condition, loop.step))
         # `cel.bind(all, device.attributes, ...)` creates an alias of the map.
         field = self._field(start)
         if field is not None:
             self._aliases[loop.accumulator] = field
-        result = self.node(loop.result)
+        result = self.rewrite(loop.result)
         self._aliases.pop(loop.accumulator, None)
-        return replace(loop, over=over, start=start, condition=condition, step=step, result=result)
+        return replace(
+            loop, iter_range=source, start=start, condition=condition, step=step, result=result
+        )
 
-    def _selected(self, select: tree.Select) -> Node:
+    def _select(self, select: tree.Select) -> Node:
         field = self._field(select.operand)
         if field is None:
-            return self._presence(select) if select.is_test else select
+            return self._has_test(select) if select.is_test else select
         if select.is_test:
             return tree.Constant(select.id, tree.TRUE)
         return tree.Name(select.id, domain_variable(field, select.field))
 
-    def _presence(self, select: tree.Select) -> Node:
+    def _has_test(self, select: tree.Select) -> Node:
         """Make `has` false for non-maps, where the library would fail."""
         if not self._guards.may_be_version(select.operand):
             return select
-        return self._build.call("_&&_", self._build.has_type(select.operand, "map"), select)
+        return self._builder.call("_&&_", self._builder.has_type(select.operand, "map"), select)
 
     def _index(self, call: Call) -> Node:
-        over, key = call.arguments
-        field = self._field(over)
+        operand, key = call.arguments
+        field = self._field(operand)
         if field is None:
             return call
         if isinstance(key, tree.Constant) and key.text is not None:
             return tree.Name(call.id, domain_variable(field, key.text))
-        found = self._or_empty(replace(call, function="_[?_]"))
+        lookup = self._or_empty(replace(call, function="_[?_]"))
         if not self._guards.may_be_version(key):
-            return found
-        is_version = self._build.has_type(key, "bytes")
+            return lookup
+        is_version = self._builder.has_type(key, "bytes")
         reason = "invalid qualifier type: a version"
-        return self._build.choice(is_version, self._build.fault(reason), found)
+        return self._builder.choice(is_version, self._builder.error(reason), lookup)
 
     def _optional_index(self, call: Call) -> Node:
         is_domain = self._field(call.arguments[0]) is not None
-        return self._build.call("optional.of", self._or_empty(call)) if is_domain else call
+        return self._builder.call("optional.of", self._or_empty(call)) if is_domain else call
 
-    def _or_empty(self, found: Call) -> Call:
-        inner = replace(found, id=self._build.new_id())
-        outer = self._build.call("orValue", self._build.empty_map(), target=inner)
-        return replace(outer, id=found.id)
+    def _or_empty(self, lookup: Call) -> Call:
+        inner = replace(lookup, id=self._builder.new_id())
+        outer = self._builder.call("orValue", self._builder.empty_map(), target=inner)
+        return replace(outer, id=lookup.id)
 
     def _literal(self, call: Call) -> Node:
         """Constant-fold a quantity or version; a malformed one fails at run time."""
@@ -225,30 +227,30 @@ class _Rewriter:
 
     def _find(self, call: Call) -> Node:
         pattern = self._pattern(call.arguments[0])
-        found = self._build.call("regex.extract", _target(call), pattern)
-        return self._build.call("orValue", self._build.text(""), target=found)
+        match = self._builder.call("regex.extract", _target(call), pattern)
+        return self._builder.call("orValue", self._builder.text(""), target=match)
 
     def _find_all(self, call: Call) -> Node:
         pattern, *limit = call.arguments
-        found = self._build.call("regex.extractAll", _target(call), self._pattern(pattern))
-        return self._build.call(LIMITED, found, *limit) if limit else found
+        matches = self._builder.call("regex.extractAll", _target(call), self._pattern(pattern))
+        return self._builder.call(LIMITED, matches, *limit) if limit else matches
 
     def _pattern(self, node: Node) -> Node:
         text = node.text if isinstance(node, tree.Constant) else None
-        return node if text is None else self._build.text(patterns.without_captures(text))
+        return node if text is None else self._builder.text(patterns.without_captures(text))
 
     def _includes(self, call: Call) -> Node:
         target, element = _target(call), call.arguments[0]
-        return self._build.choice(
-            self._build.has_type(target, "list"),
-            self._build.call("@in", element, target),
-            self._build.call("_==_", target, element),
+        return self._builder.choice(
+            self._builder.has_type(target, "list"),
+            self._builder.call("@in", element, target),
+            self._builder.call("_==_", target, element),
         )
 
     def _range(self, call: Call) -> Node:
-        is_long = self._build.call("_>_", call.arguments[0], self._build.number(RANGE_MAX))
+        is_long = self._builder.call("_>_", call.arguments[0], self._builder.number(RANGE_MAX))
         reason = f"lists.range: size exceeds maximum allowed ({RANGE_MAX})"
-        return self._build.choice(is_long, self._build.fault(reason), call)
+        return self._builder.choice(is_long, self._builder.error(reason), call)
 
     def _field(self, node: Node) -> str | None:
         """Return the entry of DOMAINS that the node refers to, if any."""

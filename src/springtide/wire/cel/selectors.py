@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final
 
+from springtide._compat.members import deprecated_aliases
 from springtide.model.resource_slices import DeviceProperties, DeviceSelectorError
 from springtide.wire.cel.program import CelProgram, CompileFailure
 from springtide.wire.cel.variables import NO_DOMAIN, device_variables
@@ -11,6 +12,7 @@ from springtide.wire.cel.variables import NO_DOMAIN, device_variables
 PROGRAMS_MAX: Final = 1024
 
 
+@deprecated_aliases(fault_of="compile_error")
 class CelEvaluator:
     """Caches programs, and the last device's variables for its further selectors."""
 
@@ -19,7 +21,7 @@ class CelEvaluator:
         self._device: DeviceProperties | None = None
         self._variables: Mapping[str, object] = {}
 
-    def fault_of(self, expression: str) -> str | None:
+    def compile_error(self, expression: str) -> str | None:
         """Return the compile error of an expression, or None if it is valid."""
         compiled = self._compiled(expression)
         return compiled.reason if isinstance(compiled, CompileFailure) else None
@@ -31,8 +33,10 @@ class CelEvaluator:
             raise DeviceSelectorError(f"compilation failed: {compiled.reason}")
         if device is not self._device:
             self._variables, self._device = device_variables(device), device
-        known = self._variables
-        return compiled.evaluate({name: known.get(name, NO_DOMAIN) for name in compiled.variables})
+        variables = self._variables
+        return compiled.evaluate(
+            {name: variables.get(name, NO_DOMAIN) for name in compiled.variables}
+        )
 
 
 def _compile(expression: str) -> CelProgram | CompileFailure:

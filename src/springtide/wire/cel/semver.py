@@ -77,8 +77,8 @@ def _split_identifiers(text: str, part: str) -> list[str]:
     names = text.split(".")
     for name in names:
         if _IDENTIFIER.fullmatch(name) is None:
-            what = "is empty" if not name else f'has invalid character(s) "{name}"'
-            raise ValueError(f"{part} version {what}")
+            problem = "is empty" if not name else f'has invalid character(s) "{name}"'
+            raise ValueError(f"{part} version {problem}")
     return names
 
 
@@ -90,7 +90,7 @@ def _normalize(text: str) -> str:
 
 
 def _without_zeros(part: str) -> str:
-    kept = part.lstrip("0")
-    if len(part) <= 1 or kept[:1].isdigit():
-        return kept or part
-    return "0" + kept
+    stripped = part.lstrip("0")
+    if len(part) <= 1 or stripped[:1].isdigit():
+        return stripped or part
+    return "0" + stripped

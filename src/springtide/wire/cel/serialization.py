@@ -116,7 +116,7 @@ def _loop(id_: int, body: bytes) -> tree.Comprehension:
         id=id_,
         variables=(_text(body, 1), second) if second else (_text(body, 1),),
         accumulator=_text(body, 3),
-        over=_node(_bytes(body, 2)),
+        iter_range=_node(_bytes(body, 2)),
         start=_node(_bytes(body, 4)),
         condition=_node(_bytes(body, 5)),
         step=_node(_bytes(body, 6)),
@@ -172,7 +172,7 @@ def _loop_body(loop: tree.Comprehension) -> bytes:
     second = encode_field(8, loop.variables[1]) if len(loop.variables) > 1 else b""
     return (
         encode_field(1, loop.variables[0])
-        + encode_field(2, _serialize(loop.over))
+        + encode_field(2, _serialize(loop.iter_range))
         + encode_field(3, loop.accumulator)
         + encode_field(4, _serialize(loop.start))
         + encode_field(5, _serialize(loop.condition))
@@ -208,5 +208,5 @@ def _number(data: bytes, number: int) -> int:
 
 
 def _rest(data: bytes, *, known: tuple[int, ...]) -> bytes:
-    kept = [found for found in decode_fields(data) if found[0] not in known]
-    return b"".join(encode_field(number, value) for number, _, value in kept)
+    unknown = [field for field in decode_fields(data) if field[0] not in known]
+    return b"".join(encode_field(number, value) for number, _, value in unknown)

@@ -20,7 +20,7 @@ _MORE: Final = 0x80
 _INTEGER_CONSTANT: Final = 3
 _STRING_CONSTANT: Final = 6
 _BYTES_CONSTANT: Final = 7
-_WORDS: Final = 2**64
+_UINT64_MODULUS: Final = 2**64
 
 
 class Constant(msgspec.Struct, frozen=True):
@@ -91,7 +91,7 @@ class Comprehension(msgspec.Struct, frozen=True, kw_only=True):
     id: int
     variables: tuple[str, ...]
     accumulator: str
-    over: "Node"
+    iter_range: "Node"
     start: "Node"
     condition: "Node"
     step: "Node"
@@ -116,7 +116,7 @@ def children(node: Node) -> tuple[Node, ...]:
             keys = (entry.key for entry in node.entries if entry.key is not None)
             return (*keys, *(entry.value for entry in node.entries))
         case Comprehension():
-            return (node.over, node.start, node.condition, node.step, node.result)
+            return (node.iter_range, node.start, node.condition, node.step, node.result)
 
 
 def walk(node: Node) -> Iterator[Node]:
@@ -162,12 +162,12 @@ def _decode_varint(data: bytes, position: int) -> tuple[int, int]:
 
 
 def _encode_varint(value: int) -> bytes:
-    written = bytearray()
+    encoded = bytearray()
     while value > _LOW_BITS:
-        written.append(value & _LOW_BITS | _MORE)
+        encoded.append(value & _LOW_BITS | _MORE)
         value >>= 7
-    written.append(value)
-    return bytes(written)
+    encoded.append(value)
+    return bytes(encoded)
 
 
 TRUE: Final = encode_field(2, 1)
@@ -180,7 +180,7 @@ def text(value: str) -> bytes:
 
 def integer(value: int) -> bytes:
     """Return the body of an int64 literal."""
-    return encode_field(_INTEGER_CONSTANT, value % _WORDS)
+    return encode_field(_INTEGER_CONSTANT, value % _UINT64_MODULUS)
 
 
 def data(value: bytes) -> bytes:

@@ -109,8 +109,8 @@ def subtract(left: bytes, right: bytes | int) -> bytes:
 
 def is_integer(value: bytes) -> bool:
     """Return whether a quantity is an int64 in both value and notation."""
-    found = _quantity(value)
-    return found.nano % NANO == 0 and found.as_int64() is not None
+    decoded = _quantity(value)
+    return decoded.nano % NANO == 0 and decoded.as_int64() is not None
 
 
 def as_integer(value: bytes) -> int:

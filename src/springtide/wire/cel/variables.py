@@ -34,7 +34,7 @@ def device_variables(device: DeviceProperties) -> Mapping[str, object]:
 
 
 def _by_domain(
-    entries: Mapping[str, _ValueT], encode: Callable[[_ValueT], CelValue], what: str
+    entries: Mapping[str, _ValueT], encode: Callable[[_ValueT], CelValue], kind: str
 ) -> dict[str, dict[str, CelValue]]:
     domains: dict[str, dict[str, CelValue]] = {}
     for name, entry in entries.items():
@@ -42,5 +42,5 @@ def _by_domain(
         try:
             domains.setdefault(domain, {})[identifier] = encode(entry)
         except ValueError as error:
-            raise DeviceSelectorError(f"{what} {name}: {error}") from error
+            raise DeviceSelectorError(f"{kind} {name}: {error}") from error
     return domains

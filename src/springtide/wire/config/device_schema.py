@@ -27,7 +27,7 @@ class PlacementEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     # Qualified, because from Python 3.14 the field `size` shadows the function here.
     start: Annotated[int, fields.size_field("First slice.")]
-    size: Annotated[int, fields.size_field("Number of slices.", least=1)]
+    size: Annotated[int, fields.size_field("Number of slices.", minimum=1)]
 
 
 class GeometryEntry(
@@ -42,9 +42,9 @@ class GeometryEntry(
     name: Annotated[
         str, field_meta("MIG profile name, such as 1g.10gb.", minLength=1, maxLength=NAME_CHARS_MAX)
     ]
-    memory_mib: Annotated[int, size_field("Memory of an instance, in MiB.", least=1)]
+    memory_mib: Annotated[int, size_field("Memory of an instance, in MiB.", minimum=1)]
     cores: Annotated[int, size_field("Compute of an instance, in percent of the device.")]
-    slices: Annotated[int, size_field("Number of device slices per instance.", least=1)]
+    slices: Annotated[int, size_field("Number of device slices per instance.", minimum=1)]
     placements: Annotated[
         tuple[PlacementEntry, ...],
         field_meta("Valid placements of an instance.", minItems=1, maxItems=PLACEMENTS_MAX),
@@ -152,7 +152,7 @@ LIST_RULE: Final = cel_rule(
 Entry = Annotated[
     DeviceEntry,
     msgspec.Meta(
-        extra_json_schema={"x-kubernetes-validations": [dict(each) for each in ENTRY_RULES]}
+        extra_json_schema={"x-kubernetes-validations": [dict(rule) for rule in ENTRY_RULES]}
     ),
 ]
 Entries = Annotated[

@@ -146,25 +146,25 @@ class ExtenderTimeouts(msgspec.Struct, frozen=True, kw_only=True):
     bind_wait_s: float
     reservation_s: float
     request_s: float
-    leave_s: float
+    shutdown_delay_s: float
 
 
 def read_extender(value: object, *, origin: Origin) -> ExtenderDocument:
     """Decode and validate a configuration, or raise InvalidDocumentError."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"expected {KIND}; set `kind: {KIND}`.")
+        raise origin.error(("kind",), f"expected {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, ExtenderDocument, origin=origin)
     parse_timeouts(document, origin=origin)
     if document.node_choice == BY_SCHEDULER and document.reservation_written_at == AT_FILTER:
         reason = "nodeChoice is scheduler, so nothing is reserved before the bind; use bind."
-        raise origin.fault(("reservationWrittenAt",), reason)
+        raise origin.error(("reservationWrittenAt",), reason)
     limits = document.limits
     for name, number in (("bodyMib", limits.body_mib), ("requests", limits.requests)):
         if number < 1:
-            raise origin.fault(("limits", name), f"must be at least 1, got {number}.")
+            raise origin.error(("limits", name), f"must be at least 1, got {number}.")
     if document.device_config is not None and document.device_config_file:
         reason = "deviceConfig and deviceConfigFile are mutually exclusive; remove one of them."
-        raise origin.fault(("deviceConfigFile",), reason)
+        raise origin.error(("deviceConfigFile",), reason)
     return document
 
 
@@ -173,10 +173,10 @@ def check_access(document: ExtenderDocument, *, origin: Origin) -> None:
     access = document.access
     if access.mode == "open" and access != AccessEntry():
         reason = "the other access fields have no effect in open mode; set it to restricted."
-        raise origin.fault(("access", "mode"), reason)
+        raise origin.error(("access", "mode"), reason)
     if access.webhook_client_certificate and not document.tls.client_ca_file:
         reason = "there is no CA to verify client certificates; set tls.clientCAFile."
-        raise origin.fault(("access", "webhookClientCertificate"), reason)
+        raise origin.error(("access", "webhookClientCertificate"), reason)
 
 
 def parse_timeouts(document: ExtenderDocument, *, origin: Origin) -> ExtenderTimeouts:
@@ -184,13 +184,13 @@ def parse_timeouts(document: ExtenderDocument, *, origin: Origin) -> ExtenderTim
 
     def seconds(path: FieldPath, text: str) -> float:
         try:
-            found = parse_duration_ns(text) / SECOND_NS
+            duration_s = parse_duration_ns(text) / SECOND_NS
         except MalformedDurationError as error:
             reason = f'"{text}" is not a valid duration; use a value such as 30s, 5m or 1h.'
-            raise origin.fault(path, reason) from error
-        if found < 0:
-            raise origin.fault(path, f'"{text}" is negative; use 0s or more.')
-        return found
+            raise origin.error(path, reason) from error
+        if duration_s < 0:
+            raise origin.error(path, f'"{text}" is negative; use 0s or more.')
+        return duration_s
 
     return ExtenderTimeouts(
         node_lock_s=seconds(("nodeLockTimeout",), document.node_lock_timeout),
@@ -198,5 +198,5 @@ def parse_timeouts(document: ExtenderDocument, *, origin: Origin) -> ExtenderTim
         bind_wait_s=seconds(("bindWaitTimeout",), document.bind_wait_timeout),
         reservation_s=seconds(("reservationTimeout",), document.reservation_timeout),
         request_s=seconds(("requestTimeout",), document.request_timeout),
-        leave_s=seconds(("shutdownDelay",), document.shutdown_delay),
+        shutdown_delay_s=seconds(("shutdownDelay",), document.shutdown_delay),
     )

@@ -26,16 +26,16 @@ def field_meta(description: str, *rules: CelRule, **limits: Any) -> msgspec.Meta
     """Return the CRD description, CEL rules and JSON Schema limits of a field."""
     extra = {name: limit for name, limit in limits.items() if limit is not None}
     if rules:
-        extra["x-kubernetes-validations"] = [dict(each) for each in rules]
+        extra["x-kubernetes-validations"] = [dict(rule) for rule in rules]
     return msgspec.Meta(description=description, extra_json_schema=extra or None)
 
 
 def cel_rule(expression: str, message: str, *, field: str = "") -> CelRule:
     """Return an entry of `x-kubernetes-validations`."""
-    found = {"rule": expression, "message": message}
-    return found | {"fieldPath": f".{field}"} if field else found
+    rule = {"rule": expression, "message": message}
+    return rule | {"fieldPath": f".{field}"} if field else rule
 
 
-def size_field(description: str, *, least: int = 0) -> msgspec.Meta:
+def size_field(description: str, *, minimum: int = 0) -> msgspec.Meta:
     """Return the metadata of a bounded int32 field."""
-    return field_meta(description, minimum=least, maximum=INT32_MAX)
+    return field_meta(description, minimum=minimum, maximum=INT32_MAX)

@@ -121,15 +121,15 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
     document = strict.read(value, NodeGroupsDocument, origin=origin)
     limits = tuple(
         SharedLimit(
-            name=each.name,
+            name=limit.name,
             selector=to_selector(
-                each.node_selector, origin=origin, path=("limits", index, "nodeSelector")
+                limit.node_selector, origin=origin, path=("limits", index, "nodeSelector")
             ),
             resources=to_resources(
-                each.resources, origin=origin, path=("limits", index, "resources")
+                limit.resources, origin=origin, path=("limits", index, "resources")
             ),
         )
-        for index, each in enumerate(document.limits)
+        for index, limit in enumerate(document.limits)
     )
     seen: set[str] = set()
     groups = []
@@ -137,7 +137,7 @@ def read_node_groups(value: object, *, origin: Origin) -> tuple[NodeGroup, ...]:
         group = _GroupReader(entry, origin, ("groups", index)).group(limits)
         if group.name in seen:
             reason = f'the name "{group.name}" is duplicated; group names must be unique.'
-            raise origin.fault(("groups", index, "name"), reason)
+            raise origin.error(("groups", index, "name"), reason)
         seen.add(group.name)
         groups.append(group)
     return tuple(groups)
@@ -194,23 +194,23 @@ class _GroupReader:
         """Return the template of the instance type, overridden by the group's own template."""
         from springtide.wire.catalog import instance_types  # noqa: PLC0415 - rarely needed
 
-        entry, known = self._entry, instance_types()
-        if entry.instance_type not in known:
-            close = closest_match(entry.instance_type, list(known))
+        entry, catalog = self._entry, instance_types()
+        if entry.instance_type not in catalog:
+            close = closest_match(entry.instance_type, list(catalog))
             hint = f' (did you mean "{close}"?)' if close else ""
             reason = f'"{entry.instance_type}" is not in the AWS catalog{hint}; correct it, or use template.capacity instead.'
             self._reject(("instanceType",), reason)
-        instance, given = known[entry.instance_type], entry.template or TemplateEntry()
+        instance, overrides = catalog[entry.instance_type], entry.template or TemplateEntry()
         selected = entry.node_selector.match_labels if entry.node_selector else {}
         return msgspec.structs.replace(
-            given,
-            labels=instance.labels(selected | given.labels),
-            capacity={**instance.capacity(), **given.capacity},
-            allocatable={**instance.allocatable(), **given.capacity, **given.allocatable},
+            overrides,
+            labels=instance.labels(selected | overrides.labels),
+            capacity={**instance.capacity(), **overrides.capacity},
+            allocatable={**instance.allocatable(), **overrides.capacity, **overrides.allocatable},
         )
 
     def _reject(self, field: FieldPath, reason: str) -> None:
-        raise self._origin.fault(self._path + field, reason)
+        raise self._origin.error(self._path + field, reason)
 
     def _check_name(self) -> None:
         if not self._entry.name:
@@ -245,34 +245,33 @@ class _GroupReader:
             name=f"template-{self._entry.name}",
             labels=entry.labels,
             annotations=entry.annotations,
-            taints=tuple(
-                Taint(key=each.key, value=each.value, effect=each.effect) for each in entry.taints
-            ),
+            taints=tuple(Taint(key=t.key, value=t.value, effect=t.effect) for t in entry.taints),
             capacity=self._resources({**allocatable, **entry.capacity}, "capacity"),
             allocatable=self._resources(allocatable, "allocatable"),
         )
 
-    def _resources(self, read: Mapping[str, str | int | float], field: str) -> Resources:
-        return to_resources(read, origin=self._origin, path=(*self._path, "template", field))
+    def _resources(self, amounts: Mapping[str, str | int | float], field: str) -> Resources:
+        return to_resources(amounts, origin=self._origin, path=(*self._path, "template", field))
 
 
 def to_resources(
-    read: Mapping[str, str | int | float], *, origin: Origin, path: FieldPath
+    amounts: Mapping[str, str | int | float], *, origin: Origin, path: FieldPath
 ) -> Resources:
     """Return the quantities by resource name, or raise InvalidDocumentError."""
     return tuple(
         sorted(
-            (name, _quantity(each, origin, (*path, MapKey(name)))) for name, each in read.items()
+            (name, _quantity(value, origin, (*path, MapKey(name))))
+            for name, value in amounts.items()
         )
     )
 
 
 def _quantity(value: str | float, origin: Origin, path: FieldPath) -> quantity.Quantity:
     try:
-        found = quantity.from_json(value)
+        parsed = quantity.from_json(value)
     except quantity.MalformedQuantityError as error:
         reason = f'"{error.text}" is not a quantity; use a value such as 500m or 16Gi.'
-        raise origin.fault(path, reason) from error
-    if found.nano < 0:
-        raise origin.fault(path, f"{found} is negative; use 0 or more.")
-    return found
+        raise origin.error(path, reason) from error
+    if parsed.nano < 0:
+        raise origin.error(path, f"{parsed} is negative; use 0 or more.")
+    return parsed

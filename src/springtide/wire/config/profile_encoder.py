@@ -64,15 +64,15 @@ def profile_object(
 
 def selector_object(selector: Selector) -> Document:
     """Return a `nodeSelector`, or raise UnrepresentableError."""
-    equal = [each for each in selector.requirements if each.operator in _EQUAL]
-    labels = {each.key: each.values[0] for each in equal}
+    equal = [term for term in selector.requirements if term.operator in _EQUAL]
+    labels = {term.key: term.values[0] for term in equal}
     expressions = [
-        _expression(each)
-        for each in selector.requirements
-        if each.operator not in _EQUAL or labels[each.key] != each.values[0]
+        _expression(term)
+        for term in selector.requirements
+        if term.operator not in _EQUAL or labels[term.key] != term.values[0]
     ]
     parts = {"matchLabels": labels, "matchExpressions": expressions}
-    return {name: each for name, each in parts.items() if each}
+    return {name: part for name, part in parts.items() if part}
 
 
 def _expression(requirement: Requirement) -> Document:
@@ -97,19 +97,19 @@ def status_object(status: ProfileStatus) -> Document:
         "verifiedNodes": status.verified_nodes,
         "mismatchedNodes": status.mismatched_nodes,
         "mismatches": [
-            {"node": each.node, "reason": each.reason, "message": each.message}
-            for each in status.mismatches
+            {"node": mismatch.node, "reason": mismatch.reason, "message": mismatch.message}
+            for mismatch in status.mismatches
         ],
         "conditions": [
             {
-                "type": each.type,
-                "status": each.status,
-                "observedGeneration": each.observed_generation,
-                "lastTransitionTime": each.changed,
-                "reason": each.reason,
-                "message": each.message,
+                "type": condition.type,
+                "status": condition.status,
+                "observedGeneration": condition.observed_generation,
+                "lastTransitionTime": condition.changed,
+                "reason": condition.reason,
+                "message": condition.message,
             }
-            for each in status.conditions
+            for condition in status.conditions
         ],
         "lastVerified": verified if status.last_verified else None,
     }
@@ -118,8 +118,8 @@ def status_object(status: ProfileStatus) -> Document:
 def device_entries(devices: FamilyDevices) -> list[Document]:
     return [
         _entry(family, list(run))
-        for family, own in devices
-        for _, run in groupby(own, key=_group_key)
+        for family, family_devices in devices
+        for _, run in groupby(family_devices, key=_group_key)
     ]
 
 
@@ -150,14 +150,14 @@ def _fields(family: str, run: Sequence[Device]) -> Iterator[tuple[str, Any]]:
     yield "type", first.type
     if first.mode in MODES:
         yield "mode", first.mode
-    yield "numa", _collapse([each.numa if has_known_numa(each) else UNKNOWN for each in run])
+    yield "numa", _collapse([device.numa if has_known_numa(device) else UNKNOWN for device in run])
     if first.network is not None:
-        yield "network", _collapse([each.network or 0 for each in run])
+        yield "network", _collapse([device.network or 0 for device in run])
     if first.attributes:
         yield "attributes", dict(first.attributes)
     if first.mig_profiles:
-        yield "migGeometries", [_geometry(each) for each in first.mig_profiles]
-    if any(each.links for each in run):
+        yield "migGeometries", [_geometry(profile) for profile in first.mig_profiles]
+    if any(device.links for device in run):
         yield "links", _table(run)
 
 
@@ -167,7 +167,7 @@ def _collapse(values: Sequence[int]) -> list[int]:
 
 
 def _table(run: Sequence[Device]) -> list[list[int]]:
-    return [[dict(each.links).get(other.id, 0) for other in run] for each in run]
+    return [[dict(device.links).get(other.id, 0) for other in run] for device in run]
 
 
 def _geometry(profile: MigProfile) -> Document:
@@ -176,5 +176,5 @@ def _geometry(profile: MigProfile) -> Document:
         "memoryMB": profile.memory_mib,
         "core": profile.cores,
         "sliceCount": profile.slices,
-        "placements": [{"start": each.start, "size": each.size} for each in profile.placements],
+        "placements": [{"start": place.start, "size": place.size} for place in profile.placements],
     }

@@ -74,7 +74,7 @@ def decode_stored_profile(data: msgspec.Raw) -> StoredProfile:
         generation=header.generation,
         version=header.resource_version,
         profile=profile,
-        fault=error,
+        error=error,
         status=status,
     )
 
@@ -100,15 +100,15 @@ def _status_of(value: object, origin: Origin) -> ProfileStatus:
 def _profile(document: ProfileDocument, status: ProfileStatus, origin: Origin) -> DeviceProfile:
     spec = document.spec
     if not document.metadata.name:
-        raise origin.fault(("metadata", "name"), "the name is empty; set a profile name.")
+        raise origin.error(("metadata", "name"), "the name is empty; set a profile name.")
     if not is_subdomain(document.metadata.name):
         reason = (
             f'"{document.metadata.name}" is not a valid object name; use lower-case letters, digits, '
             '"-" and ".", with a letter or digit at both ends.'
         )
-        raise origin.fault(("metadata", "name"), reason)
+        raise origin.error(("metadata", "name"), reason)
     if not spec.devices:
-        raise origin.fault(("spec", "devices"), "the list is empty; describe at least one device.")
+        raise origin.error(("spec", "devices"), "the list is empty; describe at least one device.")
     generation = document.metadata.generation
     is_current = status.verified_generation in (None, generation)
     return DeviceProfile(
@@ -126,57 +126,57 @@ def _profile(document: ProfileDocument, status: ProfileStatus, origin: Origin) -
 
 def _timeout_s(text: str, origin: Origin) -> float:
     try:
-        found_ns = parse_duration_ns(text) if len(text) <= DURATION_CHARS_MAX else 0
+        timeout_ns = parse_duration_ns(text) if len(text) <= DURATION_CHARS_MAX else 0
     except MalformedDurationError:
-        found_ns = 0
-    if found_ns <= 0:
+        timeout_ns = 0
+    if timeout_ns <= 0:
         reason = (
             f'"{text[:DURATION_CHARS_MAX]}" is not a positive duration; use a value such as 10m.'
         )
-        raise origin.fault(("spec", "registrationTimeout"), reason)
-    return found_ns / SECOND_NS
+        raise origin.error(("spec", "registrationTimeout"), reason)
+    return timeout_ns / SECOND_NS
 
 
 def _degraded(status: ProfileStatus, generation: int) -> str:
     return next(
         (
-            each.message or each.reason
-            for each in status.conditions
-            if each.type == ConditionType.DEGRADED
-            and each.status == "True"
-            and each.observed_generation == generation
+            condition.message or condition.reason
+            for condition in status.conditions
+            if condition.type == ConditionType.DEGRADED
+            and condition.status == "True"
+            and condition.observed_generation == generation
         ),
         "",
     )
 
 
-def _status(read: ProfileStatusEntry, origin: Origin) -> ProfileStatus:
+def _status(entry: ProfileStatusEntry, origin: Origin) -> ProfileStatus:
     return ProfileStatus(
         conditions=tuple(
             ProfileCondition(
-                type=each.type,
-                status=each.status,
-                reason=each.reason,
-                message=each.message,
-                observed_generation=each.observed_generation,
-                changed=each.last_transition_time,
+                type=condition.type,
+                status=condition.status,
+                reason=condition.reason,
+                message=condition.message,
+                observed_generation=condition.observed_generation,
+                changed=condition.last_transition_time,
             )
-            for each in read.conditions
+            for condition in entry.conditions
         ),
-        observed_generation=read.observed_generation,
-        observed_nodes=read.observed_nodes,
-        verified_nodes=read.verified_nodes,
-        mismatched_nodes=read.mismatched_nodes,
+        observed_generation=entry.observed_generation,
+        observed_nodes=entry.observed_nodes,
+        verified_nodes=entry.verified_nodes,
+        mismatched_nodes=entry.mismatched_nodes,
         mismatches=tuple(
-            ProfileMismatch(node=each.node, reason=each.reason, message=each.message)
-            for each in read.mismatches
+            ProfileMismatch(node=mismatch.node, reason=mismatch.reason, message=mismatch.message)
+            for mismatch in entry.mismatches
         ),
         last_verified=to_devices(
-            read.last_verified.devices,
+            entry.last_verified.devices,
             origin=origin,
             path=("status", "lastVerified", "devices"),
         ),
-        verified_generation=read.last_verified.generation,
+        verified_generation=entry.last_verified.generation,
     )
 
 
@@ -188,7 +188,7 @@ def to_devices(
         reason = (
             f"{len(entries)} entries exceed the limit of {ENTRIES_MAX}; merge identical devices."
         )
-        raise origin.fault(path, reason)
+        raise origin.error(path, reason)
     families: dict[str, list[Device]] = {}
     total = 0
     for index, entry in enumerate(entries):
@@ -198,7 +198,7 @@ def to_devices(
             reason = (
                 f"{total} devices per node exceed the limit of {DEVICES_MAX}; reduce the counts."
             )
-            raise origin.fault((*path, index, "count"), reason)
+            raise origin.error((*path, index, "count"), reason)
         devices = families.setdefault(entry.vendor, [])
         devices += _expand(entry, first=len(devices))
     return tuple((family, tuple(devices)) for family, devices in families.items())
@@ -207,7 +207,7 @@ def to_devices(
 def validate_device_entry(entry: DeviceEntry, *, origin: Origin, path: FieldPath) -> None:
     """Raise InvalidDocumentError for the first invalid field."""
     for field, reason in (*_name_errors(entry), *_size_errors(entry), *_topology_errors(entry)):
-        raise origin.fault((*path, *field), reason)
+        raise origin.error((*path, *field), reason)
 
 
 FieldViolation = tuple[FieldPath, str]
@@ -218,8 +218,8 @@ def _name_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
         yield ("vendor",), "the vendor is empty; specify the device family, such as NVIDIA."
     if not entry.type:
         yield ("type",), "the type is empty; use the model that the device plugin registers."
-    for field, word in (("vendor", entry.vendor), ("type", entry.type)):
-        if len(word) > NAME_CHARS_MAX:
+    for field, text in (("vendor", entry.vendor), ("type", entry.type)):
+        if len(text) > NAME_CHARS_MAX:
             yield (field,), f"the value is longer than {NAME_CHARS_MAX} characters; shorten it."
 
 
@@ -236,16 +236,16 @@ def _size_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
 
 
 def _topology_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
-    for field, given in (("numa", entry.numa), ("network", entry.network)):
-        if len(given) not in {0, 1, entry.count}:
-            reason = f"{len(given)} values for {entry.count} devices; specify one per device, or one for all."
+    for field, values in (("numa", entry.numa), ("network", entry.network)):
+        if len(values) not in {0, 1, entry.count}:
+            reason = f"{len(values)} values for {entry.count} devices; specify one per device, or one for all."
             yield (field,), reason
-    if any(not UNKNOWN <= each <= INT32_MAX for each in entry.numa):
+    if any(not UNKNOWN <= numa <= INT32_MAX for numa in entry.numa):
         yield (
             ("numa",),
             "a NUMA node is out of range; use 0 or more, or -1 if it is unknown.",
         )
-    if any(not 0 <= each <= INT32_MAX for each in entry.network):
+    if any(not 0 <= network <= INT32_MAX for network in entry.network):
         yield ("network",), "a network ID is out of range; use a non-negative int32."
     is_square = len(entry.links) == entry.count and all(
         len(row) == entry.count for row in entry.links
@@ -273,8 +273,8 @@ def _geometry_errors(entry: DeviceEntry) -> Iterator[FieldViolation]:
             ("migGeometries",),
             f"{len(shapes)} profiles exceed the limit of {SHAPES_MAX}; remove some.",
         )
-    for index, each in enumerate(shapes):
-        if not _is_valid_geometry(each):
+    for index, geometry in enumerate(shapes):
+        if not _is_valid_geometry(geometry):
             reason = (
                 "invalid MIG profile; it needs a name, positive sizes and non-negative placements."
             )
@@ -295,7 +295,7 @@ def _is_valid_geometry(shape: GeometryEntry) -> bool:
 
 
 def _expand(entry: DeviceEntry, *, first: int) -> list[Device]:
-    profiles = tuple(_mig_profile(each) for each in entry.mig_geometries)
+    profiles = tuple(_mig_profile(geometry) for geometry in entry.mig_geometries)
     return [
         _with_numa(
             Device(
@@ -328,11 +328,11 @@ def _id(position: int) -> str:
     return f"template-{position}"
 
 
-def _at(given: tuple[int, ...], position: int) -> int | None:
+def _at(values: tuple[int, ...], position: int) -> int | None:
     """Return the per-device or shared value, or None if there is none."""
-    if not given:
+    if not values:
         return None
-    return given[position if len(given) > 1 else 0]
+    return values[position if len(values) > 1 else 0]
 
 
 def _links(entry: DeviceEntry, position: int, *, first: int) -> tuple[tuple[str, int], ...]:
@@ -349,6 +349,6 @@ def _mig_profile(entry: GeometryEntry) -> MigProfile:
         cores=entry.cores,
         slices=entry.slices,
         placements=tuple(
-            MigPlacement(start=each.start, size=each.size) for each in entry.placements
+            MigPlacement(start=place.start, size=place.size) for place in entry.placements
         ),
     )

@@ -88,32 +88,32 @@ class NodeSelectorEntry(
     ] = ()
 
 
-def to_selector(read: NodeSelectorEntry, *, origin: Origin, path: FieldPath) -> Selector:
+def to_selector(entry: NodeSelectorEntry, *, origin: Origin, path: FieldPath) -> Selector:
     """Compile a non-empty selector, or raise InvalidDocumentError."""
-    _check_sizes(read, origin, path)
+    _check_sizes(entry, origin, path)
     expressions = tuple(
-        LabelSelectorRequirement(key=each.key, operator=each.operator, values=each.values)
-        for each in read.match_expressions
+        LabelSelectorRequirement(key=term.key, operator=term.operator, values=term.values)
+        for term in entry.match_expressions
     )
-    if not read.match_labels and not expressions:
-        raise origin.fault(path, "this selects every node; add matchLabels or matchExpressions.")
+    if not entry.match_labels and not expressions:
+        raise origin.error(path, "this selects every node; add matchLabels or matchExpressions.")
     try:
-        return compile_selector(label_selector(read.match_labels, expressions))
+        return compile_selector(label_selector(entry.match_labels, expressions))
     except MalformedSelectorError as error:
-        raise origin.fault(path, f"{error.reason}; correct the selector.") from error
+        raise origin.error(path, f"{error.reason}; correct the selector.") from error
 
 
-def _check_sizes(read: NodeSelectorEntry, origin: Origin, path: FieldPath) -> None:
+def _check_sizes(entry: NodeSelectorEntry, origin: Origin, path: FieldPath) -> None:
     sizes = (
-        (("matchLabels",), len(read.match_labels), TERMS_MAX),
-        (("matchExpressions",), len(read.match_expressions), TERMS_MAX),
+        (("matchLabels",), len(entry.match_labels), TERMS_MAX),
+        (("matchExpressions",), len(entry.match_expressions), TERMS_MAX),
         *(
-            (("matchExpressions", index, "values"), len(each.values), VALUES_MAX)
-            for index, each in enumerate(read.match_expressions)
+            (("matchExpressions", index, "values"), len(term.values), VALUES_MAX)
+            for index, term in enumerate(entry.match_expressions)
         ),
     )
     for field, count, limit in sizes:
         if count > limit:
-            raise origin.fault(
+            raise origin.error(
                 (*path, *field), f"{count} entries exceed the limit of {limit}; remove some."
             )

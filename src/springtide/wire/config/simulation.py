@@ -83,7 +83,7 @@ def check_simulation(entry: SimulationEntry, *, origin: Origin) -> None:
     _check_access(entry, origin)
     for name, number in msgspec.to_builtins(entry.limits).items():
         if number < 1:
-            raise origin.fault((SECTION, "limits", name), f"must be at least 1, got {number}.")
+            raise origin.error((SECTION, "limits", name), f"must be at least 1, got {number}.")
     timeout_s(entry, origin=origin)
 
 
@@ -91,15 +91,15 @@ def timeout_s(entry: SimulationEntry, *, origin: Origin) -> float:
     """Return the request timeout, or raise InvalidDocumentError."""
     text = entry.request_timeout
     try:
-        found = parse_duration_ns(text) / SECOND_NS
+        seconds = parse_duration_ns(text) / SECOND_NS
     except MalformedDurationError as error:
         reason = f'"{text}" is not a valid duration; use a value such as 500ms, 10s or 1m.'
-        raise origin.fault((SECTION, "requestTimeout"), reason) from error
-    if found <= 0:
-        raise origin.fault(
+        raise origin.error((SECTION, "requestTimeout"), reason) from error
+    if seconds <= 0:
+        raise origin.error(
             (SECTION, "requestTimeout"), f'must be positive, for example 10s; got "{text}".'
         )
-    return found
+    return seconds
 
 
 def _check_access(entry: SimulationEntry, origin: Origin) -> None:
@@ -108,16 +108,16 @@ def _check_access(entry: SimulationEntry, origin: Origin) -> None:
     for name, text in (("certFile", tls.cert_file), ("keyFile", tls.key_file)):
         if not text:
             reason = "client authentication requires TLS; set the path of the PEM file."
-            raise origin.fault((SECTION, "tls", name), reason)
+            raise origin.error((SECTION, "tls", name), reason)
     if not tls.client_ca_file and not entry.token_review.enabled:
         reason = (
             "no authentication method is configured; set a CA bundle for client certificates, or "
             "`tokenReview: {enabled: true}`."
         )
-        raise origin.fault((SECTION, "tls", "clientCAFile"), reason)
+        raise origin.error((SECTION, "tls", "clientCAFile"), reason)
     if not entry.identities or not all(entry.identities):
         reason = (
             "no client is authorized; list common names, SANs or user names, such as cluster-autoscaler or "
             "system:serviceaccount:kube-system:cluster-autoscaler."
         )
-        raise origin.fault((SECTION, "identities"), reason)
+        raise origin.error((SECTION, "identities"), reason)

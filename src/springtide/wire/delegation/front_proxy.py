@@ -86,19 +86,19 @@ def user_from_headers(front: FrontProxy, headers: Headers) -> UserInfo | None:
 
 
 def _first(pairs: Iterable[tuple[str, str]], names: Names) -> str:
-    found = dict(reversed([(key, value) for key, value in pairs if value]))
-    return next((found[name] for name in names if name in found), "")
+    values = dict(reversed([(key, value) for key, value in pairs if value]))
+    return next((values[name] for name in names if name in values), "")
 
 
 def _extra(
     pairs: Iterable[tuple[str, str]], prefixes: Names
 ) -> tuple[tuple[str, tuple[str, ...]], ...]:
-    found: dict[str, list[str]] = {}
+    extra: dict[str, list[str]] = {}
     for key, value in pairs:
         for prefix in prefixes:
             if key.startswith(prefix) and len(key) > len(prefix):
-                found.setdefault(unquote(key.removeprefix(prefix)), []).append(value)
-    return tuple((key, tuple(values)) for key, values in sorted(found.items()))
+                extra.setdefault(unquote(key.removeprefix(prefix)), []).append(value)
+    return tuple((key, tuple(values)) for key, values in sorted(extra.items()))
 
 
 def _names(data: Mapping[str, str], key: str, default: Names) -> Names:

@@ -4,6 +4,7 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.wire.errors import MalformedObjectError
 
 MASTERS: Final = "system:masters"
@@ -16,6 +17,7 @@ TOKEN_REVIEWS_PATH: Final = "/apis/authentication.k8s.io/v1/tokenreviews"  # noq
 ACCESS_REVIEWS_PATH: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 
 
+@deprecated_aliases(as_known="as_authenticated")
 class UserInfo(msgspec.Struct, frozen=True, kw_only=True):
     """A hashable Kubernetes user identity."""
 
@@ -24,7 +26,7 @@ class UserInfo(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[str, ...] = ()
     extra: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
-    def as_known(self) -> "UserInfo":
+    def as_authenticated(self) -> "UserInfo":
         """Add the `system:authenticated` group, which a front proxy may omit.
 
         The aggregator requests OpenAPI documents as a user without groups.
@@ -93,12 +95,12 @@ def read_token_review(body: bytes) -> UserInfo | None:
     status = _decode(body, _TokenReview).status
     if not status.authenticated or not status.user.username:
         return None
-    found = status.user
+    user = status.user
     return UserInfo(
-        name=found.username,
-        uid=found.uid,
-        groups=found.groups,
-        extra=tuple(sorted(found.extra.items())),
+        name=user.username,
+        uid=user.uid,
+        groups=user.groups,
+        extra=tuple(sorted(user.extra.items())),
     )
 
 
@@ -128,8 +130,8 @@ def read_access_review(body: bytes) -> AccessDecision:
     return AccessDecision(is_allowed=status.allowed and not status.denied, why=status.reason)
 
 
-def _decode(body: bytes, of: Any) -> Any:
+def _decode(body: bytes, schema: Any) -> Any:
     try:
-        return msgspec.json.decode(body, type=of)
+        return msgspec.json.decode(body, type=schema)
     except msgspec.DecodeError as error:
         raise MalformedObjectError("status", f"the review cannot be read: {error}") from error

@@ -67,7 +67,7 @@ class _Node(msgspec.Struct, frozen=True, gc=False):
 _NODE: Final = msgspec.json.Decoder(_Node)
 _Named = list[tuple[str, msgspec.Raw]]
 
-_value: Final = partial(go_json.decode_member, complain=MalformedArgumentsError)
+_value: Final = partial(go_json.decode_member, make_error=MalformedArgumentsError)
 
 
 def read_filter_arguments(data: Buffer, parts: DecodeCache) -> FilterArguments:
@@ -77,8 +77,8 @@ def read_filter_arguments(data: Buffer, parts: DecodeCache) -> FilterArguments:
         try:
             next(steps)
         except StopIteration as done:
-            found: FilterArguments = done.value
-            return found
+            arguments: FilterArguments = done.value
+            return arguments
 
 
 def read_filter_incrementally(
@@ -94,7 +94,7 @@ def read_filter_incrementally(
 
 
 def _scan(
-    data: Buffer, parts: DecodeCache, step_bytes: int
+    data: Buffer, cache: DecodeCache, step_bytes: int
 ) -> Generator[None, None, FilterArguments]:
     scanner = JsonScanner(data)
     members: dict[str, msgspec.Raw] = {}
@@ -103,17 +103,17 @@ def _scan(
         if key != "nodes":
             members[key] = scanner.value()
         else:
-            named = None if scanner.takes_null() else (yield from _nodes(scanner, step_bytes))
+            named = None if scanner.accept_null() else (yield from _nodes(scanner, step_bytes))
         yield
     names = members.get("nodenames")
     if named is None or (names is not None and not is_null(names)):
         raise JsonScanError("only requests with node objects are scanned")
     pod = members.get("pod")
-    is_given = pod is not None and not is_null(pod)
+    has_pod = pod is not None and not is_null(pod)
     return FilterArguments(
-        pod=_pod(pod if is_given else None, parts),
+        pod=_pod(pod if has_pod else None, cache),
         names=tuple(name for name, _ in named),
-        objects=tuple(each for _, each in named),
+        objects=tuple(raw for _, raw in named),
     )
 
 
@@ -125,19 +125,19 @@ def _nodes(scanner: JsonScanner, step_bytes: int) -> Generator[None, None, _Name
             scanner.value()
             continue
         named, start = [], scanner.position
-        if scanner.takes_null():
+        if scanner.accept_null():
             continue
-        for each in scanner.elements():
-            named.append((_name(each), each))
+        for raw in scanner.elements():
+            named.append((_name(raw), raw))
             if scanner.position - start > step_bytes:
                 start = scanner.position
                 yield
     return named
 
 
-def _read_at_once(data: Buffer, parts: DecodeCache) -> FilterArguments:
+def _read_at_once(data: Buffer, cache: DecodeCache) -> FilterArguments:
     members = _members(data)
-    pod = _pod(members.get("pod"), parts)
+    pod = _pod(members.get("pod"), cache)
     nodes, names = members.get("nodes"), _value(members, "NodeNames", tuple[str, ...])
     if nodes is not None and names is not None:
         raise MalformedArgumentsError(
@@ -146,7 +146,7 @@ def _read_at_once(data: Buffer, parts: DecodeCache) -> FilterArguments:
     if nodes is None:
         return FilterArguments(pod=pod, names=names or (), has_nodes=names is not None)
     objects = _objects(nodes)
-    return FilterArguments(pod=pod, names=tuple(_name(each) for each in objects), objects=objects)
+    return FilterArguments(pod=pod, names=tuple(_name(raw) for raw in objects), objects=objects)
 
 
 def read_binding(data: bytes) -> BindingArguments:
@@ -164,7 +164,7 @@ def read_binding(data: bytes) -> BindingArguments:
     )
 
 
-def read_preemption(data: Buffer, parts: DecodeCache) -> PreemptionArguments:
+def read_preemption(data: Buffer, cache: DecodeCache) -> PreemptionArguments:
     """Return the arguments of a preempt call, or raise MalformedArgumentsError."""
     members = _members(data)
     victims = {
@@ -172,21 +172,21 @@ def read_preemption(data: Buffer, parts: DecodeCache) -> PreemptionArguments:
         for key in ("NodeNameToVictims", "NodeNameToMetaVictims")
         for node, raw in (_value(members, key, dict[str, msgspec.Raw]) or {}).items()
     }
-    return PreemptionArguments(pod=_pod(members.get("pod"), parts), victims=victims)
+    return PreemptionArguments(pod=_pod(members.get("pod"), cache), victims=victims)
 
 
 def _victims(raw: msgspec.Raw) -> MetaVictims:
-    members = go_json.decode_object(raw, "a node's victim list", complain=MalformedArgumentsError)
+    members = go_json.decode_object(raw, "a node's victim list", make_error=MalformedArgumentsError)
     pods = _value(members, "Pods", tuple[msgspec.Raw, ...]) or ()
     return MetaVictims(tuple(map(_victim, pods)), _value(members, "NumPDBViolations", int) or 0)
 
 
 def _victim(raw: msgspec.Raw) -> MetaPod:
     """Read a victim, which is sent as a UID or as a whole pod."""
-    members = go_json.decode_object(raw, "a victim", complain=MalformedArgumentsError)
+    members = go_json.decode_object(raw, "a victim", make_error=MalformedArgumentsError)
     if "metadata" in members:
         members = go_json.decode_object(
-            members["metadata"], "metadata", complain=MalformedArgumentsError
+            members["metadata"], "metadata", make_error=MalformedArgumentsError
         )
     uid = _value(members, "UID", str)
     if not uid:
@@ -196,11 +196,11 @@ def _victim(raw: msgspec.Raw) -> MetaPod:
 
 def _members(data: Buffer) -> dict[str, msgspec.Raw]:
     try:
-        return go_json.decode_object(data, BODY, complain=MalformedArgumentsError)
+        return go_json.decode_object(data, BODY, make_error=MalformedArgumentsError)
     except MalformedArgumentsError:
         # Bodies may be large, so check for trailing data only after a failure.
-        first = go_json.first_value(data, BODY, complain=_syntax_error)
-        return go_json.decode_object(first, BODY, complain=MalformedArgumentsError)
+        first = go_json.first_value(data, BODY, make_error=_syntax_error)
+        return go_json.decode_object(first, BODY, make_error=MalformedArgumentsError)
 
 
 def _syntax_error(reason: str) -> MalformedArgumentsError:
@@ -212,18 +212,18 @@ def _syntax_error(reason: str) -> MalformedArgumentsError:
     return MalformedArgumentsError(reason)
 
 
-def _pod(raw: msgspec.Raw | None, parts: DecodeCache) -> Pod:
+def _pod(raw: msgspec.Raw | None, cache: DecodeCache) -> Pod:
     if raw is None:
         raise MalformedArgumentsError(NO_POD)
     try:
-        return decode_pod(raw, parts)
+        return decode_pod(raw, cache)
     except (MalformedObjectError, *go_json.DECODE_ERRORS) as error:
         raise MalformedArgumentsError(f"Pod cannot be read: {error}") from error
 
 
 def _objects(nodes: msgspec.Raw) -> tuple[msgspec.Raw, ...]:
-    listed = go_json.decode_object(nodes, "Nodes", complain=MalformedArgumentsError)
-    return _value(listed, "items", tuple[msgspec.Raw, ...]) or ()
+    node_list = go_json.decode_object(nodes, "Nodes", make_error=MalformedArgumentsError)
+    return _value(node_list, "items", tuple[msgspec.Raw, ...]) or ()
 
 
 def _name(node: msgspec.Raw) -> str:

@@ -52,7 +52,7 @@ class ExtenderFilterResponse(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
 
 
-_value: Final = partial(go_json.decode_member, complain=MalformedFilterResponseError)
+_value: Final = partial(go_json.decode_member, make_error=MalformedFilterResponseError)
 
 
 class _Metadata(msgspec.Struct, frozen=True):
@@ -68,9 +68,9 @@ def read_filter_response(data: bytes, *, by_name: bool) -> ExtenderFilterRespons
 
     `by_name` is whether the request sent node names instead of objects.
     """
-    what = "the response"
-    first = go_json.first_value(data, what, complain=MalformedFilterResponseError)
-    members = go_json.decode_object(first, what, complain=MalformedFilterResponseError)
+    subject = "the response"
+    first = go_json.first_value(data, subject, make_error=MalformedFilterResponseError)
+    members = go_json.decode_object(first, subject, make_error=MalformedFilterResponseError)
     return ExtenderFilterResponse(
         kept=_feasible_nodes(members, by_name=by_name),
         failed=_value(members, "FailedNodes", dict[str, str]) or {},
@@ -87,8 +87,8 @@ def _feasible_nodes(members: Mapping[str, msgspec.Raw], *, by_name: bool) -> tup
     nodes = members.get("nodes")
     if nodes is None:
         return ()
-    listed = go_json.decode_object(nodes, "Nodes", complain=MalformedFilterResponseError)
-    items = _value(listed, "items", tuple[_Node, ...]) or ()
+    node_list = go_json.decode_object(nodes, "Nodes", make_error=MalformedFilterResponseError)
+    items = _value(node_list, "items", tuple[_Node, ...]) or ()
     return tuple(node.metadata.name for node in items)
 
 
@@ -111,11 +111,13 @@ def template_object(node: Node, origin: bytes | msgspec.Raw | None) -> bytes:
     }
     result: Object = {
         "metadata": metadata,
-        "spec": {"taints": [_taint(each) for each in node.taints]} if node.taints else {},
+        "spec": {"taints": [_taint(taint) for taint in node.taints]} if node.taints else {},
         "status": {
             "capacity": _quantities(node.capacity),
             "allocatable": _quantities(node.allocatable),
-            "conditions": [{"type": key, "status": each} for key, each in node.conditions.items()],
+            "conditions": [
+                {"type": key, "status": value} for key, value in node.conditions.items()
+            ],
         },
     }
     if "nodeInfo" in status:
@@ -125,13 +127,13 @@ def template_object(node: Node, origin: bytes | msgspec.Raw | None) -> bytes:
 
 def pod_object(pod: Pod, raw: bytes | msgspec.Raw, *, is_stored: bool = True) -> bytes:
     """Encode a pod; `raw` is the pod or its workload's template."""
-    read = decode_untyped(raw)
-    metadata = _part(read, "metadata")
+    obj = decode_untyped(raw)
+    metadata = _part(obj, "metadata")
     metadata.pop("managedFields", None)
     metadata |= {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid}
-    spec, status = _part(read, "spec"), _part(read, "status")
+    spec, status = _part(obj, "spec"), _part(obj, "status")
     if not pod.node_name and spec.pop("nodeName", None):
-        # Scale-down asks about the replacement of a bound pod, which has no allocation yet.
+        # Scale-down evaluates the replacement of a bound pod, which has no allocation yet.
         metadata["annotations"], status = dict(pod.annotations), {"phase": "Pending"}
     if not is_stored:
         _apply_defaults(spec, pod)
@@ -145,57 +147,57 @@ def pod_fingerprint(encoded: bytes) -> str:
 
     It excludes names, environment variables and projected volumes, whose names differ per pod.
     """
-    read = decode_untyped(encoded)
-    metadata, spec = _part(read, "metadata"), _part(read, "spec")
+    pod = decode_untyped(encoded)
+    metadata, spec = _part(pod, "metadata"), _part(pod, "spec")
     annotations = {
         key: value
         for key, value in _part(metadata, "annotations").items()
         if not key.startswith(IGNORED_ANNOTATIONS)
     }
-    seen = (metadata.get("namespace"), _part(metadata, "labels"), annotations, _shared(spec))
-    return hashlib.sha256(msgspec.json.encode(seen, order="deterministic")).hexdigest()
+    relevant = (metadata.get("namespace"), _part(metadata, "labels"), annotations, _shared(spec))
+    return hashlib.sha256(msgspec.json.encode(relevant, order="deterministic")).hexdigest()
 
 
 def _shared(spec: Object) -> Object:
     """Return a spec without its per-replica fields."""
     shared = {key: value for key, value in spec.items() if key not in _PER_POD_FIELDS}
     shared["volumes"] = [
-        each
-        for each in _list(spec, "volumes")
-        if isinstance(each, dict) and "projected" not in each
+        volume
+        for volume in _list(spec, "volumes")
+        if isinstance(volume, dict) and "projected" not in volume
     ]
     for kind in ("containers", "initContainers"):
         shared[kind] = [
-            {key: value for key, value in each.items() if key not in _PER_CONTAINER_FIELDS}
-            for each in _list(spec, kind)
-            if isinstance(each, dict)
+            {key: value for key, value in container.items() if key not in _PER_CONTAINER_FIELDS}
+            for container in _list(spec, kind)
+            if isinstance(container, dict)
         ]
     return shared
 
 
-def _node(read: Object) -> Object:
-    kept = {key: value for key, value in read.items() if key not in {"apiVersion", "kind"}}
+def _node(node: Object) -> Object:
+    stripped = {key: value for key, value in node.items() if key not in {"apiVersion", "kind"}}
     for part, field in (("metadata", "managedFields"), ("status", "images")):
-        kept[part] = {key: value for key, value in _part(read, part).items() if key != field}
-    return kept
+        stripped[part] = {key: value for key, value in _part(node, part).items() if key != field}
+    return stripped
 
 
 def _apply_defaults(spec: Object, pod: Pod) -> None:
     """Apply API server and admission defaults to a manifest."""
     spec.setdefault("schedulerName", pod.spec.scheduler_name)
     spec["priority"] = pod.spec.priority
-    for kind, known in (
+    for kind, containers in (
         ("containers", pod.spec.containers),
         ("initContainers", pod.spec.init_containers),
     ):
-        for given, container in zip(_list(spec, kind), known, strict=False):
-            wanted = {
+        for entry, container in zip(_list(spec, kind), containers, strict=False):
+            resources = {
                 "requests": _quantities(container.requests),
                 "limits": _quantities(container.limits),
             }
-            given["resources"] = {
-                **_part(given, "resources"),
-                **{key: value for key, value in wanted.items() if value},
+            entry["resources"] = {
+                **_part(entry, "resources"),
+                **{key: value for key, value in resources.items() if value},
             }
 
 
@@ -207,22 +209,22 @@ def _owners(pod: Pod) -> list[Object]:
 
 
 def _taint(taint: msgspec.Struct) -> Object:
-    read: Object = msgspec.to_builtins(taint)
-    return {key: value for key, value in read.items() if value}
+    fields: Object = msgspec.to_builtins(taint)
+    return {key: value for key, value in fields.items() if value}
 
 
 def _quantities(resources: Resources) -> dict[str, str]:
     return {name: str(quantity) for name, quantity in resources}
 
 
-def _part(read: Mapping[str, Any], key: str) -> Object:
+def _part(parent: Mapping[str, Any], key: str) -> Object:
     """Return a copy of a nested object, empty if it is absent or null."""
-    value = read.get(key)
+    value = parent.get(key)
     return dict(value) if isinstance(value, dict) else {}
 
 
-def _list(read: Mapping[str, Any], key: str) -> list[Any]:
-    value = read.get(key)
+def _list(parent: Mapping[str, Any], key: str) -> list[Any]:
+    value = parent.get(key)
     return value if isinstance(value, list) else []
 
 

@@ -24,16 +24,16 @@ _NULL: Final = b"null"
 
 
 def decode_object(
-    data: bytes | bytearray | msgspec.Raw, what: str, *, complain: ErrorFactory
+    data: bytes | bytearray | msgspec.Raw, subject: str, *, make_error: ErrorFactory
 ) -> dict[str, msgspec.Raw]:
     """Return the non-null members of an object by lower-case key."""
     if bytes(memoryview(data)[:8]).strip() == _NULL:
         return {}
     try:
-        found = _MEMBERS.decode(data)
+        members = _MEMBERS.decode(data)
     except DECODE_ERRORS as error:
-        raise complain(f"{what} is not a JSON object") from error
-    return {key.lower(): raw for key, raw in found.items() if not is_null(raw)}
+        raise make_error(f"{subject} is not a JSON object") from error
+    return {key.lower(): raw for key, raw in members.items() if not is_null(raw)}
 
 
 def is_null(raw: msgspec.Raw) -> bool:
@@ -42,28 +42,30 @@ def is_null(raw: msgspec.Raw) -> bool:
     return len(view) == len(_NULL) and bytes(view) == _NULL
 
 
-def first_value(data: bytes | bytearray, what: str, *, complain: ErrorFactory) -> bytes | bytearray:
+def first_value(
+    data: bytes | bytearray, subject: str, *, make_error: ErrorFactory
+) -> bytes | bytearray:
     """Return the first JSON value, without trailing data."""
     if not data.strip():
-        raise complain(f"{what} is empty")
+        raise make_error(f"{subject} is empty")
     try:
         msgspec.json.decode(data, type=msgspec.Raw)
     except DECODE_ERRORS as error:
         end = end_of_first(error)
         if end is None:
-            raise complain(f"{what} is not JSON: {error}") from error
+            raise make_error(f"{subject} is not JSON: {error}") from error
         return data[:end]
     return data
 
 
 def decode_member(
-    found: Mapping[str, msgspec.Raw], key: str, of: type[T], *, complain: ErrorFactory
+    members: Mapping[str, msgspec.Raw], key: str, schema: type[T], *, make_error: ErrorFactory
 ) -> T | None:
     """Decode a member, or return None if it is absent or null."""
-    raw = found.get(key.lower())
+    raw = members.get(key.lower())
     if raw is None:
         return None
     try:
-        return msgspec.json.decode(raw, type=of)
+        return msgspec.json.decode(raw, type=schema)
     except DECODE_ERRORS as error:
-        raise complain(f"{key} cannot be read: {error}") from error
+        raise make_error(f"{key} cannot be read: {error}") from error

@@ -30,36 +30,36 @@ class JsonScanner:
     def __init__(self, data: Buffer) -> None:
         self._data = data
         self._view = memoryview(data)
-        self._at = 0
+        self._position = 0
 
     @property
     def position(self) -> int:
         """Return the current byte offset."""
-        return self._at
+        return self._position
 
     def members(self) -> Iterator[str]:
         """Yield the next object's lower-case keys; the caller must consume each value."""
-        self._take(b"{")
-        if self._takes(b"}"):
+        self._expect(b"{")
+        if self._accept(b"}"):
             return
         while True:
             key = _decode_key(self.value())
-            self._take(b":")
+            self._expect(b":")
             yield key
-            if self._takes(b"}"):
+            if self._accept(b"}"):
                 return
-            self._take(b",")
+            self._expect(b",")
 
     def elements(self) -> Iterator[msgspec.Raw]:
         """Yield the elements of the next array."""
-        self._take(b"[")
-        if self._takes(b"]"):
+        self._expect(b"[")
+        if self._accept(b"]"):
             return
         while True:
             yield self.value()
-            if self._takes(b"]"):
+            if self._accept(b"]"):
                 return
-            self._take(b",")
+            self._expect(b",")
 
     def value(self) -> msgspec.Raw:
         """Consume the next value without copying it.
@@ -67,37 +67,37 @@ class JsonScanner:
         The decoder's "trailing characters" error locates its end.
         """
         self._skip_space()
-        rest = self._view[self._at :]
+        rest = self._view[self._position :]
         try:
             _RAW.decode(rest)
         except DECODE_ERRORS as error:
             end = end_of_first(error)
             if end is None:
                 raise JsonScanError(str(error)) from error
-            self._at += end
+            self._position += end
             return msgspec.Raw(rest[:end])
         raise JsonScanError("unexpected end of input")
 
-    def takes_null(self) -> bool:
+    def accept_null(self) -> bool:
         """Consume a null if one is next, and return whether it was."""
-        return self._takes(b"null")
+        return self._accept(b"null")
 
-    def _takes(self, mark: bytes) -> bool:
+    def _accept(self, token: bytes) -> bool:
         self._skip_space()
-        end = self._at + len(mark)
-        is_next = self._data[self._at : end] == mark
+        end = self._position + len(token)
+        is_next = self._data[self._position : end] == token
         if is_next:
-            self._at = end
+            self._position = end
         return is_next
 
-    def _take(self, mark: bytes) -> None:
-        if not self._takes(mark):
-            raise JsonScanError(f"{mark.decode()} is missing")
+    def _expect(self, token: bytes) -> None:
+        if not self._accept(token):
+            raise JsonScanError(f"{token.decode()} is missing")
 
     def _skip_space(self) -> None:
-        found = _SPACE.match(self._data, self._at)
-        assert found is not None
-        self._at = found.end()
+        match = _SPACE.match(self._data, self._position)
+        assert match is not None
+        self._position = match.end()
 
 
 def _decode_key(key: msgspec.Raw) -> str:

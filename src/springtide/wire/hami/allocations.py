@@ -19,15 +19,17 @@ def has_failed_bind(pod: Pod) -> bool:
     return is_pending and pod.annotations.get(keys.BIND_PHASE) == keys.BIND_FAILED
 
 
-def realign_grants(granted: tuple[Grants, ...], is_asking: Sequence[bool]) -> tuple[Grants, ...]:
+def realign_grants(
+    granted: tuple[Grants, ...], is_requesting: Sequence[bool]
+) -> tuple[Grants, ...]:
     """Return one entry per container, assigning a short list to requesters in order."""
-    if len(granted) >= len(is_asking):
+    if len(granted) >= len(is_requesting):
         return granted
-    requesters = [position for position, has_request in enumerate(is_asking) if has_request]
+    requesters = [position for position, has_request in enumerate(is_requesting) if has_request]
     filled = [grants for grants in granted if grants]
     if len(filled) > len(requesters):
-        return granted + ((),) * (len(is_asking) - len(granted))
-    aligned: list[Grants] = [()] * len(is_asking)
+        return granted + ((),) * (len(is_requesting) - len(granted))
+    aligned: list[Grants] = [()] * len(is_requesting)
     for position, grants in zip(requesters, filled, strict=False):
         aligned[position] = grants
     return tuple(aligned)
@@ -40,10 +42,8 @@ def without_finished_init(
     init = pod.spec.init_containers
     if not init:
         return granted
-    keeps = [each.is_sidecar and not is_strict for each in init]
+    keeps = [container.is_sidecar and not is_strict for container in init]
     # Sidecars never terminate, but a pod is Running only after its other init containers have.
     if not (pod.is_init_done or (any(keeps) and pod.phase == "Running")):
         return granted
-    return (
-        tuple(granted[at] if keep else () for at, keep in enumerate(keeps)) + granted[len(init) :]
-    )
+    return tuple(granted[i] if keep else () for i, keep in enumerate(keeps)) + granted[len(init) :]

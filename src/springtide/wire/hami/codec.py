@@ -31,7 +31,7 @@ class ChipNames(Protocol):
     """The common word and the resources of a chip model."""
 
     @property
-    def word(self) -> str: ...
+    def common_word(self) -> str: ...
     @property
     def count_name(self) -> str: ...
     @property
@@ -48,16 +48,16 @@ class AnnotationReader(msgspec.Struct, frozen=True):
     annotation: str
     decode: Callable[[str], Sequence[Device]]
 
-    def key(self, word: str) -> str:
+    def key(self, common_word: str) -> str:
         """Return the node annotation that lists the devices."""
-        return self.annotation.format(word=word)
+        return self.annotation.format(word=common_word)
 
     def resources(self, chip: ChipNames) -> tuple[str, ...]:
         return ()
 
     def read(self, node: Node, chip: ChipNames) -> Sequence[Device]:
         """Return the registered devices, or raise Malformed."""
-        return self.decode(node.annotations[self.key(chip.word)])
+        return self.decode(node.annotations[self.key(chip.common_word)])
 
 
 class CapacityReader(msgspec.Struct, frozen=True):
@@ -72,7 +72,7 @@ class CapacityReader(msgspec.Struct, frozen=True):
     memory_mib: int | None = None
     cores: int = 100
 
-    def key(self, word: str) -> str:
+    def key(self, common_word: str) -> str:
         return ""
 
     def resources(self, chip: ChipNames) -> tuple[str, ...]:
@@ -100,7 +100,7 @@ class CapacityReader(msgspec.Struct, frozen=True):
             slots=self.slots,
             memory_mib=memory_mib,
             cores=self.cores,
-            type=chip.word,
+            type=chip.common_word,
             is_healthy=True,
         )
         prefix = f"{node.name}-{self.infix}-"
@@ -124,24 +124,24 @@ class HamiCodec(msgspec.Struct, frozen=True):
     prefix: str
     has_work_list: bool = True
 
-    def keys(self, word: str) -> tuple[str, ...]:
+    def keys(self, common_word: str) -> tuple[str, ...]:
         """Return the key of the permanent record, then that of the device plugin's work list."""
-        prefix = self.prefix.replace("{word}", word)
+        prefix = self.prefix.replace("{word}", common_word)
         if not self.has_work_list:
             return (f"{prefix}-allocated",)
         return f"{prefix}-allocated", f"{prefix}-to-allocate"
 
-    def encode(self, word: str, granted: Sequence[Grants]) -> dict[str, str]:
+    def encode(self, common_word: str, granted: Sequence[Grants]) -> dict[str, str]:
         """Return the annotations for the grants of each container."""
-        return dict.fromkeys(reversed(self.keys(word)), containers.encode(granted))
+        return dict.fromkeys(reversed(self.keys(common_word)), containers.encode(granted))
 
     def decode(
-        self, word: str, pod: Pod, is_requesting: Sequence[bool], *, is_strict: bool
+        self, common_word: str, pod: Pod, is_requesting: Sequence[bool], *, is_strict: bool
     ) -> tuple[Grants, ...] | None:
         """Return what each container still holds, None after a failed bind, or raise Malformed."""
         if has_failed_bind(pod):
             return None
-        granted = containers.entries(pod.annotations[self.keys(word)[0]])
+        granted = containers.entries(pod.annotations[self.keys(common_word)[0]])
         return without_finished_init(
             realign_grants(granted, is_requesting), pod, is_strict=is_strict
         )

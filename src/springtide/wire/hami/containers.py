@@ -29,8 +29,8 @@ def decode(text: str) -> tuple[tuple[DeviceGrant, ...], ...]:
 
 def entries(text: str) -> tuple[tuple[DeviceGrant, ...], ...]:
     """Like `decode`, but drop the last segment if it is empty."""
-    if found := _ONE_DEVICE.fullmatch(text):
-        name, kind, memory, cores = found.groups()
+    if match := _ONE_DEVICE.fullmatch(text):
+        name, kind, memory, cores = match.groups()
         return (
             (DeviceGrant(device_id=name, type=kind, memory_mib=int(memory), cores=int(cores)),),
         )

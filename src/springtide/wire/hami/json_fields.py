@@ -21,13 +21,13 @@ _NAMES: Final = {str: "a string", bool: "a boolean", int: "an integer", float: "
 class JsonFields:
     """Typed, case-insensitive access to a JSON object; absent fields are zero values."""
 
-    __slots__ = ("_values", "_where")
+    __slots__ = ("_prefix", "_values")
 
-    def __init__(self, value: object, where: str) -> None:
+    def __init__(self, value: object, path: str) -> None:
         if not isinstance(value, dict):
-            raise MalformedAnnotationError(f"{where} is {describe_value(value)}, not an object")
+            raise MalformedAnnotationError(f"{path} is {describe_value(value)}, not an object")
         self._values: Mapping[str, object] = {key.lower(): item for key, item in value.items()}
-        self._where = where
+        self._prefix = path
 
     def has(self, name: str) -> bool:
         """Return whether the field is present and not null."""
@@ -63,7 +63,7 @@ class JsonFields:
     def unsigned(self, name: str) -> int:
         return self._number(name, minimum=0, maximum=2 * INT64_MAX + 1)
 
-    def whole_or_none(self, name: str) -> int | None:
+    def integer_or_none(self, name: str) -> int | None:
         """Return an integer from a free-form field, or None for any other value."""
         match self._value(name):
             case bool():
@@ -114,7 +114,7 @@ class JsonFields:
         return self._values.get(name.lower())
 
     def _path(self, name: str) -> str:
-        return f"{self._where}.{name}"
+        return f"{self._prefix}.{name}"
 
     def _number(self, name: str, *, minimum: int, maximum: int) -> int:
         value = self._value(name)
@@ -138,23 +138,23 @@ def parse(text: str) -> object:
         raise MalformedAnnotationError(f"not a JSON document: {error}") from error
 
 
-def elements(value: object, where: str) -> Iterator[JsonFields]:
+def elements(value: object, path: str) -> Iterator[JsonFields]:
     """Yield the objects of a list; a null element is an error."""
     if not isinstance(value, list):
         raise MalformedAnnotationError(
-            f"{where or 'the document'} is {describe_value(value)}, not a list"
+            f"{path or 'the document'} is {describe_value(value)}, not a list"
         )
     for position, item in enumerate(value):
-        yield JsonFields(item, f"{where}[{position}]")
+        yield JsonFields(item, f"{path}[{position}]")
 
 
-def require_integer(value: object, where: str, *, maximum: int, minimum: int | None = None) -> int:
+def require_integer(value: object, path: str, *, maximum: int, minimum: int | None = None) -> int:
     """Return an integer within the bounds, or raise MalformedAnnotationError."""
     if isinstance(value, bool) or not isinstance(value, int):
-        raise MalformedAnnotationError(f"{where} is {describe_value(value)}, not {_NAMES[int]}")
-    least = -maximum - 1 if minimum is None else minimum
-    if not least <= value <= maximum:
-        raise MalformedAnnotationError(f"{where} is {value}, outside {least} to {maximum}")
+        raise MalformedAnnotationError(f"{path} is {describe_value(value)}, not {_NAMES[int]}")
+    low = -maximum - 1 if minimum is None else minimum
+    if not low <= value <= maximum:
+        raise MalformedAnnotationError(f"{path} is {value}, outside {low} to {maximum}")
     return value
 
 

@@ -28,7 +28,7 @@ class MigReservation(msgspec.Struct, frozen=True, kw_only=True):
     compute_instance_id: int | None = None
 
     @property
-    def is_realised(self) -> bool:
+    def is_created(self) -> bool:
         """Return whether the instance exists on the card."""
         return bool(self.mig_id)
 
@@ -91,12 +91,12 @@ def _runtime_ids(reservation: MigReservation) -> int:
 def _reject_duplicates(reservations: Sequence[MigReservation]) -> None:
     seen = set()
     for reservation in reservations:
-        place = (reservation.container_index, reservation.device_index)
-        if place in seen:
+        key = (reservation.container_index, reservation.device_index)
+        if key in seen:
             raise MalformedAnnotationError(
-                f"duplicate MIG allocation for container {place[0]} device {place[1]}"
+                f"duplicate MIG allocation for container {key[0]} device {key[1]}"
             )
-        seen.add(place)
+        seen.add(key)
 
 
 def _encode_reservation(reservation: MigReservation) -> dict[str, object]:

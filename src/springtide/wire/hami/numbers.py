@@ -38,7 +38,7 @@ def read_bool(text: str, field: str) -> bool:
     value = parse_bool(text)
     if value is None:
         raise MalformedAnnotationError(
-            _error_message(text, field, parser="ParseBool", fault="invalid syntax")
+            _error_message(text, field, parser="ParseBool", reason="invalid syntax")
         )
     return value
 
@@ -53,12 +53,12 @@ def _read(text: str, field: str, *, maximum: int, parser: str) -> int:
         return int(text)
     if not _DIGITS.fullmatch(text):
         raise MalformedAnnotationError(
-            _error_message(text, field, parser=parser, fault="invalid syntax")
+            _error_message(text, field, parser=parser, reason="invalid syntax")
         )
     value = int(text) if len(text) <= _DIGITS_MAX else maximum + 1
     if not -maximum - 1 <= value <= maximum:
         raise MalformedAnnotationError(
-            _error_message(text, field, parser=parser, fault="value out of range")
+            _error_message(text, field, parser=parser, reason="value out of range")
         )
     return value
 
@@ -69,5 +69,5 @@ _DIGITS_SAFE: Final = 10
 _DIGITS_MAX: Final = 4000
 
 
-def _error_message(text: str, field: str, *, parser: str, fault: str) -> str:
-    return f"invalid {field} field: strconv.{parser}: parsing {quoted(text)}: {fault}"
+def _error_message(text: str, field: str, *, parser: str, reason: str) -> str:
+    return f"invalid {field} field: strconv.{parser}: parsing {quoted(text)}: {reason}"

@@ -41,8 +41,8 @@ def split_ids(text: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
     first, *others = text.split(_ID)
     ids: list[str] = []
     rest = [first]
-    for each in others:
-        device_id, _, after = each.partition('"')
+    for piece in others:
+        device_id, _, after = piece.partition('"')
         ids.append(device_id)
         rest.append(after)
     if "\\" in text or not "".join(ids).isprintable():
@@ -111,7 +111,7 @@ def _device(fields: JsonFields) -> Device:
         mode=fields.text("mode"),
         is_healthy=fields.flag("health"),
         mig_profiles=tuple(_profile(item) for item in fields.elements("migProfiles")),
-        network=fields.nested("custominfo").whole_or_none("NetworkID"),
+        network=fields.nested("custominfo").integer_or_none("NetworkID"),
     )
 
 

@@ -1,4 +1,4 @@
-"""Collects the objects that admission reads, and tells which kinds the input shows in full."""
+"""Collects the objects that admission reads, and tracks which kinds the input shows in full."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
@@ -31,8 +31,8 @@ AdmissionObject: TypeAlias = (
 class AdmissionCollector:
     """A manifest updates the stored object of the same name, whichever is read first."""
 
-    def __init__(self, parts: DecodeCache) -> None:
-        self._parts = parts
+    def __init__(self, cache: DecodeCache) -> None:
+        self._cache = cache
         self.namespaces: dict[str, Mapping[str, str]] = {}
         self.priorities: dict[str, ResolvedPriority] = {}
         self.runtimes: dict[str, ResolvedRuntime] = {}
@@ -46,13 +46,13 @@ class AdmissionCollector:
         self._stored_kinds: set[str] = set()
         self._kinds_by_file: dict[str, set[str]] = defaultdict(set)
 
-    def keep(self, read: AdmissionObject, source: str) -> bool:
+    def add(self, obj: AdmissionObject, source: str) -> bool:
         """Add an object and return False for a duplicate. Raises MalformedObjectError."""
-        metadata, display_name = read.metadata, name_of(read, "")
+        metadata, display_name = obj.metadata, name_of(obj, "")
         names = self._stored if metadata.uid else self._unapplied
         if display_name in names:
             return False
-        if isinstance(read, schema.Namespace):
+        if isinstance(obj, schema.Namespace):
             for records, new in (
                 (self.namespaces, metadata.labels),
                 (self._annotations, metadata.annotations),
@@ -61,25 +61,25 @@ class AdmissionCollector:
                 records[metadata.name] = {**new, **old} if metadata.uid else {**old, **new}
             if metadata.deletion_timestamp:
                 self._terminating.add(metadata.name)
-        elif isinstance(read, schema.PriorityClass):
-            _put(self.priorities, metadata.name, to_priority(read), metadata)
-        elif isinstance(read, schema.RuntimeClass):
-            _put(self.runtimes, metadata.name, to_runtime(read, self._parts), metadata)
+        elif isinstance(obj, schema.PriorityClass):
+            _put(self.priorities, metadata.name, to_priority(obj), metadata)
+        elif isinstance(obj, schema.RuntimeClass):
+            _put(self.runtimes, metadata.name, to_runtime(obj, self._cache), metadata)
         else:
             key = f"{namespace_of(metadata)}/{metadata.name}"
-            _put(self._limit_ranges, key, to_limit_rules(read, self._parts), metadata)
+            _put(self._limit_ranges, key, to_limit_rules(obj, self._cache), metadata)
         names.add(display_name)
-        self.record_kind(type(read).__name__, metadata, source)
+        self.record_kind(type(obj).__name__, metadata, source)
         return True
 
-    def keep_service_account(self, metadata: schema.Metadata, source: str) -> None:
+    def add_service_account(self, metadata: schema.Metadata, source: str) -> None:
         namespace = namespace_of(metadata)
         self._service_accounts.add(f"{namespace}/{metadata.name}")
         self.record_kind(f"ServiceAccount/{namespace}", metadata, source)
         if not metadata.uid:
             self._unapplied.add(f"ServiceAccount/{namespace}/{metadata.name}")
 
-    def keep_quota(self, metadata: schema.Metadata, source: str) -> None:
+    def add_quota(self, metadata: schema.Metadata, source: str) -> None:
         self.record_kind("ResourceQuota", metadata, source)
         if not metadata.uid:
             self._unapplied.add(f"ResourceQuota/{namespace_of(metadata)}/{metadata.name}")

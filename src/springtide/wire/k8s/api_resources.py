@@ -150,12 +150,12 @@ RESOURCES: Final = (
         is_optional=True,
     ),
     *(
-        ApiResource(kind="ConfigMap", plural="configmaps", selector=each)
-        for each in (HAMI_SELECTOR, *MINDCLUSTER_SELECTORS)
+        ApiResource(kind="ConfigMap", plural="configmaps", selector=label)
+        for label in (HAMI_SELECTOR, *MINDCLUSTER_SELECTORS)
     ),
     *(
-        ApiResource(kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={each}")
-        for each in (*STATUS_CONFIG_MAPS, VOLCANO_CONFIG_MAP)
+        ApiResource(kind="ConfigMap", plural="configmaps", field_selector=f"metadata.name={name}")
+        for name in (*STATUS_CONFIG_MAPS, VOLCANO_CONFIG_MAP)
     ),
     *REPORT_RESOURCES,
     _custom("karpenter.sh", "NodePool", ("v1", "v1beta1")),
@@ -184,11 +184,11 @@ FILE_ONLY_KINDS: Final = frozenset({("apps", "Deployment")})
 def planning_resources() -> tuple[ApiResource, ...]:
     """Return the resources that affect a plan."""
     return tuple(
-        each
-        for each in RESOURCES
-        if is_supported_kind(each.group, each.kind)
-        or is_pool_kind(each.group, each.kind)
-        or each in REPORT_RESOURCES
-        or each.group == SPRINGTIDE_GROUP
-        or each.kind == "ConfigMap"
+        resource
+        for resource in RESOURCES
+        if is_supported_kind(resource.group, resource.kind)
+        or is_pool_kind(resource.group, resource.kind)
+        or resource in REPORT_RESOURCES
+        or resource.group == SPRINGTIDE_GROUP
+        or resource.kind == "ConfigMap"
     )

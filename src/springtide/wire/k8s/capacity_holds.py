@@ -27,12 +27,12 @@ def zero_budgets(pool_objects: Iterable[PoolObject]) -> Iterator[tuple[str, Pool
         if kind != "NodePool":
             continue
         try:
-            listed = _field(content, "spec", "disruption", "budgets") or ()
-            budgets = msgspec.convert(listed, tuple[PoolBudget, ...])
+            entries = _field(content, "spec", "disruption", "budgets") or ()
+            budgets = msgspec.convert(entries, tuple[PoolBudget, ...])
         except msgspec.ValidationError:
             budgets = (PoolBudget(nodes=0),)
         name = str(_field(content, "metadata", "name"))
-        yield from ((name, each) for each in budgets if not str(each.nodes).strip("0%"))
+        yield from ((name, budget) for budget in budgets if not str(budget.nodes).strip("0%"))
 
 
 def capacity_requests(objects: Iterable[CustomObject]) -> Iterator[CustomObject]:
@@ -40,11 +40,11 @@ def capacity_requests(objects: Iterable[CustomObject]) -> Iterator[CustomObject]
     for item in objects:
         if item.group != _AUTOSCALING_GROUP:
             continue
-        if item.read.kind == "CapacityBuffer":
+        if item.resource.kind == "CapacityBuffer":
             spec = item.spec
             if _field(spec, "replicas") != 0 or _field(spec, "percentage"):
                 yield item
-        elif item.read.kind == "ProvisioningRequest" and _REQUEST_ENDED.isdisjoint(
+        elif item.resource.kind == "ProvisioningRequest" and _REQUEST_ENDED.isdisjoint(
             item.conditions("True")
         ):
             yield item

@@ -36,16 +36,16 @@ BUILT_IN: Final = {
 }
 
 
-def to_priority(read: schema.PriorityClass) -> ResolvedPriority:
-    return ResolvedPriority(read.value, read.preemption_policy != NEVER, read.global_default)
+def to_priority(obj: schema.PriorityClass) -> ResolvedPriority:
+    return ResolvedPriority(obj.value, obj.preemption_policy != NEVER, obj.global_default)
 
 
-def to_runtime(read: schema.RuntimeClass, parts: DecodeCache) -> ResolvedRuntime:
+def to_runtime(obj: schema.RuntimeClass, cache: DecodeCache) -> ResolvedRuntime:
     """Convert a RuntimeClass, or raise MalformedObjectError."""
     return ResolvedRuntime(
-        overhead=parts.quantities(read.overhead.pod_fixed, "overhead.podFixed"),
-        node_selector=tuple(sorted(read.scheduling.node_selector.items())),
-        tolerations=read.scheduling.tolerations,
+        overhead=cache.quantities(obj.overhead.pod_fixed, "overhead.podFixed"),
+        node_selector=tuple(sorted(obj.scheduling.node_selector.items())),
+        tolerations=obj.scheduling.tolerations,
     )
 
 
@@ -54,7 +54,7 @@ def resolve_priority(
 ) -> tuple[str, ResolvedPriority | None]:
     """Return the name and the class, if known. Without a name, the lowest default applies."""
     if not name:
-        defaults = ((each.value, key) for key, each in priorities.items() if each.is_default)
+        defaults = ((entry.value, key) for key, entry in priorities.items() if entry.is_default)
         _, name = min(defaults, default=(0, ""))
     return name, priorities.get(name, BUILT_IN.get(name))
 
@@ -69,7 +69,7 @@ def apply_classes(
     if runtime is None:
         return spec
     selector = {**dict(runtime.node_selector), **dict(spec.node_selector)}
-    added = tuple(each for each in runtime.tolerations if each not in spec.tolerations)
+    added = tuple(entry for entry in runtime.tolerations if entry not in spec.tolerations)
     return replace(
         spec,
         overhead=spec.overhead or runtime.overhead,

@@ -27,14 +27,14 @@ _CONFIG_MAP: Final = msgspec.json.Decoder(_ConfigMap)
 
 def decode_config_map(data: bytes | msgspec.Raw) -> ConfigMap:
     """Read a ConfigMap object, or raise MalformedObjectError."""
-    read = decode_typed(data, _CONFIG_MAP)
-    metadata = read.metadata
+    obj = decode_typed(data, _CONFIG_MAP)
+    metadata = obj.metadata
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the ConfigMap has no name; set one.")
     return ConfigMap(
         namespace=metadata.namespace,
         name=metadata.name,
-        data=read.data,
+        data=obj.data,
         uid=metadata.uid,
         version=metadata.resource_version,
     )

@@ -20,30 +20,30 @@ class CustomObject(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     group: str
     source: str
-    read: schema.CustomResource
+    resource: schema.CustomResource
 
     @property
     def spec(self) -> Any:
-        return decode_untyped(self.read.spec) if is_present(self.read.spec) else None
+        return decode_untyped(self.resource.spec) if is_present(self.resource.spec) else None
 
     @property
     def status(self) -> Any:
-        return decode_untyped(self.read.status) if is_present(self.read.status) else None
+        return decode_untyped(self.resource.status) if is_present(self.resource.status) else None
 
     @property
     def name(self) -> str:
         """Return `Kind/namespace/name`."""
-        return name_of(self.read, "")
+        return name_of(self.resource, "")
 
     @property
     def is_manifest(self) -> bool:
         """Return whether no API server has stored the object."""
-        metadata = self.read.metadata
+        metadata = self.resource.metadata
         return not (metadata.uid or metadata.creation_timestamp or self.status)
 
     def conditions(self, status: str) -> dict[str, schema.Condition]:
         """Return the conditions that have this status, by type."""
-        return {each.type: each for each in conditions_of(self.read) if each.status == status}
+        return {item.type: item for item in conditions_of(self.resource) if item.status == status}
 
 
 class _Status(schema.ApiStruct, frozen=True):
@@ -53,12 +53,12 @@ class _Status(schema.ApiStruct, frozen=True):
 _STATUS: Final = msgspec.json.Decoder(_Status)
 
 
-def conditions_of(read: Replicated | schema.CustomResource) -> tuple[schema.Condition, ...]:
+def conditions_of(obj: Replicated | schema.CustomResource) -> tuple[schema.Condition, ...]:
     """Return the status conditions of a workload or custom resource; none if they are malformed."""
-    if not isinstance(read, schema.CustomResource):
-        return () if isinstance(read, schema.StatefulSet) else read.status.conditions
+    if not isinstance(obj, schema.CustomResource):
+        return () if isinstance(obj, schema.StatefulSet) else obj.status.conditions
     try:
-        return decode_typed(read.status, _STATUS).conditions if is_present(read.status) else ()
+        return decode_typed(obj.status, _STATUS).conditions if is_present(obj.status) else ()
     except MalformedObjectError:
         return ()
 
@@ -70,7 +70,7 @@ def to_custom_object(
     if "." not in group or group.endswith(".k8s.io"):
         return None
     try:
-        read = replace(decode_typed(raw, CUSTOM_DECODER), kind=kind)
+        resource = replace(decode_typed(raw, CUSTOM_DECODER), kind=kind)
     except MalformedObjectError:
         return None
-    return CustomObject(group=group, source=source, read=read)
+    return CustomObject(group=group, source=source, resource=resource)

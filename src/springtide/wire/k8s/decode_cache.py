@@ -12,6 +12,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 from msgspec import Raw
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base import quantity
 from springtide.model.node import NodeImage
 from springtide.model.pod import PodResize, PodSpec
@@ -22,7 +23,7 @@ from springtide.wire.k8s.schema import ContainerImage, Quantities, ResourceRequi
 from springtide.wire.validation import to_object_error, without_nulls
 
 # Enough for a cluster of 150,000 distinct pods.
-PART_CACHE_ENTRIES: Final = 1 << 19
+CACHE_ENTRIES_MAX: Final = 1 << 19
 
 Requirements = tuple[Resources | None, Resources]
 """Requests (None if absent) and limits."""
@@ -40,6 +41,7 @@ fragment_key: Final = msgspec.json.Encoder().encode
 """Joins raw fragments and plain values into a cache key, much faster than copying each fragment."""
 
 
+@deprecated_aliases(known_spec="cached_spec")
 class DecodeCache:
     """Converted fragments keyed by their bytes, and interned pod specs.
 
@@ -53,7 +55,7 @@ class DecodeCache:
         "_requirements",
         "_resizes",
         "_specs",
-        "_specs_by_parts",
+        "_specs_by_key",
         "with_preferences",
     )
 
@@ -64,67 +66,67 @@ class DecodeCache:
         self._quantities: dict[bytes, Resources] = {}
         self._requirements: dict[bytes, Requirements] = {}
         self._resizes: dict[Hashable, PodResize | None] = {}
-        self._specs_by_parts: dict[Hashable, PodSpec] = {}
+        self._specs_by_key: dict[Hashable, PodSpec] = {}
         self._specs: dict[PodSpec, PodSpec] = {}
 
     def quantities(self, raw: Raw, path: str) -> Resources:
         """Return a map of quantities as resources; absent and null are empty."""
         text = bytes(raw)
-        found = self._quantities.get(text)
-        if found is None:
-            found = parse_resources(
+        cached = self._quantities.get(text)
+        if cached is None:
+            cached = parse_resources(
                 decode_typed(text, _QUANTITIES, path=path) if is_present(text) else {}, path
             )
-            _cache_put(self._quantities, text, found)
-        return found
+            _cache_put(self._quantities, text, cached)
+        return cached
 
     def requirements(self, raw: Raw, path: str) -> Requirements:
         """Return (requests, limits) of a `resources` object."""
         text = bytes(raw)
-        found = self._requirements.get(text)
-        if found is None:
-            found = _requirements(text, path) if is_present(text) else (None, ())
-            _cache_put(self._requirements, text, found)
-        return found
+        cached = self._requirements.get(text)
+        if cached is None:
+            cached = _requirements(text, path) if is_present(text) else (None, ())
+            _cache_put(self._requirements, text, cached)
+        return cached
 
-    def known_spec(self, key: Hashable) -> PodSpec | None:
-        return self._specs_by_parts.get(key)
+    def cached_spec(self, key: Hashable) -> PodSpec | None:
+        return self._specs_by_key.get(key)
 
     def spec(self, key: Hashable, make: Callable[[], PodSpec]) -> PodSpec:
         """Return the interned spec for this key, calling `make` on a miss."""
-        found = self._specs_by_parts.get(key)
-        if found is None:
+        cached = self._specs_by_key.get(key)
+        if cached is None:
             result = make()
-            found = self._specs.get(result, result)
-            _cache_put(self._specs, result, found)
-            _cache_put(self._specs_by_parts, key, found)
-        return found
+            cached = self._specs.get(result, result)
+            _cache_put(self._specs, result, cached)
+            _cache_put(self._specs_by_key, key, cached)
+        return cached
 
     def preferences(self, key: Hashable, make: Callable[[], Preferences]) -> Preferences:
-        found = self._preferences.get(key)
-        if found is None:
-            found = make()
-            _cache_put(self._preferences, key, found)
-        return found
+        cached = self._preferences.get(key)
+        if cached is None:
+            cached = make()
+            _cache_put(self._preferences, key, cached)
+        return cached
 
     def images(self, raw: Raw, path: str) -> tuple[NodeImage, ...]:
         """Return a node's images; empty unless `with_preferences`."""
         if not self.with_preferences or not is_present(raw):
             return ()
         text = bytes(raw)
-        found = self._images.get(text)
-        if found is None:
-            read = decode_typed(text, _IMAGES, path=path)
-            found = tuple(NodeImage(each.names, each.size_bytes) for each in read)
-            _cache_put(self._images, text, found)
-        return found
+        cached = self._images.get(text)
+        if cached is None:
+            images = decode_typed(text, _IMAGES, path=path)
+            cached = tuple(NodeImage(image.names, image.size_bytes) for image in images)
+            _cache_put(self._images, text, cached)
+        return cached
 
     def resize(self, key: Hashable, make: Callable[[], PodResize | None]) -> PodResize | None:
-        found = self._resizes.get(key, ...)
-        if found is ...:
-            found = make()
-            _cache_put(self._resizes, key, found)
-        return found
+        cached = self._resizes.get(key, ...)
+        if cached is ...:
+            cached = make()
+            _cache_put(self._resizes, key, cached)
+        return cached
 
 
 def is_present(raw: Raw | bytes) -> bool:
@@ -161,24 +163,24 @@ def _bounded(text: str) -> float | Raw:
 _PLAIN: Final = msgspec.json.Decoder(float_hook=_bounded)
 
 
-def parse_resources(read: Quantities, path: str) -> Resources:
+def parse_resources(amounts: Quantities, path: str) -> Resources:
     """Parse quantities and sort them by name, or raise MalformedObjectError."""
     try:
-        return tuple(sorted([(name, quantity.from_json(each)) for name, each in read.items()]))
+        return tuple(sorted([(name, quantity.from_json(value)) for name, value in amounts.items()]))
     except quantity.MalformedQuantityError:
-        raise _malformed_quantity(read, path) from None
+        raise _malformed_quantity(amounts, path) from None
 
 
 def _requirements(text: bytes, path: str) -> Requirements:
-    read = decode_typed(text, _REQUIREMENTS, path=path)
-    requests = None if read.requests is None else parse_resources(read.requests, f"{path}.requests")
-    return requests, parse_resources(read.limits or {}, f"{path}.limits")
+    spec = decode_typed(text, _REQUIREMENTS, path=path)
+    requests = None if spec.requests is None else parse_resources(spec.requests, f"{path}.requests")
+    return requests, parse_resources(spec.limits or {}, f"{path}.limits")
 
 
-def _malformed_quantity(read: Quantities, path: str) -> MalformedObjectError:
-    for name, each in read.items():
+def _malformed_quantity(amounts: Quantities, path: str) -> MalformedObjectError:
+    for name, value in amounts.items():
         try:
-            quantity.from_json(each)
+            quantity.from_json(value)
         except quantity.MalformedQuantityError as error:
             return MalformedObjectError(
                 f'{path}["{name}"]',
@@ -188,6 +190,6 @@ def _malformed_quantity(read: Quantities, path: str) -> MalformedObjectError:
 
 
 def _cache_put(cache: dict[KeyT, T], key: KeyT, value: T) -> None:
-    if len(cache) >= PART_CACHE_ENTRIES:
+    if len(cache) >= CACHE_ENTRIES_MAX:
         cache.clear()
     cache[key] = value

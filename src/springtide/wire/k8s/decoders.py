@@ -33,7 +33,7 @@ def node_of_device_pod(data: bytes | msgspec.Raw) -> str:
         spec, phase = pod["spec"], pod.get("status", {}).get("phase")
         containers = [*spec["containers"], *spec.get("initContainers", ())]
         names = [
-            name for each in containers for name in each.get("resources", {}).get("limits", ())
+            name for entry in containers for name in entry.get("resources", {}).get("limits", ())
         ]
         holds_devices = phase not in {"Succeeded", "Failed"} and any(
             map(is_extended_resource, names)

@@ -35,9 +35,9 @@ class PodDisruptionBudget(ApiStruct, frozen=True, tag="PodDisruptionBudget", tag
     status: BudgetStatus = BudgetStatus()
 
 
-def to_budget(read: PodDisruptionBudget) -> DisruptionBudget:
+def to_budget(budget: PodDisruptionBudget) -> DisruptionBudget:
     """Convert a PodDisruptionBudget, or raise MalformedObjectError."""
-    metadata, status = read.metadata, read.status
+    metadata, status = budget.metadata, budget.status
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the budget has no name; set one.")
     # The Eviction API rejects evictions until the status reflects the current spec.
@@ -46,9 +46,9 @@ def to_budget(read: PodDisruptionBudget) -> DisruptionBudget:
     return DisruptionBudget(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
-        selector=to_selector(read.spec.selector),
+        selector=to_selector(budget.spec.selector),
         allowed=0 if is_stale else status.disruptions_allowed,
-        going=frozenset(status.disrupted_pods),
-        frees_unready=read.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
+        disrupted_pods=frozenset(status.disrupted_pods),
+        always_evicts_unready=budget.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
         or status.current_healthy >= status.desired_healthy > 0,
     )

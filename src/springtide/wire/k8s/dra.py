@@ -48,26 +48,26 @@ class DraCollector:
         self._slices: dict[str, ResourceSlice] = {}
         self._taint_rules: dict[str, TaintRule] = {}
 
-    def keep(self, read: dra_schema.DeviceObject) -> bool:
+    def add(self, obj: dra_schema.DeviceObject) -> bool:
         """Add an object; return False for a duplicate, or raise MalformedObjectError."""
-        metadata = read.metadata
+        metadata = obj.metadata
         name = metadata.name
         if not name:
             raise MalformedObjectError("metadata.name", "the object has no name; set one.")
         namespaced = f"{metadata.namespace or DEFAULT_NAMESPACE}/{name}"
-        match read:
+        match obj:
             case dra_schema.ResourceClaim():
-                return _add_if_absent(self._claims, namespaced, lambda: to_resource_claim(read))
+                return _add_if_absent(self._claims, namespaced, lambda: to_resource_claim(obj))
             case dra_schema.ResourceClaimTemplate():
-                return _add_if_absent(self._templates, namespaced, lambda: to_claim_template(read))
+                return _add_if_absent(self._templates, namespaced, lambda: to_claim_template(obj))
             case dra_schema.DeviceClass():
-                return _add_if_absent(self._classes, name, lambda: to_device_class(read))
+                return _add_if_absent(self._classes, name, lambda: to_device_class(obj))
             case dra_schema.ResourceSlice():
-                return _add_if_absent(self._slices, name, lambda: to_slice(read))
+                return _add_if_absent(self._slices, name, lambda: to_slice(obj))
             case dra_schema.DeviceTaintRule():
-                return _add_if_absent(self._taint_rules, name, lambda: to_taint_rule(read))
+                return _add_if_absent(self._taint_rules, name, lambda: to_taint_rule(obj))
             case _:
-                assert_never(read)
+                assert_never(obj)
 
     def objects(self) -> DraObjects:
         return DraObjects(
@@ -86,111 +86,111 @@ def _add_if_absent(records: dict[str, RecordT], key: str, make: Callable[[], Rec
     return True
 
 
-def to_resource_claim(read: dra_schema.ResourceClaim) -> ResourceClaim:
+def to_resource_claim(claim: dra_schema.ResourceClaim) -> ResourceClaim:
     """Convert a ResourceClaim, or raise MalformedObjectError."""
-    metadata, status = read.metadata, read.status
+    metadata, status = claim.metadata, claim.status
     return ResourceClaim(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
         uid=metadata.uid,
-        content=_content(read.spec, path="spec"),
+        content=_content(claim.spec, path="spec"),
         allocation=_allocation(status.allocation),
-        reserved_for=tuple(each.uid for each in status.reserved_for if each.resource == PODS),
+        reserved_for=tuple(ref.uid for ref in status.reserved_for if ref.resource == PODS),
         owner=to_owner(metadata),
         is_terminating=bool(metadata.deletion_timestamp),
     )
 
 
-def to_claim_template(read: dra_schema.ResourceClaimTemplate) -> ClaimTemplate:
+def to_claim_template(template: dra_schema.ResourceClaimTemplate) -> ClaimTemplate:
     """Convert a ResourceClaimTemplate, or raise MalformedObjectError."""
-    metadata = read.metadata
+    metadata = template.metadata
     return ClaimTemplate(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
-        content=_content(read.spec.spec, path="spec.spec"),
+        content=_content(template.spec.spec, path="spec.spec"),
     )
 
 
-def _content(read: dra_schema.ClaimSpec, *, path: str) -> ClaimContent:
-    devices, path = read.devices, f"{path}.devices"
+def _content(spec: dra_schema.ClaimSpec, *, path: str) -> ClaimContent:
+    devices, path = spec.devices, f"{path}.devices"
     return ClaimContent(
         requests=tuple(
-            _claim_request(each, path=f"{path}.requests[{index}]")
-            for index, each in enumerate(devices.requests)
+            _claim_request(request, path=f"{path}.requests[{index}]")
+            for index, request in enumerate(devices.requests)
         ),
         constraints=tuple(
-            _constraint(each, path=f"{path}.constraints[{index}]")
-            for index, each in enumerate(devices.constraints)
+            _constraint(constraint, path=f"{path}.constraints[{index}]")
+            for index, constraint in enumerate(devices.constraints)
         ),
     )
 
 
-def _claim_request(read: dra_schema.ClaimRequest, *, path: str) -> ClaimRequest:
-    if read.first_available:
+def _claim_request(request: dra_schema.ClaimRequest, *, path: str) -> ClaimRequest:
+    if request.first_available:
         alternatives = tuple(
-            _request(each, each.name, path=f"{path}.firstAvailable[{index}]")
-            for index, each in enumerate(read.first_available)
+            _request(subrequest, subrequest.name, path=f"{path}.firstAvailable[{index}]")
+            for index, subrequest in enumerate(request.first_available)
         )
-        return FirstAvailableRequest(read.name, alternatives)
-    if read.exactly is None and not read.device_class_name:
+        return FirstAvailableRequest(request.name, alternatives)
+    if request.exactly is None and not request.device_class_name:
         reason = "the request is empty; set `exactly` or `firstAvailable`."
         raise MalformedObjectError(path, reason)
-    exactly = read if read.exactly is None else read.exactly
-    inner = path if read.exactly is None else f"{path}.exactly"
-    return ExactRequest(_request(exactly, read.name, path=inner))
+    exactly = request if request.exactly is None else request.exactly
+    inner = path if request.exactly is None else f"{path}.exactly"
+    return ExactRequest(_request(exactly, request.name, path=inner))
 
 
-def _request(read: dra_schema.DeviceRequest, name: str, *, path: str) -> ClaimDeviceRequest:
-    mode = read.allocation_mode or EXACT_COUNT
+def _request(request: dra_schema.DeviceRequest, name: str, *, path: str) -> ClaimDeviceRequest:
+    mode = request.allocation_mode or EXACT_COUNT
     if mode not in _MODES:
         reason = f'"{mode}" is not allowed; use {EXACT_COUNT} or {ALL}.'
         raise MalformedObjectError(f"{path}.allocationMode", reason)
-    if read.count < 0:
-        reason = f"{read.count} is not allowed; use a positive integer."
+    if request.count < 0:
+        reason = f"{request.count} is not allowed; use a positive integer."
         raise MalformedObjectError(f"{path}.count", reason)
-    requested = read.capacity.requests if read.capacity is not None else None
+    requested = request.capacity.requests if request.capacity is not None else None
     return ClaimDeviceRequest(
         name=name,
-        class_name=read.device_class_name,
-        selectors=to_selectors(read.selectors, path=f"{path}.selectors"),
+        class_name=request.device_class_name,
+        selectors=to_selectors(request.selectors, path=f"{path}.selectors"),
         mode=mode,
-        count=read.count or 1,
-        admin_access=bool(read.admin_access),
-        tolerations=read.tolerations,
+        count=request.count or 1,
+        admin_access=bool(request.admin_access),
+        tolerations=request.tolerations,
         capacity=parse_resources(requested or {}, f"{path}.capacity.requests"),
     )
 
 
-def _constraint(read: dra_schema.Constraint, *, path: str) -> DeviceConstraint:
-    attribute = read.match_attribute or read.distinct_attribute
-    if not attribute or (read.match_attribute and read.distinct_attribute):
+def _constraint(entry: dra_schema.Constraint, *, path: str) -> DeviceConstraint:
+    attribute = entry.match_attribute or entry.distinct_attribute
+    if not attribute or (entry.match_attribute and entry.distinct_attribute):
         reason = "set exactly one of `matchAttribute` and `distinctAttribute`."
         raise MalformedObjectError(path, reason)
     return DeviceConstraint(
-        attribute=attribute, is_distinct=read.match_attribute is None, requests=read.requests
+        attribute=attribute, is_distinct=entry.match_attribute is None, requests=entry.requests
     )
 
 
-def _allocation(read: dra_schema.Allocation | None) -> ClaimAllocation | None:
-    if read is None:
+def _allocation(allocation: dra_schema.Allocation | None) -> ClaimAllocation | None:
+    if allocation is None:
         return None
     path = "status.allocation.devices.results"
     uses = tuple(
-        _use(each, path=f"{path}[{index}]") for index, each in enumerate(read.devices.results)
+        _use(item, path=f"{path}[{index}]") for index, item in enumerate(allocation.devices.results)
     )
-    return ClaimAllocation(uses, to_terms(read.node_selector))
+    return ClaimAllocation(uses, to_terms(allocation.node_selector))
 
 
-def _use(read: dra_schema.Result, *, path: str) -> ClaimedDevice:
-    consumed = read.consumed_capacity
-    if consumed is None and read.share_id:
+def _use(result: dra_schema.Result, *, path: str) -> ClaimedDevice:
+    consumed = result.consumed_capacity
+    if consumed is None and result.share_id:
         consumed = {}
     return ClaimedDevice(
-        request=read.request,
-        driver=read.driver,
-        pool=read.pool,
-        device=read.device,
-        admin_access=bool(read.admin_access),
+        request=result.request,
+        driver=result.driver,
+        pool=result.pool,
+        device=result.device,
+        admin_access=bool(result.admin_access),
         consumed=None
         if consumed is None
         else parse_resources(consumed, f"{path}.consumedCapacity"),

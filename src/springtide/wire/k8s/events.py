@@ -8,35 +8,35 @@ MESSAGE_BYTES_MAX = 1024
 """The API server rejects longer messages."""
 
 
-def event_object(occurrence: KubeEvent) -> dict[str, Any]:
-    about = occurrence.regarding
+def event_object(event: KubeEvent) -> dict[str, Any]:
+    regarding = event.regarding
     involved = {
-        "apiVersion": about.api_version,
-        "kind": about.kind,
-        "name": about.name,
-        "namespace": about.namespace,
-        "uid": about.uid,
+        "apiVersion": regarding.api_version,
+        "kind": regarding.kind,
+        "name": regarding.name,
+        "namespace": regarding.namespace,
+        "uid": regarding.uid,
     }
     return {
         "apiVersion": "v1",
         "kind": "Event",
-        "metadata": {"name": occurrence.name, "namespace": occurrence.namespace},
+        "metadata": {"name": event.name, "namespace": event.namespace},
         "involvedObject": {key: value for key, value in involved.items() if value},
-        "reason": occurrence.reason,
-        "type": "Warning" if occurrence.is_warning else "Normal",
-        "source": {"component": occurrence.component},
-        "reportingComponent": occurrence.component,
-        "firstTimestamp": occurrence.first,
-        **event_patch(occurrence),
+        "reason": event.reason,
+        "type": "Warning" if event.is_warning else "Normal",
+        "source": {"component": event.component},
+        "reportingComponent": event.component,
+        "firstTimestamp": event.first_timestamp,
+        **event_patch(event),
     }
 
 
-def event_patch(occurrence: KubeEvent) -> dict[str, Any]:
+def event_patch(event: KubeEvent) -> dict[str, Any]:
     """Return the fields to update when an event recurs."""
     return {
-        "message": _truncate(occurrence.message),
-        "count": occurrence.count,
-        "lastTimestamp": occurrence.last,
+        "message": _truncate(event.message),
+        "count": event.count,
+        "lastTimestamp": event.last_timestamp,
     }
 
 

@@ -76,7 +76,7 @@ def _coscheduling_links(metadata: schema.Metadata) -> Iterator[GangLink]:
 def _volcano_links(metadata: schema.Metadata, owner: Owner | None) -> Iterator[GangLink]:
     annotations = metadata.annotations
     minimum = annotations.get(VOLCANO_SIZE_ANNOTATION, "")
-    name = next((annotations[each] for each in VOLCANO_ANNOTATIONS if annotations.get(each)), "")
+    name = next((annotations[key] for key in VOLCANO_ANNOTATIONS if annotations.get(key)), "")
     if not name and minimum and owner is not None:
         # Volcano generates a PodGroup with this name for pods that specify none.
         name = f"podgroup-{owner.uid}"

@@ -117,24 +117,24 @@ def group_of(api_version: str) -> str:
     return api_version.rpartition("/")[0]
 
 
-def raw_object_name(kind: str, value: object, at: str) -> str:
+def raw_object_name(kind: str, value: object, location: str) -> str:
     """Return the display name of an object that could not be decoded."""
     metadata = value.get("metadata") if isinstance(value, dict) else None
     names = metadata if isinstance(metadata, dict) else {}
     name, namespace = names.get("name") or names.get("generateName"), names.get("namespace")
     if not isinstance(name, str) or not name:
-        return f"{kind} at {at}" if at else kind
+        return f"{kind} at {location}" if location else kind
     if kind in _CLUSTER_WIDE:
         return f"{kind}/{name}"
-    is_given = isinstance(namespace, str) and namespace
-    return f"{kind}/{namespace if is_given else DEFAULT_NAMESPACE}/{name}"
+    has_namespace = isinstance(namespace, str) and namespace
+    return f"{kind}/{namespace if has_namespace else DEFAULT_NAMESPACE}/{name}"
 
 
-def name_of(read: AnyObject, at: str) -> str:
-    """Return an object's display name; `at` locates one without a name."""
-    kind, metadata = kind_of(read), read.metadata
+def name_of(obj: AnyObject, location: str) -> str:
+    """Return an object's display name; `location` identifies one without a name."""
+    kind, metadata = kind_of(obj), obj.metadata
     if not metadata.name:
-        return f"{kind} at {at}" if at else kind
+        return f"{kind} at {location}" if location else kind
     if kind in _CLUSTER_WIDE:
         return f"{kind}/{metadata.name}"
     return f"{kind}/{namespace_of(metadata)}/{metadata.name}"

@@ -53,24 +53,24 @@ class KueueObjects:
                     self._add(item)
                 except MalformedObjectError:
                     continue
-        self.by_owner = {uid: each for each in self.workloads for uid in each.owner_uids}
+        self.by_owner = {uid: item for item in self.workloads for uid in item.owner_uids}
 
     def cluster_queue(self, namespace: str, local_queue: str) -> ClusterQueue | None:
         return self.cluster_queues.get(self.local_queues.get((namespace, local_queue), ""))
 
     def _add(self, item: CustomObject) -> None:
-        root, metadata = to_field(item.read), item.read.metadata
+        root, metadata = to_field(item.resource), item.resource.metadata
         namespace, spec = namespace_of(metadata), root["spec"]
-        if item.read.kind == "LocalQueue":
+        if item.resource.kind == "LocalQueue":
             self.local_queues[namespace, metadata.name] = spec["clusterQueue"].text()
-        elif item.read.kind == "ClusterQueue":
+        elif item.resource.kind == "ClusterQueue":
             self.cluster_queues[metadata.name] = ClusterQueue(
                 name=metadata.name,
                 quota=_nominal_quota(spec),
                 # The field is `cohort` in v1beta1.
                 has_cohort=bool(spec["cohortName"].text() or spec["cohort"].text()),
             )
-        elif item.read.kind == "Workload" and "Finished" not in item.conditions("True"):
+        elif item.resource.kind == "Workload" and "Finished" not in item.conditions("True"):
             unmet = item.conditions("False")
             reasons = (unmet[name] for name in ("QuotaReserved", "Admitted") if name in unmet)
             self.workloads.append(
@@ -80,7 +80,7 @@ class KueueObjects:
                     queue=spec["queueName"].text(),
                     owner_uids=tuple(owner.uid for owner in metadata.owner_references),
                     is_admitted="Admitted" in item.conditions("True"),
-                    message=next((each.message or each.reason for each in reasons), ""),
+                    message=next((item.message or item.reason for item in reasons), ""),
                 )
             )
 

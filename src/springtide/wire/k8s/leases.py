@@ -36,8 +36,8 @@ _LEASE: Final = msgspec.json.Decoder(_Lease)
 
 def decode_lease(data: bytes | msgspec.Raw) -> Lease:
     """Read a Lease object, or raise MalformedObjectError."""
-    read = decode_typed(data, _LEASE)
-    metadata, spec = read.metadata, read.spec
+    lease = decode_typed(data, _LEASE)
+    metadata, spec = lease.metadata, lease.spec
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the lease has no name; set one.")
     return Lease(

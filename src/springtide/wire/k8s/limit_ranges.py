@@ -38,24 +38,24 @@ class LimitRule(msgspec.Struct, frozen=True, kw_only=True):
     default_requests: Resources
 
 
-def to_limit_rules(read: LimitRange, parts: DecodeCache) -> tuple[LimitRule, ...]:
+def to_limit_rules(limit_range: LimitRange, cache: DecodeCache) -> tuple[LimitRule, ...]:
     """Convert a LimitRange, or raise MalformedObjectError."""
     return tuple(
-        _to_rule(item, parts, f"spec.limits[{index}]")
-        for index, item in enumerate(read.spec.limits)
+        _to_rule(item, cache, f"spec.limits[{index}]")
+        for index, item in enumerate(limit_range.spec.limits)
     )
 
 
-def _to_rule(item: LimitRangeItem, parts: DecodeCache, path: str) -> LimitRule:
-    minimum = parts.quantities(item.min, f"{path}.min")
-    maximum = parts.quantities(item.max, f"{path}.max")
-    limits = merge_resources(parts.quantities(item.default, f"{path}.default"), maximum)
-    requests = parts.quantities(item.default_request, f"{path}.defaultRequest")
+def _to_rule(item: LimitRangeItem, cache: DecodeCache, path: str) -> LimitRule:
+    minimum = cache.quantities(item.min, f"{path}.min")
+    maximum = cache.quantities(item.max, f"{path}.max")
+    limits = merge_resources(cache.quantities(item.default, f"{path}.default"), maximum)
+    requests = cache.quantities(item.default_request, f"{path}.defaultRequest")
     return LimitRule(
         type=item.type,
         minimum=minimum,
         maximum=maximum,
-        ratio_max=parts.quantities(item.max_limit_request_ratio, f"{path}.maxLimitRequestRatio"),
+        ratio_max=cache.quantities(item.max_limit_request_ratio, f"{path}.maxLimitRequestRatio"),
         default_limits=limits,
         default_requests=merge_resources(merge_resources(requests, limits), minimum),
     )

@@ -11,9 +11,9 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import DecodeCache
 
 
-def to_node(read: schema.Node, parts: DecodeCache) -> Node:
+def to_node(node: schema.Node, cache: DecodeCache) -> Node:
     """Convert a Node, or raise MalformedObjectError."""
-    metadata, spec, status = read.metadata, read.spec, read.status
+    metadata, spec, status = node.metadata, node.spec, node.status
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the node has no name; set one.")
     return Node(
@@ -24,22 +24,22 @@ def to_node(read: schema.Node, parts: DecodeCache) -> Node:
         taints=spec.taints,
         is_unschedulable=spec.unschedulable,
         provider_id=spec.provider_id,
-        capacity=parts.quantities(status.capacity, "status.capacity"),
-        allocatable=parts.quantities(status.allocatable, "status.allocatable"),
-        conditions={each.type: each.status for each in status.conditions},
+        capacity=cache.quantities(status.capacity, "status.capacity"),
+        allocatable=cache.quantities(status.allocatable, "status.allocatable"),
+        conditions={entry.type: entry.status for entry in status.conditions},
         ready_since=_ready_since(status.conditions),
         created=metadata.creation_timestamp or "",
         declared_features=frozenset(status.declared_features),
-        images=parts.images(status.images, "status.images"),
+        images=cache.images(status.images, "status.images"),
         internal_ip=next(
-            (each.address for each in status.addresses if each.type == "InternalIP"), ""
+            (entry.address for entry in status.addresses if entry.type == "InternalIP"), ""
         ),
     )
 
 
 def _ready_since(conditions: Sequence[schema.NodeCondition]) -> str:
-    ready = (each for each in conditions if each.type == "Ready" and each.status == "True")
-    return next((each.last_transition_time or "" for each in ready), "")
+    ready = (entry for entry in conditions if entry.type == "Ready" and entry.status == "True")
+    return next((entry.last_transition_time or "" for entry in ready), "")
 
 
 def node_object(node: Node) -> dict[str, Any]:
@@ -52,12 +52,12 @@ def node_object(node: Node) -> dict[str, Any]:
     spec = {
         "providerID": node.provider_id,
         "unschedulable": node.is_unschedulable,
-        "taints": [_taint(each) for each in node.taints],
+        "taints": [_taint(taint) for taint in node.taints],
     }
     status = {
         "capacity": _amounts(node.capacity),
         "allocatable": _amounts(node.allocatable),
-        "conditions": [{"type": key, "status": each} for key, each in node.conditions.items()],
+        "conditions": [{"type": key, "status": value} for key, value in node.conditions.items()],
     }
     return {
         "apiVersion": "v1",
@@ -78,4 +78,4 @@ def _amounts(resources: Resources) -> dict[str, str]:
 
 
 def _omit_empty(part: dict[str, Any]) -> dict[str, Any]:
-    return {key: each for key, each in part.items() if each}
+    return {key: value for key, value in part.items() if value}

@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide._compat.members import deprecated_aliases
 from springtide.model import gang, queue
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.node import Node
@@ -68,7 +69,7 @@ PODS_MAX: Final = 300_000
 """The limit on the pods of one input, including those that workloads would create."""
 NODES_MAX: Final = 30_000
 _LIMITS: Final = {"Pod": PODS_MAX, "Node": NODES_MAX}
-_LEFT_OUT: Final = "The object is skipped."
+_SKIPPED: Final = "The object is skipped."
 _NAMES_SHOWN: Final = 3
 
 
@@ -93,6 +94,7 @@ def _no_json() -> msgspec.Raw:
     return msgspec.Raw(b"{}")
 
 
+@deprecated_aliases(selecting="pod_selectors", parts="cache", read="read_counts")
 class ObjectCollector:
     """Decoded objects by name.
 
@@ -103,7 +105,7 @@ class ObjectCollector:
     def __init__(self, *, keeps_raws: bool = False, with_preferences: bool = False) -> None:
         self._keeps_raws = keeps_raws
         self.raws: dict[str, msgspec.Raw] = {}
-        self.parts = DecodeCache(with_preferences=with_preferences)
+        self.cache = DecodeCache(with_preferences=with_preferences)
         self.nodes: dict[str, Node] = {}
         self.pods: dict[str, Pod] = {}
         self.manifests: dict[str, Pod] = {}
@@ -115,7 +117,7 @@ class ObjectCollector:
         self.sources: dict[str, str] = {}
         self.problems: list[InputProblem] = []
         self.notes: list[str] = []
-        self.read: Counter[str] = Counter()
+        self.read_counts: Counter[str] = Counter()
         self.ignored: Counter[str] = Counter()
         self._storage = StorageCollector()
         self._devices = DraCollector()
@@ -124,7 +126,7 @@ class ObjectCollector:
         self._workloads = WorkloadCollector()
         self._workload_groups: list[gang.PodGroup] = []
         self._unnamed: list[tuple[AnyObject, str, _Json]] = []
-        self._admission = AdmissionCollector(self.parts)
+        self._admission = AdmissionCollector(self.cache)
         self.namespaces = self._admission.namespaces
         self._manifest_json: dict[str, _Json] = {}
         self._workload_json: dict[tuple[str, bool], _Json] = {}
@@ -144,20 +146,20 @@ class ObjectCollector:
             return raws()[index] if data else _no_json()
 
         for index in range(len(items)):
-            read = items.popleft()
-            if isinstance(read, schema.Pod) and read.api_version == "v1" and read.metadata.name:
+            obj = items.popleft()
+            if isinstance(obj, schema.Pod) and obj.api_version == "v1" and obj.metadata.name:
                 self._count("Pod", source)
-                name = f"Pod/{namespace_of(read.metadata)}/{read.metadata.name}"
-                raw = _no_json if read.metadata.uid else partial(item_json, index)
-                self._store(read, source, name, raw)
+                name = f"Pod/{namespace_of(obj.metadata)}/{obj.metadata.name}"
+                raw = _no_json if obj.metadata.uid else partial(item_json, index)
+                self._store(obj, source, name, raw)
                 continue
-            kind, group, at = type(read).__name__, group_of(read.api_version), f"items[{index}]"
-            if (group, kind) in DECODERS or not read.api_version:
-                self._add(read, kind, source, at, partial(item_json, index))
+            kind, group, location = type(obj).__name__, group_of(obj.api_version), f"items[{index}]"
+            if (group, kind) in DECODERS or not obj.api_version:
+                self._add(obj, kind, source, location, partial(item_json, index))
             elif data:
                 # Another API has a kind of this name, such as Volcano's Job: decode it again.
                 add = self.add_raw if is_supported_kind(group, kind) else self.add_unknown
-                add(item_json(index), group=group, kind=kind, source=source, at=at)
+                add(item_json(index), group=group, kind=kind, source=source, at=location)
             else:
                 self.ignore(kind)
 
@@ -165,24 +167,22 @@ class ObjectCollector:
         self, raw: bytes | msgspec.Raw, *, group: str, kind: str, source: str, at: str
     ) -> None:
         """Decode and add one object; `at` locates it if it has no name."""
-        read: AnyObject
+        obj: AnyObject
         try:
             if (decoder := DECODERS.get((group, kind))) is not None:
-                read = decode_typed(raw, decoder)
+                obj = decode_typed(raw, decoder)
             else:
-                read = replace(
-                    decode_typed(raw, CUSTOM_DECODER), api_version=f"{group}/", kind=kind
-                )
+                obj = replace(decode_typed(raw, CUSTOM_DECODER), api_version=f"{group}/", kind=kind)
         except MalformedObjectError as error:
             self._count(kind, source)
             self.problem(
                 source, raw_object_name(kind, decode_untyped(raw), at), error, is_blocking=True
             )
         else:
-            if isinstance(read, PodGroup) and not read.api_version:
+            if isinstance(obj, PodGroup) and not obj.api_version:
                 # List items may omit apiVersion, which distinguishes the three PodGroup APIs.
-                read = replace(read, api_version=f"{group}/")
-            self._add(read, kind, source, at, partial(msgspec.Raw, raw))
+                obj = replace(obj, api_version=f"{group}/")
+            self._add(obj, kind, source, at, partial(msgspec.Raw, raw))
 
     def add_unknown(
         self, raw: bytes | msgspec.Raw, *, group: str, kind: str, source: str, at: str
@@ -195,15 +195,15 @@ class ObjectCollector:
         if (group, kind) == ("", "ServiceAccount"):
             with suppress(MalformedObjectError):
                 metadata = decode_typed(raw, CUSTOM_DECODER).metadata
-                self._admission.keep_service_account(metadata, source)
+                self._admission.add_service_account(metadata, source)
         error = unknown_workloads.misspelling(group, kind)
-        if error is None and (kept := to_custom_object(raw, group=group, kind=kind, source=source)):
-            self.custom_objects.append(kept)
+        if error is None and (item := to_custom_object(raw, group=group, kind=kind, source=source)):
+            self.custom_objects.append(item)
         is_suspect = error is None and unknown_workloads.may_run_pods(kind, bytes(raw))
         if is_suspect and unknown_workloads.runs_pods(kind, decode_untyped(raw).get("spec")):
             try:
-                read = replace(decode_typed(raw, CUSTOM_DECODER), kind=kind)
-                self._workloads.unsupported.append((source, read))
+                obj = replace(decode_typed(raw, CUSTOM_DECODER), kind=kind)
+                self._workloads.unsupported.append((source, obj))
             except MalformedObjectError:
                 error = unsupported_kind(kind)
         if error is not None:
@@ -219,7 +219,7 @@ class ObjectCollector:
         self, source: str, name: str, fault: MalformedObjectError, *, is_blocking: bool = False
     ) -> None:
         """Record that an object is skipped."""
-        message = f"{fault.reason} {_LEFT_OUT}"
+        message = f"{fault.reason} {_SKIPPED}"
         self.problems.append(
             InputProblem(
                 source=source,
@@ -239,9 +239,9 @@ class ObjectCollector:
         return self._devices.objects()
 
     @property
-    def selecting(self) -> PodSelectors:
+    def pod_selectors(self) -> PodSelectors:
         """Return the pod selectors of Services and controllers."""
-        return self._selectors.selecting()
+        return self._selectors.pod_selectors()
 
     @property
     def pod_groups(self) -> tuple[gang.PodGroup, ...]:
@@ -249,7 +249,7 @@ class ObjectCollector:
 
     @property
     def priorities(self) -> tuple[tuple[str, int], ...]:
-        return tuple((name, each.value) for name, each in self._admission.priorities.items())
+        return tuple((name, entry.value) for name, entry in self._admission.priorities.items())
 
     @property
     def admission(self) -> Admission:
@@ -266,10 +266,8 @@ class ObjectCollector:
         """Expand workloads and apply classes to DaemonSets, once all objects have been added."""
         self._generate_names()
         if self._workloads.unsupported:
-            for source, read in self._workloads.dropped(self.pods.values()):
-                self.problem(
-                    source, name_of(read, ""), unsupported_kind(read.kind), is_blocking=True
-                )
+            for source, obj in self._workloads.dropped(self.pods.values()):
+                self.problem(source, name_of(obj, ""), unsupported_kind(obj.kind), is_blocking=True)
         if self.manifests:
             # Imported late to keep start-up fast for inputs without manifests.
             from springtide.wire.k8s.pod_admission.templates import pod_template  # noqa: PLC0415
@@ -278,26 +276,24 @@ class ObjectCollector:
                 self._templates[key] = pod_template(pod, self._manifest_json[key]())
         if self._workloads.entries:
             self._expand_workloads()
-        for key, read_spec in self._daemon_specs.items():
+        for key, pod_spec in self._daemon_specs.items():
             daemon_set = self.daemon_sets[key]
-            _, priority = resolve_priority(
-                read_spec.priority_class_name, self._admission.priorities
-            )
-            runtime = self._admission.runtimes.get(read_spec.runtime_class_name)
+            _, priority = resolve_priority(pod_spec.priority_class_name, self._admission.priorities)
+            runtime = self._admission.runtimes.get(pod_spec.runtime_class_name)
             spec = apply_classes(daemon_set.spec, priority, runtime)
             self.daemon_sets[key] = replace(daemon_set, spec=spec)
 
     def _generate_names(self) -> None:
         """Name the objects that have only `generateName`, independently of their input order."""
         used: Counter[str] = Counter()
-        for read, source, raw in sorted(
-            self._unnamed, key=lambda each: msgspec.json.encode(each[0])
+        for obj, source, raw in sorted(
+            self._unnamed, key=lambda item: msgspec.json.encode(item[0])
         ):
-            prefix, renamed = read.metadata.generate_name, None
+            prefix, renamed = obj.metadata.generate_name, None
             while renamed is None or name_of(renamed, "") in self.sources:
                 used[prefix] += 1
                 name = f"{prefix}new{used[prefix] if used[prefix] > 1 else ''}"
-                renamed = replace(read, metadata=replace(read.metadata, name=name))
+                renamed = replace(obj, metadata=replace(obj.metadata, name=name))
             self._store(renamed, source, name_of(renamed, ""), raw)
 
     def _expand_workloads(self) -> None:
@@ -307,19 +303,19 @@ class ObjectCollector:
 
         pods = self.pods | self.manifests
         runtimes = list(self._workloads.runtimes.values())
-        found = list(
+        all_missing = list(
             find_missing(
-                self._workloads.entries, runtimes, pods.values(), self.parts, self.problems
+                self._workloads.entries, runtimes, pods.values(), self.cache, self.problems
             )
         )
-        if not found:
+        if not all_missing:
             return
-        if len(pods) + sum(each.count for each in found) > PODS_MAX:
-            raise _too_many("Pod", max(found, key=lambda each: each.count).entry.source)
+        if len(pods) + sum(item.count for item in all_missing) > PODS_MAX:
+            raise _too_many("Pod", max(all_missing, key=lambda item: item.count).entry.source)
         from springtide.wire.k8s.pod_admission import templates  # noqa: PLC0415
 
-        expander = WorkloadExpander(self.parts, pods, self._gangs.groups)
-        for missing in found:
+        expander = WorkloadExpander(self.cache, pods, self._gangs.groups)
+        for missing in all_missing:
             entry, ordinals = missing.entry, templates.missing_ordinals(missing)
             for new, created in expander.expand(missing):
                 raw = new.role.raw or self._template_json(entry)
@@ -333,30 +329,30 @@ class ObjectCollector:
                     if self._keeps_raws:
                         self.raws[f"Pod/{key}"] = raw
         self._workload_groups = expander.groups
-        if suspended := [each.entry.key.label for each in found if each.state.is_suspended]:
+        if suspended := [item.entry.key.label for item in all_missing if item.state.is_suspended]:
             more = len(suspended) - _NAMES_SHOWN
-            listed = ", ".join(suspended[:_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
-            self.notes.append(f"Suspended workloads are planned as if resumed: {listed}.")
+            names = ", ".join(suspended[:_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
+            self.notes.append(f"Suspended workloads are planned as if resumed: {names}.")
 
     def _template_json(self, entry: WorkloadEntry) -> msgspec.Raw:
         raw = self._workload_json[entry.key.label, entry.is_manifest]()
         return decode_typed(raw, _TEMPLATED).spec.template
 
     def _count(self, kind: str, source: str) -> None:
-        count = self.read[kind] = self.read[kind] + 1
+        count = self.read_counts[kind] = self.read_counts[kind] + 1
         if count > _LIMITS.get(kind, count):
             raise _too_many(kind, source)
 
-    def _add(self, read: AnyObject, kind: str, source: str, at: str, raw: _Json) -> None:
+    def _add(self, obj: AnyObject, kind: str, source: str, location: str, raw: _Json) -> None:
         self._count(kind, source)
-        if read.metadata.name or not read.metadata.generate_name:
-            self._store(read, source, name_of(read, at), raw)
+        if obj.metadata.name or not obj.metadata.generate_name:
+            self._store(obj, source, name_of(obj, location), raw)
         else:
-            self._unnamed.append((read, source, raw))
+            self._unnamed.append((obj, source, raw))
 
-    def _store(self, read: AnyObject, source: str, name: str, raw: _Json) -> None:
+    def _store(self, obj: AnyObject, source: str, name: str, raw: _Json) -> None:
         try:
-            is_new = self._keep(read, source, raw)
+            is_new = self._dispatch(obj, source, raw)
         except MalformedObjectError as error:
             self.problem(source, name, error, is_blocking=True)
             return
@@ -365,27 +361,27 @@ class ObjectCollector:
             self.problem(source, name, MalformedObjectError("", reason))
             return
         self.sources[name] = source
-        if isinstance(read, Replicated):
-            self._workload_json[name, not read.metadata.uid] = raw
+        if isinstance(obj, Replicated):
+            self._workload_json[name, not obj.metadata.uid] = raw
         if self._keeps_raws and (
-            isinstance(read, schema.Node | Replicated)
-            or (isinstance(read, schema.Pod) and not read.spec.node_name)
+            isinstance(obj, schema.Node | Replicated)
+            or (isinstance(obj, schema.Pod) and not obj.spec.node_name)
         ):
             self.raws[name] = raw()
 
-    def _keep(self, read: AnyObject, source: str, raw: _Json) -> bool:
+    def _dispatch(self, obj: AnyObject, source: str, raw: _Json) -> bool:
         """Store an object and return False for a duplicate."""
-        match read:
+        match obj:
             case schema.Pod():
-                return self._keep_pod(read, raw)
+                return self._add_pod(obj, raw)
             case schema.Node() | PodDisruptionBudget() | ResourceQuota():
-                if isinstance(read, ResourceQuota):
-                    self._admission.keep_quota(read.metadata, source)
-                return self._keep_as_it_is(read)
+                if isinstance(obj, ResourceQuota):
+                    self._admission.add_quota(obj.metadata, source)
+                return self._add_simple(obj)
             case schema.DaemonSet():
-                return self._keep_daemon_set(read)
+                return self._add_daemon_set(obj)
             case schema.PriorityClass() | schema.RuntimeClass() | schema.Namespace() | LimitRange():
-                return self._admission.keep(read, source)
+                return self._admission.add(obj, source)
             case (
                 schema.Deployment()
                 | schema.ReplicaSet()
@@ -394,40 +390,40 @@ class ObjectCollector:
                 | schema.ReplicationController()
                 | schema.CustomResource()
             ):
-                return self._keep_workload(read, source)
+                return self._add_workload(obj, source)
             case _:
-                if isinstance(read, StorageClass):
-                    self._admission.record_kind("StorageClass", read.metadata, source)
-                return self._keep_other(read)
+                if isinstance(obj, StorageClass):
+                    self._admission.record_kind("StorageClass", obj.metadata, source)
+                return self._add_other(obj)
 
-    def _keep_as_it_is(self, read: schema.Node | PodDisruptionBudget | ResourceQuota) -> bool:
-        if isinstance(read, ResourceQuota):
-            quota = to_quota(read, self.parts)
+    def _add_simple(self, obj: schema.Node | PodDisruptionBudget | ResourceQuota) -> bool:
+        if isinstance(obj, ResourceQuota):
+            quota = to_quota(obj, self.cache)
             return self.quotas.setdefault(quota.key, quota) is quota
-        if isinstance(read, PodDisruptionBudget):
-            budget = to_budget(read)
+        if isinstance(obj, PodDisruptionBudget):
+            budget = to_budget(obj)
             return self.budgets.setdefault(budget.key, budget) is budget
-        node = to_node(read, self.parts)
+        node = to_node(obj, self.cache)
         return self.nodes.setdefault(node.name, node) is node
 
-    def _keep_other(
+    def _add_other(
         self,
-        read: schema.Service | StorageObject | DeviceObject | PodGroup | Workload | Queue,
+        obj: schema.Service | StorageObject | DeviceObject | PodGroup | Workload | Queue,
     ) -> bool:
-        if isinstance(read, Queue):
-            found = to_queue(read, self.parts)
-            return self.queues.setdefault(found.name, found) is found
-        if isinstance(read, PodGroup | Workload):
-            return self._gangs.keep(read)
-        if isinstance(read, DeviceObject):
-            return self._devices.keep(read)
-        if isinstance(read, schema.Service):
-            return self._selectors.keep(read)
-        return self._storage.keep(read)
+        if isinstance(obj, Queue):
+            converted = to_queue(obj, self.cache)
+            return self.queues.setdefault(converted.name, converted) is converted
+        if isinstance(obj, PodGroup | Workload):
+            return self._gangs.add(obj)
+        if isinstance(obj, DeviceObject):
+            return self._devices.add(obj)
+        if isinstance(obj, schema.Service):
+            return self._selectors.add(obj)
+        return self._storage.add(obj)
 
-    def _keep_pod(self, read: schema.Pod, raw: _Json) -> bool:
-        from_manifest = is_manifest(read)
-        pod = to_pod(read, self.parts, is_manifest=from_manifest)
+    def _add_pod(self, obj: schema.Pod, raw: _Json) -> bool:
+        from_manifest = is_manifest(obj)
+        pod = to_pod(obj, self.cache, is_manifest=from_manifest)
         key = pod.key
         if key in self.pods:
             return False
@@ -441,24 +437,24 @@ class ObjectCollector:
         (self.manifests if from_manifest else self.pods)[key] = pod
         if from_manifest:
             self._manifest_json[key] = raw
-        elif read.spec.runtime_class_name:
-            self._admission.runtime_users[pod.spec] = read.spec.runtime_class_name
+        elif obj.spec.runtime_class_name:
+            self._admission.runtime_users[pod.spec] = obj.spec.runtime_class_name
         return True
 
-    def _keep_daemon_set(self, read: schema.DaemonSet) -> bool:
-        daemon_set = to_daemon_set(read, self.parts)
-        self._daemon_specs.setdefault(daemon_set.key, read.spec.template.spec)
+    def _add_daemon_set(self, obj: schema.DaemonSet) -> bool:
+        daemon_set = to_daemon_set(obj, self.cache)
+        self._daemon_specs.setdefault(daemon_set.key, obj.spec.template.spec)
         return self.daemon_sets.setdefault(daemon_set.key, daemon_set) is daemon_set
 
-    def _keep_workload(self, read: Replicated | schema.CustomResource, source: str) -> bool:
-        if isinstance(read, schema.ReplicationController):
-            is_new = self._selectors.keep(read)
-            has_template = bool(read.spec.template.spec.containers)
-            return self._workloads.keep(read, source) if has_template else is_new
-        is_new = self._workloads.keep(read, source)
-        if is_new and not isinstance(read, schema.Job | schema.CustomResource):
-            key = (kind_of(read), namespace_of(read.metadata), read.metadata.name)
-            self._selectors.add(key, read.spec.selector)
+    def _add_workload(self, obj: Replicated | schema.CustomResource, source: str) -> bool:
+        if isinstance(obj, schema.ReplicationController):
+            is_new = self._selectors.add(obj)
+            has_template = bool(obj.spec.template.spec.containers)
+            return self._workloads.add(obj, source) if has_template else is_new
+        is_new = self._workloads.add(obj, source)
+        if is_new and not isinstance(obj, schema.Job | schema.CustomResource):
+            key = (kind_of(obj), namespace_of(obj.metadata), obj.metadata.name)
+            self._selectors.add_selector(key, obj.spec.selector)
         return is_new
 
 

@@ -31,19 +31,19 @@ _SPREAD: Final = msgspec.json.Decoder(tuple[schema.TopologySpreadConstraint, ...
 
 
 def to_inter_pod_constraints(
-    read: schema.PodSpec, affinity: schema.Affinity, *, path: str
+    spec: schema.PodSpec, affinity: schema.Affinity, *, path: str
 ) -> InterPodConstraints:
     """Convert a spec's inter-pod constraints, or raise MalformedObjectError."""
-    near, away = affinity.pod_affinity, affinity.pod_anti_affinity
+    pod_affinity, anti_affinity = affinity.pod_affinity, affinity.pod_anti_affinity
     hard = "requiredDuringSchedulingIgnoredDuringExecution"
-    found = InterPodConstraints(
-        spread=_spread(read, path=f"{path}.topologySpreadConstraints"),
-        affinity=_required(near, path=f"{path}.affinity.podAffinity.{hard}"),
-        anti_affinity=_required(away, path=f"{path}.affinity.podAntiAffinity.{hard}"),
-        preferred_affinity=_preferred(near),
-        preferred_anti_affinity=_preferred(away),
+    result = InterPodConstraints(
+        spread=_spread(spec, path=f"{path}.topologySpreadConstraints"),
+        affinity=_required(pod_affinity, path=f"{path}.affinity.podAffinity.{hard}"),
+        anti_affinity=_required(anti_affinity, path=f"{path}.affinity.podAntiAffinity.{hard}"),
+        preferred_affinity=_preferred(pod_affinity),
+        preferred_anti_affinity=_preferred(anti_affinity),
     )
-    return NO_INTER_POD_CONSTRAINTS if found == NO_INTER_POD_CONSTRAINTS else found
+    return NO_INTER_POD_CONSTRAINTS if result == NO_INTER_POD_CONSTRAINTS else result
 
 
 def merge_label_keys(spec: PodSpec, labels: Mapping[str, str]) -> PodSpec:
@@ -61,41 +61,41 @@ def merge_label_keys(spec: PodSpec, labels: Mapping[str, str]) -> PodSpec:
     return replace(spec, neighbours=neighbours)
 
 
-def to_selector(read: schema.LabelSelector | None) -> LabelSelector | None:
+def to_selector(selector: schema.LabelSelector | None) -> LabelSelector | None:
     """Convert a selector without validating it."""
-    if read is None:
+    if selector is None:
         return None
     expressions = (
-        LabelSelectorRequirement(key=each.key, operator=each.operator, values=each.values)
-        for each in read.match_expressions
+        LabelSelectorRequirement(key=expr.key, operator=expr.operator, values=expr.values)
+        for expr in selector.match_expressions
     )
-    return label_selector(read.match_labels, expressions)
+    return label_selector(selector.match_labels, expressions)
 
 
-def _spread(read: schema.PodSpec, *, path: str) -> tuple[SpreadConstraint, ...]:
-    if not is_present(read.topology_spread_constraints):
+def _spread(spec: schema.PodSpec, *, path: str) -> tuple[SpreadConstraint, ...]:
+    if not is_present(spec.topology_spread_constraints):
         return ()
-    constraints = decode_typed(read.topology_spread_constraints, _SPREAD, path=path)
-    for index, each in enumerate(constraints):
-        _validate_constraint(each, path=f"{path}[{index}]")
-    return tuple(to_constraint(each) for each in constraints)
+    constraints = decode_typed(spec.topology_spread_constraints, _SPREAD, path=path)
+    for index, constraint in enumerate(constraints):
+        _validate_constraint(constraint, path=f"{path}[{index}]")
+    return tuple(to_constraint(constraint) for constraint in constraints)
 
 
-def _validate_constraint(read: schema.TopologySpreadConstraint, *, path: str) -> None:
+def _validate_constraint(constraint: schema.TopologySpreadConstraint, *, path: str) -> None:
     """Raise MalformedObjectError if the API server would reject the constraint."""
-    _require_key(read.topology_key, path=path)
-    if read.max_skew <= 0:
-        reason = f"{read.max_skew} is not allowed; use a positive integer."
+    _require_key(constraint.topology_key, path=path)
+    if constraint.max_skew <= 0:
+        reason = f"{constraint.max_skew} is not allowed; use a positive integer."
         raise MalformedObjectError(f"{path}.maxSkew", reason)
-    if read.when_unsatisfiable not in {HARD, SOFT}:
-        reason = f"{read.when_unsatisfiable!r} is not allowed; use {HARD} or {SOFT}."
+    if constraint.when_unsatisfiable not in {HARD, SOFT}:
+        reason = f"{constraint.when_unsatisfiable!r} is not allowed; use {HARD} or {SOFT}."
         raise MalformedObjectError(f"{path}.whenUnsatisfiable", reason)
-    if read.min_domains is not None and read.min_domains <= 0:
-        reason = f"{read.min_domains} is not allowed; use a positive integer."
+    if constraint.min_domains is not None and constraint.min_domains <= 0:
+        reason = f"{constraint.min_domains} is not allowed; use a positive integer."
         raise MalformedObjectError(f"{path}.minDomains", reason)
     for field, policy in (
-        ("nodeAffinityPolicy", read.node_affinity_policy),
-        ("nodeTaintsPolicy", read.node_taints_policy),
+        ("nodeAffinityPolicy", constraint.node_affinity_policy),
+        ("nodeTaintsPolicy", constraint.node_taints_policy),
     ):
         if policy not in {None, "", HONOR, IGNORE}:
             reason = f"{policy!r} is not allowed; use {HONOR} or {IGNORE}."
@@ -108,44 +108,44 @@ def _require_key(topology_key: str, *, path: str) -> None:
         raise MalformedObjectError(f"{path}.topologyKey", reason)
 
 
-def to_constraint(read: schema.TopologySpreadConstraint) -> SpreadConstraint:
+def to_constraint(constraint: schema.TopologySpreadConstraint) -> SpreadConstraint:
     """Convert a spread constraint, applying defaults."""
     return SpreadConstraint(
-        max_skew=read.max_skew,
-        topology_key=read.topology_key,
-        is_hard=read.when_unsatisfiable == HARD,
-        selector=to_selector(read.label_selector),
-        domains_min=1 if read.min_domains is None else read.min_domains,
-        honors_affinity=(read.node_affinity_policy or HONOR) == HONOR,
-        honors_taints=read.node_taints_policy == HONOR,
-        match_label_keys=read.match_label_keys,
+        max_skew=constraint.max_skew,
+        topology_key=constraint.topology_key,
+        is_hard=constraint.when_unsatisfiable == HARD,
+        selector=to_selector(constraint.label_selector),
+        domains_min=1 if constraint.min_domains is None else constraint.min_domains,
+        honors_affinity=(constraint.node_affinity_policy or HONOR) == HONOR,
+        honors_taints=constraint.node_taints_policy == HONOR,
+        match_label_keys=constraint.match_label_keys,
     )
 
 
-def _required(read: schema.PodAffinity, *, path: str) -> tuple[AffinityTerm, ...]:
-    terms = read.required_during_scheduling_ignored_during_execution
-    for index, each in enumerate(terms):
-        _require_key(each.topology_key, path=f"{path}[{index}]")
+def _required(affinity: schema.PodAffinity, *, path: str) -> tuple[AffinityTerm, ...]:
+    terms = affinity.required_during_scheduling_ignored_during_execution
+    for index, term in enumerate(terms):
+        _require_key(term.topology_key, path=f"{path}[{index}]")
     return _terms(terms)
 
 
-def _preferred(read: schema.PodAffinity) -> tuple[AffinityTerm, ...]:
-    weighted = read.preferred_during_scheduling_ignored_during_execution
-    return _terms(each.pod_affinity_term for each in weighted)
+def _preferred(affinity: schema.PodAffinity) -> tuple[AffinityTerm, ...]:
+    weighted = affinity.preferred_during_scheduling_ignored_during_execution
+    return _terms(entry.pod_affinity_term for entry in weighted)
 
 
-def _terms(read: Iterable[schema.PodAffinityTerm]) -> tuple[AffinityTerm, ...]:
-    return tuple(to_term(each) for each in read)
+def _terms(terms: Iterable[schema.PodAffinityTerm]) -> tuple[AffinityTerm, ...]:
+    return tuple(to_term(term) for term in terms)
 
 
-def to_term(read: schema.PodAffinityTerm) -> AffinityTerm:
+def to_term(term: schema.PodAffinityTerm) -> AffinityTerm:
     return AffinityTerm(
-        topology_key=read.topology_key,
-        selector=to_selector(read.label_selector),
-        namespaces=tuple(sorted(set(read.namespaces))),
-        namespace_selector=to_selector(read.namespace_selector),
-        match_label_keys=read.match_label_keys,
-        mismatch_label_keys=read.mismatch_label_keys,
+        topology_key=term.topology_key,
+        selector=to_selector(term.label_selector),
+        namespaces=tuple(sorted(set(term.namespaces))),
+        namespace_selector=to_selector(term.namespace_selector),
+        match_label_keys=term.match_label_keys,
+        mismatch_label_keys=term.mismatch_label_keys,
     )
 
 

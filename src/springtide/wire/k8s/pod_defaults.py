@@ -22,8 +22,8 @@ _OVERCOMMITTED: Final = frozenset({CPU, MEMORY})
 
 def apply_request_defaults(spec: PodSpec) -> PodSpec:
     """Return the spec with the requests that its limits imply."""
-    containers = tuple(_default_container(each) for each in spec.containers)
-    init_containers = tuple(_default_container(each) for each in spec.init_containers)
+    containers = tuple(_default_container(entry) for entry in spec.containers)
+    init_containers = tuple(_default_container(entry) for entry in spec.init_containers)
     filled = msgspec.structs.replace(spec, containers=containers, init_containers=init_containers)
     return _default_pod_level(filled) if spec.requests or spec.limits else filled
 
@@ -39,22 +39,22 @@ def _default_pod_level(spec: PodSpec) -> PodSpec:
     requested = container_totals(spec, attrgetter("requests"))
     limited = container_totals(spec, attrgetter("limits"))
     huge_pages = tuple(
-        (name, each)
-        for name, each in limited.items()
+        (name, amount)
+        for name, amount in limited.items()
         if name.startswith(HUGE_PAGES_PREFIX) and name not in dict(spec.requests)
     )
     limits = merge_resources(spec.limits, huge_pages)
-    summed = tuple((name, each) for name, each in requested.items() if name in _OVERCOMMITTED)
+    summed = tuple((name, amount) for name, amount in requested.items() if name in _OVERCOMMITTED)
     allowed = tuple(
-        (name, each)
-        for name, each in limits
+        (name, amount)
+        for name, amount in limits
         if name in _OVERCOMMITTED or name.startswith(HUGE_PAGES_PREFIX)
     )
     requests = merge_resources(merge_resources(spec.requests, summed), allowed)
     containers = (*spec.containers, *spec.init_containers)
     implied = tuple(
-        (name, max(each, limited[name], key=attrgetter("nano")))
-        for name, each in requests
+        (name, max(amount, limited[name], key=attrgetter("nano")))
+        for name, amount in requests
         if name in limited and all(name in dict(container.limits) for container in containers)
     )
     return msgspec.structs.replace(spec, requests=requests, limits=merge_resources(limits, implied))
@@ -83,14 +83,14 @@ def container_totals(
 
 
 def _add(total: dict[str, Quantity], resources: Resources) -> None:
-    for name, each in resources:
-        total[name] = total[name].add(each) if name in total else each
+    for name, amount in resources:
+        total[name] = total[name].add(amount) if name in total else amount
 
 
 def _update_peak(peak: dict[str, Quantity], needed: dict[str, Quantity]) -> None:
-    for name, each in needed.items():
-        if name not in peak or compare(each, peak[name]) > 0:
-            peak[name] = each
+    for name, amount in needed.items():
+        if name not in peak or compare(amount, peak[name]) > 0:
+            peak[name] = amount
 
 
 def merge_resources(resources: Resources, defaults: Resources) -> Resources:

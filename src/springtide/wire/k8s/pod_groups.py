@@ -85,35 +85,35 @@ class PodGroupCollector:
     def groups(self) -> tuple[gang.PodGroup, ...]:
         return tuple(self._groups.values())
 
-    def keep(self, read: GangObject) -> bool:
+    def add(self, obj: GangObject) -> bool:
         """Add an object; return False for a duplicate, or raise MalformedObjectError."""
-        if not read.metadata.name:
+        if not obj.metadata.name:
             raise MalformedObjectError("metadata.name", "the object has no name; set one.")
-        if isinstance(read, Workload):
-            return self._keep_workload(read)
-        group = to_pod_group(read)
+        if isinstance(obj, Workload):
+            return self._add_workload(obj)
+        group = to_pod_group(obj)
         key = (group.api, group.namespace, group.name)
         return self._groups.setdefault(key, group) is group
 
-    def _keep_workload(self, read: Workload) -> bool:
-        key = (_namespace(read.metadata), read.metadata.name)
+    def _add_workload(self, workload: Workload) -> bool:
+        key = (_namespace(workload.metadata), workload.metadata.name)
         if key in self._workloads:
             return False
-        groups = list(_inline_groups(read))
+        groups = list(_inline_groups(workload))
         self._workloads.add(key)
         for group in groups:
             self._groups.setdefault((group.api, group.namespace, group.name), group)
         return True
 
 
-def to_pod_group(read: PodGroup) -> gang.PodGroup:
+def to_pod_group(group: PodGroup) -> gang.PodGroup:
     """Convert a PodGroup, or raise MalformedObjectError."""
-    spec, minimum, tasks = read.spec, None, dict[str, int]()
-    if not read.api_version:
+    spec, minimum, tasks = group.spec, None, dict[str, int]()
+    if not group.api_version:
         raise MalformedObjectError(
             "apiVersion", f"required field is missing; use one of {', '.join(APIS)}."
         )
-    api = GangApi(read.api_version.rpartition("/")[0])
+    api = GangApi(group.api_version.rpartition("/")[0])
     match api:
         case GangApi.WORKLOAD:
             minimum = _policy_minimum(spec.scheduling_policy, "spec.schedulingPolicy")
@@ -127,32 +127,32 @@ def to_pod_group(read: PodGroup) -> gang.PodGroup:
             minimum = _minimum(spec.min_member, "spec.minMember")
     return gang.PodGroup(
         api=api,
-        namespace=_namespace(read.metadata),
-        name=read.metadata.name,
+        namespace=_namespace(group.metadata),
+        name=group.metadata.name,
         minimum=minimum,
         task_minimums=tuple((name, count) for name, count in sorted(tasks.items()) if count),
-        unread=tuple(_unevaluated_fields(spec, api)),
-        uid=read.metadata.uid,
-        labels=read.metadata.labels,
-        annotations=read.metadata.annotations,
-        owner=to_owner(read.metadata),
+        unevaluated_fields=tuple(_unevaluated_fields(spec, api)),
+        uid=group.metadata.uid,
+        labels=group.metadata.labels,
+        annotations=group.metadata.annotations,
+        owner=to_owner(group.metadata),
         queue=spec.queue,
-        created=read.metadata.creation_timestamp or "",
-        phase=read.status.phase,
+        created=group.metadata.creation_timestamp or "",
+        phase=group.status.phase,
         priority_class=spec.priority_class_name,
     )
 
 
-def _inline_groups(read: Workload) -> Iterator[gang.PodGroup]:
-    for index, each in enumerate(read.spec.pod_groups):
+def _inline_groups(workload: Workload) -> Iterator[gang.PodGroup]:
+    for index, group in enumerate(workload.spec.pod_groups):
         path = f"spec.podGroups[{index}]"
-        if not each.name:
+        if not group.name:
             raise MalformedObjectError(f"{path}.name", "the group has no name; set one.")
         yield gang.PodGroup(
             api=GangApi.WORKLOAD,
-            namespace=_namespace(read.metadata),
-            name=inline_name(read.metadata.name, each.name),
-            minimum=_policy_minimum(each.policy, f"{path}.policy"),
+            namespace=_namespace(workload.metadata),
+            name=inline_name(workload.metadata.name, group.name),
+            minimum=_policy_minimum(group.policy, f"{path}.policy"),
             kind="Workload",
         )
 
@@ -174,9 +174,9 @@ def _minimum(count: int | None, path: str) -> int | None:
     return _at_least(0, count or 0, path) or None
 
 
-def _at_least(least: int, count: int, path: str) -> int:
-    if count < least:
-        raise MalformedObjectError(path, f"must be at least {least}, got {count}.")
+def _at_least(minimum: int, count: int, path: str) -> int:
+    if count < minimum:
+        raise MalformedObjectError(path, f"must be at least {minimum}, got {count}.")
     return count
 
 

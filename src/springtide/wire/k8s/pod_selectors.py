@@ -15,11 +15,11 @@ class SelectorCollector:
         self._services: dict[str, dict[str, Mapping[str, str]]] = defaultdict(dict)
         self._controllers: dict[ControllerKey, LabelSelector | Mapping[str, str]] = {}
 
-    def keep(self, read: schema.Service | schema.ReplicationController) -> bool:
+    def add(self, obj: schema.Service | schema.ReplicationController) -> bool:
         """Add an object's selector and return False for a duplicate."""
-        metadata, selector = read.metadata, read.spec.selector
+        metadata, selector = obj.metadata, obj.spec.selector
         namespace = metadata.namespace or DEFAULT_NAMESPACE
-        if isinstance(read, schema.Service):
+        if isinstance(obj, schema.Service):
             services = self._services[namespace]
             is_new = metadata.name not in services
             services.setdefault(metadata.name, selector)
@@ -29,12 +29,12 @@ class SelectorCollector:
         self._controllers.setdefault(reference, selector)
         return is_new
 
-    def add(self, reference: ControllerKey, selector: schema.LabelSelector | None) -> None:
+    def add_selector(self, reference: ControllerKey, selector: schema.LabelSelector | None) -> None:
         """Add a workload's selector."""
-        found = to_selector(selector)
-        if found is not None:
-            self._controllers[reference] = found
+        converted = to_selector(selector)
+        if converted is not None:
+            self._controllers[reference] = converted
 
-    def selecting(self) -> PodSelectors:
-        services = {name: tuple(found.values()) for name, found in self._services.items()}
+    def pod_selectors(self) -> PodSelectors:
+        services = {name: tuple(by_name.values()) for name, by_name in self._services.items()}
         return PodSelectors(services=services, controllers=dict(self._controllers))

@@ -42,18 +42,18 @@ _NO_STATUS: Final = schema.PodStatus()
 _NO_CONDITION: Final = schema.Condition()
 
 
-def is_manifest(read: schema.Pod) -> bool:
+def is_manifest(pod: schema.Pod) -> bool:
     """Return whether no API server has stored this pod."""
-    return not read.metadata.uid and (read.status is None or read.status == _NO_STATUS)
+    return not pod.metadata.uid and (pod.status is None or pod.status == _NO_STATUS)
 
 
-def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -> Pod:
+def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) -> Pod:
     """Convert a Pod, or raise MalformedObjectError."""
-    metadata, status = read.metadata, read.status or _NO_STATUS
+    metadata, status = pod.metadata, pod.status or _NO_STATUS
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the pod has no name; set one.")
     namespace = metadata.namespace or DEFAULT_NAMESPACE
-    spec = to_spec(read.spec, parts, is_manifest=is_manifest)
+    spec = to_spec(pod.spec, cache, is_manifest=is_manifest)
     if is_manifest:
         spec = merge_label_keys(spec, metadata.labels)
     unscheduled, ready = _read_conditions(status.conditions)
@@ -67,7 +67,7 @@ def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -
         labels=metadata.labels,
         annotations=metadata.annotations,
         owner=owner,
-        node_name=read.spec.node_name,
+        node_name=pod.spec.node_name,
         nominated_node=status.nominated_node_name,
         phase=status.phase or "Pending",
         created=metadata.creation_timestamp or "",
@@ -80,27 +80,27 @@ def to_pod(read: schema.Pod, parts: DecodeCache, *, is_manifest: bool = False) -
         is_terminating=deleted != "",
         is_preempted=_is_preempted(status.conditions) if deleted else False,
         is_init_done=_is_init_done(init_statuses) if init_statuses else False,
-        resize=to_resize(status, spec, parts),
-        made_claims=tuple((each.name, each.resource_claim_name or "") for each in claims)
+        resize=to_resize(status, spec, cache),
+        made_claims=tuple((claim.name, claim.resource_claim_name or "") for claim in claims)
         if claims
         else (),
-        priority_class=read.spec.priority_class_name,
-        has_deadline=read.spec.active_deadline_seconds is not None,
+        priority_class=pod.spec.priority_class_name,
+        has_deadline=pod.spec.active_deadline_seconds is not None,
         deleted=deleted,
-        grace_s=read.spec.termination_grace_period_seconds,
-        local_volumes=_local_volumes(read.spec.volumes),
-        gang_links=gang_links(metadata, read.spec, owner),
+        grace_s=pod.spec.termination_grace_period_seconds,
+        local_volumes=_local_volumes(pod.spec.volumes),
+        gang_links=gang_links(metadata, pod.spec, owner),
         preferences=to_preferences(
-            read.spec, parts, labels=metadata.labels if is_manifest else None
+            pod.spec, cache, labels=metadata.labels if is_manifest else None
         ),
     )
 
 
 def to_owner(metadata: schema.Metadata) -> Owner | None:
     """Return the controller of an object, None if it has none."""
-    for each in metadata.owner_references:
-        if each.controller:
-            return _interned_owner(each.kind, each.name, each.uid)
+    for reference in metadata.owner_references:
+        if reference.controller:
+            return _interned_owner(reference.kind, reference.name, reference.uid)
     return None
 
 
@@ -111,20 +111,22 @@ def _interned_owner(kind: str, name: str, uid: str) -> Owner:
 
 def _local_volumes(volumes: tuple[schema.Volume, ...]) -> tuple[str, ...]:
     names: tuple[str, ...] = ()
-    for each in volumes:
-        if each.host_path is not None or (each.empty_dir and each.empty_dir.medium != "Memory"):
-            names += (each.name,)
+    for volume in volumes:
+        if volume.host_path is not None or (
+            volume.empty_dir and volume.empty_dir.medium != "Memory"
+        ):
+            names += (volume.name,)
     return names
 
 
 def _read_conditions(conditions: tuple[schema.Condition, ...]) -> tuple[schema.Condition, str]:
     """Return the PodScheduled condition if it is false, and the status of the Ready condition."""
     unscheduled, ready = _NO_CONDITION, ""
-    for each in conditions:
-        if each.type == READY:
-            ready = intern(each.status)
-        elif each.type == SCHEDULED and each.status == "False":
-            unscheduled = each
+    for condition in conditions:
+        if condition.type == READY:
+            ready = intern(condition.status)
+        elif condition.type == SCHEDULED and condition.status == "False":
+            unscheduled = condition
     return unscheduled, ready
 
 
@@ -132,27 +134,27 @@ def _status_reason(status: schema.PodStatus) -> StatusReason | None:
     if status.reason:
         return StatusReason(reason=status.reason, message=status.message)
     # Init containers come first: until they finish, the others only report PodInitializing.
-    for each in status.init_container_statuses + status.container_statuses:
-        if (waiting := each.state.waiting) is not None and waiting.reason:
-            return StatusReason(reason=waiting.reason, message=waiting.message, container=each.name)
+    for item in status.init_container_statuses + status.container_statuses:
+        if (waiting := item.state.waiting) is not None and waiting.reason:
+            return StatusReason(reason=waiting.reason, message=waiting.message, container=item.name)
     return None
 
 
 def _is_preempted(conditions: tuple[schema.Condition, ...]) -> bool:
     return any(
-        (each.type, each.status, each.reason) == (DISRUPTED, "True", PREEMPTED)
-        for each in conditions
+        (entry.type, entry.status, entry.reason) == (DISRUPTED, "True", PREEMPTED)
+        for entry in conditions
     )
 
 
 def _is_init_done(statuses: tuple[schema.ContainerStatus, ...]) -> bool:
     return all(
-        each.state.terminated is not None and each.state.terminated.exit_code == 0
-        for each in statuses
+        status.state.terminated is not None and status.state.terminated.exit_code == 0
+        for status in statuses
     )
 
 
-def to_resize(status: schema.PodStatus, spec: PodSpec, parts: DecodeCache) -> PodResize | None:
+def to_resize(status: schema.PodStatus, spec: PodSpec, cache: DecodeCache) -> PodResize | None:
     """Return the in-place resize status (KEP-1287, KEP-5419).
 
     Returns None in the usual case: the reported resources equal the spec and no resize is
@@ -166,27 +168,27 @@ def to_resize(status: schema.PodStatus, spec: PodSpec, parts: DecodeCache) -> Po
         ([*map(_STATUS_KEY, statuses)], status.allocated_resources, status.resources)
     )
     key = spec, reported, is_infeasible
-    return parts.resize(key, partial(_resize, status, spec, parts, is_infeasible=is_infeasible))
+    return cache.resize(key, partial(_resize, status, spec, cache, is_infeasible=is_infeasible))
 
 
 def _reports_resources(
     status: schema.PodStatus, statuses: tuple[schema.ContainerStatus, ...]
 ) -> bool:
-    for each in statuses:
-        if each.resources or each.allocated_resources:
+    for entry in statuses:
+        if entry.resources or entry.allocated_resources:
             return True
     return bool(status.resources or status.allocated_resources)
 
 
 def _resize(
-    status: schema.PodStatus, spec: PodSpec, parts: DecodeCache, *, is_infeasible: bool
+    status: schema.PodStatus, spec: PodSpec, cache: DecodeCache, *, is_infeasible: bool
 ) -> PodResize | None:
-    reports = _reports(status.container_statuses, parts, "status.containerStatuses")
-    reports += _reports(status.init_container_statuses, parts, "status.initContainerStatuses")
-    allocated = _allocated(status.allocated_resources, parts, "status.allocatedResources")
-    actuated, _ = parts.requirements(status.resources, "status.resources")
-    is_silent = allocated is None and actuated is None and not is_infeasible
-    if is_silent and all(_repeats(report, spec) for report in reports):
+    reports = _reports(status.container_statuses, cache, "status.containerStatuses")
+    reports += _reports(status.init_container_statuses, cache, "status.initContainerStatuses")
+    allocated = _allocated(status.allocated_resources, cache, "status.allocatedResources")
+    actuated, _ = cache.requirements(status.resources, "status.resources")
+    is_unreported = allocated is None and actuated is None and not is_infeasible
+    if is_unreported and all(_matches_spec(report, spec) for report in reports):
         return None
     return PodResize(
         containers=tuple(reports),
@@ -196,18 +198,18 @@ def _resize(
     )
 
 
-def _allocated(raw: Raw, parts: DecodeCache, path: str) -> Resources | None:
-    return parts.quantities(raw, path) if is_present(raw) else None
+def _allocated(raw: Raw, cache: DecodeCache, path: str) -> Resources | None:
+    return cache.quantities(raw, path) if is_present(raw) else None
 
 
 def _reports(
-    statuses: tuple[schema.ContainerStatus, ...], parts: DecodeCache, path: str
+    statuses: tuple[schema.ContainerStatus, ...], cache: DecodeCache, path: str
 ) -> list[ContainerResize]:
     reports = []
     for index, status in enumerate(statuses):
-        actuated, _ = parts.requirements(status.resources, f"{path}[{index}].resources")
+        actuated, _ = cache.requirements(status.resources, f"{path}[{index}].resources")
         allocated = _allocated(
-            status.allocated_resources, parts, f"{path}[{index}].allocatedResources"
+            status.allocated_resources, cache, f"{path}[{index}].allocatedResources"
         )
         if actuated is not None or allocated is not None:
             report = ContainerResize(name=status.name, allocated=allocated, actuated=actuated)
@@ -215,9 +217,9 @@ def _reports(
     return reports
 
 
-def _repeats(report: ContainerResize, spec: PodSpec) -> bool:
+def _matches_spec(report: ContainerResize, spec: PodSpec) -> bool:
     # Statuses of containers that are not in the spec are ignored.
-    requests = next((each.requests for each in _containers(spec) if each.name == report.name), None)
+    requests = next((c.requests for c in _containers(spec) if c.name == report.name), None)
     return requests is None or all(
         reported is None or reported == requests for reported in (report.allocated, report.actuated)
     )
@@ -229,7 +231,7 @@ def _containers(spec: PodSpec) -> tuple[Container, ...]:
 
 def _is_infeasible(conditions: tuple[schema.Condition, ...]) -> bool:
     # The first condition of this type applies, as in Kubernetes.
-    for each in conditions:
-        if each.type == RESIZE_PENDING:
-            return each.reason == INFEASIBLE
+    for condition in conditions:
+        if condition.type == RESIZE_PENDING:
+            return condition.reason == INFEASIBLE
     return False

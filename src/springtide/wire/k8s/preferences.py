@@ -20,64 +20,64 @@ _PREFERRED = b"preferredDuringScheduling"
 
 
 def to_preferences(
-    read: schema.PodSpec, parts: DecodeCache, *, labels: Mapping[str, str] | None = None
+    spec: schema.PodSpec, cache: DecodeCache, *, labels: Mapping[str, str] | None = None
 ) -> Preferences:
     """Convert preferences, or raise MalformedObjectError; pass `labels` for manifests."""
-    if parts.with_preferences:
-        images = _images(read)
-    elif read.affinity and _PREFERRED in bytes(read.affinity):
+    if cache.with_preferences:
+        images = _images(spec)
+    elif spec.affinity and _PREFERRED in bytes(spec.affinity):
         images = ()
     else:
         return NO_PREFERENCES
-    key = (bytes(read.affinity), images)
-    found = parts.preferences(key, lambda: _preferences(read, images))
-    return found if labels is None or not _has_keys(found) else _merge_keys(found, labels)
+    key = (bytes(spec.affinity), images)
+    result = cache.preferences(key, lambda: _preferences(spec, images))
+    return result if labels is None or not _has_keys(result) else _merge_keys(result, labels)
 
 
-def _images(read: schema.PodSpec) -> tuple[str, ...]:
-    of_volumes = (each.image for each in read.volumes if each.image is not None)
+def _images(spec: schema.PodSpec) -> tuple[str, ...]:
+    volume_images = (volume.image for volume in spec.volumes if volume.image is not None)
     return (
-        *[each.image for each in read.init_containers],
-        *[each.image for each in read.containers],
-        *[each.reference for each in of_volumes],
+        *[container.image for container in spec.init_containers],
+        *[container.image for container in spec.containers],
+        *[image.reference for image in volume_images],
     )
 
 
-def _preferences(read: schema.PodSpec, images: tuple[str, ...]) -> Preferences:
+def _preferences(spec: schema.PodSpec, images: tuple[str, ...]) -> Preferences:
     affinity = schema.Affinity()
-    if is_present(read.affinity):
-        affinity = decode_typed(read.affinity, _AFFINITY, path="spec.affinity")
-    near, away = affinity.pod_affinity, affinity.pod_anti_affinity
+    if is_present(spec.affinity):
+        affinity = decode_typed(spec.affinity, _AFFINITY, path="spec.affinity")
+    pod_affinity, anti = affinity.pod_affinity, affinity.pod_anti_affinity
     nodes = affinity.node_affinity.preferred_during_scheduling_ignored_during_execution
     return Preferences(
-        nodes=tuple(_preferred(each) for each in nodes),
-        near=_weighted_terms(near.preferred_during_scheduling_ignored_during_execution),
-        away=_weighted_terms(away.preferred_during_scheduling_ignored_during_execution),
+        nodes=tuple(_preferred(term) for term in nodes),
+        near=_weighted_terms(pod_affinity.preferred_during_scheduling_ignored_during_execution),
+        away=_weighted_terms(anti.preferred_during_scheduling_ignored_during_execution),
         images=images,
     )
 
 
-def _preferred(read: schema.PreferredNodeTerm) -> PreferredNodes:
-    term = read.preference
+def _preferred(preferred: schema.PreferredNodeTerm) -> PreferredNodes:
+    term = preferred.preference
     return PreferredNodes(
-        read.weight,
+        preferred.weight,
         NodeSelectorTerm(expressions=term.match_expressions, fields=term.match_fields),
     )
 
 
-def _weighted_terms(read: Iterable[schema.WeightedPodAffinityTerm]) -> tuple[PreferredPods, ...]:
-    return tuple(PreferredPods(each.weight, to_term(each.pod_affinity_term)) for each in read)
+def _weighted_terms(terms: Iterable[schema.WeightedPodAffinityTerm]) -> tuple[PreferredPods, ...]:
+    return tuple(PreferredPods(term.weight, to_term(term.pod_affinity_term)) for term in terms)
 
 
-def _has_keys(found: Preferences) -> bool:
-    terms = (each.term for each in (*found.near, *found.away))
+def _has_keys(preferences: Preferences) -> bool:
+    terms = (entry.term for entry in (*preferences.near, *preferences.away))
     return any(term.match_label_keys or term.mismatch_label_keys for term in terms)
 
 
-def _merge_keys(found: Preferences, labels: Mapping[str, str]) -> Preferences:
-    def of(preferred: tuple[PreferredPods, ...]) -> tuple[PreferredPods, ...]:
+def _merge_keys(preferences: Preferences, labels: Mapping[str, str]) -> Preferences:
+    def merge(preferred: tuple[PreferredPods, ...]) -> tuple[PreferredPods, ...]:
         return tuple(
-            PreferredPods(each.weight, merge_term_keys(each.term, labels)) for each in preferred
+            PreferredPods(entry.weight, merge_term_keys(entry.term, labels)) for entry in preferred
         )
 
-    return replace(found, near=of(found.near), away=of(found.away))
+    return replace(preferences, near=merge(preferences.near), away=merge(preferences.away))

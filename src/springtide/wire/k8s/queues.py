@@ -34,22 +34,22 @@ class Queue(ApiStruct, frozen=True, tag="Queue", tag_field="kind"):
     status: _Status = _Status()
 
 
-def to_queue(read: Queue, cache: DecodeCache) -> queue.Queue:
+def to_queue(obj: Queue, cache: DecodeCache) -> queue.Queue:
     """Convert a Queue, or raise MalformedObjectError."""
 
     def limits(raw: msgspec.Raw, path: str) -> Amounts:
-        found = amounts(cache.quantities(raw, path))
-        if min(found.values(), default=0) < 0:
+        result = amounts(cache.quantities(raw, path))
+        if min(result.values(), default=0) < 0:
             raise MalformedObjectError(path, "an amount is negative; use 0 or more.")
-        return found
+        return result
 
-    spec = read.spec
-    if not read.metadata.name:
+    spec = obj.spec
+    if not obj.metadata.name:
         raise MalformedObjectError("metadata.name", "the queue has no name; set one.")
     if not 1 <= spec.weight < 2**31:
         raise MalformedObjectError("spec.weight", f"must be a positive int32, got {spec.weight}.")
     return queue.Queue(
-        name=read.metadata.name,
+        name=obj.metadata.name,
         parent=spec.parent or queue.ROOT_QUEUE,
         weight=spec.weight,
         priority=spec.priority,
@@ -58,5 +58,5 @@ def to_queue(read: Queue, cache: DecodeCache) -> queue.Queue:
         capability=limits(spec.capability, "spec.capability"),
         is_reclaimable=spec.reclaimable,
         # Without Volcano's controller, a queue has no state.
-        is_open=read.status.state in {"", "Open"},
+        is_open=obj.status.state in {"", "Open"},
     )

@@ -40,13 +40,13 @@ def replacement_policies(workloads: Iterable[WorkloadEntry]) -> ReplacementPolic
     """Return the policies of all Jobs, and of other workloads whose template names a node."""
     policies = {}
     for entry in workloads:
-        read, key = entry.read, (entry.key.kind, entry.key.namespace, entry.key.name)
-        if isinstance(read, schema.CustomResource):
+        obj, key = entry.workload, (entry.key.kind, entry.key.namespace, entry.key.name)
+        if isinstance(obj, schema.CustomResource):
             continue
-        if read.spec.template.spec.node_name:
+        if obj.spec.template.spec.node_name:
             policies[key] = ReplacementPolicy(is_pinned=True)
-        elif isinstance(read, schema.Job):
-            policies[key] = _job_policy(read)
+        elif isinstance(obj, schema.Job):
+            policies[key] = _job_policy(obj)
     return policies
 
 

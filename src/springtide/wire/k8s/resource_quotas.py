@@ -34,12 +34,12 @@ class ResourceQuota(ApiStruct, frozen=True, tag="ResourceQuota", tag_field="kind
     status: QuotaStatus = QuotaStatus()
 
 
-def to_quota(read: ResourceQuota, parts: DecodeCache) -> NamespaceQuota:
+def to_quota(quota: ResourceQuota, cache: DecodeCache) -> NamespaceQuota:
     """Convert a ResourceQuota, or raise MalformedObjectError."""
-    metadata = read.metadata
+    metadata = quota.metadata
     if not metadata.name:
         raise MalformedObjectError("metadata.name", "the quota has no name; set one.")
-    hard = parts.quantities(read.spec.hard, "spec.hard")
+    hard = cache.quantities(quota.spec.hard, "spec.hard")
     return NamespaceQuota(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
@@ -50,8 +50,8 @@ def to_quota(read: ResourceQuota, parts: DecodeCache) -> NamespaceQuota:
             if name.startswith(LIMITS_PREFIX) and "/" in name
         ),
         hard=tuple(
-            each for each in hard if not (each[0].startswith(LIMITS_PREFIX) and "/" in each[0])
+            pair for pair in hard if not (pair[0].startswith(LIMITS_PREFIX) and "/" in pair[0])
         ),
-        used=parts.quantities(read.status.used, "status.used"),
-        scopes=(*map(QuotaScope, read.spec.scopes), *read.spec.scope_selector.match_expressions),
+        used=cache.quantities(quota.status.used, "status.used"),
+        scopes=(*map(QuotaScope, quota.spec.scopes), *quota.spec.scope_selector.match_expressions),
     )

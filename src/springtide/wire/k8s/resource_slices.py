@@ -29,10 +29,10 @@ from springtide.wire.k8s import dra_schema
 from springtide.wire.k8s.decode_cache import parse_resources
 
 
-def to_slice(read: dra_schema.ResourceSlice) -> ResourceSlice:
-    spec = read.spec
+def to_slice(obj: dra_schema.ResourceSlice) -> ResourceSlice:
+    spec = obj.spec
     return ResourceSlice(
-        name=read.metadata.name,
+        name=obj.metadata.name,
         driver=spec.driver,
         pool=spec.pool.name,
         generation=spec.pool.generation,
@@ -40,29 +40,29 @@ def to_slice(read: dra_schema.ResourceSlice) -> ResourceSlice:
         scope=_scope(spec),
         is_per_device=bool(spec.per_device_node_selection),
         devices=tuple(
-            _device(each, spec.driver, path=f"spec.devices[{index}]")
-            for index, each in enumerate(spec.devices)
+            _device(device, spec.driver, path=f"spec.devices[{index}]")
+            for index, device in enumerate(spec.devices)
         ),
         shared_counters=tuple(
             CounterSet(
-                each.name, _counters(each.counters, f"spec.sharedCounters[{index}].counters")
+                entry.name, _counters(entry.counters, f"spec.sharedCounters[{index}].counters")
             )
-            for index, each in enumerate(spec.shared_counters)
+            for index, entry in enumerate(spec.shared_counters)
         ),
     )
 
 
-def to_device_class(read: dra_schema.DeviceClass) -> DeviceClass:
+def to_device_class(obj: dra_schema.DeviceClass) -> DeviceClass:
     return DeviceClass(
-        name=read.metadata.name,
-        selectors=to_selectors(read.spec.selectors, path="spec.selectors"),
-        extended_resource=read.spec.extended_resource_name or "",
-        created=read.metadata.creation_timestamp or "",
+        name=obj.metadata.name,
+        selectors=to_selectors(obj.spec.selectors, path="spec.selectors"),
+        extended_resource=obj.spec.extended_resource_name or "",
+        created=obj.metadata.creation_timestamp or "",
     )
 
 
-def to_taint_rule(read: dra_schema.DeviceTaintRule) -> TaintRule:
-    spec = read.spec
+def to_taint_rule(obj: dra_schema.DeviceTaintRule) -> TaintRule:
+    spec = obj.spec
     if spec.taint is None:
         raise MalformedObjectError("spec.taint", "required field is missing; add it.")
     selected = spec.device_selector or dra_schema.TaintSelector()
@@ -72,7 +72,7 @@ def to_taint_rule(read: dra_schema.DeviceTaintRule) -> TaintRule:
         )
         raise MalformedObjectError("spec.deviceSelector", reason)
     return TaintRule(
-        name=read.metadata.name,
+        name=obj.metadata.name,
         taint=spec.taint,
         driver=selected.driver,
         pool=selected.pool,
@@ -80,58 +80,57 @@ def to_taint_rule(read: dra_schema.DeviceTaintRule) -> TaintRule:
     )
 
 
-def to_selectors(read: Iterable[dra_schema.Selector], *, path: str) -> tuple[str, ...]:
+def to_selectors(selectors: Iterable[dra_schema.Selector], *, path: str) -> tuple[str, ...]:
     """Return the CEL expression of each selector."""
     expressions = []
-    for index, each in enumerate(read):
-        if each.cel is None or not each.cel.expression:
+    for index, selector in enumerate(selectors):
+        if selector.cel is None or not selector.cel.expression:
             reason = "unsupported or empty selector; set `cel.expression`."
             raise MalformedObjectError(f"{path}[{index}]", reason)
-        expressions.append(each.cel.expression)
+        expressions.append(selector.cel.expression)
     return tuple(expressions)
 
 
-def to_terms(read: dra_schema.NodeSelector | None) -> tuple[NodeSelectorTerm, ...] | None:
-    if read is None:
+def to_terms(selector: dra_schema.NodeSelector | None) -> tuple[NodeSelectorTerm, ...] | None:
+    if selector is None:
         return None
     return tuple(
         NodeSelectorTerm(expressions=term.match_expressions, fields=term.match_fields)
-        for term in read.node_selector_terms
+        for term in selector.node_selector_terms
     )
 
 
-def _scope(read: dra_schema.ResourceSliceSpec | dra_schema.BasicDevice) -> NodeScope | None:
-    terms = to_terms(read.node_selector)
-    if not read.node_name and not read.all_nodes and terms is None:
+def _scope(obj: dra_schema.ResourceSliceSpec | dra_schema.BasicDevice) -> NodeScope | None:
+    terms = to_terms(obj.node_selector)
+    if not obj.node_name and not obj.all_nodes and terms is None:
         return None
-    return NodeScope(
-        node_name=read.node_name or "", is_everywhere=bool(read.all_nodes), terms=terms
-    )
+    return NodeScope(node_name=obj.node_name or "", is_everywhere=bool(obj.all_nodes), terms=terms)
 
 
-def _device(read: dra_schema.Device, driver: str, *, path: str) -> SliceDevice:
-    if not read.name:
+def _device(device: dra_schema.Device, driver: str, *, path: str) -> SliceDevice:
+    if not device.name:
         raise MalformedObjectError(f"{path}.name", "the device has no name; set one.")
-    details = read if read.basic is None else read.basic
-    path = path if read.basic is None else f"{path}.basic"
+    details = device if device.basic is None else device.basic
+    path = path if device.basic is None else f"{path}.basic"
     attributes = (
-        (_qualified_name(name, driver), _value(each, f'{path}.attributes["{name}"]'))
-        for name, each in (details.attributes or {}).items()
+        (_qualified_name(name, driver), _value(attribute, f'{path}.attributes["{name}"]'))
+        for name, attribute in (details.attributes or {}).items()
     )
     return SliceDevice(
-        name=read.name,
+        name=device.name,
         attributes=tuple(
             sorted(
-                ((name, each) for name, each in attributes if each is not None), key=itemgetter(0)
+                ((name, value) for name, value in attributes if value is not None),
+                key=itemgetter(0),
             )
         ),
         capacity=_capacities(details, path=f"{path}.capacity"),
         consumes=tuple(
             CounterSet(
-                each.counter_set,
-                _counters(each.counters, f"{path}.consumesCounters[{index}].counters"),
+                entry.counter_set,
+                _counters(entry.counters, f"{path}.consumesCounters[{index}].counters"),
             )
-            for index, each in enumerate(details.consumes_counters)
+            for index, entry in enumerate(details.consumes_counters)
         ),
         scope=_scope(details),
         taints=details.taints,
@@ -145,36 +144,36 @@ def _qualified_name(name: str, driver: str) -> str:
     return name if "/" in name else f"{driver}/{name}"
 
 
-def _value(read: dra_schema.Attribute, path: str) -> AttributeValue | None:
-    version = None if read.version is None else VersionAttribute(read.version)
-    given = [each for each in (read.number, read.flag, read.string, version) if each is not None]
-    if len(given) > 1:
+def _value(entry: dra_schema.Attribute, path: str) -> AttributeValue | None:
+    version = None if entry.version is None else VersionAttribute(entry.version)
+    values = [v for v in (entry.number, entry.flag, entry.string, version) if v is not None]
+    if len(values) > 1:
         raise MalformedObjectError(path, "the attribute has values of several types; set only one.")
-    return given[0] if given else None
+    return values[0] if values else None
 
 
-def _capacities(read: dra_schema.BasicDevice, *, path: str) -> tuple[DeviceCapacity, ...]:
-    found = [
+def _capacities(device: dra_schema.BasicDevice, *, path: str) -> tuple[DeviceCapacity, ...]:
+    capacities = [
         DeviceCapacity(
             name=name,
-            value=to_amount(each.value, f'{path}["{name}"].value'),
-            policy=_policy(each.request_policy, path=f'{path}["{name}"].requestPolicy'),
+            value=to_amount(capacity.value, f'{path}["{name}"].value'),
+            policy=_policy(capacity.request_policy, path=f'{path}["{name}"].requestPolicy'),
         )
-        for name, each in (read.capacity or {}).items()
+        for name, capacity in (device.capacity or {}).items()
     ]
-    return tuple(sorted(found, key=lambda each: each.name))
+    return tuple(sorted(capacities, key=lambda capacity: capacity.name))
 
 
-def _policy(read: dra_schema.RequestPolicy | None, *, path: str) -> CapacityRequestPolicy | None:
-    if read is None:
+def _policy(policy: dra_schema.RequestPolicy | None, *, path: str) -> CapacityRequestPolicy | None:
+    if policy is None:
         return None
-    values = read.valid_values
-    bounds = read.valid_range
+    values = policy.valid_values
+    bounds = policy.valid_range
     return CapacityRequestPolicy(
-        default=_optional_amount(read.default, f"{path}.default"),
+        default=_optional_amount(policy.default, f"{path}.default"),
         values=None
         if values is None
-        else tuple(to_amount(each, f"{path}.validValues") for each in values),
+        else tuple(to_amount(value, f"{path}.validValues") for value in values),
         range=None
         if bounds is None
         else RequestRange(
@@ -185,17 +184,17 @@ def _policy(read: dra_schema.RequestPolicy | None, *, path: str) -> CapacityRequ
     )
 
 
-def _counters(read: Mapping[str, dra_schema.Counter] | None, path: str) -> Quantities:
-    return parse_resources({name: each.value for name, each in (read or {}).items()}, path)
+def _counters(counters: Mapping[str, dra_schema.Counter] | None, path: str) -> Quantities:
+    return parse_resources({name: entry.value for name, entry in (counters or {}).items()}, path)
 
 
-def _optional_amount(read: dra_schema.Amount | None, path: str) -> Quantity | None:
-    return None if read is None else to_amount(read, path)
+def _optional_amount(amount: dra_schema.Amount | None, path: str) -> Quantity | None:
+    return None if amount is None else to_amount(amount, path)
 
 
-def to_amount(read: dra_schema.Amount, path: str) -> Quantity:
+def to_amount(amount: dra_schema.Amount, path: str) -> Quantity:
     try:
-        return quantity.from_json(read)
+        return quantity.from_json(amount)
     except quantity.MalformedQuantityError as error:
         reason = f'"{error.text}" is not a quantity; use a value such as 500m or 16Gi.'
         raise MalformedObjectError(path, reason) from error

@@ -35,8 +35,8 @@ _STATEFUL_SET: Final = msgspec.json.Decoder(_StatefulSet)
 
 def decode_scale(data: bytes | msgspec.Raw) -> WorkloadScale:
     """Read a Scale object, or raise MalformedObjectError."""
-    read = decode_typed(data, _SCALE)
-    return WorkloadScale(wanted=read.spec.replicas, current=read.status.replicas)
+    scale = decode_typed(data, _SCALE)
+    return WorkloadScale(desired=scale.spec.replicas, current=scale.status.replicas)
 
 
 def decode_ordinals_start(data: bytes | msgspec.Raw) -> int:

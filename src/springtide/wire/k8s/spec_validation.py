@@ -63,36 +63,36 @@ def _check_container(container: Container, path: str) -> Iterator[FieldProblem]:
 
 
 def _check_tolerations(spec: PodSpec) -> Iterator[FieldProblem]:
-    for index, each in enumerate(spec.tolerations):
+    for index, toleration in enumerate(spec.tolerations):
         for field, value, allowed in (
-            ("operator", each.operator, OPERATORS),
-            ("effect", each.effect, EFFECTS),
+            ("operator", toleration.operator, OPERATORS),
+            ("effect", toleration.effect, EFFECTS),
         ):
             if value and value not in allowed:
-                what = f"{value!r} is not one of {', '.join(allowed)}"
-                yield f"tolerations[{index}].{field}", f"{what}. {API_REJECTS}"
+                reason = f"{value!r} is not one of {', '.join(allowed)}"
+                yield f"tolerations[{index}].{field}", f"{reason}. {API_REJECTS}"
 
 
 def _check_pod_affinity(spec: PodSpec) -> Iterator[FieldProblem]:
-    entry = spec.neighbours
-    for index, each in enumerate(entry.spread):
+    constraints = spec.neighbours
+    for index, constraint in enumerate(constraints.spread):
         path = f"topologySpreadConstraints[{index}].labelSelector"
-        yield from check_selector(each.selector, path)
+        yield from check_selector(constraint.selector, path)
     for path, terms in (
-        (f"affinity.podAffinity.{REQUIRED}", entry.affinity),
-        (f"affinity.podAntiAffinity.{REQUIRED}", entry.anti_affinity),
-        (f"affinity.podAffinity.{PREFERRED}", entry.preferred_affinity),
-        (f"affinity.podAntiAffinity.{PREFERRED}", entry.preferred_anti_affinity),
+        (f"affinity.podAffinity.{REQUIRED}", constraints.affinity),
+        (f"affinity.podAntiAffinity.{REQUIRED}", constraints.anti_affinity),
+        (f"affinity.podAffinity.{PREFERRED}", constraints.preferred_affinity),
+        (f"affinity.podAntiAffinity.{PREFERRED}", constraints.preferred_anti_affinity),
     ):
         yield from _check_pod_terms(terms, path)
 
 
 def _check_pod_terms(terms: Iterable[AffinityTerm], path: str) -> Iterator[FieldProblem]:
-    between = ".podAffinityTerm" if path.endswith(PREFERRED) else ""
-    for index, each in enumerate(terms):
-        term = f"{path}[{index}]{between}"
-        yield from check_selector(each.selector, f"{term}.labelSelector")
-        yield from check_selector(each.namespace_selector, f"{term}.namespaceSelector")
+    infix = ".podAffinityTerm" if path.endswith(PREFERRED) else ""
+    for index, term in enumerate(terms):
+        term_path = f"{path}[{index}]{infix}"
+        yield from check_selector(term.selector, f"{term_path}.labelSelector")
+        yield from check_selector(term.namespace_selector, f"{term_path}.namespaceSelector")
 
 
 def check_selector(selector: LabelSelector | None, path: str) -> Iterator[FieldProblem]:
@@ -105,5 +105,5 @@ def check_selector(selector: LabelSelector | None, path: str) -> Iterator[FieldP
 def check_node_terms(terms: Iterable[NodeSelectorTerm], path: str) -> Iterator[FieldProblem]:
     for index, term in enumerate(terms):
         for error in term_errors(term, path=f"{path}[{index}]"):
-            field, _, what = error.partition(": ")
-            yield field, f"{what}. {NO_NODE_MATCHES}"
+            field, _, reason = error.partition(": ")
+            yield field, f"{reason}. {NO_NODE_MATCHES}"

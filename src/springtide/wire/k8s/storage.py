@@ -51,47 +51,47 @@ class StorageCollector:
         self._stored: set[tuple[type, str]] = set()
         self._manifests: set[tuple[type, str]] = set()
 
-    def keep(self, read: storage_schema.StorageObject) -> bool:
+    def add(self, obj: storage_schema.StorageObject) -> bool:
         """Add an object and return False for a duplicate.
 
         A stored object takes precedence over its manifest, which cannot change its binding.
         """
-        metadata = read.metadata
+        metadata = obj.metadata
         if not metadata.name:
             raise MalformedObjectError("metadata.name", "the object has no name; set one.")
         namespaced = f"{metadata.namespace or DEFAULT_NAMESPACE}/{metadata.name}"
-        key = type(read), namespaced
+        key = type(obj), namespaced
         if key in self._stored or (key in self._manifests and not metadata.uid):
             return key in self._stored and not metadata.uid
-        self._convert(read, namespaced)
+        self._convert(obj, namespaced)
         (self._stored if metadata.uid else self._manifests).add(key)
         return True
 
-    def _convert(self, read: storage_schema.StorageObject, namespaced: str) -> None:
-        name = read.metadata.name
-        match read:
+    def _convert(self, obj: storage_schema.StorageObject, namespaced: str) -> None:
+        name = obj.metadata.name
+        match obj:
             case storage_schema.PersistentVolumeClaim():
-                self._claims[namespaced] = to_claim(read)
+                self._claims[namespaced] = to_claim(obj)
             case storage_schema.PersistentVolume():
-                self._volumes[name] = to_volume(read)
+                self._volumes[name] = to_volume(obj)
             case storage_schema.StorageClass():
-                self._classes[name] = to_class(read)
+                self._classes[name] = to_class(obj)
             case storage_schema.CSINode():
-                self._csi_nodes[name] = to_csi_node(read)
+                self._csi_nodes[name] = to_csi_node(obj)
             case storage_schema.CSIDriver():
-                self._drivers[name] = to_driver(read)
+                self._drivers[name] = to_driver(obj)
             case storage_schema.CSIStorageCapacity():
-                self._capacities[namespaced] = to_capacity(read)
+                self._capacities[namespaced] = to_capacity(obj)
             case storage_schema.VolumeAttachment():
-                self._attachments[name] = to_attachment(read)
+                self._attachments[name] = to_attachment(obj)
             case _:
-                assert_never(read)
+                assert_never(obj)
 
     def storage(self) -> StorageObjects:
         attached: dict[str, tuple[str, ...]] = {}
-        for each in self._attachments.values():
-            if each.volume:
-                attached[each.node] = (*attached.get(each.node, ()), each.volume)
+        for attachment in self._attachments.values():
+            if attachment.volume:
+                attached[attachment.node] = (*attached.get(attachment.node, ()), attachment.volume)
         return StorageObjects(
             claims=self._claims,
             volumes=self._volumes,
@@ -103,8 +103,8 @@ class StorageCollector:
         )
 
 
-def to_claim(read: storage_schema.PersistentVolumeClaim) -> VolumeClaim:
-    metadata, spec, claim_annotations = read.metadata, read.spec, read.metadata.annotations
+def to_claim(claim: storage_schema.PersistentVolumeClaim) -> VolumeClaim:
+    metadata, spec, claim_annotations = claim.metadata, claim.spec, claim.metadata.annotations
     return VolumeClaim(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
@@ -118,10 +118,10 @@ def to_claim(read: storage_schema.PersistentVolumeClaim) -> VolumeClaim:
         requested=_storage(spec.resources.requests, "spec.resources.requests"),
         selector=_selector(spec.selector),
         attributes_class=spec.volume_attributes_class_name or "",
-        phase=read.status.phase,
+        phase=claim.status.phase,
         is_terminating=bool(metadata.deletion_timestamp),
         owner=to_owner(metadata),
-        is_manifest=not (metadata.uid or read.status.phase or BIND_COMPLETED in claim_annotations),
+        is_manifest=not (metadata.uid or claim.status.phase or BIND_COMPLETED in claim_annotations),
         uses_default_class=spec.storage_class_name is None
         and CLASS_ANNOTATION not in claim_annotations,
     )
@@ -129,16 +129,16 @@ def to_claim(read: storage_schema.PersistentVolumeClaim) -> VolumeClaim:
 
 def to_claim_template(raw: bytes | msgspec.Raw, path: str) -> VolumeClaim:
     """Convert the template of a claim, or raise MalformedObjectError."""
-    read = decode_typed(raw, _CLAIM, path=path)
+    claim = decode_typed(raw, _CLAIM, path=path)
     try:
         # The templates of a stored StatefulSet have a status.
-        return msgspec.structs.replace(to_claim(read), phase="", is_manifest=True)
+        return msgspec.structs.replace(to_claim(claim), phase="", is_manifest=True)
     except MalformedObjectError as error:
         raise error.within(path) from error
 
 
-def to_volume(read: storage_schema.PersistentVolume) -> PersistentVolume:
-    metadata, spec = read.metadata, read.spec
+def to_volume(volume: storage_schema.PersistentVolume) -> PersistentVolume:
+    metadata, spec = volume.metadata, volume.spec
     csi = spec.csi or storage_schema.CsiSource()
     return PersistentVolume(
         name=metadata.name,
@@ -148,7 +148,7 @@ def to_volume(read: storage_schema.PersistentVolume) -> PersistentVolume:
         access_modes=spec.access_modes,
         mode=spec.volume_mode,
         attributes_class=spec.volume_attributes_class_name or "",
-        phase=read.status.phase,
+        phase=volume.status.phase,
         is_terminating=bool(metadata.deletion_timestamp),
         claim=_reference(spec.claim_ref),
         node_terms=_terms(spec.node_affinity),
@@ -157,82 +157,82 @@ def to_volume(read: storage_schema.PersistentVolume) -> PersistentVolume:
     )
 
 
-def to_class(read: storage_schema.StorageClass) -> StorageClass:
+def to_class(obj: storage_schema.StorageClass) -> StorageClass:
     return StorageClass(
-        name=read.metadata.name,
-        provisioner=read.provisioner,
-        binding_mode=read.volume_binding_mode,
+        name=obj.metadata.name,
+        provisioner=obj.provisioner,
+        binding_mode=obj.volume_binding_mode,
         topologies=tuple(
-            tuple((each.key, each.values) for each in term.match_label_expressions)
-            for term in read.allowed_topologies
+            tuple((expr.key, expr.values) for expr in term.match_label_expressions)
+            for term in obj.allowed_topologies
         ),
-        is_default="true" in map(read.metadata.annotations.get, _DEFAULT_CLASS_ANNOTATIONS),
-        created=read.metadata.creation_timestamp or "",
+        is_default="true" in map(obj.metadata.annotations.get, _DEFAULT_CLASS_ANNOTATIONS),
+        created=obj.metadata.creation_timestamp or "",
     )
 
 
-def to_csi_node(read: storage_schema.CSINode) -> CsiNode:
+def to_csi_node(obj: storage_schema.CSINode) -> CsiNode:
     return CsiNode(
-        read.metadata.name,
+        obj.metadata.name,
         tuple(
-            (each.name, each.allocatable.count if each.allocatable else None)
-            for each in read.spec.drivers or ()
+            (driver.name, driver.allocatable.count if driver.allocatable else None)
+            for driver in obj.spec.drivers or ()
         ),
     )
 
 
-def to_driver(read: storage_schema.CSIDriver) -> CsiDriver:
+def to_driver(obj: storage_schema.CSIDriver) -> CsiDriver:
     return CsiDriver(
-        name=read.metadata.name,
-        reports_capacity=bool(read.spec.storage_capacity),
-        must_be_installed=bool(read.spec.prevent_pod_scheduling_if_missing),
+        name=obj.metadata.name,
+        reports_capacity=bool(obj.spec.storage_capacity),
+        must_be_installed=bool(obj.spec.prevent_pod_scheduling_if_missing),
     )
 
 
-def to_capacity(read: storage_schema.CSIStorageCapacity) -> StorageCapacity:
+def to_capacity(obj: storage_schema.CSIStorageCapacity) -> StorageCapacity:
     return StorageCapacity(
-        namespace=read.metadata.namespace or DEFAULT_NAMESPACE,
-        name=read.metadata.name,
-        class_name=read.storage_class_name,
-        capacity=_amount(read.capacity, "capacity"),
-        volume_max=_amount(read.maximum_volume_size, "maximumVolumeSize"),
-        nodes=_selector(read.node_topology),
+        namespace=obj.metadata.namespace or DEFAULT_NAMESPACE,
+        name=obj.metadata.name,
+        class_name=obj.storage_class_name,
+        capacity=_amount(obj.capacity, "capacity"),
+        volume_max=_amount(obj.maximum_volume_size, "maximumVolumeSize"),
+        nodes=_selector(obj.node_topology),
     )
 
 
-def to_attachment(read: storage_schema.VolumeAttachment) -> Attachment:
-    volume = read.spec.source.persistent_volume_name or ""
-    return Attachment(read.metadata.name, read.spec.node_name, volume)
+def to_attachment(obj: storage_schema.VolumeAttachment) -> Attachment:
+    volume = obj.spec.source.persistent_volume_name or ""
+    return Attachment(obj.metadata.name, obj.spec.node_name, volume)
 
 
 def _class_name(annotations: Mapping[str, str], name: str | None) -> str:
     return annotations.get(CLASS_ANNOTATION, name or "")
 
 
-def _storage(read: schema.Quantities | None, path: str) -> Quantity | None:
-    if read is None or STORAGE not in read:
+def _storage(amounts: schema.Quantities | None, path: str) -> Quantity | None:
+    if amounts is None or STORAGE not in amounts:
         return None
-    return dict(parse_resources({STORAGE: read[STORAGE]}, path))[STORAGE]
+    return dict(parse_resources({STORAGE: amounts[STORAGE]}, path))[STORAGE]
 
 
-def _amount(read: str | float | None, path: str) -> Quantity | None:
-    return None if read is None else to_amount(read, path)
+def _amount(amount: str | float | None, path: str) -> Quantity | None:
+    return None if amount is None else to_amount(amount, path)
 
 
-def _selector(read: storage_schema.LabelSelector | None) -> LabelSelector | None:
-    return None if read is None else label_selector(read.match_labels or {}, read.match_expressions)
+def _selector(obj: storage_schema.LabelSelector | None) -> LabelSelector | None:
+    return None if obj is None else label_selector(obj.match_labels or {}, obj.match_expressions)
 
 
-def _reference(read: storage_schema.ClaimReference | None) -> ClaimReference | None:
-    if read is None:
+def _reference(reference: storage_schema.ClaimReference | None) -> ClaimReference | None:
+    if reference is None:
         return None
-    return ClaimReference(namespace=read.namespace, name=read.name, uid=read.uid)
+    return ClaimReference(namespace=reference.namespace, name=reference.name, uid=reference.uid)
 
 
-def _terms(read: storage_schema.VolumeNodeAffinity | None) -> tuple[NodeSelectorTerm, ...] | None:
-    if read is None or read.required is None:
+def _terms(obj: storage_schema.VolumeNodeAffinity | None) -> tuple[NodeSelectorTerm, ...] | None:
+    if obj is None or obj.required is None:
         return None
     return tuple(
         NodeSelectorTerm(expressions=term.match_expressions, fields=term.match_fields)
-        for term in read.required.node_selector_terms
+        for term in obj.required.node_selector_terms
     )

@@ -18,7 +18,7 @@ RESOURCE_CLAIMS: Final = "resourceClaims"
 
 
 def unevaluated_fields(
-    read: schema.PodSpec,
+    spec: schema.PodSpec,
     affinity: schema.Affinity,
     spread: Iterable[SpreadConstraint],
     *,
@@ -26,27 +26,27 @@ def unevaluated_fields(
 ) -> tuple[str, ...]:
     """Return the names of the API fields in use, in a fixed order."""
     return (
-        *((SPREAD_PREFERRED,) if any(not each.is_hard for each in spread) else ()),
+        *((SPREAD_PREFERRED,) if any(not entry.is_hard for entry in spread) else ()),
         *_affinity(affinity),
-        *_volumes(read.volumes, is_manifest=is_manifest),
+        *_volumes(spec.volumes, is_manifest=is_manifest),
     )
 
 
-def _affinity(read: schema.Affinity) -> tuple[str, ...]:
-    pod, anti = read.pod_affinity, read.pod_anti_affinity
+def _affinity(affinity: schema.Affinity) -> tuple[str, ...]:
+    pod, anti = affinity.pod_affinity, affinity.pod_anti_affinity
     preferred = (
         pod.preferred_during_scheduling_ignored_during_execution
         or anti.preferred_during_scheduling_ignored_during_execution
-        or read.node_affinity.preferred_during_scheduling_ignored_during_execution
+        or affinity.node_affinity.preferred_during_scheduling_ignored_during_execution
     )
     return (AFFINITY_PREFERRED,) if preferred else ()
 
 
 def _volumes(volumes: tuple[schema.Volume, ...], *, is_manifest: bool) -> tuple[str, ...]:
-    is_generated = any(_is_generated_claim(each, is_manifest=is_manifest) for each in volumes)
+    is_generated = any(_is_generated_claim(volume, is_manifest=is_manifest) for volume in volumes)
     return (
         *((CLAIM_VOLUMES,) if is_generated else ()),
-        *((DISK_VOLUMES,) if any(_is_migrated(each) for each in volumes) else ()),
+        *((DISK_VOLUMES,) if any(_is_migrated(volume) for volume in volumes) else ()),
     )
 
 

@@ -43,17 +43,17 @@ def misspelling(group: str, kind: str) -> MalformedObjectError | None:
     if is_list or (kind and not (kind.isascii() and kind.replace("-", "").isalnum())):
         reason = f'"{kind}" is not a valid kind; check its case and characters.'
         return MalformedObjectError("kind", reason)
-    for known_group, known in sorted(
-        supported_kinds() | POOL_KINDS, key=lambda each: (each[0] != group, each)
+    for known_group, name in sorted(
+        supported_kinds() | POOL_KINDS, key=lambda pair: (pair[0] != group, pair)
     ):
-        if ("." in group and group != known_group) or abs(len(kind) - len(known)) > _TYPOS_MAX:
+        if ("." in group and group != known_group) or abs(len(kind) - len(name)) > _TYPOS_MAX:
             continue
-        if kind == known:
+        if kind == name:
             prefix = f"{known_group}/VERSION" if known_group else "v1"
             return MalformedObjectError("apiVersion", f"this API has no {kind}; write {prefix}.")
-        is_transposed = sorted(lower) == sorted(known.lower())
-        if is_transposed or SequenceMatcher(None, lower, known.lower()).ratio() >= _SIMILAR:
-            return MalformedObjectError("kind", f'"{kind}" is not a known kind; write "{known}".')
+        is_transposed = sorted(lower) == sorted(name.lower())
+        if is_transposed or SequenceMatcher(None, lower, name.lower()).ratio() >= _SIMILAR:
+            return MalformedObjectError("kind", f'"{kind}" is not a known kind; write "{name}".')
     return None
 
 
@@ -71,7 +71,7 @@ def runs_pods(kind: str, spec: object) -> bool:
     while stack:
         key, value = stack.pop()
         if isinstance(value, list):
-            stack.extend((key, each) for each in value)
+            stack.extend((key, item) for item in value)
         elif isinstance(value, dict):
             if key in {"containers", "container"} and value.keys() & {"image", "resources"}:
                 return True
@@ -87,10 +87,10 @@ def unknown_manifests(
     A stored object is represented by its pods. Objects with a name in `reported` are skipped.
     """
     problems, harmless = [], set[str]()
-    read = {(resource.group, resource.kind) for resource in REPORT_RESOURCES}
+    report_kinds = {(resource.group, resource.kind) for resource in REPORT_RESOURCES}
     for item in objects:
-        kind = item.read.kind
-        if not item.is_manifest or item.name in reported or (item.group, kind) in read:
+        kind = item.resource.kind
+        if not item.is_manifest or item.name in reported or (item.group, kind) in report_kinds:
             continue
         if kind.endswith(_NO_PODS) or item.group.endswith(_NO_POD_GROUPS) or not item.spec:
             harmless.add(kind)

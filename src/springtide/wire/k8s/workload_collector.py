@@ -30,43 +30,43 @@ class WorkloadCollector:
         self.runtimes: dict[WorkloadKey, schema.CustomResource] = {}
         self.unsupported: list[tuple[str, schema.CustomResource]] = []
 
-    def keep(self, read: Replicated | schema.CustomResource, source: str) -> bool:
+    def add(self, obj: Replicated | schema.CustomResource, source: str) -> bool:
         """Keep an object and return False for a duplicate; raises MalformedObjectError.
 
         A manifest updates the stored workload of the same name, whichever is read first.
         """
-        kind, metadata = kind_of(read), read.metadata
+        kind, metadata = kind_of(obj), obj.metadata
         if not metadata.name:
             raise MalformedObjectError("metadata.name", f"the {kind} has no name; set one.")
         if not _NAMESPACE.fullmatch(metadata.namespace):
             reason = "this is not a valid namespace; use lower-case letters, digits and dashes."
             raise MalformedObjectError("metadata.namespace", reason)
-        group = group_of(read.api_version) or _GROUPS[kind]
+        group = group_of(obj.api_version) or _GROUPS[kind]
         key = WorkloadKey(group, kind, namespace_of(metadata), metadata.name)
-        if isinstance(read, schema.CustomResource) and (group, kind) in RUNTIME_KINDS:
-            return self.runtimes.setdefault(key, read) is read
-        new = WorkloadEntry(key, read, source, metadata.uid)
+        if isinstance(obj, schema.CustomResource) and (group, kind) in RUNTIME_KINDS:
+            return self.runtimes.setdefault(key, obj) is obj
+        new = WorkloadEntry(key, obj, source, metadata.uid)
         old = self.entries.setdefault(key, new)
         if old.is_manifest != new.is_manifest:
             self.entries[key] = replace(old if old.is_manifest else new, uid=old.uid or new.uid)
             return True
-        if old is not new and old.is_manifest and old.read.spec != read.spec:
+        if old is not new and old.is_manifest and old.workload.spec != obj.spec:
             raise MalformedObjectError("", CONFLICT)
         return old is new
 
     def dropped(self, pods: Iterable[Pod]) -> Iterator[tuple[str, schema.CustomResource]]:
         """Yield the unsupported workloads that no pod, child or parent in the input represents."""
-        others = [each.read.metadata for each in self.entries.values()]
-        others += [read.metadata for _, read in self.unsupported]
-        uids = {each.uid for each in others}
+        others = [entry.workload.metadata for entry in self.entries.values()]
+        others += [obj.metadata for _, obj in self.unsupported]
+        uids = {meta.uid for meta in others}
         owners = {pod.owner.uid for pod in pods if pod.owner is not None}
-        owners |= {owner.uid for each in others for owner in each.owner_references}
-        for source, read in self.unsupported:
-            uid, parent = read.metadata.uid, to_owner(read.metadata)
+        owners |= {owner.uid for meta in others for owner in meta.owner_references}
+        for source, obj in self.unsupported:
+            uid, parent = obj.metadata.uid, to_owner(obj.metadata)
             has_parent = parent is not None and (parent.uid in uids or parent.kind == "Pod")
             # A stored CronJob needs no capacity between its runs.
-            if not uid or not (uid in owners or has_parent or read.kind == "CronJob"):
-                yield source, read
+            if not uid or not (uid in owners or has_parent or obj.kind == "CronJob"):
+                yield source, obj
 
 
 def unsupported_kind(kind: str) -> MalformedObjectError:

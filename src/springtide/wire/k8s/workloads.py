@@ -38,9 +38,9 @@ _NODE_CONDITION_TAINTS: Final = (
 _NO_NETWORK: Final = ("node.kubernetes.io/network-unavailable", NO_SCHEDULE)
 
 
-def kind_of(read: msgspec.Struct) -> str:
+def kind_of(obj: msgspec.Struct) -> str:
     """Return the kind of a decoded object."""
-    return read.kind if type(read) is schema.CustomResource else type(read).__name__
+    return obj.kind if type(obj) is schema.CustomResource else type(obj).__name__
 
 
 def namespace_of(metadata: schema.Metadata) -> str:
@@ -65,27 +65,27 @@ class WorkloadEntry(msgspec.Struct, frozen=True, gc=False):
     """A workload and its origin. A manifest has the `uid` of the stored object that it updates."""
 
     key: WorkloadKey
-    read: Replicated | schema.CustomResource
+    workload: Replicated | schema.CustomResource
     source: str
     uid: str
 
     @property
     def is_manifest(self) -> bool:
         """Return whether no API server has stored this version of the workload."""
-        return not self.read.metadata.uid
+        return not self.workload.metadata.uid
 
 
-def to_daemon_set(read: schema.DaemonSet, parts: DecodeCache) -> DaemonSet:
+def to_daemon_set(obj: schema.DaemonSet, cache: DecodeCache) -> DaemonSet:
     """Convert a DaemonSet, or raise MalformedObjectError."""
-    if not read.metadata.name:
+    if not obj.metadata.name:
         raise MalformedObjectError("metadata.name", "the DaemonSet has no name; set one.")
-    template = read.spec.template
-    namespace = namespace_of(read.metadata)
-    spec = to_spec(template.spec, parts, path=TEMPLATE_PATH, is_manifest=True)
+    template = obj.spec.template
+    namespace = namespace_of(obj.metadata)
+    spec = to_spec(template.spec, cache, path=TEMPLATE_PATH, is_manifest=True)
     return DaemonSet(
         namespace=namespace,
-        name=read.metadata.name,
-        uid=read.metadata.uid or f"DaemonSet/{namespace}/{read.metadata.name}",
+        name=obj.metadata.name,
+        uid=obj.metadata.uid or f"DaemonSet/{namespace}/{obj.metadata.name}",
         spec=_add_daemon_tolerations(
             merge_label_keys(spec, template.metadata.labels),
             has_host_network=template.spec.host_network,
@@ -100,5 +100,5 @@ def to_daemon_set(read: schema.DaemonSet, parts: DecodeCache) -> DaemonSet:
 def _add_daemon_tolerations(spec: PodSpec, *, has_host_network: bool) -> PodSpec:
     taints = (*_NODE_CONDITION_TAINTS, _NO_NETWORK) if has_host_network else _NODE_CONDITION_TAINTS
     added = (Toleration(key=key, operator="Exists", effect=effect) for key, effect in taints)
-    missing = tuple(each for each in added if each not in spec.tolerations)
+    missing = tuple(entry for entry in added if entry not in spec.tolerations)
     return msgspec.structs.replace(spec, tolerations=spec.tolerations + missing)

@@ -49,19 +49,22 @@ def validate_arguments(path: FieldPath, args: Any) -> Violations:
 
 
 def _preemption(path: FieldPath, args: arguments.DefaultPreemptionArgs) -> Violations:
-    share, count = args.min_candidate_nodes_percentage or 0, args.min_candidate_nodes_absolute or 0
-    share_at, count_at = (
+    percentage, count = (
+        args.min_candidate_nodes_percentage or 0,
+        args.min_candidate_nodes_absolute or 0,
+    )
+    percentage_at, count_at = (
         (*path, "minCandidateNodesPercentage"),
         (*path, "minCandidateNodesAbsolute"),
     )
-    if not 0 <= share <= PERCENT_MAX:
-        yield invalid(share_at, share, _PERCENT_RANGE)
+    if not 0 <= percentage <= PERCENT_MAX:
+        yield invalid(percentage_at, percentage, _PERCENT_RANGE)
     if count < 0:
         yield invalid(count_at, count, "not in valid range [0, inf)")
-    if share == count == 0:
+    if percentage == count == 0:
         both = "cannot be zero at the same time as"
-        yield invalid(share_at, share, f"{both} {count_at[-1]}")
-        yield invalid(count_at, count, f"{both} {share_at[-1]}")
+        yield invalid(percentage_at, percentage, f"{both} {count_at[-1]}")
+        yield invalid(count_at, count, f"{both} {percentage_at[-1]}")
 
 
 def _inter_pod_affinity(path: FieldPath, args: arguments.InterPodAffinityArgs) -> Violations:
@@ -80,9 +83,9 @@ def _node_affinity(path: FieldPath, args: arguments.NodeAffinityArgs) -> Violati
         for index, term in enumerate(required_terms.node_selector_terms):
             yield from _term((*at, "nodeSelectorTerms", index), term)
     at = (*path, "addedAffinity", "preferredDuringSchedulingIgnoredDuringExecution")
-    for index, each in enumerate(added.preferred_during_scheduling_ignored_during_execution):
-        if each.weight:
-            yield from _term((*at, index), each.preference)
+    for index, preferred in enumerate(added.preferred_during_scheduling_ignored_during_execution):
+        if preferred.weight:
+            yield from _term((*at, index), preferred.preference)
 
 
 def _term(path: FieldPath, term: NodeTermConfig) -> Iterator[ConfigViolation]:
@@ -92,26 +95,26 @@ def _term(path: FieldPath, term: NodeTermConfig) -> Iterator[ConfigViolation]:
 
 def _with_null(text: str, path: FieldPath, term: NodeTermConfig) -> str:
     """Print omitted values as null instead of an empty list, as Go does."""
-    for name, conditions in (
+    for name, requirements in (
         ("Expressions", term.match_expressions),
         ("Fields", term.match_fields),
     ):
-        for index, each in enumerate(conditions):
+        for index, requirement in enumerate(requirements):
             at = f"{format_path((*path, f'match{name}', index, 'values'))}: Invalid value: "
-            if each.values is None and text.startswith(f"{at}[]"):
+            if requirement.values is None and text.startswith(f"{at}[]"):
                 return text.replace(f"{at}[]", f"{at}null", 1)
     return text
 
 
 def _balanced(path: FieldPath, args: arguments.NodeResourcesBalancedAllocationArgs) -> Violations:
     seen: set[str] = set()
-    for index, each in enumerate(args.resources):
+    for index, resource in enumerate(args.resources):
         at = (*path, "resources", index)
-        if each.name in seen:
-            yield duplicate((*at, "name"), each.name)
-        seen.add(each.name)
-        if each.weight != 1:
-            yield invalid((*at, "weight"), each.weight, "must be 1")
+        if resource.name in seen:
+            yield duplicate((*at, "name"), resource.name)
+        seen.add(resource.name)
+        if resource.weight != 1:
+            yield invalid((*at, "weight"), resource.weight, "must be 1")
 
 
 def _topology_spread(path: FieldPath, args: arguments.PodTopologySpreadArgs) -> Violations:
@@ -121,27 +124,29 @@ def _topology_spread(path: FieldPath, args: arguments.PodTopologySpreadArgs) -> 
     elif args.defaulting_type == SYSTEM and args.default_constraints:
         yield invalid(at, SYSTEM, "when .defaultConstraints are not empty")
     seen: set[tuple[str, str]] = set()
-    for index, each in enumerate(args.default_constraints):
-        here = (*path, "defaultConstraints", index)
-        yield from _constraint(here, each)
-        key = (each.topology_key, each.when_unsatisfiable)
+    for index, constraint in enumerate(args.default_constraints):
+        constraint_path = (*path, "defaultConstraints", index)
+        yield from _constraint(constraint_path, constraint)
+        key = (constraint.topology_key, constraint.when_unsatisfiable)
         if key in seen:
-            yield duplicate(here, f"{{{each.topology_key}, {each.when_unsatisfiable}}}")
+            yield duplicate(
+                constraint_path, f"{{{constraint.topology_key}, {constraint.when_unsatisfiable}}}"
+            )
         seen.add(key)
 
 
-def _constraint(path: FieldPath, read: DefaultSpreadConstraint) -> Violations:
-    if read.max_skew <= 0:
-        yield invalid((*path, "maxSkew"), read.max_skew, "not in valid range (0, inf)")
-    if read.topology_key:
-        yield from validate_label_name((*path, "topologyKey"), read.topology_key)
+def _constraint(path: FieldPath, constraint: DefaultSpreadConstraint) -> Violations:
+    if constraint.max_skew <= 0:
+        yield invalid((*path, "maxSkew"), constraint.max_skew, "not in valid range (0, inf)")
+    if constraint.topology_key:
+        yield from validate_label_name((*path, "topologyKey"), constraint.topology_key)
     else:
         yield required((*path, "topologyKey"), "can not be empty")
-    if not read.when_unsatisfiable:
+    if not constraint.when_unsatisfiable:
         yield required((*path, "whenUnsatisfiable"), "can not be empty")
-    elif read.when_unsatisfiable not in ACTIONS:
-        yield unsupported((*path, "whenUnsatisfiable"), read.when_unsatisfiable, ACTIONS)
-    if read.label_selector is not None:
+    elif constraint.when_unsatisfiable not in ACTIONS:
+        yield unsupported((*path, "whenUnsatisfiable"), constraint.when_unsatisfiable, ACTIONS)
+    if constraint.label_selector is not None:
         reason = "constraint must not define a selector, as they deduced for each pod"
         yield forbidden((*path, "labelSelector"), reason)
 
@@ -187,17 +192,17 @@ def _fit(args: NodeResourcesFitArgs) -> Violations:
         yield from _strategy(("scoringStrategy",), args.scoring_strategy)
 
 
-def _strategy(path: FieldPath, read: ScoringStrategy) -> Violations:
-    if read.type not in STRATEGIES:
-        yield unsupported((*path, "type"), read.type, STRATEGIES)
-    for index, each in enumerate(read.resources):
-        if not 0 < each.weight <= PERCENT_MAX:
-            reason = f"resource weight of {each.name} not in valid range (0, {PERCENT_MAX}]"
-            yield invalid((*path, "resources", index, "weight"), each.weight, reason)
-    at, ratio = (*path, "requestedToCapacityRatio"), read.requested_to_capacity_ratio
-    if read.type != RATIO and ratio is not None:
+def _strategy(path: FieldPath, strategy: ScoringStrategy) -> Violations:
+    if strategy.type not in STRATEGIES:
+        yield unsupported((*path, "type"), strategy.type, STRATEGIES)
+    for index, resource in enumerate(strategy.resources):
+        if not 0 < resource.weight <= PERCENT_MAX:
+            reason = f"resource weight of {resource.name} not in valid range (0, {PERCENT_MAX}]"
+            yield invalid((*path, "resources", index, "weight"), resource.weight, reason)
+    at, ratio = (*path, "requestedToCapacityRatio"), strategy.requested_to_capacity_ratio
+    if strategy.type != RATIO and ratio is not None:
         yield forbidden(at, f"must be nil when type is not {RATIO}")
-    elif read.type == RATIO and ratio is None:
+    elif strategy.type == RATIO and ratio is None:
         yield required(at, f"must be specified when type is {RATIO}")
     elif ratio is not None:
         yield from _shape((*at, "shape"), ratio.shape)
@@ -206,8 +211,8 @@ def _strategy(path: FieldPath, read: ScoringStrategy) -> Violations:
 def _shape(path: FieldPath, points: Sequence[ShapePoint]) -> Violations:
     if not points:
         yield required(path, "at least one point must be specified")
-    for index, (before, point) in enumerate(pairwise(points), 1):
-        if before.utilization >= point.utilization:
+    for index, (previous, point) in enumerate(pairwise(points), 1):
+        if previous.utilization >= point.utilization:
             at = (*path, index, "utilization")
             yield invalid(at, point.utilization, "values must be sorted in increasing order")
             break
@@ -219,8 +224,8 @@ def _shape(path: FieldPath, points: Sequence[ShapePoint]) -> Violations:
 
 
 def _fit_error(args: Any) -> str | None:
-    found = [error.text for error in _fit(args)]
-    return join_errors(found) if found else None
+    messages = [error.text for error in _fit(args)]
+    return join_errors(messages) if messages else None
 
 
 CONSTRUCTION_VALIDATORS: Final[Mapping[str, Callable[[Any], str | None]]] = {

@@ -38,10 +38,12 @@ _KINDS: Final = frozenset({KIND, *(f"{name}Args" for name in ARGUMENTS)})
 def from_text(text: str) -> SchedulerConfiguration:
     """Decode a file and apply defaults; only the first YAML document is used."""
     if text.lstrip().startswith("{"):
-        return apply_defaults(_decode(_json(text), shown=text, strictness=StrictErrors([])))
+        return apply_defaults(
+            _decode(_json(text), source_text=text, strict_errors=StrictErrors([]))
+        )
     value, repeated = _yaml(text)
     node = parse(msgspec.json.encode(value, order="sorted").decode())
-    return apply_defaults(_decode(node, shown=text, strictness=StrictErrors(repeated)))
+    return apply_defaults(_decode(node, source_text=text, strict_errors=StrictErrors(repeated)))
 
 
 def from_json(data: bytes, *, is_yaml: bool = False) -> SchedulerConfiguration:
@@ -57,24 +59,26 @@ def from_json(data: bytes, *, is_yaml: bool = False) -> SchedulerConfiguration:
 
 def decode_without_defaults(data: bytes) -> SchedulerConfiguration:
     text = data.decode()
-    return _decode(_json(text), shown=text, strictness=StrictErrors([]))
+    return _decode(_json(text), source_text=text, strict_errors=StrictErrors([]))
 
 
-def _decode(node: Any, *, shown: str, strictness: StrictErrors) -> SchedulerConfiguration:
-    group, version, kind = _version_and_kind(node, shown=shown)
+def _decode(node: Any, *, source_text: str, strict_errors: StrictErrors) -> SchedulerConfiguration:
+    group, version, kind = _version_and_kind(node, source_text=source_text)
     if (group, version) != (GROUP, VERSION) or kind not in _KINDS:
         raise _unregistered(group, version, kind)
     if kind != KIND:
         got = f"{GROUP}/{VERSION}, Kind={kind}"
         raise SchedulerConfigError(f"couldn't decode as {KIND}, got {got}: ", ("kind",))
-    configuration = _with_arguments(read(node, SchedulerConfiguration, strictness), strictness)
-    if strictness.complaints:
-        raise _strict(strictness.complaints)
+    configuration = _with_arguments(
+        read(node, SchedulerConfiguration, strict_errors), strict_errors
+    )
+    if strict_errors.errors:
+        raise _strict(strict_errors.errors)
     return configuration
 
 
 def _strict(errors: list[SchedulerConfigError]) -> SchedulerConfigError:
-    texts = ", ".join(each.text for each in errors)
+    texts = ", ".join(error.text for error in errors)
     return SchedulerConfigError(f"strict decoding error: {texts}", errors[0].path)
 
 
@@ -92,44 +96,44 @@ def _go_syntax(error: json.JSONDecodeError, text: str) -> str:
     rest = text[error.pos :].lstrip()
     if not rest:
         return "unexpected end of JSON input"
-    found = f"invalid character '{rest[0]}'"
+    prefix = f"invalid character '{rest[0]}'"
     if error.msg == "Extra data":
-        return f"{found} after top-level value"
+        return f"{prefix} after top-level value"
     if error.msg == "Expecting ',' delimiter":
         is_object = text[: error.pos].count("{") > text[: error.pos].count("}")
         after = "object key:value pair" if is_object else "array element"
-        return f"{found} after {after}"
+        return f"{prefix} after {after}"
     if error.msg == "Expecting ':' delimiter":
-        return f"{found} after object key"
+        return f"{prefix} after object key"
     if error.msg.startswith("Expecting property name"):
-        return f"{found} looking for beginning of object key string"
-    return f"{found} looking for beginning of value"
+        return f"{prefix} looking for beginning of object key string"
+    return f"{prefix} looking for beginning of value"
 
 
 def _yaml(text: str) -> tuple[Any, list[SchedulerConfigError]]:
     """Return the first document and the errors for duplicate keys."""
     repeated: list[tuple[str, int]] = []
     try:
-        found = yaml.load_documents(text.encode(), "", repeated=repeated)
+        documents = yaml.load_documents(text.encode(), "", repeated=repeated)
     except MalformedDocumentError as error:
         raise SchedulerConfigError(_yaml_text(error)) from error
     if not repeated:
-        return (found[0].value if found else None), []
+        return (documents[0].value if documents else None), []
     lines = "".join(f'\n  line {line}: key "{key}" already set in map' for key, line in repeated)
-    return found[0].value, [SchedulerConfigError(f"yaml: unmarshal errors:{lines}")]
+    return documents[0].value, [SchedulerConfigError(f"yaml: unmarshal errors:{lines}")]
 
 
 def _yaml_text(error: MalformedDocumentError) -> str:
     """Format a YAML error as Go does, which omits the position for line 1."""
-    what = error.reason.removeprefix("invalid YAML: ").removesuffix(".")
-    return f"yaml: {what}" if error.line == 1 else f"yaml: line {error.line}: {what}"
+    reason = error.reason.removeprefix("invalid YAML: ").removesuffix(".")
+    return f"yaml: {reason}" if error.line == 1 else f"yaml: line {error.line}: {reason}"
 
 
 # Versions and kinds
 
 
 def _version_and_kind(
-    node: Any, *, shown: str, assumed: tuple[str, str, str] = ("", "", "")
+    node: Any, *, source_text: str, defaults: tuple[str, str, str] = ("", "", "")
 ) -> tuple[str, str, str]:
     if node is not None and not isinstance(node, JsonMembers):
         raise SchedulerConfigError(_META + _NO_OBJECT.format(kind_of(node)))
@@ -139,13 +143,13 @@ def _version_and_kind(
         raise SchedulerConfigError(
             f"{_META}unexpected GroupVersion string: {api_version}", ("apiVersion",)
         )
-    if not kind and not assumed[2]:
-        raise SchedulerConfigError(f"Object 'Kind' is missing in '{shown}'")
-    if not version and not assumed[1]:
-        raise SchedulerConfigError(f"Object 'apiVersion' is missing in '{shown}'")
+    if not kind and not defaults[2]:
+        raise SchedulerConfigError(f"Object 'Kind' is missing in '{source_text}'")
+    if not version and not defaults[1]:
+        raise SchedulerConfigError(f"Object 'apiVersion' is missing in '{source_text}'")
     if not slash and not version:
-        group, version = assumed[0], assumed[1]
-    return group, version, kind or assumed[2]
+        group, version = defaults[0], defaults[1]
+    return group, version, kind or defaults[2]
 
 
 def _text(node: JsonMembers | None, name: str) -> str:
@@ -153,14 +157,14 @@ def _text(node: JsonMembers | None, name: str) -> str:
     if value is None:
         return ""
     if kind_of(value) != "string":
-        what = f"cannot unmarshal {kind_of(value)} into Go struct field .{name} of type string"
-        raise SchedulerConfigError(f"{_META}json: {what}", (name,))
+        reason = f"cannot unmarshal {kind_of(value)} into Go struct field .{name} of type string"
+        raise SchedulerConfigError(f"{_META}json: {reason}", (name,))
     return str(value)
 
 
 def _unregistered(group: str, version: str, kind: str) -> SchedulerConfigError:
-    shown = f"{group}/{version}" if group else version
-    text = f'no kind "{kind}" is registered for version "{shown}"'
+    api_version = f"{group}/{version}" if group else version
+    text = f'no kind "{kind}" is registered for version "{api_version}"'
     return SchedulerConfigError(text, ("apiVersion" if kind in _KINDS else "kind",))
 
 
@@ -168,53 +172,58 @@ def _unregistered(group: str, version: str, kind: str) -> SchedulerConfigError:
 
 
 def _with_arguments(
-    configuration: SchedulerConfiguration, strictness: StrictErrors
+    configuration: SchedulerConfiguration, strict_errors: StrictErrors
 ) -> SchedulerConfiguration:
     profiles = tuple(
-        _profile(profile, index, strictness) for index, profile in enumerate(configuration.profiles)
+        _profile(profile, index, strict_errors)
+        for index, profile in enumerate(configuration.profiles)
     )
     return replace(configuration, profiles=profiles)
 
 
-def _profile(profile: SchedulerProfile, index: int, strictness: StrictErrors) -> SchedulerProfile:
+def _profile(
+    profile: SchedulerProfile, index: int, strict_errors: StrictErrors
+) -> SchedulerProfile:
     configs = tuple(
-        _plugin_config(config, ("profiles", index, "pluginConfig", place), strictness)
-        for place, config in enumerate(profile.plugin_config)
+        _plugin_config(config, ("profiles", index, "pluginConfig", position), strict_errors)
+        for position, config in enumerate(profile.plugin_config)
     )
     return replace(profile, plugin_config=configs)
 
 
-def _plugin_config(config: PluginConfig, path: FieldPath, strictness: StrictErrors) -> PluginConfig:
-    of = ARGUMENTS.get(config.name)
-    if of is None:
+def _plugin_config(
+    config: PluginConfig, path: FieldPath, strict_errors: StrictErrors
+) -> PluginConfig:
+    args_type = ARGUMENTS.get(config.name)
+    if args_type is None:
         return replace(config, args=to_plain(config.args))
     if config.args is None:
-        return replace(config, args=of())
-    where = f"decoding .profiles[{path[1]}].pluginConfig[{path[3]}]: "
+        return replace(config, args=args_type())
+    prefix = f"decoding .profiles[{path[1]}].pluginConfig[{path[3]}]: "
     inner = StrictErrors([])
     try:
-        args = _arguments(config, of, inner)
+        args = _arguments(config, args_type, inner)
     except SchedulerConfigError as error:
-        raise SchedulerConfigError(where + error.text, (*path, "args", *error.path)) from error
-    if inner.complaints:
-        nested = _strict([_for_plugin(config.name, _strict(inner.complaints))])
-        first = (*path, "args", *inner.complaints[0].path)
-        strictness.complaints.append(SchedulerConfigError(where + nested.text, first))
+        raise SchedulerConfigError(prefix + error.text, (*path, "args", *error.path)) from error
+    if inner.errors:
+        nested = _strict([_for_plugin(config.name, _strict(inner.errors))])
+        first = (*path, "args", *inner.errors[0].path)
+        strict_errors.errors.append(SchedulerConfigError(prefix + nested.text, first))
     return replace(config, args=args)
 
 
-def _arguments(config: PluginConfig, of: type, strictness: StrictErrors) -> Any:
-    wanted = f"{config.name}Args"
+def _arguments(config: PluginConfig, args_type: type, strict_errors: StrictErrors) -> Any:
+    args_kind = f"{config.name}Args"
     try:
-        found = _version_and_kind(config.args, shown="", assumed=(GROUP, VERSION, wanted))
-        group, version, kind = found
+        gvk = _version_and_kind(config.args, source_text="", defaults=(GROUP, VERSION, args_kind))
+        group, version, kind = gvk
         if (group, version) != (GROUP, VERSION) or kind not in _KINDS:
-            raise _unregistered(*found)
-        args = read(config.args, of, strictness) if kind == wanted else None
+            raise _unregistered(*gvk)
+        args = read(config.args, args_type, strict_errors) if kind == args_kind else None
     except SchedulerConfigError as error:
         raise _for_plugin(config.name, error) from error
     if args is None:
-        got = f"were not of type {wanted}.{GROUP}, got {kind}.{GROUP}"
+        got = f"were not of type {args_kind}.{GROUP}, got {kind}.{GROUP}"
         raise SchedulerConfigError(f"args for plugin {config.name} {got}", ("kind",))
     return args
 

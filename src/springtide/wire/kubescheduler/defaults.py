@@ -55,21 +55,21 @@ def _seconds(count: int) -> Duration:
     return Duration(count * SECOND_NS)
 
 
-def apply_defaults(read: SchedulerConfiguration) -> SchedulerConfiguration:
-    is_profiling = _or_default(read.enable_profiling, default=True)
+def apply_defaults(config: SchedulerConfiguration) -> SchedulerConfiguration:
+    is_profiling = _or_default(config.enable_profiling, default=True)
     return replace(
-        read,
-        parallelism=_or_default(read.parallelism, default=16),
-        leader_election=_leader_election(read.leader_election),
-        client_connection=_client_connection(read.client_connection),
+        config,
+        parallelism=_or_default(config.parallelism, default=16),
+        leader_election=_leader_election(config.leader_election),
+        client_connection=_client_connection(config.client_connection),
         enable_profiling=is_profiling,
         enable_contention_profiling=_or_default(
-            read.enable_contention_profiling, default=is_profiling
+            config.enable_contention_profiling, default=is_profiling
         ),
-        percentage_of_nodes_to_score=_or_default(read.percentage_of_nodes_to_score, default=0),
-        pod_initial_backoff_seconds=_or_default(read.pod_initial_backoff_seconds, default=1),
-        pod_max_backoff_seconds=_or_default(read.pod_max_backoff_seconds, default=10),
-        profiles=_profiles(read.profiles or (SchedulerProfile(),)),
+        percentage_of_nodes_to_score=_or_default(config.percentage_of_nodes_to_score, default=0),
+        pod_initial_backoff_seconds=_or_default(config.pod_initial_backoff_seconds, default=1),
+        pod_max_backoff_seconds=_or_default(config.pod_max_backoff_seconds, default=10),
+        profiles=_profiles(config.profiles or (SchedulerProfile(),)),
     )
 
 
@@ -77,54 +77,56 @@ def _or_default(value: Any, *, default: Any) -> Any:
     return default if value is None else value
 
 
-def _leader_election(read: LeaderElection) -> LeaderElection:
+def _leader_election(election: LeaderElection) -> LeaderElection:
     return LeaderElection(
-        leader_elect=_or_default(read.leader_elect, default=True),
-        lease_duration=_nonzero(read.lease_duration, _seconds(15)),
-        renew_deadline=_nonzero(read.renew_deadline, _seconds(10)),
-        retry_period=_nonzero(read.retry_period, _seconds(2)),
-        resource_lock=read.resource_lock or "leases",
-        resource_name=read.resource_name or "kube-scheduler",
-        resource_namespace=read.resource_namespace or "kube-system",
+        leader_elect=_or_default(election.leader_elect, default=True),
+        lease_duration=_nonzero(election.lease_duration, _seconds(15)),
+        renew_deadline=_nonzero(election.renew_deadline, _seconds(10)),
+        retry_period=_nonzero(election.retry_period, _seconds(2)),
+        resource_lock=election.resource_lock or "leases",
+        resource_name=election.resource_name or "kube-scheduler",
+        resource_namespace=election.resource_namespace or "kube-system",
     )
 
 
-def _nonzero(read: Duration, default: Duration) -> Duration:
-    return read if read.nanoseconds else default
+def _nonzero(duration: Duration, default: Duration) -> Duration:
+    return duration if duration.nanoseconds else default
 
 
-def _client_connection(read: ClientConnection) -> ClientConnection:
+def _client_connection(connection: ClientConnection) -> ClientConnection:
     return replace(
-        read,
-        content_type=read.content_type or "application/vnd.kubernetes.protobuf",
-        qps=read.qps or 50.0,
-        burst=read.burst or 100,
+        connection,
+        content_type=connection.content_type or "application/vnd.kubernetes.protobuf",
+        qps=connection.qps or 50.0,
+        burst=connection.burst or 100,
     )
 
 
 # Profiles
 
 
-def _profiles(read: tuple[SchedulerProfile, ...]) -> tuple[SchedulerProfile, ...]:
+def _profiles(profiles: tuple[SchedulerProfile, ...]) -> tuple[SchedulerProfile, ...]:
     # With several profiles, each must set schedulerName.
-    default_name = DEFAULT_SCHEDULER if len(read) == 1 else ""
+    default_name = DEFAULT_SCHEDULER if len(profiles) == 1 else ""
     return tuple(
         replace(
-            _profile(each),
-            scheduler_name=default_name if each.scheduler_name is None else each.scheduler_name,
+            _profile(profile),
+            scheduler_name=default_name
+            if profile.scheduler_name is None
+            else profile.scheduler_name,
         )
-        for each in read
+        for profile in profiles
     )
 
 
-def _profile(read: SchedulerProfile) -> SchedulerProfile:
-    plugins = read.plugins or Plugins()
+def _profile(profile: SchedulerProfile) -> SchedulerProfile:
+    plugins = profile.plugins or Plugins()
     defaults = PluginSet(enabled=DEFAULT_PLUGINS)
     sets = {name: _merge(PluginSet(), getattr(plugins, name)) for name in Plugins.__struct_fields__}
     sets["multi_point"] = _merge(defaults, plugins.multi_point)
     merged = Plugins(**sets)
     return replace(
-        read, plugins=merged, plugin_config=tuple(_plugin_config(read.plugin_config, merged))
+        profile, plugins=merged, plugin_config=tuple(_plugin_config(profile.plugin_config, merged))
     )
 
 
@@ -132,24 +134,24 @@ def _merge(defaults: PluginSet, custom: PluginSet) -> PluginSet:
     """Merge custom plugins into the defaults; overridden ones keep their position."""
     disabled = custom.disabled_names
     overrides = {plugin.name: index for index, plugin in enumerate(custom.enabled)}
-    kept = (
+    retained = (
         [] if ALL_PLUGINS in disabled else [p for p in defaults.enabled if p.name not in disabled]
     )
-    replaced = {overrides[plugin.name] for plugin in kept if plugin.name in overrides}
-    enabled = [custom.enabled[overrides[p.name]] if p.name in overrides else p for p in kept]
+    replaced = {overrides[plugin.name] for plugin in retained if plugin.name in overrides}
+    enabled = [custom.enabled[overrides[p.name]] if p.name in overrides else p for p in retained]
     added = [p for index, p in enumerate(custom.enabled) if index not in replaced]
     return PluginSet(
-        enabled=(*enabled, *added), disabled=tuple(Plugin(each.name) for each in custom.disabled)
+        enabled=(*enabled, *added), disabled=tuple(Plugin(p.name) for p in custom.disabled)
     )
 
 
-def _plugin_config(read: Iterable[PluginConfig], plugins: Plugins) -> Iterable[PluginConfig]:
-    given = []
-    for each in read:
-        given.append(each.name)
-        yield PluginConfig(each.name, apply_argument_defaults(each.args))
-    enabled = {plugin.name for _, each in plugins.points() for plugin in each.enabled}
-    for name in sorted(enabled & ARGUMENTS.keys() - set(given)):
+def _plugin_config(configs: Iterable[PluginConfig], plugins: Plugins) -> Iterable[PluginConfig]:
+    configured = []
+    for config in configs:
+        configured.append(config.name)
+        yield PluginConfig(config.name, apply_argument_defaults(config.args))
+    enabled = {plugin.name for _, plugin_set in plugins.points() for plugin in plugin_set.enabled}
+    for name in sorted(enabled & ARGUMENTS.keys() - set(configured)):
         yield PluginConfig(name, apply_argument_defaults(ARGUMENTS[name]()))
 
 
@@ -158,8 +160,8 @@ def _plugin_config(read: Iterable[PluginConfig], plugins: Plugins) -> Iterable[P
 
 def apply_argument_defaults(args: Any) -> Any:
     """Apply a plugin's defaults; arguments of unknown plugins are unchanged."""
-    fill = _DEFAULTERS.get(type(args))
-    return args if fill is None else fill(args)
+    defaulter = _DEFAULTERS.get(type(args))
+    return args if defaulter is None else defaulter(args)
 
 
 def _preemption(args: arguments.DefaultPreemptionArgs) -> arguments.DefaultPreemptionArgs:
@@ -182,13 +184,13 @@ def _dynamic_resources(args: arguments.DynamicResourcesArgs) -> arguments.Dynami
     )
 
 
-def _strategy(read: ScoringStrategy | None) -> ScoringStrategy:
-    strategy = read or ScoringStrategy("LeastAllocated")
+def _strategy(configured: ScoringStrategy | None) -> ScoringStrategy:
+    strategy = configured or ScoringStrategy("LeastAllocated")
     return replace(strategy, resources=_default_weights(strategy.resources))
 
 
-def _default_weights(read: tuple[ResourceSpec, ...]) -> tuple[ResourceSpec, ...]:
-    return tuple(ResourceSpec(each.name, each.weight or 1) for each in read) or _RESOURCES
+def _default_weights(resources: tuple[ResourceSpec, ...]) -> tuple[ResourceSpec, ...]:
+    return tuple(ResourceSpec(spec.name, spec.weight or 1) for spec in resources) or _RESOURCES
 
 
 _DEFAULTERS: Final[dict[type, Callable[[Any], Any]]] = {

@@ -20,7 +20,7 @@ _CORE: Final[dict[type, str]] = {
     arguments.SelectorRequirement: "LabelSelectorRequirement",
     arguments.DefaultSpreadConstraint: "TopologySpreadConstraint",
 }
-_ELSEWHERE: Final[dict[type, str]] = {
+_OTHER_PACKAGES: Final[dict[type, str]] = {
     scheduler_config.LeaderElection: "v1alpha1.LeaderElectionConfiguration",
     scheduler_config.ClientConnection: "v1alpha1.ClientConnectionConfiguration",
 }
@@ -67,12 +67,12 @@ ARGUMENTS: Final[dict[str, type]] = {
 
 def go_name(cls: type) -> str:
     """Return the qualified name of a record's type."""
-    return _ELSEWHERE.get(cls) or f"v1.{_CORE.get(cls, cls.__name__)}"
+    return _OTHER_PACKAGES.get(cls) or f"v1.{_CORE.get(cls, cls.__name__)}"
 
 
-def go_type(of: inspect.Type) -> str:
+def go_type(info: inspect.Type) -> str:
     """Return the name of a field's type."""
-    match of:
+    match info:
         case inspect.StructType(cls=cls):
             return go_name(cls)
         case inspect.VarTupleType(item_type=item):
@@ -80,4 +80,4 @@ def go_type(of: inspect.Type) -> str:
         case inspect.IntType(le=le):
             return "int32" if le == _INT32_MAX else "int64"
         case _:
-            return _BUILT_IN[type(of)]
+            return _BUILT_IN[type(info)]

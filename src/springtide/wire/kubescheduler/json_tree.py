@@ -39,10 +39,10 @@ class JsonMembers(list[tuple[str, Any]]):
 class StrictErrors(msgspec.Struct):
     """Collects unknown and duplicate fields, which are reported together."""
 
-    complaints: list[SchedulerConfigError]
+    errors: list[SchedulerConfigError]
 
-    def add(self, what: str, path: FieldPath) -> None:
-        self.complaints.append(SchedulerConfigError(f'{what} field "{format_path(path)}"', path))
+    def add(self, problem: str, path: FieldPath) -> None:
+        self.errors.append(SchedulerConfigError(f'{problem} field "{format_path(path)}"', path))
 
 
 def parse(text: str) -> Any:
@@ -68,7 +68,7 @@ def to_plain(node: Any) -> Any:
         case JsonNumber():
             return json.loads(node) if len(node) <= DIGITS_MAX else float(node)
         case list():
-            return [to_plain(each) for each in node]
+            return [to_plain(item) for item in node]
         case _:
             return node
 

@@ -13,7 +13,7 @@ from springtide.wire.kubescheduler.violations import ConfigViolation
 from springtide.wire.origin import Origin
 
 _V1BETA2: Final = f"{GROUP}/v1beta2"
-_OLDER: Final = (_V1BETA2, f"{GROUP}/v1beta3")
+_OLDER_VERSIONS: Final = (_V1BETA2, f"{GROUP}/v1beta3")
 _REMOVED: Final = (*REMOVED_PLUGINS, "SelectorSpread")
 
 
@@ -22,25 +22,25 @@ def read(data: bytes, *, origin: Origin) -> LoadedSchedulerConfig:
     try:
         configuration = from_json(convert_to_v1(data), is_yaml=origin.document is not None)
     except SchedulerConfigError as error:
-        raise origin.fault(error.path, f"kube-scheduler would reject this: {error.text}") from error
-    found = validate_configuration(configuration)
-    if found:
-        _raise_violations(found, origin)
+        raise origin.error(error.path, f"kube-scheduler would reject this: {error.text}") from error
+    violations = validate_configuration(configuration)
+    if violations:
+        _raise_violations(violations, origin)
     return LoadedSchedulerConfig(configuration=configuration, origin=origin)
 
 
-def _raise_violations(found: tuple[ConfigViolation, ...], origin: Origin) -> NoReturn:
+def _raise_violations(violations: tuple[ConfigViolation, ...], origin: Origin) -> NoReturn:
     """Raise one error with all violations, located at the first."""
-    first, *others = found
-    also = "".join(f"; {each.text}" for each in others)
-    raise origin.fault(first.path, f"kube-scheduler would reject this: {first.reason}{also}")
+    first, *others = violations
+    suffix = "".join(f"; {violation.text}" for violation in others)
+    raise origin.error(first.path, f"kube-scheduler would reject this: {first.reason}{suffix}")
 
 
 def startup_error(
     given: LoadedSchedulerConfig, path: tuple[str | int, ...], text: str
 ) -> InvalidDocumentError:
     """Return the error for a configuration that kube-scheduler fails to start with."""
-    return given.origin.fault(path, f"kube-scheduler would fail to start: {text}")
+    return given.origin.error(path, f"kube-scheduler would fail to start: {text}")
 
 
 def convert_to_v1(data: bytes) -> bytes:
@@ -50,7 +50,7 @@ def convert_to_v1(data: bytes) -> bytes:
     score nodes or count in-tree disks, and no result depends on either.
     """
     document = msgspec.json.decode(data)
-    if not isinstance(document, dict) or document.get("apiVersion") not in _OLDER:
+    if not isinstance(document, dict) or document.get("apiVersion") not in _OLDER_VERSIONS:
         return data
     if document["apiVersion"] == _V1BETA2:
         document.pop("healthzBindAddress", None)
@@ -60,10 +60,10 @@ def convert_to_v1(data: bytes) -> bytes:
 
 def _convert(value: object, key: str) -> object:
     if isinstance(value, dict):
-        return {name: _convert(each, name) for name, each in value.items()}
+        return {name: _convert(item, name) for name, item in value.items()}
     if isinstance(value, list):
-        return [_convert(each, "") for each in value if not _is_removed_plugin(each)]
-    return f"{GROUP}/{VERSION}" if key == "apiVersion" and value in _OLDER else value
+        return [_convert(item, "") for item in value if not _is_removed_plugin(item)]
+    return f"{GROUP}/{VERSION}" if key == "apiVersion" and value in _OLDER_VERSIONS else value
 
 
 def _is_removed_plugin(value: object) -> bool:

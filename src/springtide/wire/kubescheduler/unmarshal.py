@@ -41,12 +41,12 @@ _ZEROS: Final[dict[type, Any]] = {
 _META: Final = frozenset({"apiVersion", "kind"})
 
 
-def read(node: Any, of: type[T], strictness: StrictErrors) -> T:
+def read(node: Any, record_type: type[T], strict_errors: StrictErrors) -> T:
     """Convert parsed JSON to a record; a type mismatch raises SchedulerConfigError."""
-    unmarshaler = _Unmarshaler(strictness)
-    value = unmarshaler.value(node, inspect.type_info(of), _Location())
-    if unmarshaler.wrong is not None:
-        raise unmarshaler.wrong
+    unmarshaler = _Unmarshaler(strict_errors)
+    value = unmarshaler.value(node, inspect.type_info(record_type), _Location())
+    if unmarshaler.first_error is not None:
+        raise unmarshaler.first_error
     record: T = value
     return record
 
@@ -57,7 +57,7 @@ class _Location(msgspec.Struct, frozen=True, kw_only=True):
     path: FieldPath = ()
     owner: str = ""
     fields: tuple[str, ...] = ()
-    named: str = ""
+    named_type: str = ""
 
     def field(self, cls: type, name: str) -> "_Location":
         owner = go_name(cls).rpartition(".")[2]
@@ -66,7 +66,7 @@ class _Location(msgspec.Struct, frozen=True, kw_only=True):
             path=(*self.path, name),
             owner=owner,
             fields=(*self.fields, *steps),
-            named=NAMED_TYPES.get((cls, name), ""),
+            named_type=NAMED_TYPES.get((cls, name), ""),
         )
 
     def item(self, index: int) -> "_Location":
@@ -77,61 +77,61 @@ _Read: TypeAlias = Callable[[Any, Any, _Location], Any]
 
 
 class _Unmarshaler:
-    def __init__(self, strictness: StrictErrors) -> None:
-        self._strictness = strictness
-        self.wrong: SchedulerConfigError | None = None
+    def __init__(self, strict_errors: StrictErrors) -> None:
+        self._strict_errors = strict_errors
+        self.first_error: SchedulerConfigError | None = None
 
-    def value(self, node: Any, of: inspect.Type, at: _Location) -> Any:
+    def value(self, node: Any, info: inspect.Type, at: _Location) -> Any:
         """Convert a node; null gives the type's zero value."""
-        if isinstance(of, inspect.AnyType):
+        if isinstance(info, inspect.AnyType):
             return node
-        if isinstance(of, inspect.UnionType):
-            return None if node is None else self.value(node, _pointee(of), at)
-        if isinstance(of, inspect.StructType) and of.cls is Duration:
+        if isinstance(info, inspect.UnionType):
+            return None if node is None else self.value(node, _pointee(info), at)
+        if isinstance(info, inspect.StructType) and info.cls is Duration:
             return self._duration(node, at)
         if node is None:
-            return _zero(of)
+            return _zero(info)
         readers: dict[type, _Read] = {
             inspect.StructType: self._struct,
             inspect.VarTupleType: self._list,
             inspect.DictType: self._map,
             inspect.BytesType: self._bytes,
         }
-        reader: _Read = readers.get(of.__class__, self._scalar)
-        return reader(node, of, at)
+        reader: _Read = readers.get(info.__class__, self._scalar)
+        return reader(node, info, at)
 
-    def _struct(self, node: Any, of: inspect.StructType, at: _Location) -> Any:
+    def _struct(self, node: Any, info: inspect.StructType, at: _Location) -> Any:
         if not isinstance(node, JsonMembers):
-            return self._mistyped(node, of, at)
-        fields = {field.encode_name: field for field in of.fields}
+            return self._mismatch(node, info, at)
+        fields = {field.encode_name: field for field in info.fields}
         values: dict[str, Any] = {}
         seen: set[str] = set()
-        for name, each in node:
-            inner = at.field(of.cls, name)
+        for name, child in node:
+            inner = at.field(info.cls, name)
             if name in seen:
-                self._strictness.add("duplicate", inner.path)
+                self._strict_errors.add("duplicate", inner.path)
             seen.add(name)
             field = fields.get(name)
             if field is not None:
-                values[field.name] = self.value(each, field.type, inner)
+                values[field.name] = self.value(child, field.type, inner)
             elif at.path or name not in _META:
-                self._strictness.add("unknown", inner.path)
-        return of.cls(**values)
+                self._strict_errors.add("unknown", inner.path)
+        return info.cls(**values)
 
-    def _list(self, node: Any, of: inspect.VarTupleType, at: _Location) -> Any:
+    def _list(self, node: Any, info: inspect.VarTupleType, at: _Location) -> Any:
         if not _is_list(node):
-            return self._mistyped(node, of, at)
+            return self._mismatch(node, info, at)
         return tuple(
-            self.value(each, of.item_type, at.item(index)) for index, each in enumerate(node)
+            self.value(child, info.item_type, at.item(index)) for index, child in enumerate(node)
         )
 
-    def _map(self, node: Any, of: inspect.DictType, at: _Location) -> Any:
+    def _map(self, node: Any, info: inspect.DictType, at: _Location) -> Any:
         if not isinstance(node, JsonMembers):
-            return self._mistyped(node, of, at)
-        return {name: self.value(each, of.value_type, at) for name, each in node}
+            return self._mismatch(node, info, at)
+        return {name: self.value(child, info.value_type, at) for name, child in node}
 
-    def _scalar(self, node: Any, of: inspect.Type, at: _Location) -> Any:
-        match of, node:
+    def _scalar(self, node: Any, info: inspect.Type, at: _Location) -> Any:
+        match info, node:
             case inspect.StrType(), str() if not isinstance(node, JsonNumber):
                 return node
             case inspect.BoolType(), bool():
@@ -143,61 +143,61 @@ class _Unmarshaler:
             case inspect.FloatType(), JsonNumber() if abs(float(node)) <= _FLOAT32_MAX:
                 return float(node)
             case inspect.IntType() | inspect.FloatType(), JsonNumber():
-                return self._mistyped(node, of, at, what=f"number {node}")
+                return self._mismatch(node, info, at, actual=f"number {node}")
             case _:
-                return self._mistyped(node, of, at)
+                return self._mismatch(node, info, at)
 
-    def _bytes(self, node: Any, of: inspect.Type, at: _Location) -> Any:
+    def _bytes(self, node: Any, info: inspect.Type, at: _Location) -> Any:
         if not isinstance(node, str) or isinstance(node, JsonNumber):
-            return self._mistyped(node, of, at)
+            return self._mismatch(node, info, at)
         text = node.replace("\r", "").replace("\n", "")
         try:
             return base64.b64decode(text, validate=True)
         except binascii.Error:
-            return self._fail(f"illegal base64 data at input byte {_broken_at(text)}", at.path)
+            return self._fail(f"illegal base64 data at input byte {_invalid_offset(text)}", at.path)
 
     def _duration(self, node: Any, at: _Location) -> Any:
         if node is not None and kind_of(node) != "string":
-            return self._mistyped(node, inspect.StrType(), at, default=Duration())
+            return self._mismatch(node, inspect.StrType(), at, default=Duration())
         try:
             return Duration(parse_duration_ns(node or ""))
         except MalformedDurationError as error:
             return self._fail(str(error), at.path, default=Duration())
 
-    def _mistyped(
-        self, node: Any, of: inspect.Type, at: _Location, *, what: str = "", default: Any = None
+    def _mismatch(
+        self, node: Any, info: inspect.Type, at: _Location, *, actual: str = "", default: Any = None
     ) -> Any:
-        what = what or kind_of(node)
-        where = (
+        actual = actual or kind_of(node)
+        target = (
             f"Go struct field {at.owner}.{'.'.join(at.fields)} of" if at.owner else "Go value of"
         )
-        named = at.named if isinstance(of, inspect.StrType) else ""
-        text = f"json: cannot unmarshal {what} into {where} type {named or go_type(of)}"
-        return self._fail(text, at.path, default=_zero(of) if default is None else default)
+        named_type = at.named_type if isinstance(info, inspect.StrType) else ""
+        text = f"json: cannot unmarshal {actual} into {target} type {named_type or go_type(info)}"
+        return self._fail(text, at.path, default=_zero(info) if default is None else default)
 
     def _fail(self, text: str, path: FieldPath, *, default: Any = b"") -> Any:
         """Record the first error and continue, as Go does."""
-        if self.wrong is None:
-            self.wrong = SchedulerConfigError(text, path)
+        if self.first_error is None:
+            self.first_error = SchedulerConfigError(text, path)
         return default
 
 
-def _pointee(of: inspect.UnionType) -> inspect.Type:
-    return next(each for each in of.types if not isinstance(each, inspect.NoneType))
+def _pointee(info: inspect.UnionType) -> inspect.Type:
+    return next(member for member in info.types if not isinstance(member, inspect.NoneType))
 
 
-def _zero(of: inspect.Type) -> Any:
-    if isinstance(of, inspect.StructType):
-        zero: Any = of.cls
+def _zero(info: inspect.Type) -> Any:
+    if isinstance(info, inspect.StructType):
+        zero: Any = info.cls
         return zero()
-    return _ZEROS.get(type(of), "")
+    return _ZEROS.get(type(info), "")
 
 
 def _is_list(node: Any) -> bool:
     return isinstance(node, list) and not isinstance(node, JsonMembers)
 
 
-def _broken_at(text: str) -> int:
+def _invalid_offset(text: str) -> int:
     """Return the offset of an invalid character, or of an incomplete final quantum."""
     matched = _BASE64.match(text)
     end = matched.end() if matched is not None else 0

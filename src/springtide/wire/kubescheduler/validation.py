@@ -38,42 +38,44 @@ def validate_configuration(configuration: SchedulerConfiguration) -> tuple[Confi
     return tuple(_violations(configuration))
 
 
-def _violations(read: SchedulerConfiguration) -> Violations:
-    yield from _client_connection(read.client_connection)
-    yield from _leader_election(read.leader_election)
-    parallelism = read.parallelism or 0
+def _violations(config: SchedulerConfiguration) -> Violations:
+    yield from _client_connection(config.client_connection)
+    yield from _leader_election(config.leader_election)
+    parallelism = config.parallelism or 0
     if parallelism <= 0:
         reason = "should be an integer value greater than zero"
         yield invalid(("parallelism",), parallelism, reason)
-    yield from _profiles(read.profiles)
-    yield from _percentage((), read.percentage_of_nodes_to_score)
-    yield from _backoff(read.pod_initial_backoff_seconds or 0, read.pod_max_backoff_seconds or 0)
-    yield from _extenders(read.extenders)
-
-
-def _client_connection(read: ClientConnection) -> Violations:
-    if read.burst < 0:
-        yield invalid(("clientConnection", "burst"), read.burst, "must be non-negative")
-
-
-def _leader_election(read: LeaderElection) -> Violations:
-    if not read.leader_elect:
-        return
-    spans = (
-        ("leaseDuration", read.lease_duration),
-        ("renewDeadline", read.renew_deadline),
-        ("retryPeriod", read.retry_period),
+    yield from _profiles(config.profiles)
+    yield from _percentage((), config.percentage_of_nodes_to_score)
+    yield from _backoff(
+        config.pod_initial_backoff_seconds or 0, config.pod_max_backoff_seconds or 0
     )
-    for name, span in spans:
-        if span.nanoseconds <= 0:
-            yield invalid(("leaderElection", name), span, "must be greater than zero")
-    if read.lease_duration < read.renew_deadline:
+    yield from _extenders(config.extenders)
+
+
+def _client_connection(connection: ClientConnection) -> Violations:
+    if connection.burst < 0:
+        yield invalid(("clientConnection", "burst"), connection.burst, "must be non-negative")
+
+
+def _leader_election(election: LeaderElection) -> Violations:
+    if not election.leader_elect:
+        return
+    durations = (
+        ("leaseDuration", election.lease_duration),
+        ("renewDeadline", election.renew_deadline),
+        ("retryPeriod", election.retry_period),
+    )
+    for name, duration in durations:
+        if duration.nanoseconds <= 0:
+            yield invalid(("leaderElection", name), duration, "must be greater than zero")
+    if election.lease_duration < election.renew_deadline:
         # kube-scheduler prints the renew deadline as the value.
         reason = "must be greater than `RenewDeadline`"
-        yield invalid(("leaderElection", "leaseDuration"), read.renew_deadline, reason)
-    if read.resource_lock != LEASES:
+        yield invalid(("leaderElection", "leaseDuration"), election.renew_deadline, reason)
+    if election.resource_lock != LEASES:
         reason = f'resourceLock value must be "{LEASES}"'
-        yield invalid(("leaderElection", "resourceLock"), read.resource_lock, reason)
+        yield invalid(("leaderElection", "resourceLock"), election.resource_lock, reason)
 
 
 def _percentage(path: FieldPath, value: int | None) -> Violations:
@@ -82,12 +84,12 @@ def _percentage(path: FieldPath, value: int | None) -> Violations:
         yield invalid(at, value, f"not in valid range [0-{PERCENT_MAX}]")
 
 
-def _backoff(initial_s: int, longest_s: int) -> Violations:
+def _backoff(initial_s: int, max_s: int) -> Violations:
     if initial_s <= 0:
         yield invalid(("podInitialBackoffSeconds",), initial_s, "must be greater than 0")
-    if longest_s < initial_s:
+    if max_s < initial_s:
         reason = "must be greater than or equal to PodInitialBackoffSeconds"
-        yield invalid(("podMaxBackoffSeconds",), longest_s, reason)
+        yield invalid(("podMaxBackoffSeconds",), max_s, reason)
 
 
 # Profiles
@@ -111,9 +113,9 @@ def _profiles(profiles: Sequence[SchedulerProfile]) -> Violations:
 
 
 def _removed(path: FieldPath, plugins: Plugins) -> Violations:
-    for point, each in plugins.points():
+    for point, plugin_set in plugins.points():
         # kube-scheduler does not check multiPoint plugins here.
-        for index, plugin in enumerate(each.enabled if point != "multiPoint" else ()):
+        for index, plugin in enumerate(plugin_set.enabled if point != "multiPoint" else ()):
             if plugin.name in REMOVED_PLUGINS:
                 yield _was_removed((*path, "plugins", point, "enabled", index), plugin.name)
 
@@ -152,20 +154,22 @@ def _queue_sort(profiles: Sequence[SchedulerProfile]) -> Violations:
                 yield _differs(("profiles", index, "pluginConfig", "args"), _json(config.args))
 
 
-def _differs(path: FieldPath, shown: str) -> ConfigViolation:
-    return make_violation(path, f"Invalid value: {shown}: must be the same for all profiles")
+def _differs(path: FieldPath, formatted: str) -> ConfigViolation:
+    return make_violation(path, f"Invalid value: {formatted}: must be the same for all profiles")
 
 
 def _queue_sort_of(profile: SchedulerProfile) -> PluginSet:
     return (profile.plugins or Plugins()).queue_sort
 
 
-def _format_plugin_set(read: PluginSet) -> str:
-    return _json({"Enabled": _listed(read.enabled), "Disabled": _listed(read.disabled)})
+def _format_plugin_set(plugin_set: PluginSet) -> str:
+    return _json(
+        {"Enabled": _to_go_list(plugin_set.enabled), "Disabled": _to_go_list(plugin_set.disabled)}
+    )
 
 
-def _listed(plugins: Sequence[Any]) -> list[dict[str, Any]] | None:
-    return [{"Name": each.name, "Weight": each.weight} for each in plugins] or None
+def _to_go_list(plugins: Sequence[Any]) -> list[dict[str, Any]] | None:
+    return [{"Name": plugin.name, "Weight": plugin.weight} for plugin in plugins] or None
 
 
 def _json(value: Any) -> str:
@@ -183,10 +187,10 @@ def _extenders(extenders: Sequence[Extender]) -> Violations:
             reason = "must have a positive weight applied to it"
             yield invalid((*path, "weight"), extender.weight, reason)
         yield from _managed(path, extender, managed)
-    binders = sum(bool(each.bind_verb) for each in extenders)
+    binders = sum(bool(extender.bind_verb) for extender in extenders)
     if binders > 1:
-        found = f"found {binders} extenders implementing bind"
-        yield invalid(("extenders",), found, "only one extender can implement bind")
+        value = f"found {binders} extenders implementing bind"
+        yield invalid(("extenders",), value, "only one extender can implement bind")
 
 
 def _managed(path: FieldPath, extender: Extender, seen: set[str]) -> Iterator[ConfigViolation]:

@@ -28,9 +28,9 @@ Violations = Iterator[ConfigViolation]
 _REQUIRED: Final = "Required value"
 
 
-def invalid(path: FieldPath, value: str | int | Duration, why: str) -> ConfigViolation:
+def invalid(path: FieldPath, value: str | int | Duration, reason: str) -> ConfigViolation:
     formatted = str(value) if isinstance(value, int) else field_errors.go_quote(str(value))
-    return make_violation(path, f"Invalid value: {formatted}: {why}")
+    return make_violation(path, f"Invalid value: {formatted}: {reason}")
 
 
 def unsupported(path: FieldPath, value: str, supported: Sequence[str]) -> ConfigViolation:
@@ -39,20 +39,20 @@ def unsupported(path: FieldPath, value: str, supported: Sequence[str]) -> Config
     )
 
 
-def required(path: FieldPath, why: str = "") -> ConfigViolation:
-    return make_violation(path, f"{_REQUIRED}: {why}" if why else _REQUIRED)
+def required(path: FieldPath, reason: str = "") -> ConfigViolation:
+    return make_violation(path, f"{_REQUIRED}: {reason}" if reason else _REQUIRED)
 
 
 def duplicate(path: FieldPath, value: str) -> ConfigViolation:
     return make_violation(path, f"Duplicate value: {field_errors.go_quote(value)}")
 
 
-def forbidden(path: FieldPath, why: str) -> ConfigViolation:
-    return make_violation(path, f"Forbidden: {why}")
+def forbidden(path: FieldPath, reason: str) -> ConfigViolation:
+    return make_violation(path, f"Forbidden: {reason}")
 
 
-def make_violation(path: FieldPath, what: str) -> ConfigViolation:
-    return ConfigViolation(path=path, text=f"{format_path(path)}: {what}")
+def make_violation(path: FieldPath, message: str) -> ConfigViolation:
+    return ConfigViolation(path=path, text=f"{format_path(path)}: {message}")
 
 
 def validate_label_name(path: FieldPath, name: str) -> Violations:

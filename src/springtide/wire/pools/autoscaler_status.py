@@ -68,8 +68,8 @@ class GroupStatus(Schema, frozen=True):
     @property
     def node_prefix(self) -> str | None:
         """Return the base name of the nodes, if this is a GCE managed instance group."""
-        _, found, name = self.name.rpartition("/instanceGroups/")
-        return name.removesuffix("-grp") if found else None
+        _, separator, name = self.name.rpartition("/instanceGroups/")
+        return name.removesuffix("-grp") if separator else None
 
 
 class _Status(Schema, frozen=True):
@@ -95,7 +95,7 @@ def read_status(value: object, origin: Origin) -> tuple[GroupStatus, ...]:
     try:
         documents = yaml.load_documents(text.encode(), origin.label)
     except MalformedDocumentError as error:
-        raise origin.fault(_FIELD, f"line {error.line} is not valid YAML; {_REMEDY}") from error
+        raise origin.error(_FIELD, f"line {error.line} is not valid YAML; {_REMEDY}") from error
     content = without_nulls(documents[0].value) if documents else {}
     return strict.read(content, _Status, origin=origin).node_groups
 
@@ -103,7 +103,7 @@ def read_status(value: object, origin: Origin) -> tuple[GroupStatus, ...]:
 def _from_text(name: str, section: str, origin: Origin) -> GroupStatus:
     sizes, scale_up = _TEXT_SIZES.search(section), _TEXT_SCALE_UP.search(section)
     if sizes is None:
-        raise origin.fault(_FIELD, f"node group {name} has no minSize and maxSize; {_REMEDY}")
+        raise origin.error(_FIELD, f"node group {name} has no minSize and maxSize; {_REMEDY}")
     target, min_size, max_size = map(int, sizes.groups())
     health = _Health(
         target, min_size, max_size, "Unhealthy" if _TEXT_UNHEALTHY.search(section) else ""

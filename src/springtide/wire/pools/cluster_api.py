@@ -92,56 +92,56 @@ def read_machine_group(
     kind: str, value: object, origin: Origin, templates: Mapping[str, MachineObject]
 ) -> PoolSpec:
     """Return the pool of a MachineDeployment or MachinePool, or raise InvalidDocumentError."""
-    read = strict.read(value, MachineObject, origin=origin)
-    reference = read.spec.template.spec.infrastructure_ref
-    machine = templates.get(f"{reference.kind}/{read.metadata.namespace}/{reference.name}", read)
+    group = strict.read(value, MachineObject, origin=origin)
+    reference = group.spec.template.spec.infrastructure_ref
+    machine = templates.get(f"{reference.kind}/{group.metadata.namespace}/{reference.name}", group)
     instance_type = machine.spec.template.spec.instance_type
     is_known = reference.kind == "AWSMachineTemplate" and instance_type in catalog.instance_types()
     requirement = Requirement(key=INSTANCE_TYPE, operator=Operator.IN, values=(instance_type,))
     info = machine.status.node_info
     labels = {} if is_known else {ARCH: info.architecture, OS: info.operating_system}
     return PoolSpec(
-        name=read.metadata.name,
+        name=group.metadata.name,
         source=f"{kind}s",
-        owner=read.key(kind),
-        cluster=f"{read.metadata.namespace}/{read.spec.cluster_name}",
-        provider_ids=read.spec.provider_ids,
-        min_size=_size(read, _CLUSTER_API, "min", origin) or 0,
-        max_size=_size(read, _CLUSTER_API, "max", origin),
-        template=_template(read, machine.status.capacity, labels, origin),
+        owner=group.key(kind),
+        cluster=f"{group.metadata.namespace}/{group.spec.cluster_name}",
+        provider_ids=group.spec.provider_ids,
+        min_size=_size(group, _CLUSTER_API, "min", origin) or 0,
+        max_size=_size(group, _CLUSTER_API, "max", origin),
+        template=_template(group, machine.status.capacity, labels, origin),
         requirements=(requirement,) if is_known else (),
         uses_catalog=is_known,
-        blocked_by=_blocker(kind, read),
+        blocked_by=_blocker(kind, group),
     )
 
 
 def read_machine_set(value: object, origin: Origin) -> PoolSpec:
     """Return the pool of an OpenShift MachineSet, or raise InvalidDocumentError."""
-    read = strict.read(value, MachineObject, origin=origin)
-    metadata = read.metadata
+    machine_set = strict.read(value, MachineObject, origin=origin)
+    metadata = machine_set.metadata
     names = {"vCPU": ("cpu", ""), "memoryMb": ("memory", "Mi"), "GPU": (catalog.GPU, "")}
     capacity = {
         resource: amount + unit
         for key, (resource, unit) in names.items()
         if (amount := metadata.annotations.get(_OPENSHIFT + key, "0")) != "0"
     }
-    labels = {ARCH: "amd64", OS: "linux", **read.spec.template.spec.metadata.labels}
+    labels = {ARCH: "amd64", OS: "linux", **machine_set.spec.template.spec.metadata.labels}
     stem = f"{metadata.name}-"[:_GENERATED_PREFIX_MAX]
     return PoolSpec(
         name=metadata.name,
         source="MachineSets",
-        owner=read.key("MachineSet"),
+        owner=machine_set.key("MachineSet"),
         machine_prefix=f"{metadata.namespace}/{stem}",
-        min_size=_size(read, _OPENSHIFT, "min", origin) or 0,
-        max_size=_size(read, _OPENSHIFT, "max", origin),
-        template=_template(read, capacity, labels, origin),
-        blocked_by=_blocker("MachineSet", read),
+        min_size=_size(machine_set, _OPENSHIFT, "min", origin) or 0,
+        max_size=_size(machine_set, _OPENSHIFT, "max", origin),
+        template=_template(machine_set, capacity, labels, origin),
+        blocked_by=_blocker("MachineSet", machine_set),
     )
 
 
-def _blocker(kind: str, read: MachineObject) -> str:
-    name, status = f"{kind} {read.metadata.name}", read.status
-    if read.spec.paused or f"{_CLUSTER_API}paused" in read.metadata.annotations:
+def _blocker(kind: str, group: MachineObject) -> str:
+    name, status = f"{kind} {group.metadata.name}", group.status
+    if group.spec.paused or f"{_CLUSTER_API}paused" in group.metadata.annotations:
         return f"{name} is paused"
     reason = status.failure_reason or status.error_reason
     message = status.failure_message or status.error_message
@@ -149,44 +149,44 @@ def _blocker(kind: str, read: MachineObject) -> str:
         return with_cause(f"{name} has failed", reason, message)
     # A MachineSet is also paused while it is mirrored from Cluster API, which then scales it.
     conditions = () if kind == "MachineSet" else status.conditions
-    return describe_blocker(kind, read.metadata, conditions, expected=("Paused", "False"))
+    return describe_blocker(kind, group.metadata, conditions, expected=("Paused", "False"))
 
 
-def _size(read: MachineObject, prefix: str, bound: str, origin: Origin) -> int | None:
+def _size(group: MachineObject, prefix: str, bound: str, origin: Origin) -> int | None:
     key = f"{prefix}cluster-api-autoscaler-node-group-{bound}-size"
-    text = read.metadata.annotations.get(key)
+    text = group.metadata.annotations.get(key)
     if text is None:
         return None
     size = parse_int64(text)
     if size is None or size < 0:
         reason = f'"{text}" is not a node count; use an integer of 0 or more.'
-        raise origin.fault(("metadata", "annotations", MapKey(key)), reason)
+        raise origin.error(("metadata", "annotations", MapKey(key)), reason)
     return size
 
 
 def _template(
-    read: MachineObject,
+    group: MachineObject,
     capacity: Mapping[str, str | int | float],
     defaults: dict[str, str],
     origin: Origin,
 ) -> TemplateEntry:
     hints = {
         key.removeprefix(_CAPACITY): value
-        for key, value in read.metadata.annotations.items()
+        for key, value in group.metadata.annotations.items()
         if key.startswith(_CAPACITY)
     }
     names = {"cpu": "cpu", "memory": "memory", "ephemeral-disk": catalog.STORAGE, "maxPods": "pods"}
     if "gpu-type" in hints:
         names["gpu-count"] = hints["gpu-type"]
-    machine = read.spec.template
+    machine = group.spec.template
     labels = defaults | {
         key: value for key, value in machine.metadata.labels.items() if _PROPAGATED_LABEL.match(key)
     }
     if machine.spec.failure_domain:
         labels[ZONE] = machine.spec.failure_domain
     taints = (
-        strict.read(taint_fields(*each), ForeignTaint, origin=origin)
-        for each in _pairs(hints.get("taints", ""))
+        strict.read(taint_fields(*pair), ForeignTaint, origin=origin)
+        for pair in _pairs(hints.get("taints", ""))
     )
     return TemplateEntry(
         labels=labels | dict(_pairs(hints.get("labels", ""))),

@@ -26,10 +26,12 @@ def read_compute_class(value: object, origin: Origin) -> PoolSpec | None:
 
     Raises InvalidDocumentError.
     """
-    read = strict.read(value, _ComputeClass, origin=origin)
-    if not (read.spec.node_pool_auto_creation.enabled or read.spec.autopilot.enabled):
+    compute_class = strict.read(value, _ComputeClass, origin=origin)
+    if not (
+        compute_class.spec.node_pool_auto_creation.enabled or compute_class.spec.autopilot.enabled
+    ):
         return None
-    name = read.metadata.name
+    name = compute_class.metadata.name
     return PoolSpec(
         name=name,
         source="ComputeClasses",

@@ -28,7 +28,7 @@ class PoolDefinitions:
         self._templates: dict[str, MachineObject] = {}
         self._classes: dict[str, NodeClass] = {}
         templates_first = sorted(
-            objects, key=lambda each: not each[0].endswith(("Template", "NodeClass"))
+            objects, key=lambda obj: not obj[0].endswith(("Template", "NodeClass"))
         )
         for kind, value, origin in templates_first:
             if kind == "ConfigMap" and value["metadata"]["name"] == COMPANION_STATUS_CONFIG_MAP:
@@ -85,6 +85,6 @@ class PoolDefinitions:
 def _validate(spec: PoolSpec, origin: Origin) -> None:
     if spec.max_size is not None and spec.min_size > spec.max_size:
         sizes = f"the minimum size {spec.min_size} exceeds the maximum {spec.max_size}"
-        raise origin.fault((), f"in {spec.name}, {sizes}; correct one of them.")
+        raise origin.error((), f"in {spec.name}, {sizes}; correct one of them.")
     to_resources(spec.limits, origin=origin, path=("spec", "limits"))
     to_resources(spec.template.capacity, origin=origin, path=("capacity",))

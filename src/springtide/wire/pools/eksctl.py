@@ -59,8 +59,8 @@ def read_cluster_config(value: object, origin: Origin) -> list[PoolSpec]:
     """Return the managed and self-managed node groups, or raise InvalidDocumentError."""
     config = strict.read(value, _ClusterConfig, origin=origin)
     return [
-        *(_pool(each, config, origin, is_managed=True) for each in config.managed_node_groups),
-        *(_pool(each, config, origin, is_managed=False) for each in config.node_groups),
+        *(_pool(group, config, origin, is_managed=True) for group in config.managed_node_groups),
+        *(_pool(group, config, origin, is_managed=False) for group in config.node_groups),
     ]
 
 
@@ -68,7 +68,7 @@ def _pool(
     group: _NodeGroup, config: _ClusterConfig, origin: Origin, *, is_managed: bool
 ) -> PoolSpec:
     desired = group.desired_capacity
-    min_size = next(each for each in (group.min_size, desired, _DEFAULT_SIZE) if each is not None)
+    min_size = next(size for size in (group.min_size, desired, _DEFAULT_SIZE) if size is not None)
     default_max = max(desired or min_size, 1 if is_managed else 0)
     labels = {node_labels.EKSCTL_POOL: group.name}
     if is_managed:
@@ -110,15 +110,15 @@ def _instance_types(group: _NodeGroup) -> tuple[str, ...]:
 
 def _template(group: _NodeGroup, labels: dict[str, str], origin: Origin) -> TemplateEntry:
     if isinstance(group.taints, dict):
-        taints = [taint_fields(*each) for each in group.taints.items()]
+        taints = [taint_fields(*item) for item in group.taints.items()]
     else:
-        taints = [_strings(each) for each in group.taints]
-    taints += [taint_fields(*each) for each in _tagged(group, "taint").items()]
+        taints = [_strings(taint) for taint in group.taints]
+    taints += [taint_fields(*item) for item in _tagged(group, "taint").items()]
     pods = {"pods": group.max_pods_per_node} if group.max_pods_per_node else {}
     return TemplateEntry(
         labels={**_tagged(group, "label"), **_strings(group.labels), **labels},
         taints=tuple(
-            dict.fromkeys(strict.read(each, ForeignTaint, origin=origin) for each in taints)
+            dict.fromkeys(strict.read(taint, ForeignTaint, origin=origin) for taint in taints)
         ),
         capacity={
             catalog.STORAGE: catalog.allocatable_storage(group.volume_size),

@@ -125,19 +125,19 @@ class NodeClass(msgspec.Struct, frozen=True, kw_only=True):
 
 def read_node_class(value: object, origin: Origin) -> NodeClass:
     """Return the EC2NodeClass, or raise InvalidDocumentError."""
-    read = strict.read(value, _EC2NodeClass, origin=origin)
-    disk_gib, max_pods = catalog.DEFAULT_DISK_GIB, read.spec.kubelet.max_pods
-    if (size := _pod_volume_size(read.spec)) is not None:
+    node_class = strict.read(value, _EC2NodeClass, origin=origin)
+    disk_gib, max_pods = catalog.DEFAULT_DISK_GIB, node_class.spec.kubelet.max_pods
+    if (size := _pod_volume_size(node_class.spec)) is not None:
         path = ("spec", "blockDeviceMappings")
         ((_, amount),) = to_resources({"volumeSize": size}, origin=origin, path=path)
         disk_gib = amount.value() // 2**30
     capacity: dict[str, str | int] = {catalog.STORAGE: catalog.allocatable_storage(disk_gib)}
     return NodeClass(
-        name=read.metadata.name,
+        name=node_class.metadata.name,
         capacity=capacity | ({PODS: max_pods} if max_pods else {}),
-        uses_instance_store=read.spec.instance_store_policy == "RAID0",
+        uses_instance_store=node_class.spec.instance_store_policy == "RAID0",
         blocked_by=describe_blocker(
-            "EC2NodeClass", read.metadata, read.status.conditions, expected=_READY
+            "EC2NodeClass", node_class.metadata, node_class.status.conditions, expected=_READY
         ),
     )
 
@@ -165,7 +165,7 @@ def read_node_pool(
     if is_auto_mode:
         labels[EKS_COMPUTE_TYPE] = "auto"
     # The kind of the node class is optional in v1beta1.
-    has_aws_keys = any(each.key.startswith("karpenter.k8s.aws/") for each in claim.requirements)
+    has_aws_keys = any(r.key.startswith("karpenter.k8s.aws/") for r in claim.requirements)
     uses_catalog = is_auto_mode or has_aws_keys or claim.node_class_ref.kind == "EC2NodeClass"
     ec2_classes = classes if classes and not is_auto_mode else {}
     node_class = ec2_classes.get(claim.node_class_ref.name, NodeClass())
@@ -186,9 +186,9 @@ def read_node_pool(
             capacity=dict(node_class.capacity),
         ),
         requirements=tuple(
-            _requirement(each, index, origin) for index, each in enumerate(claim.requirements)
+            _requirement(entry, index, origin) for index, entry in enumerate(claim.requirements)
         ),
-        startup_taints=tuple(each.key for each in claim.startup_taints),
+        startup_taints=tuple(taint.key for taint in claim.startup_taints),
         uses_catalog=uses_catalog or bool(node_class.name),
         chooses_type=True,
         # Karpenter attaches the interfaces if a pod requests them.
@@ -198,12 +198,14 @@ def read_node_pool(
     )
 
 
-def _requirement(read: _Requirement, index: int, origin: Origin) -> Requirement:
-    if read.operator in _SET_OPERATORS:
-        return Requirement(key=read.key, operator=_SET_OPERATORS[read.operator], values=read.values)
-    bound = parse_int64(read.values[0]) if len(read.values) == 1 else None
+def _requirement(entry: _Requirement, index: int, origin: Origin) -> Requirement:
+    if entry.operator in _SET_OPERATORS:
+        return Requirement(
+            key=entry.key, operator=_SET_OPERATORS[entry.operator], values=entry.values
+        )
+    bound = parse_int64(entry.values[0]) if len(entry.values) == 1 else None
     if bound is None:
         path = ("spec", "template", "spec", "requirements", index, "values")
-        raise origin.fault(path, f'{read.operator} needs exactly one integer, such as ["4"].')
-    operator, offset = _COMPARISONS[read.operator]
-    return Requirement(key=read.key, operator=operator, values=(str(bound + offset),))
+        raise origin.error(path, f'{entry.operator} needs exactly one integer, such as ["4"].')
+    operator, offset = _COMPARISONS[entry.operator]
+    return Requirement(key=entry.key, operator=operator, values=(str(bound + offset),))

@@ -80,11 +80,13 @@ def describe_blocker(
     """
     if metadata.deletion_timestamp:
         return f"{kind} {metadata.name} is being deleted"
-    for each in conditions:
-        is_outdated = 0 < each.observed_generation < metadata.generation
-        if each.type == expected[0] and each.status != expected[1] and not is_outdated:
+    for condition in conditions:
+        is_outdated = 0 < condition.observed_generation < metadata.generation
+        if condition.type == expected[0] and condition.status != expected[1] and not is_outdated:
             return with_cause(
-                f"{kind} {metadata.name} has {each.type}={each.status}", each.reason, each.message
+                f"{kind} {metadata.name} has {condition.type}={condition.status}",
+                condition.reason,
+                condition.message,
             )
     return ""
 

@@ -59,15 +59,15 @@ class AutoScalingGroup(msgspec.Struct, frozen=True, rename="pascal", kw_only=Tru
     def members(self) -> tuple[Instance, ...]:
         """Return the instances under their Kubernetes provider IDs."""
         return tuple(
-            Instance(id=f"aws:///{each.availability_zone}/{each.instance_id}", state=state)
-            for each in self.instances
-            if (state := _STATES.get(each.lifecycle_state.partition(":")[0]))
+            Instance(id=f"aws:///{instance.availability_zone}/{instance.instance_id}", state=state)
+            for instance in self.instances
+            if (state := _STATES.get(instance.lifecycle_state.partition(":")[0]))
         )
 
     @property
     def unlaunched(self) -> int:
         """Return the part of the desired capacity that has no instance."""
-        alive = sum(each.state is not InstanceState.DELETING for each in self.members)
+        alive = sum(instance.state is not InstanceState.DELETING for instance in self.members)
         return max(0, self.desired_capacity - alive)
 
 
@@ -75,10 +75,10 @@ def to_group(
     asg: AutoScalingGroup, instance_type: str, region: str, warn: Callable[[str], None]
 ) -> ProviderGroup:
     """Convert a group, or raise InvalidDocumentError."""
-    origin, tags = Origin(source=asg.name), {each.key: each.value for each in asg.tags}
-    weights = {each.get("WeightedCapacity") or "1" for each in asg.overrides}
+    origin, tags = Origin(source=asg.name), {tag.key: tag.value for tag in asg.tags}
+    weights = {override.get("WeightedCapacity") or "1" for override in asg.overrides}
     if asg.desired_capacity_type != "units" or weights - {"1"}:
-        raise origin.fault((), "its capacity is not an instance count; remove the weights.")
+        raise origin.error((), "its capacity is not an instance count; remove the weights.")
     if "eks:nodegroup-name" in tags and not with_prefix(tags, _TEMPLATE):
         warn(f"{asg.name}: to scale from zero, repeat its labels and taints as {_TEMPLATE} tags.")
     zone = next(iter(asg.availability_zones), "")
@@ -92,7 +92,7 @@ def to_group(
         EKS_POOL: tags.get("eks:nodegroup-name", ""),
     }
     template = TemplateEntry(
-        labels={key: each for key, each in defaults.items() if each}
+        labels={key: value for key, value in defaults.items() if value}
         | with_prefix(tags, f"{_TEMPLATE}label/"),
         taints=tuple(
             strict.read(

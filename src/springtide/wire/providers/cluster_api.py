@@ -14,7 +14,7 @@ from springtide.wire.providers.metadata import LiveObject
 PREFIX: Final = "cluster.x-k8s.io/"
 MAX_SIZE: Final = f"{PREFIX}cluster-api-autoscaler-node-group-max-size"
 DELETE_MACHINE: Final = f"{PREFIX}delete-machine"
-OUR_MARK: Final = "springtide"
+DELETE_MARK: Final = "springtide"
 _OWNER_LABELS: Final = {"MachineDeployment": "deployment-name", "MachinePool": "pool-name"}
 
 
@@ -50,7 +50,7 @@ class Machine(LiveObject, frozen=True):
     @property
     def is_marked(self) -> bool:
         """Return whether we have selected this Machine for deletion."""
-        return self.metadata.annotations.get(DELETE_MACHINE) == OUR_MARK
+        return self.metadata.annotations.get(DELETE_MACHINE) == DELETE_MARK
 
 
 class _ScalableSpec(Schema, frozen=True):
@@ -76,37 +76,39 @@ def to_group(
         pool.template,
         instance_type=pool.requirements[0].values[0] if pool.uses_catalog else "",
     )
-    alive = [each for each in machines if not each.metadata.deletion_timestamp]
+    alive = [machine for machine in machines if not machine.metadata.deletion_timestamp]
     # A mark without a lower replica count is left over from a crash.
-    leaving = [each.id for each in alive if each.is_marked][: max(0, len(alive) - target)]
-    instances = [_instance(each, is_leaving=each.id in leaving) for each in machines]
-    bare = sorted(pool.provider_ids - {each.id for each in machines})
-    if bare and not machines:
+    deleting = [m.id for m in alive if m.is_marked][: max(0, len(alive) - target)]
+    instances = [_instance(m, is_deleting=m.id in deleting) for m in machines]
+    unmatched_ids = sorted(pool.provider_ids - {machine.id for machine in machines})
+    if unmatched_ids and not machines:
         warn(f"{name} is not scaled down: without Machines, no instance can be selected.")
-    rivals = [
-        each.metadata.name
-        for each in alive
-        if DELETE_MACHINE in each.metadata.annotations and not each.is_marked
+    foreign_marked = [
+        machine.metadata.name
+        for machine in alive
+        if DELETE_MACHINE in machine.metadata.annotations and not machine.is_marked
     ]
-    if rivals:
-        warn(f"{name} is not scaled down while Machine {rivals[0]} is annotated {DELETE_MACHINE}.")
-    is_rolling = len({each.metadata.labels.get(f"{PREFIX}set-name") for each in alive}) > 1
+    if foreign_marked:
+        warn(
+            f"{name} is not scaled down while Machine {foreign_marked[0]} is annotated {DELETE_MACHINE}."
+        )
+    is_rolling = len({m.metadata.labels.get(f"{PREFIX}set-name") for m in alive}) > 1
     if scalable.spec.paused or f"{PREFIX}paused" in annotations:
         group = replace(group, min_size=target, max_size=target)
-    elif bare or rivals or is_rolling:
+    elif unmatched_ids or foreign_marked or is_rolling:
         # Cluster API might remove another machine than the drained one.
         group = replace(group, min_size=max(target, group.min_size))
     return ProviderGroup(
         group=group,
         target=target,
-        instances=(*instances, *(Instance(id=each) for each in bare)),
+        instances=(*instances, *(Instance(id=provider_id) for provider_id in unmatched_ids)),
         options=read_options(name, annotations, f"{PREFIX}autoscaling-options-", warn),
     )
 
 
-def _instance(machine: Machine, *, is_leaving: bool) -> Instance:
+def _instance(machine: Machine, *, is_deleting: bool) -> Instance:
     status = machine.status
-    if is_leaving or machine.metadata.deletion_timestamp:
+    if is_deleting or machine.metadata.deletion_timestamp:
         return Instance(id=machine.id, state=InstanceState.DELETING)
     if status.node_ref:
         return Instance(id=machine.id)

@@ -110,21 +110,21 @@ METHODS: Final = {
 def to_group(group: Any, template: Any, options: Any) -> NodeGroup:
     """Convert a `Group` with its `Template` and `Options`, or raise InvalidDocumentError."""
     node = template.node if template.HasField("node") else template.legacyNode
-    entry = TemplateEntry(
+    template_entry = TemplateEntry(
         # Servers invent a new hostname for every response.
         labels={
-            each.key: each.value for each in node.metadata.labels if each.key != HOSTNAME_LABEL
+            pair.key: pair.value for pair in node.metadata.labels if pair.key != HOSTNAME_LABEL
         },
-        annotations={each.key: each.value for each in node.metadata.annotations},
+        annotations={pair.key: pair.value for pair in node.metadata.annotations},
         taints=tuple(
-            TaintEntry(key=each.key, value=each.value, effect=each.effect)
-            for each in node.spec.taints
+            TaintEntry(key=taint.key, value=taint.value, effect=taint.effect)
+            for taint in node.spec.taints
         ),
-        capacity={each.key: each.value.text for each in node.status.capacity},
-        allocatable={each.key: each.value.text for each in node.status.allocatable},
+        capacity={entry.key: entry.value.text for entry in node.status.capacity},
+        allocatable={entry.key: entry.value.text for entry in node.status.allocatable},
     )
-    described = describe_group(group.id, (group.minSize, group.maxSize), entry)
-    return replace(described, is_zero_or_max=options.zeroOrMax)
+    node_group = describe_group(group.id, (group.minSize, group.maxSize), template_entry)
+    return replace(node_group, is_zero_or_max=options.zeroOrMax)
 
 
 def to_options(options: Any) -> GroupOptions:

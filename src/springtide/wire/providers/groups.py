@@ -1,4 +1,4 @@
-"""Templates and per-group options, which all providers spell as Cluster Autoscaler does."""
+"""Templates and per-group options, which all providers name as Cluster Autoscaler does."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -19,18 +19,24 @@ def describe_group(
     name: str, sizes: tuple[int, int], template: TemplateEntry, *, instance_type: str = ""
 ) -> NodeGroup:
     """Return a group, with a template only if the size of its nodes is known."""
-    known = instance_type if instance_type and instance_type in catalog.instance_types() else ""
+    catalog_type = (
+        instance_type if instance_type and instance_type in catalog.instance_types() else ""
+    )
     entry = GroupEntry(
-        name=name, min_size=sizes[0], max_size=sizes[1], template=template, instance_type=known
+        name=name,
+        min_size=sizes[0],
+        max_size=sizes[1],
+        template=template,
+        instance_type=catalog_type,
     )
     group = read_group(entry, origin=Origin(source=name))
-    is_complete = known or {CPU, MEMORY} <= {*template.capacity, *template.allocatable}
+    is_complete = catalog_type or {CPU, MEMORY} <= {*template.capacity, *template.allocatable}
     return group if is_complete else replace(group, template=None)
 
 
 def with_prefix(values: Mapping[str, str], prefix: str) -> dict[str, str]:
     """Return the tags or annotations that start with a prefix, without it."""
-    return {key[len(prefix) :]: each for key, each in values.items() if key.startswith(prefix)}
+    return {key[len(prefix) :]: value for key, value in values.items() if key.startswith(prefix)}
 
 
 def parse_seconds(text: str) -> float:
@@ -66,15 +72,15 @@ def read_options(
     group: str, values: Mapping[str, str], prefix: str, warn: Callable[[str], None]
 ) -> GroupOptions:
     """Read a group's overrides of the flags, or raise InvalidDocumentError."""
-    found = {}
+    options = {}
     for key, text in with_prefix(values, prefix).items():
         if key not in _OPTIONS:
             warn(f"{group}: {prefix}{key} is ignored. Supported options: {', '.join(_OPTIONS)}.")
             continue
         field, parse, example = _OPTIONS[key]
         try:
-            found[field] = parse(text)
+            options[field] = parse(text)
         except ValueError as error:
             reason = f'{prefix}{key} is "{text}"; use a value such as {example}.'
-            raise Origin(source=group).fault((), reason) from error
-    return GroupOptions(**found)
+            raise Origin(source=group).error((), reason) from error
+    return GroupOptions(**options)

@@ -46,11 +46,11 @@ class NodeClaim(LiveObject, frozen=True):
         if self.status.node_name:
             return Instance(id=key)
         failures = (
-            ScaleUpFailure(code=each.reason, message=each.message)
-            for each in self.status.conditions
-            if each.type == "Launched"
-            and each.status != "True"
-            and each.reason != "AwaitingReconciliation"
+            ScaleUpFailure(code=condition.reason, message=condition.message)
+            for condition in self.status.conditions
+            if condition.type == "Launched"
+            and condition.status != "True"
+            and condition.reason != "AwaitingReconciliation"
         )
         return Instance(id=key, state=InstanceState.CREATING, failure=next(failures, None))
 
@@ -67,16 +67,16 @@ def claim_object(pool: Mapping[str, Any], pinned: Mapping[str, str]) -> dict[str
     node_class = spec["nodeClassRef"]
     # minValues demands a choice of instance types, but the plan holds for only one.
     requirements = [
-        {field: value for field, value in each.items() if field != "minValues"}
-        for each in spec["requirements"]
-        if each["key"] not in pinned
+        {field: value for field, value in requirement.items() if field != "minValues"}
+        for requirement in spec["requirements"]
+        if requirement["key"] not in pinned
     ]
     requirements += [{"key": key, "operator": "In", "values": [pinned[key]]} for key in pinned]
     # A claim that lacks a label for a custom requirement counts as drifted and is replaced.
     custom = {
-        each["key"]: each["values"][0] if each["operator"] == "In" else "any"
-        for each in requirements
-        if each["operator"] in {"In", "Exists"} and not _CLOUD_LABEL.match(each["key"])
+        entry["key"]: entry["values"][0] if entry["operator"] == "In" else "any"
+        for entry in requirements
+        if entry["operator"] in {"In", "Exists"} and not _CLOUD_LABEL.match(entry["key"])
     }
     hashes = {
         key: value

@@ -23,7 +23,7 @@ HEAD_BYTES: Final = 4 << 10
 """The fast path looks for a node's metadata within this prefix."""
 _ANNOTATED_DOMAINS: Final = ("nvidia.com/", "huawei.com/")
 """These vendors register in annotations, so their pods can skip the nodes' status."""
-_NEXT: Final = b'},"spec":'
+_SPEC_START: Final = b'},"spec":'
 
 
 class MalformedRequestError(DocumentError):
@@ -74,7 +74,7 @@ class _WholeNode(_Node, frozen=True):
 
 
 _WHOLE_NODE: Final = msgspec.json.Decoder(_WholeNode)
-_QUICK: Final = msgspec.json.Decoder(_Arguments)
+_FAST_DECODER: Final = msgspec.json.Decoder(_Arguments)
 _NODE: Final = msgspec.json.Decoder(_Node)
 
 
@@ -94,8 +94,8 @@ def read_filter_request(
         for name, _ in container.limits + container.requests
     )
     nodes = tuple(
-        read_node(each, f"Nodes.items[{index}]", with_capacity=with_capacity)
-        for index, each in enumerate(objects)
+        read_node(raw, f"Nodes.items[{index}]", with_capacity=with_capacity)
+        for index, raw in enumerate(objects)
     )
     _require_unique_names(nodes)
     return SimulatedFilterRequest(pod=pod, nodes=nodes, objects=objects)
@@ -110,15 +110,15 @@ def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
     if view.nbytes <= HEAD_BYTES:
         return _NODE.decode(raw).metadata
     head = bytes(view[:HEAD_BYTES])
-    end = head.find(_NEXT)
+    end = head.find(_SPEC_START)
     if end > 0:
         try:
-            found = _NODE.decode(head[: end + 1] + b"}").metadata
+            metadata = _NODE.decode(head[: end + 1] + b"}").metadata
         except go_json.DECODE_ERRORS:
             pass
         else:
-            if found.name:
-                return found
+            if metadata.name:
+                return metadata
     return _NODE.decode(raw).metadata
 
 
@@ -149,15 +149,15 @@ def read_pod(raw: msgspec.Raw | bytes, where: str, parts: DecodeCache) -> Pod:
 def _split(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
     """Return the pod and the nodes."""
     try:
-        found = _QUICK.decode(data)
+        args = _FAST_DECODER.decode(data)
     except go_json.DECODE_ERRORS:
         return _split_case_insensitive(data)
-    return found.pod, found.nodes.items or ()
+    return args.pod, args.nodes.items or ()
 
 
 def _split_case_insensitive(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
-    first = go_json.first_value(data, "the body", complain=MalformedRequestError)
-    members = go_json.decode_object(first, "the body", complain=MalformedRequestError)
+    first = go_json.first_value(data, "the body", make_error=MalformedRequestError)
+    members = go_json.decode_object(first, "the body", make_error=MalformedRequestError)
     if "pod" not in members:
         raise InvalidRequestError("Pod is missing: send the pod to place")
     if "nodenames" in members:
@@ -166,9 +166,9 @@ def _split_case_insensitive(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Ra
         )
     if "nodes" not in members:
         raise InvalidRequestError("Nodes is missing: send the candidate nodes")
-    listed = go_json.decode_object(members["nodes"], "Nodes", complain=MalformedRequestError)
+    node_list = go_json.decode_object(members["nodes"], "Nodes", make_error=MalformedRequestError)
     items = go_json.decode_member(
-        listed, "items", tuple[msgspec.Raw, ...], complain=MalformedRequestError
+        node_list, "items", tuple[msgspec.Raw, ...], make_error=MalformedRequestError
     )
     return members["pod"], items or ()
 
@@ -184,10 +184,10 @@ def _metadata_and_capacity(raw: msgspec.Raw | bytes) -> tuple[_Metadata, Resourc
     return node.metadata, tuple([(name, quantity.parse(str(capacity[name]))) for name in names])
 
 
-def _pod(raw: msgspec.Raw, parts: DecodeCache) -> Pod:
+def _pod(raw: msgspec.Raw, cache: DecodeCache) -> Pod:
     if go_json.is_null(raw):
         raise InvalidRequestError("Pod is missing: send the pod to place")
-    return read_pod(raw, "Pod", parts)
+    return read_pod(raw, "Pod", cache)
 
 
 def _require_unique_names(nodes: tuple[Node, ...]) -> None:

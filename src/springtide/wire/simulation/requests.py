@@ -176,10 +176,10 @@ def read_body(data: Buffer, of: type[RequestT]) -> RequestT:
         return msgspec.json.decode(data, type=of)
     except msgspec.ValidationError as error:
         # Embedded objects may be large, so decode them only to locate an error.
-        found = to_object_error(error, _plain(data))
-        raise InvalidBodyError(found.field, found.reason) from error
+        object_error = to_object_error(error, _plain(data))
+        raise InvalidBodyError(object_error.field, object_error.reason) from error
     except DECODE_ERRORS as error:
-        raise _unreadable(error) from error
+        raise _syntax_error(error) from error
 
 
 def _plain(data: Buffer) -> object:
@@ -187,8 +187,8 @@ def _plain(data: Buffer) -> object:
     try:
         return msgspec.json.decode(data)
     except DECODE_ERRORS as error:
-        raise _unreadable(error) from error
+        raise _syntax_error(error) from error
 
 
-def _unreadable(error: Exception) -> InvalidBodyError:
+def _syntax_error(error: Exception) -> InvalidBodyError:
     return InvalidBodyError("", f"invalid JSON: {error}; send one JSON object.")

@@ -77,8 +77,8 @@ def simulation_result(
         allocations=_by_node(allocations),
     )
     chunks: ResponseChunks = [b'{"Nodes":{"metadata":{},"items":[']
-    for each in fitting:
-        chunks += (memoryview(each), b",")
+    for node in fitting:
+        chunks += (memoryview(node), b",")
     if len(chunks) > 1:
         chunks.pop()
     chunks += (b"]},", _ENCODER.encode(rest)[1:])
@@ -93,10 +93,10 @@ def simulation_error(kind: ErrorClass, why: str) -> ResponseChunks:
 def _by_node(allocations: Iterable[AnnotationTemplate]) -> msgspec.Raw:
     """Encode annotations by node, encoding each template only once."""
     chunks = []
-    for each in allocations:
-        text, marker = _ENCODER.encode(each.annotations), each.marker.encode()
+    for template in allocations:
+        text, marker = _ENCODER.encode(template.annotations), template.marker.encode()
         chunks += [
             _ENCODER.encode(name) + b":" + text.replace(marker, replacement.encode())
-            for name, replacement in each.nodes
+            for name, replacement in template.nodes
         ]
     return msgspec.Raw(b"{" + b",".join(chunks) + b"}")

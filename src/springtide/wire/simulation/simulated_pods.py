@@ -39,13 +39,13 @@ _PODS: Final = msgspec.json.Decoder(tuple[SimulatedPodEntry, ...] | None)
 def read_simulated_pods(text: str, parts: DecodeCache) -> tuple[Pod, ...] | str:
     """Return the pods in the annotation, or an error message."""
     try:
-        read = _PODS.decode(text) or ()
+        entries = _PODS.decode(text) or ()
     except (msgspec.MsgspecError, RecursionError) as error:
         return str(error)
-    if len(read) > PODS_MAX:
-        return f"{len(read)} pods exceed the limit of {PODS_MAX}"
+    if len(entries) > PODS_MAX:
+        return f"{len(entries)} pods exceed the limit of {PODS_MAX}"
     try:
-        pods = tuple(_pod(each, index, parts) for index, each in enumerate(read))
+        pods = tuple(_pod(entry, index, parts) for index, entry in enumerate(entries))
     except MalformedObjectError as error:
         return str(error)
     if len({pod.uid for pod in pods}) < len(pods):
@@ -53,35 +53,35 @@ def read_simulated_pods(text: str, parts: DecodeCache) -> tuple[Pod, ...] | str:
     return pods
 
 
-def _pod(read: SimulatedPodEntry, index: int, parts: DecodeCache) -> Pod:
-    if not read.uid and not read.name:
+def _pod(entry: SimulatedPodEntry, index: int, cache: DecodeCache) -> Pod:
+    if not entry.uid and not entry.name:
         raise MalformedObjectError(f"[{index}]", "the pod has neither uid nor name; set one.")
     return Pod(
-        namespace=read.namespace,
-        name=read.name or read.uid,
-        uid=read.uid or f"{read.namespace}/{read.name}",
-        annotations={**read.annotations, **read.allocations},
+        namespace=entry.namespace,
+        name=entry.name or entry.uid,
+        uid=entry.uid or f"{entry.namespace}/{entry.name}",
+        annotations={**entry.annotations, **entry.allocations},
         # Mark the pod as bound, so that its allocation annotations apply.
         node_name="-",
         phase="Running",
         spec=PodSpec(
-            containers=_containers(read.containers, f"[{index}].containers", parts),
-            init_containers=_containers(read.init_containers, f"[{index}].initContainers", parts),
+            containers=_containers(entry.containers, f"[{index}].containers", cache),
+            init_containers=_containers(entry.init_containers, f"[{index}].initContainers", cache),
         ),
     )
 
 
 def _containers(
-    read: tuple[_Container, ...], path: str, parts: DecodeCache
+    entries: tuple[_Container, ...], path: str, cache: DecodeCache
 ) -> tuple[Container, ...]:
-    return tuple(_container(each, f"{path}[{index}]", parts) for index, each in enumerate(read))
+    return tuple(_container(c, f"{path}[{index}]", cache) for index, c in enumerate(entries))
 
 
-def _container(read: _Container, path: str, parts: DecodeCache) -> Container:
-    requests, limits = parts.requirements(read.resources, f"{path}.resources")
+def _container(entry: _Container, path: str, cache: DecodeCache) -> Container:
+    requests, limits = cache.requirements(entry.resources, f"{path}.resources")
     return Container(
-        name=read.name,
+        name=entry.name,
         requests=limits if requests is None else requests,
         limits=limits,
-        is_sidecar=read.restart_policy == "Always",
+        is_sidecar=entry.restart_policy == "Always",
     )

@@ -47,22 +47,24 @@ _DEVICE_KEYS: Final = (
 )
 
 
-def anonymize_annotations(annotations: Mapping[str, Any], names: Pseudonyms) -> dict[str, Any]:
-    kept = {}
+def anonymize_annotations(annotations: Mapping[str, Any], pseudonyms: Pseudonyms) -> dict[str, Any]:
+    result = {}
     for key, value in annotations.items():
-        if (rewrite := _rule(key)) and (new_key := _key(key, names)):
-            kept[new_key] = rewrite(value, names) if isinstance(value, str) else type(value)()
-    return kept
+        if (rewrite := _rule(key)) and (new_key := _key(key, pseudonyms)):
+            result[new_key] = (
+                rewrite(value, pseudonyms) if isinstance(value, str) else type(value)()
+            )
+    return result
 
 
-def _key(key: str, names: Pseudonyms) -> str | None:
+def _key(key: str, pseudonyms: Pseudonyms) -> str | None:
     if is_key_known(key):
         return key
-    found = _CHIP_KEY.fullmatch(key)
-    if found is None:
+    match = _CHIP_KEY.fullmatch(key)
+    if match is None:
         return None
-    before, chip, after = (each for each in found.groups() if each is not None)
-    return f"{before}{names.model(chip)}{after}"
+    prefix, chip, suffix = (group for group in match.groups() if group is not None)
+    return f"{prefix}{pseudonyms.model(chip)}{suffix}"
 
 
 def _rule(key: str) -> Rewrite | None:
@@ -74,94 +76,95 @@ def _rule(key: str) -> Rewrite | None:
     return _name if key in workloads.KEYS or key in npu_words.KEYS else None
 
 
-def _name(text: str, names: Pseudonyms) -> str:
-    return names.text(text)
+def _name(text: str, pseudonyms: Pseudonyms) -> str:
+    return pseudonyms.text(text)
 
 
-def _model(text: str, names: Pseudonyms) -> str:
-    return names.model(text)
+def _model(text: str, pseudonyms: Pseudonyms) -> str:
+    return pseudonyms.model(text)
 
 
-def _number(text: str, names: Pseudonyms) -> str:
-    return text if is_amount(text) else names.text(text)
+def _number(text: str, pseudonyms: Pseudonyms) -> str:
+    return text if is_amount(text) else pseudonyms.text(text)
 
 
-def _npu_setting(text: str, names: Pseudonyms) -> str:
-    return text if npu_words.is_setting(text) else _words(text, names)
+def _npu_setting(text: str, pseudonyms: Pseudonyms) -> str:
+    return text if npu_words.is_setting(text) else _unknown_format(text, pseudonyms)
 
 
-def _handshake(text: str, names: Pseudonyms) -> str:
-    found = _HANDSHAKE.match(text)
-    return found[0] if found else names.text(text)
+def _handshake(text: str, pseudonyms: Pseudonyms) -> str:
+    match = _HANDSHAKE.match(text)
+    return match[0] if match else pseudonyms.text(text)
 
 
-def _ids(text: str, names: Pseudonyms) -> str:
+def _ids(text: str, pseudonyms: Pseudonyms) -> str:
     """Rewrite comma-separated IDs, preserving whitespace."""
     return ",".join(
-        part.replace(part.strip(), names.device(part.strip())) if part.strip() else part
+        part.replace(part.strip(), pseudonyms.device(part.strip())) if part.strip() else part
         for part in text.split(",")
     )
 
 
-def _records(text: str, names: Pseudonyms) -> str:
+def _records(text: str, pseudonyms: Pseudonyms) -> str:
     """Rewrite device records: JSON, or delimited fields that start with the ID."""
     if text.lstrip().startswith(("[", "{")):
-        return _json(text, names)
+        return _json(text, pseudonyms)
     return ";".join(
-        ":".join(_record(part, names) for part in segment.split(":")) for segment in text.split(";")
+        ":".join(_record(part, pseudonyms) for part in segment.split(":"))
+        for segment in text.split(";")
     )
 
 
-def _record(text: str, names: Pseudonyms) -> str:
+def _record(text: str, pseudonyms: Pseudonyms) -> str:
     first, *rest = text.split(",")
     if not rest:
-        return names.text(text)
-    fields = (each if is_value(each) or is_amount(each) else names.model(each) for each in rest)
-    return ",".join([names.device(first), *fields])
+        return pseudonyms.text(text)
+    fields = (f if is_value(f) or is_amount(f) else pseudonyms.model(f) for f in rest)
+    return ",".join([pseudonyms.device(first), *fields])
 
 
-def _json(text: str, names: Pseudonyms) -> str:
+def _json(text: str, pseudonyms: Pseudonyms) -> str:
     try:
-        return msgspec.json.encode(_plain(msgspec.json.decode(text), "", names)).decode()
+        return msgspec.json.encode(_plain(msgspec.json.decode(text), "", pseudonyms)).decode()
     except (msgspec.DecodeError, RecursionError):
         # Replace the words but keep the value malformed.
-        return _tokens(text, names)
+        return _tokens(text, pseudonyms)
 
 
-def _json_object(value: dict[str, Any], field: str, names: Pseudonyms) -> dict[str, Any]:
+def _json_object(value: dict[str, Any], field: str, pseudonyms: Pseudonyms) -> dict[str, Any]:
     if field == "profiles":
-        return {names.model(key): names.text(str(each)) for key, each in value.items()}
+        return {pseudonyms.model(key): pseudonyms.text(str(item)) for key, item in value.items()}
     if field == "score":
-        return {names.device(key): _plain(each, "", names) for key, each in value.items()}
+        return {pseudonyms.device(key): _plain(item, "", pseudonyms) for key, item in value.items()}
     allowed = (key for key in value if key.lower() in _FIELDS or _DEVICE_COUNT.fullmatch(key))
-    return {key: _plain(value[key], key.lower(), names) for key in allowed}
+    return {key: _plain(value[key], key.lower(), pseudonyms) for key in allowed}
 
 
-def _plain(value: Any, field: str, names: Pseudonyms) -> Any:
+def _plain(value: Any, field: str, pseudonyms: Pseudonyms) -> Any:
     if isinstance(value, dict):
-        return _json_object(value, field, names)
+        return _json_object(value, field, pseudonyms)
     if isinstance(value, list):
-        return [_plain(each, field, names) for each in value]
+        return [_plain(item, field, pseudonyms) for item in value]
     if not isinstance(value, str):
         return value
     if field in _MODEL_FIELDS:
-        return names.model(value)
-    return names.device(value) if field in _IDS else names.text(value)
+        return pseudonyms.model(value)
+    return pseudonyms.device(value) if field in _IDS else pseudonyms.text(value)
 
 
-def _words(text: str, names: Pseudonyms) -> str:
+def _unknown_format(text: str, pseudonyms: Pseudonyms) -> str:
     """Rewrite a device annotation of unknown format."""
     if text.lstrip().startswith(("[", "{")):
-        return _json(text, names)
-    return _tokens(text, names)
+        return _json(text, pseudonyms)
+    return _tokens(text, pseudonyms)
 
 
-def _tokens(text: str, names: Pseudonyms) -> str:
-    return _TOKEN.sub(lambda found: _word(found[0], names), text)
+def _tokens(text: str, pseudonyms: Pseudonyms) -> str:
+    return _TOKEN.sub(lambda match: _token(match[0], pseudonyms), text)
 
 
-def _word(word: str, names: Pseudonyms) -> str:
-    return word if word in _FIELDS or word == "template" else names.text(word)
+def _token(part: str, pseudonyms: Pseudonyms) -> str:
+    return part if part in _FIELDS or part == "template" else pseudonyms.text(part)
 
 
 _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
@@ -178,7 +181,7 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
         (ORDER_ANNOTATION, _number),
         (BASE_DEVICES_ANNOTATION, anonymize_report),
         (r"huawei\.com/.*", _npu_setting),
-        (_DEVICE_KEYS, _words),
+        (_DEVICE_KEYS, _unknown_format),
         (r"springtide\.io/.*", _name),
         (r".+/(safe-to-evict-local-volumes|do-not-disrupt)", _tokens),
         (r"cluster-autoscaler\.kubernetes\.io/.*", _name),

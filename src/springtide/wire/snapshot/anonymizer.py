@@ -40,16 +40,18 @@ _PROFILE_ATTRIBUTES: Final = ("instanceType", "minor", "strategy")
 class LabelAnonymizer:
     """Maps equal labels to equal labels. `compared_keys` are those that selectors read as numbers."""
 
-    def __init__(self, names: Pseudonyms, compared_keys: Container[str]) -> None:
-        self._names = names
+    def __init__(self, pseudonyms: Pseudonyms, compared_keys: Container[str]) -> None:
+        self._pseudonyms = pseudonyms
         self._compared_keys = compared_keys
 
     def key(self, key: str) -> str:
         """Return a label key, a resource name or the entry of a quota."""
         prefix, name = _QUOTA_PREFIX.findall(key)[0]
         if name.startswith(_DEVICE_CLASS):
-            return f"{prefix}{_DEVICE_CLASS}{self._names.text(name.removeprefix(_DEVICE_CLASS))}"
-        return key if is_key_known(key) else f"{prefix}{self._names.key(name)}"
+            return (
+                f"{prefix}{_DEVICE_CLASS}{self._pseudonyms.text(name.removeprefix(_DEVICE_CLASS))}"
+            )
+        return key if is_key_known(key) else f"{prefix}{self._pseudonyms.key(name)}"
 
     def value(self, key: str, value: object) -> object:
         """Return the value of a label. One of another type stays invalid but loses its content."""
@@ -61,21 +63,21 @@ class LabelAnonymizer:
         if _INSTANCE_KEY.search(key):
             return self.instance_text(value)
         if key.endswith(_MODEL_KEYS) and is_key_known(key):
-            return self._names.model(value)
+            return self._pseudonyms.model(value)
         if key.endswith(_ZONE_KEYS):
             # The label of a regional volume lists several zones.
-            return "__".join(map(self._names.text, value.split("__")))
-        return self._names.text(value)
+            return "__".join(map(self._pseudonyms.text, value.split("__")))
+        return self._pseudonyms.text(value)
 
-    def instance_text(self, word: str) -> str:
+    def instance_text(self, text: str) -> str:
         """Return an instance type or attribute; those that the catalog generates must be kept."""
-        return word if word in _instance_words() else self._names.text(word)
+        return text if text in _instance_words() else self._pseudonyms.text(text)
 
 
 @cache
 def _instance_words() -> frozenset[str]:
     types = catalog.instance_types()
-    attributes = (str(value) for each in types.values() for value in each.attributes().values())
+    attributes = (str(value) for t in types.values() for value in t.attributes().values())
     return frozenset({*types, *attributes, *_CAPACITY_TYPES})
 
 
@@ -84,37 +86,37 @@ def anonymize_objects(objects: Sequence[Object], names: Pseudonyms) -> list[Obje
     survey = Survey(objects)
     survey.assign(names)
     anonymizer = _Anonymizer(names, survey)
-    return [anonymizer.rewrite(each) for each in objects]
+    return [anonymizer.rewrite(obj) for obj in objects]
 
 
 class _Anonymizer:
     """Walks through objects and chooses the rule for each value by its field."""
 
-    def __init__(self, names: Pseudonyms, survey: Survey) -> None:
-        self._names = names
+    def __init__(self, pseudonyms: Pseudonyms, survey: Survey) -> None:
+        self._pseudonyms = pseudonyms
         self._survey = survey
-        self._labels = LabelAnonymizer(names, survey.compared_keys)
-        self._cel = ExpressionAnonymizer(names, survey.attributes)
+        self._labels = LabelAnonymizer(pseudonyms, survey.compared_keys)
+        self._cel = ExpressionAnonymizer(pseudonyms, survey.attributes)
         self._rules: Mapping[str | tuple[str, str], Callable[[str], str]] = {
             **dict.fromkeys(fields.KEYS, self._labels.key),
             **dict.fromkeys(fields.AMOUNTS, self._amount),
-            **dict.fromkeys(fields.MODELS, names.model),
+            **dict.fromkeys(fields.MODELS, pseudonyms.model),
             **dict.fromkeys(("image", "names", "reference"), self._image),
             **dict.fromkeys(("matchAttribute", "distinctAttribute"), self._cel.attribute),
             **dict.fromkeys(("string", "strings"), self._cel.string),
             **dict.fromkeys(("request", "requests"), self._request),
-            **{(each, "name"): self._labels.key for each in fields.RESOURCE_LISTS},
-            **{(each, "name"): self._enumerated for each in fields.PLUGIN_LISTS},
-            **{(each, "name"): names.model for each in fields.MODEL_LISTS},
-            ("devices", "type"): names.model,
+            **{(field, "name"): self._labels.key for field in fields.RESOURCE_LISTS},
+            **{(field, "name"): self._enumerated for field in fields.PLUGIN_LISTS},
+            **{(field, "name"): pseudonyms.model for field in fields.MODEL_LISTS},
+            ("devices", "type"): pseudonyms.model,
             "instanceType": self._labels.instance_text,
-            "reason": lambda word: statuses.anonymize_reason(
-                word, self._labels.key, self._enumerated
+            "reason": lambda reason: statuses.anonymize_reason(
+                reason, self._labels.key, self._enumerated
             ),
             "scaleUpBlockedBy": lambda text: text and _BLOCKED,
             "scopeName": self._enumerated,
-            "ignoredResourceGroups": names.domain,
-            "uid": names.uid,
+            "ignoredResourceGroups": pseudonyms.domain,
+            "uid": pseudonyms.uid,
             "urlPrefix": self._url,
             "expression": self._cel.expression,
             "providerID": self._provider_id,
@@ -128,19 +130,19 @@ class _Anonymizer:
     def _map(self, value: Object, field: str = "") -> Object:
         result: Object = {}
         key = value.get("key")
-        for name, each in value.items():
-            if name == "values" and isinstance(each, list):
-                result[name] = [self._labels.value(str(key), item) for item in each]
+        for name, item in value.items():
+            if name == "values" and isinstance(item, list):
+                result[name] = [self._labels.value(str(key), entry) for entry in item]
             elif name == "value" and ("key" in value or "operator" in value):
-                result[name] = self._labels.value(str(key), each)
+                result[name] = self._labels.value(str(key), item)
             elif name == "message":
-                if message := statuses.anonymize_message(str(each), self._labels.key):
+                if message := statuses.anonymize_message(str(item), self._labels.key):
                     result[name] = message
             elif (field, name) == ("ports", "name"):
                 # A pseudonym is too long for the name of a port.
                 continue
             elif name in fields.ALLOWED:
-                result[name] = self._value(each, name, field)
+                result[name] = self._value(item, name, field)
         return result
 
     def _value(self, value: Any, field: str, parent: str) -> Any:
@@ -158,36 +160,36 @@ class _Anonymizer:
                     "cohort",
                 )
             )
-            rule = self._rules.get(field, self._names.text if is_name else self._enumerated)
+            rule = self._rules.get(field, self._pseudonyms.text if is_name else self._enumerated)
             return self._rules.get((parent, field), rule)(value)
         if isinstance(value, list):
             return [
-                self._map(each, field)
-                if isinstance(each, dict)
-                else self._value(each, field, parent)
-                for each in value
+                self._map(item, field)
+                if isinstance(item, dict)
+                else self._value(item, field, parent)
+                for item in value
             ]
         return self._nested(value, field, parent) if isinstance(value, dict) else value
 
     def _nested(self, value: Object, field: str, parent: str) -> Object:
         """Return a map inside an object; its keys may be fields or user text."""
         if field == "annotations":
-            kept = annotation_rules.anonymize_annotations(value, self._names)
-            return kept | dict(self._namespace_policies(value))
+            annotations = annotation_rules.anonymize_annotations(value, self._pseudonyms)
+            return annotations | dict(self._namespace_policies(value))
         if field in fields.LABELS and not value.keys() & fields.SELECTORS:
             labels = self._labels
-            return {labels.key(key): labels.value(key, each) for key, each in value.items()}
-        if field == "attributes" and all(isinstance(each, str) for each in value.values()):
+            return {labels.key(key): labels.value(key, item) for key, item in value.items()}
+        if field == "attributes" and all(isinstance(item, str) for item in value.values()):
             # Those of a DeviceProfile; the attributes of DRA devices are maps.
-            text, model = self._labels.instance_text, self._names.model
+            text, model = self._labels.instance_text, self._pseudonyms.model
             return {
-                key if key in _PROFILE_ATTRIBUTES else model(key): text(each)
-                for key, each in value.items()
+                key if key in _PROFILE_ATTRIBUTES else model(key): text(item)
+                for key, item in value.items()
             }
         rename = self._key_rule(value, field, parent)
         if rename is None:
             return self._map(value, field)
-        return {rename(key): self._value(each, "value", field) for key, each in value.items()}
+        return {rename(key): self._value(item, "value", field) for key, item in value.items()}
 
     def _namespace_policies(self, annotations: Object) -> Iterator[tuple[str, str]]:
         """Yield the annotations that admission reads; invalid ones stay invalid."""
@@ -218,52 +220,50 @@ class _Anonymizer:
     def _key_rule(self, value: Object, field: str, parent: str) -> Callable[[str], str] | None:
         if (parent, field) == ("capacity", "requests"):
             return self._cel.attribute
-        is_flat = not any(isinstance(each, dict | list) for each in value.values())
+        is_flat = not any(isinstance(item, dict | list) for item in value.values())
         if field in fields.QUANTITIES and is_flat:
             return self._labels.key
         if field in fields.ATTRIBUTES and "requests" not in value:
             return self._cel.attribute
-        return self._names.text if field in fields.NAMED else None
+        return self._pseudonyms.text if field in fields.NAMED else None
 
-    def _enumerated(self, word: str) -> str:
-        return word if word in fields.ENUMERATED else self._names.text(word)
+    def _enumerated(self, text: str) -> str:
+        return text if text in fields.ENUMERATED else self._pseudonyms.text(text)
 
-    def _amount(self, word: str) -> str:
-        return word if is_amount(word) else self._names.text(word)
+    def _amount(self, text: str) -> str:
+        return text if is_amount(text) else self._pseudonyms.text(text)
 
-    def _request(self, word: str) -> str:
+    def _request(self, text: str) -> str:
         """Return the name of a DRA request, which may be `request/subrequest`."""
-        return "/".join(map(self._names.text, word.split("/")))
+        return "/".join(map(self._pseudonyms.text, text.split("/")))
 
-    def _url(self, word: str) -> str:
-        found = _URL.fullmatch(word)
-        if found is None:
-            return self._names.text(word)
-        return f"{found['scheme']}://{self._names.domain(found['host'])}"
+    def _url(self, url: str) -> str:
+        match = _URL.fullmatch(url)
+        if match is None:
+            return self._pseudonyms.text(url)
+        return f"{match['scheme']}://{self._pseudonyms.domain(match['host'])}"
 
-    def _image(self, word: str) -> str:
+    def _image(self, image: str) -> str:
         """Return an image pseudonym, defaulting the tag as kube-scheduler does."""
-        has_tag = ":" in word.rpartition("/")[2]
-        return f"{self._names.name(word if has_tag else f'{word}:latest', 'image')}:1"
+        has_tag = ":" in image.rpartition("/")[2]
+        return f"{self._pseudonyms.name(image if has_tag else f'{image}:latest', 'image')}:1"
 
-    def _provider_id(self, word: str) -> str:
-        return f"{_PLACEHOLDER_SCHEME}{self._names.name(word)}"
+    def _provider_id(self, provider_id: str) -> str:
+        return f"{_PLACEHOLDER_SCHEME}{self._pseudonyms.name(provider_id)}"
 
     def _provider_pattern(self, pattern: str) -> str:
         """Return a pattern that matches the same nodes by their new IDs."""
         try:
-            chosen = [each for each in self._survey.provider_ids if re.fullmatch(pattern, each)]
+            matched = [id_ for id_ in self._survey.provider_ids if re.fullmatch(pattern, id_)]
         except re.error:
-            chosen = []
-        return (
-            "|".join(re.escape(self._provider_id(each)) for each in chosen) or _PLACEHOLDER_SCHEME
-        )
+            matched = []
+        return "|".join(re.escape(self._provider_id(id_)) for id_ in matched) or _PLACEHOLDER_SCHEME
 
     def _config_map(self, value: Object) -> Object:
-        result = self._map({key: each for key, each in value.items() if key != "data"})
+        result = self._map({key: item for key, item in value.items() if key != "data"})
         if is_gang_config_map({"metadata": value.get("metadata")}):
             result["metadata"]["name"], result["data"] = npu_reports.anonymize_health(
-                value, self._names
+                value, self._pseudonyms
             )
             return result
         data = value.get("data")
@@ -271,7 +271,7 @@ class _Anonymizer:
         for position, (key, text) in enumerate(data.items() if isinstance(data, dict) else ()):
             if key == VOLCANO_CONFIG_KEY:
                 entries[key] = npu_reports.anonymize_volcano_config(
-                    str(text), self._names, self._labels.key
+                    str(text), self._pseudonyms, self._labels.key
                 )
                 continue
             name, rewrite = f"config-{position}.yaml", self._configurations
@@ -288,15 +288,15 @@ class _Anonymizer:
         return result
 
     def _configurations(self, text: str) -> Iterable[object]:
-        return (self._value(each.value, "", "") for each in yaml.load_documents(text.encode(), ""))
+        return (self._value(doc.value, "", "") for doc in yaml.load_documents(text.encode(), ""))
 
     def _priorities(self, text: str) -> Iterable[object]:
         """Replace the patterns of the priority expander with the groups that they match."""
         yield {
             priority: [
-                f"^{re.escape(self._names.text(group))}$"
+                f"^{re.escape(self._pseudonyms.text(group))}$"
                 for group in self._survey.groups
-                if any(re.search(each, group) for each in patterns)
+                if any(re.search(pattern, group) for pattern in patterns)
             ]
             for priority, patterns in priorities.read(text).rules
         }

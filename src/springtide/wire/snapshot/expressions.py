@@ -27,31 +27,31 @@ _TOKEN: Final = re.compile(
 class ExpressionAnonymizer:
     """Keeps `x.model`, `x["model"]` and the attribute `model` of a device in agreement."""
 
-    def __init__(self, names: Pseudonyms, attributes: Container[str]) -> None:
-        self._names = names
+    def __init__(self, pseudonyms: Pseudonyms, attributes: Container[str]) -> None:
+        self._pseudonyms = pseudonyms
         self._attributes = attributes
 
     def attribute(self, name: str) -> str:
         """Return the name of an attribute, with or without a domain."""
-        domain, slash, own = name.rpartition("/")
-        return f"{self._names.text(domain)}{slash}{self._identifier(own)}"
+        domain, slash, local_name = name.rpartition("/")
+        return f"{self._pseudonyms.text(domain)}{slash}{self._identifier(local_name)}"
 
     def string(self, text: str) -> str:
         """Return the value of an attribute or of a string literal."""
         if text in self._attributes:
             return self._identifier(text)
-        return text if is_model(text) else self._names.text(text)
+        return text if is_model(text) else self._pseudonyms.text(text)
 
     def expression(self, text: str) -> str:
         """Return an expression without its comments."""
         return _TOKEN.sub(self._token, text)
 
-    def _identifier(self, word: str) -> str:
-        return word if word in _IDENTIFIERS else self._names.identifier(word)
+    def _identifier(self, name: str) -> str:
+        return name if name in _IDENTIFIERS else self._pseudonyms.identifier(name)
 
-    def _token(self, found: re.Match[str]) -> str:
-        if found["identifier"]:
-            return self._identifier(found[0])
-        if found["quote"] and not ("(" in found["open"] and is_amount(found["text"])):
-            return found["open"] + self.string(found["text"]) + found["quote"]
-        return "" if found["comment"] else found[0]
+    def _token(self, match: re.Match[str]) -> str:
+        if match["identifier"]:
+            return self._identifier(match[0])
+        if match["quote"] and not ("(" in match["open"] and is_amount(match["text"])):
+            return match["open"] + self.string(match["text"]) + match["quote"]
+        return "" if match["comment"] else match[0]

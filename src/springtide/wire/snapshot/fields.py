@@ -24,20 +24,20 @@ def _reachable(roots: Iterable[object]) -> Iterator[object]:
     """Yield the descriptions of these types and of all fields and types inside them."""
     stack: list[object] = [*inspect.multi_type_info(roots)]
     while stack:
-        each = stack.pop()
-        if isinstance(each, tuple):
-            stack.extend(each)
-        elif isinstance(each, inspect.Type | inspect.Field):
-            yield each
-            stack.extend(structs.astuple(each))
+        info = stack.pop()
+        if isinstance(info, tuple):
+            stack.extend(info)
+        elif isinstance(info, inspect.Type | inspect.Field):
+            yield info
+            stack.extend(structs.astuple(info))
 
 
 _TYPES: Final = tuple(
     _reachable(
         [
-            *(each.type for each in DECODERS.values()),
+            *(decoder.type for decoder in DECODERS.values()),
             # Includes the parts of pods and nodes that are decoded separately.
-            *(each for each in vars(schema).values() if isinstance(each, type)),
+            *(cls for cls in vars(schema).values() if isinstance(cls, type)),
             *ARGUMENTS.values(),
             SchedulerConfiguration,
             NodeGroupsDocument,
@@ -71,16 +71,16 @@ ALLOWED: Final = (
     _UNTYPED
     | _UNTYPED_POLICIES
     | workloads.TERMS
-    | {each.encode_name for each in _TYPES if isinstance(each, inspect.Field)}
+    | {info.encode_name for info in _TYPES if isinstance(info, inspect.Field)}
 ) - _UNUSED
 ENUMERATED: Final = API_WORDS.union(
-    (each for each in workloads.TERMS if each[:1].isupper()),
+    (term for term in workloads.TERMS if term[:1].isupper()),
     (kind for _, kind in supported_kinds()),
-    (each.kind for each in RESOURCES),
-    (each.name for each in DEFAULT_PLUGINS),
-    (f"{each}Args" for each in ARGUMENTS),
-    *(each.values for each in _TYPES if isinstance(each, inspect.LiteralType)),
-    *(each.cls for each in _TYPES if isinstance(each, inspect.EnumType)),
+    (resource.kind for resource in RESOURCES),
+    (plugin.name for plugin in DEFAULT_PLUGINS),
+    (f"{name}Args" for name in ARGUMENTS),
+    *(info.values for info in _TYPES if isinstance(info, inspect.LiteralType)),
+    *(info.cls for info in _TYPES if isinstance(info, inspect.EnumType)),
 )
 """The values that fields other than names and labels keep."""
 

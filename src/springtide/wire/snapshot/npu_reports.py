@@ -33,25 +33,27 @@ _PARAMETERS: Final = word_set(f"""
 """)
 
 
-def anonymize_report(text: str, names: Pseudonyms) -> str:
+def anonymize_report(text: str, pseudonyms: Pseudonyms) -> str:
     """Rewrite a JSON report, keeping chip names, health and network positions."""
-    return _rewrite_json(text, lambda value: _report(value, names))
+    return _rewrite_json(text, lambda value: _report(value, pseudonyms))
 
 
-def anonymize_health(config_map: Object, names: Pseudonyms) -> tuple[str, dict[str, str]]:
+def anonymize_health(config_map: Object, pseudonyms: Pseudonyms) -> tuple[str, dict[str, str]]:
     """Return the name and the data of a ConfigMap with health reports."""
     name, data = config_map["metadata"]["name"], config_map.get("data")
     data = data if isinstance(data, dict) else {}
-    new_name = _prefixed(name, names)
+    new_name = _prefixed(name, pseudonyms)
     new_keys = {name: new_name, **{key: key for key in _REPORT_KEYS}}
     return new_name, {
-        new_keys[key]: anonymize_report(str(text), names)
+        new_keys[key]: anonymize_report(str(text), pseudonyms)
         for key, text in data.items()
         if key in new_keys
     }
 
 
-def anonymize_volcano_config(text: str, names: Pseudonyms, label_key: Callable[[str], str]) -> str:
+def anonymize_volcano_config(
+    text: str, pseudonyms: Pseudonyms, label_key: Callable[[str], str]
+) -> str:
     """Rewrite `volcano-scheduler.conf`, keeping only its `init-params`."""
     try:
         documents = [document.value for document in yaml.load_documents(text.encode(), "")]
@@ -59,18 +61,20 @@ def anonymize_volcano_config(text: str, names: Pseudonyms, label_key: Callable[[
         return MALFORMED
     arguments: Object = {}
     for section in select(documents, "configurations"):
-        for given in select(section, "arguments"):
-            if texts(section, "name") == ["init-params"] and isinstance(given, dict):
-                arguments |= given
-    kept = {}
+        for block in select(section, "arguments"):
+            if texts(section, "name") == ["init-params"] and isinstance(block, dict):
+                arguments |= block
+    parameters = {}
     for key in sorted(arguments.keys() & _PARAMETERS):
         value = arguments[key]
         value = value if isinstance(value, str) else msgspec.json.encode(value).decode()
         if key == _LEVELS:
-            kept[key] = _rewrite_json(value, lambda trees: _trees(trees, names, label_key))
+            parameters[key] = _rewrite_json(
+                value, lambda trees: _trees(trees, pseudonyms, label_key)
+            )
         else:
-            kept[key] = names.text(value)
-    section = {"name": "init-params", "arguments": kept}
+            parameters[key] = pseudonyms.text(value)
+    section = {"name": "init-params", "arguments": parameters}
     return msgspec.json.encode({"configurations": [section]}).decode()
 
 
@@ -81,40 +85,40 @@ def _rewrite_json(text: str, rewrite: Callable[[Any], object]) -> str:
         return MALFORMED
 
 
-def _prefixed(name: str, names: Pseudonyms) -> str:
+def _prefixed(name: str, pseudonyms: Pseudonyms) -> str:
     """Replace what follows a report's prefix: the name of a node, or the number of a part."""
     match = re.match("|".join((*_NODE_PREFIXES, *keys.CLUSTERD_PREFIXES)), name)
     assert match is not None
-    return match[0] + names.text(name[match.end() :])
+    return match[0] + pseudonyms.text(name[match.end() :])
 
 
-def _report(value: Any, names: Pseudonyms) -> object:
+def _report(value: Any, pseudonyms: Pseudonyms) -> object:
     if isinstance(value, list):
-        return [_report(item, names) for item in value]
+        return [_report(item, pseudonyms) for item in value]
     if isinstance(value, str):
         if value.lstrip().startswith("["):
-            return anonymize_report(value, names)
-        return value if is_setting(value) else names.name(value)
+            return anonymize_report(value, pseudonyms)
+        return value if is_setting(value) else pseudonyms.name(value)
     if not isinstance(value, dict):
         return value
-    kept = {}
+    result = {}
     for key, item in value.items():
         if key.startswith(_NODE_PREFIXES):
-            kept[_prefixed(key, names)] = _report(item, names)
+            result[_prefixed(key, pseudonyms)] = _report(item, pseudonyms)
         elif key in _FIELDS or is_setting(key.removeprefix("huawei.com/")):
-            kept[key] = _report(item, names)
-    return kept
+            result[key] = _report(item, pseudonyms)
+    return result
 
 
-def _trees(trees: Any, names: Pseudonyms, label_key: Callable[[str], str]) -> object:
+def _trees(trees: Any, pseudonyms: Pseudonyms, label_key: Callable[[str], str]) -> object:
     try:
         valid = msgspec.convert(trees, dict[str, dict[str, dict[str, Any]]])
     except msgspec.ValidationError:
         return []
     return {
-        names.text(tree): {
-            name if is_setting(name) else names.name(name): {
-                "reservedNode": _report(level.get("reservedNode", 0), names),
+        pseudonyms.text(tree): {
+            name if is_setting(name) else pseudonyms.name(name): {
+                "reservedNode": _report(level.get("reservedNode", 0), pseudonyms),
                 "label": label_key(str(level.get("label", ""))),
             }
             for name, level in levels.items()

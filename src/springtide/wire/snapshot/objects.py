@@ -25,11 +25,13 @@ from springtide.wire.stream import DocumentReader, load, may_hold_workload
 Object: TypeAlias = dict[str, Any]
 
 NO_KIND: Final = "objects without a kind"
-_KEPT: Final = {(each.group, each.kind) for each in RESOURCES} - {("", "ConfigMap")}
+_RESOURCE_KINDS: Final = {(resource.group, resource.kind) for resource in RESOURCES} - {
+    ("", "ConfigMap")
+}
 _LISTABLE: Final = {
-    (each.group, each.kind): each
-    for each in RESOURCES
-    if not each.is_essential and each.kind != "ConfigMap"
+    (resource.group, resource.kind): resource
+    for resource in RESOURCES
+    if not resource.is_essential and resource.kind != "ConfigMap"
 }
 
 
@@ -47,48 +49,49 @@ class SelectedObjects(msgspec.Struct, frozen=True, kw_only=True):
 
 def select_objects(sources: Sequence[InputSource]) -> SelectedObjects:
     """Return the objects of all sources, or raise MalformedDocumentError."""
-    left_out: Counter[str] = Counter()
-    kept = []
-    listed: dict[tuple[str, str], None] = {}
+    omitted: Counter[str] = Counter()
+    objects = []
+    listed_kinds: dict[tuple[str, str], None] = {}
 
     def consume(data: bytes, origin: Origin) -> None:
         value = load(data, origin)
         for document in value if isinstance(value, list) else [value]:
-            for each in _items(document, listed):
-                chosen = _select(each)
-                if chosen is None:
-                    left_out[_kind(each) or NO_KIND] += 1
+            for item in _items(document, listed_kinds):
+                selected = _select(item)
+                if selected is None:
+                    omitted[_kind(item) or NO_KIND] += 1
                 else:
-                    kept.append(chosen)
+                    objects.append(selected)
 
     reader = DocumentReader(consume)
     reader.read_completely(sources)
     return SelectedObjects(
-        objects=tuple(kept),
+        objects=tuple(objects),
         empty_lists=tuple(
-            {"apiVersion": version, "kind": f"{kind}List", "items": []} for version, kind in listed
+            {"apiVersion": version, "kind": f"{kind}List", "items": []}
+            for version, kind in listed_kinds
         ),
-        left_out=dict(sorted(left_out.items())),
+        left_out=dict(sorted(omitted.items())),
         notes=reader.notes,
     )
 
 
-def _items(value: object, listed: dict[tuple[str, str], None]) -> Iterator[object]:
+def _items(value: object, listed_kinds: dict[tuple[str, str], None]) -> Iterator[object]:
     """Yield an object or a list's items, filling in the kind for typed lists.
 
-    Records the API version and kind of a typed list in `listed`.
+    Records the API version and kind of a typed list in `listed_kinds`.
     """
     items = value.get("items") if isinstance(value, dict) else None
     if not isinstance(value, dict) or not _kind(value).endswith("List") or items is None:
         yield value
         return
     kind = _kind(value).removesuffix("List")
-    assumed = {"apiVersion": value.get("apiVersion"), "kind": kind} if kind else {}
+    type_meta = {"apiVersion": value.get("apiVersion"), "kind": kind} if kind else {}
     if resource := _LISTABLE.get((group_of(str(value.get("apiVersion"))), kind)):
-        listed[f"{resource.group}/{resource.versions[0]}".lstrip("/"), kind] = None
+        listed_kinds[f"{resource.group}/{resource.versions[0]}".lstrip("/"), kind] = None
     for item in items if isinstance(items, list) else []:
         if isinstance(item, dict):
-            yield from _items({**assumed, **item}, listed)
+            yield from _items({**type_meta, **item}, listed_kinds)
 
 
 def _select(value: object) -> Object | None:
@@ -106,16 +109,16 @@ def _select(value: object) -> Object | None:
     if not kind and may_hold_workload(msgspec.json.encode(value)):
         # Kept so that a plan of the snapshot reports it too.
         return value
-    is_ours = group in {GROUP, snapshot_marker.GROUP} or (kind in KINDS and not version)
+    is_springtide = group in {GROUP, snapshot_marker.GROUP} or (kind in KINDS and not version)
     is_scheduler = (group, kind) == (kubescheduler.GROUP, kubescheduler.KIND)
     is_known = (
-        (group, kind) in _KEPT
+        (group, kind) in _RESOURCE_KINDS
         or is_supported_kind(group, kind)
         or pool_kinds.is_pool_kind(group, kind)
     )
     return (
         value
-        if is_ours or is_scheduler or is_known or is_device_config(value)
+        if is_springtide or is_scheduler or is_known or is_device_config(value)
         else placeholder(value, group, kind)
     )
 
@@ -126,8 +129,10 @@ def _configuration(config_map: Object) -> Object | None:
     data = dict(embedded_configs(config_map))
     if (text := priorities.text_of(config_map)) is not None:
         data[priorities.KEY] = text
-    kept = {key: value for key, value in config_map.items() if key not in {"data", "binaryData"}}
-    return {**kept, "data": data} if data else None
+    without_data = {
+        key: value for key, value in config_map.items() if key not in {"data", "binaryData"}
+    }
+    return {**without_data, "data": data} if data else None
 
 
 def _kind(value: object) -> str:

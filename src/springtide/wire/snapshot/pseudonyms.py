@@ -14,6 +14,7 @@ from bisect import bisect
 from collections.abc import Callable, Container, Iterable
 from typing import Final
 
+from springtide._compat.members import deprecated_aliases
 from springtide.wire.snapshot.words import PART, is_address, is_key_known, is_model, is_value
 
 LENGTH: Final = 10
@@ -32,6 +33,7 @@ _KEPT_NAMESPACES: Final = ("default", "kube-system", "mindx-dl")
 _RANK_LETTERS: Final = "aeln"
 
 
+@deprecated_aliases(given="mapping", know="register")
 class Pseudonyms:
     """The pseudonyms of one key.
 
@@ -42,14 +44,14 @@ class Pseudonyms:
     def __init__(self, key: bytes, *, keeps_order: bool = False) -> None:
         self._key = key
         self._keeps_order = keeps_order
-        self._given: dict[str, str] = {}
-        self._taken: set[str] = set()
+        self._by_original: dict[str, str] = {}
+        self._used: set[str] = set()
         self._ranks: dict[str, str] = {}
 
     @property
-    def given(self) -> dict[str, str]:
+    def mapping(self) -> dict[str, str]:
         """Return the mapping from originals to pseudonyms."""
-        return dict(self._given)
+        return dict(self._by_original)
 
     def rank(self, words: Iterable[str], *, pods: Container[str]) -> None:
         """Record the order of words; among `pods`, worker-2 comes before worker-10."""
@@ -63,7 +65,7 @@ class Pseudonyms:
         for index, word in enumerate(ordered):
             self._ranks[word] = f"{_RANK_LETTERS[bisect(_KEPT_NAMESPACES, word)]}{index:0{width}}-"
 
-    def know(self, word: str, prefix: str) -> None:
+    def register(self, word: str, prefix: str) -> None:
         """Give a word a pseudonym that shows what it names, unless the word is public."""
         if not is_value(word):
             self.name(word, prefix)
@@ -71,7 +73,7 @@ class Pseudonyms:
     def derive(self, word: str, pseudonym: str) -> None:
         """Set a pseudonym that is built from other pseudonyms."""
         if not is_value(word):
-            self._given[word] = pseudonym
+            self._by_original[word] = pseudonym
 
     def join(self, *parts: str) -> None:
         """Keep a name that consists of other names and dashes in that form."""
@@ -81,18 +83,18 @@ class Pseudonyms:
         """Return a name or a label value: itself if it is public, else its pseudonym."""
         if is_value(word):
             return word
-        return self._given.get(word) or (
+        return self._by_original.get(word) or (
             self.address(word) if is_address(word) else self.name(word)
         )
 
     def name(self, word: str, prefix: str = "x") -> str:
         """Return a pseudonym that is a valid object name, hostname and label value."""
         rank = self._ranks.get(word, "")
-        return self._once(word, lambda digest: f"{rank}{prefix}-{_letters(digest)}")
+        return self._get_or_create(word, lambda digest: f"{rank}{prefix}-{_letters(digest)}")
 
     def identifier(self, word: str) -> str:
         """Return a pseudonym of only letters and digits."""
-        return self._once(f"identifier {word}", lambda digest: f"x{_letters(digest)}")
+        return self._get_or_create(f"identifier {word}", lambda digest: f"x{_letters(digest)}")
 
     def model(self, text: str) -> str:
         """Return a device model part by part, because HAMi matches substrings in any case."""
@@ -103,18 +105,18 @@ class Pseudonyms:
     def key(self, word: str) -> str:
         """Return a pseudonym for a label key or resource name, including any domain."""
         domain, slash, _ = word.rpartition("/")
-        before = f"{self.domain(domain)}/" if slash else ""
-        return self._once(word, lambda digest: f"{before}key-{_letters(digest)}")
+        prefix = f"{self.domain(domain)}/" if slash else ""
+        return self._get_or_create(word, lambda digest: f"{prefix}key-{_letters(digest)}")
 
     def domain(self, word: str) -> str:
         """Return a domain: itself if it is public, else its pseudonym."""
         if is_key_known(word):
             return word
-        return self._once(word, lambda digest: f"d-{_letters(digest)}.example")
+        return self._get_or_create(word, lambda digest: f"d-{_letters(digest)}.example")
 
     def uid(self, word: str) -> str:
         """Return a pseudonym in UUID format."""
-        return word and self._once(word, lambda digest: str(uuid.UUID(bytes=digest[:16])))
+        return word and self._get_or_create(word, lambda digest: str(uuid.UUID(bytes=digest[:16])))
 
     def device(self, word: str) -> str:
         """Return a pseudonym for a device ID, keeping its prefix and MIG suffix."""
@@ -123,24 +125,27 @@ class Pseudonyms:
         matched = _DEVICE.fullmatch(word)
         if matched is None or not matched["id"]:
             return self.name(word) if word else word
-        kind, place = matched["kind"] or "", matched["place"] or ""
-        card = word.removesuffix(place)
-        return self._once(card, lambda digest: kind + str(uuid.UUID(bytes=digest[:16]))) + place
+        kind, suffix = matched["kind"] or "", matched["place"] or ""
+        card = word.removesuffix(suffix)
+        return (
+            self._get_or_create(card, lambda digest: kind + str(uuid.UUID(bytes=digest[:16])))
+            + suffix
+        )
 
     def address(self, word: str) -> str:
         """Return an address in the reserved range 240.0.0.0/4."""
-        return self._once(word, _address)
+        return self._get_or_create(word, _address)
 
-    def _once(self, word: str, make: Callable[[bytes], str]) -> str:
-        result = self._given.get(word)
-        round_ = 0
+    def _get_or_create(self, word: str, make: Callable[[bytes], str]) -> str:
+        result = self._by_original.get(word)
+        attempt = 0
         while result is None:
-            digest = hmac.digest(self._key, f"{round_} {word}".encode(), hashlib.sha256)
+            digest = hmac.digest(self._key, f"{attempt} {word}".encode(), hashlib.sha256)
             candidate = make(digest)
-            if candidate not in self._taken:
-                result = self._given[word] = candidate
-                self._taken.add(candidate)
-            round_ += 1
+            if candidate not in self._used:
+                result = self._by_original[word] = candidate
+                self._used.add(candidate)
+            attempt += 1
         return result
 
 

@@ -27,17 +27,17 @@ _DRIVER_FIELDS: Final = frozenset({"parameters", "volumeAttributes"})
 
 def redact_object(value: Object, *, keeps_arguments: bool = False) -> Object:
     return {
-        key: _part(item, key, keeps_arguments)
+        key: _redact_value(item, key, keeps_arguments)
         for key, item in value.items()
         if key not in _ANYWHERE and key not in _DRIVER_FIELDS
     }
 
 
-def _part(value: Any, field: str, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed down
+def _redact_value(value: Any, field: str, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed down
     if isinstance(value, list):
         if field in _CONTAINERS:
-            return [_container(each, keeps_arguments) for each in value]
-        return [_part(each, "", keeps_arguments) for each in value]
+            return [_container(item, keeps_arguments) for item in value]
+        return [_redact_value(item, "", keeps_arguments) for item in value]
     if not isinstance(value, dict):
         return value
     if field == "annotations":
@@ -59,11 +59,11 @@ def _map(value: Object, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed d
 def _container(value: Any, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed down
     if not isinstance(value, dict):
         return value
-    left_out = _CONTAINER_FIELDS if keeps_arguments else _CONTAINER_FIELDS | _ARGUMENTS
-    kept = {key: item for key, item in value.items() if key not in left_out}
-    if isinstance(kept.get("env"), list):
-        kept["env"] = [_variable(each) for each in kept["env"]]
-    return redact_object(kept, keeps_arguments=keeps_arguments)
+    omitted = _CONTAINER_FIELDS if keeps_arguments else _CONTAINER_FIELDS | _ARGUMENTS
+    container = {key: item for key, item in value.items() if key not in omitted}
+    if isinstance(container.get("env"), list):
+        container["env"] = [_variable(variable) for variable in container["env"]]
+    return redact_object(container, keeps_arguments=keeps_arguments)
 
 
 def _variable(value: Any) -> Any:

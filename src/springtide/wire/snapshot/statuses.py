@@ -20,16 +20,18 @@ _PHRASES: Final = re.compile(
 )
 
 
-def anonymize_message(text: str, key: Callable[[str], str]) -> str:
-    """Return the standard phrases of a message, which may be none; `key` rewrites a resource."""
+def anonymize_message(text: str, rewrite_key: Callable[[str], str]) -> str:
+    """Return the standard phrases of a message, which may be none."""
     return ", ".join(
-        f"Insufficient {key(match['resource'])}" if match["resource"] else match[0]
+        f"Insufficient {rewrite_key(match['resource'])}" if match["resource"] else match[0]
         for match in _PHRASES.finditer(text)
     )
 
 
-def anonymize_reason(text: str, key: Callable[[str], str], other: Callable[[str], str]) -> str:
+def anonymize_reason(
+    text: str, rewrite_key: Callable[[str], str], rewrite_other: Callable[[str], str]
+) -> str:
     """Return a standard reason, and rewrite any other."""
     if text.startswith(_SHORTAGE):
-        return _SHORTAGE + key(text.removeprefix(_SHORTAGE))
-    return text if text in REASONS else other(text)
+        return _SHORTAGE + rewrite_key(text.removeprefix(_SHORTAGE))
+    return text if text in REASONS else rewrite_other(text)

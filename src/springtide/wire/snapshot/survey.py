@@ -22,8 +22,8 @@ _ACCELERATOR_DRIVER: Final = re.compile(r"[gnt]pu\.")
 def select(value: object, *path: str) -> Iterator[object]:
     """Yield the values at a path, entering every list on the way; the object may be malformed."""
     if isinstance(value, list):
-        for each in value:
-            yield from select(each, *path)
+        for item in value:
+            yield from select(item, *path)
     elif not path:
         yield value
     elif isinstance(value, dict) and path[0] in value:
@@ -32,7 +32,7 @@ def select(value: object, *path: str) -> Iterator[object]:
 
 def texts(value: object, *path: str) -> list[str]:
     """Return the strings at a path."""
-    return [each for each in select(value, *path) if isinstance(each, str)]
+    return [item for item in select(value, *path) if isinstance(item, str)]
 
 
 class Survey:
@@ -47,50 +47,50 @@ class Survey:
         self.groups = texts(self._objects, "groups", "name")
         self._visit(self._objects, "")
 
-    def assign(self, names: Pseudonyms) -> None:
+    def assign(self, pseudonyms: Pseudonyms) -> None:
         """Assign the pseudonyms that depend on the kind of an object or on other names."""
-        pods = [each for each in self._objects if each.get("kind") == "Pod"]
-        names.rank(self._names, pods=set(texts(pods, "metadata", "name")))
-        _derive_autopilot_names(self._objects, names)
-        for each in self._objects:
-            for name in texts(each, "metadata", "name"):
-                names.know(name, _PREFIXES.get(str(each.get("kind")), "object"))
-            for name in texts(each, "metadata", "namespace"):
-                names.know(name, "ns")
-            for name in texts(each, "spec", "nodeName"):
-                names.know(name, "node")
-            for name in texts(each, "groups", "name"):
-                names.know(name, "group")
+        pods = [obj for obj in self._objects if obj.get("kind") == "Pod"]
+        pseudonyms.rank(self._names, pods=set(texts(pods, "metadata", "name")))
+        _derive_autopilot_names(self._objects, pseudonyms)
+        for obj in self._objects:
+            for name in texts(obj, "metadata", "name"):
+                pseudonyms.register(name, _PREFIXES.get(str(obj.get("kind")), "object"))
+            for name in texts(obj, "metadata", "namespace"):
+                pseudonyms.register(name, "ns")
+            for name in texts(obj, "spec", "nodeName"):
+                pseudonyms.register(name, "node")
+            for name in texts(obj, "groups", "name"):
+                pseudonyms.register(name, "group")
         for driver in texts(self._objects, "spec", "driver"):
             if prefix := _ACCELERATOR_DRIVER.match(driver):
-                names.derive(driver, prefix[0] + names.identifier(driver))
-        for each in self._objects:
-            _derive_generated_names(each, names)
-        _derive_ordinal_names(self._objects, names)
+                pseudonyms.derive(driver, prefix[0] + pseudonyms.identifier(driver))
+        for obj in self._objects:
+            _derive_generated_names(obj, pseudonyms)
+        _derive_ordinal_names(self._objects, pseudonyms)
 
     def _visit(self, value: object, field: str) -> None:
         if isinstance(value, list):
-            for each in value:
-                self._visit(each, field)
+            for item in value:
+                self._visit(item, field)
         elif isinstance(value, dict):
             if value.get("operator") in ("Gt", "Lt", "Gte", "Lte"):
                 self.compared_keys.update(texts(value, "key"))
-            for key, each in value.items():
-                if field in ATTRIBUTES and isinstance(each, dict):
+            for key, item in value.items():
+                if field in ATTRIBUTES and isinstance(item, dict):
                     self.attributes.add(key.rpartition("/")[2])
-                self._visit(each, "name" if field in {"labels", "annotations"} else key)
+                self._visit(item, "name" if field in {"labels", "annotations"} else key)
         elif isinstance(value, str) and field.endswith(("name", "Name", "namespace", "values")):
             self._names.add(value)
 
 
-def _derive_autopilot_names(objects: Sequence[Object], names: Pseudonyms) -> None:
+def _derive_autopilot_names(objects: Sequence[Object], pseudonyms: Pseudonyms) -> None:
     """Keep the prefix of node names by which GKE Autopilot is recognized."""
-    for name in texts([each for each in objects if each.get("kind") == "Node"], "metadata", "name"):
+    for name in texts([obj for obj in objects if obj.get("kind") == "Node"], "metadata", "name"):
         if name.startswith(AUTOPILOT_NODE_PREFIX):
-            names.derive(name, AUTOPILOT_NODE_PREFIX + names.name(name, "node"))
+            pseudonyms.derive(name, AUTOPILOT_NODE_PREFIX + pseudonyms.name(name, "node"))
 
 
-def _derive_ordinal_names(objects: Sequence[Object], names: Pseudonyms) -> None:
+def _derive_ordinal_names(objects: Sequence[Object], pseudonyms: Pseudonyms) -> None:
     """Keep the names of a StatefulSet's pods and claims, by which it finds those that exist."""
     stems: dict[str, tuple[str, ...]] = {}
     for value in objects:
@@ -102,21 +102,21 @@ def _derive_ordinal_names(objects: Sequence[Object], names: Pseudonyms) -> None:
     for name in texts(list(objects), "metadata", "name") if stems else ():
         stem, _, ordinal = name.rpartition("-")
         if stem in stems and ordinal.isdecimal():
-            names.join(*stems[stem], ordinal)
+            pseudonyms.join(*stems[stem], ordinal)
 
 
-def _derive_generated_names(value: Object, names: Pseudonyms) -> None:
+def _derive_generated_names(value: Object, pseudonyms: Pseudonyms) -> None:
     """Keep the form of names that controllers build from other names."""
     for owner in texts(value, "metadata", "ownerReferences", "name"):
         is_ray = "RayCluster" in texts(value, "metadata", "ownerReferences", "kind")
-        if is_ray and (found := RAY_SUFFIX.search(owner)):
-            parent = names.text(owner[: found.start()])
-            names.derive(owner, f"{parent}-{names.identifier(owner)[-5:]}")
+        if is_ray and (match := RAY_SUFFIX.search(owner)):
+            parent = pseudonyms.text(owner[: match.start()])
+            pseudonyms.derive(owner, f"{parent}-{pseudonyms.identifier(owner)[-5:]}")
         for suffix in texts(value, "metadata", "labels", HASH_LABEL):
             if owner.endswith(f"-{suffix}"):
-                names.join(owner.removesuffix(f"-{suffix}"), suffix)
+                pseudonyms.join(owner.removesuffix(f"-{suffix}"), suffix)
     for uid in texts(value, "metadata", "ownerReferences", "uid") + texts(value, "metadata", "uid"):
-        names.derive(f"podgroup-{uid}", f"podgroup-{names.uid(uid)}")
+        pseudonyms.derive(f"podgroup-{uid}", f"podgroup-{pseudonyms.uid(uid)}")
     for volume in select(value, "spec", "volumes"):
         if isinstance(volume, dict) and "ephemeral" in volume:
-            names.join(*texts(value, "metadata", "name"), *texts(volume, "name"))
+            pseudonyms.join(*texts(value, "metadata", "name"), *texts(volume, "name"))

@@ -120,7 +120,7 @@ def is_key_known(key: str) -> bool:
     if key in workloads.KEYS or key in npu_words.KEYS:
         return True
     parts = PART.findall(key.lower())
-    return all(each in _KEY_PARTS or _MODEL_NUMBER.fullmatch(each) for each in parts) and (
+    return all(part in _KEY_PARTS or _MODEL_NUMBER.fullmatch(part) for part in parts) and (
         not is_address(key)
     )
 
@@ -128,8 +128,8 @@ def is_key_known(key: str) -> bool:
 def is_model(text: str) -> bool:
     """Return whether a text consists only of vendor words and model numbers."""
     return not is_address(text) and all(
-        each in _MODEL_PARTS or _MODEL_NUMBER.fullmatch(each) or _BARE_MODEL_NUMBER.fullmatch(each)
-        for each in PART.findall(text.lower())
+        part in _MODEL_PARTS or _MODEL_NUMBER.fullmatch(part) or _BARE_MODEL_NUMBER.fullmatch(part)
+        for part in PART.findall(text.lower())
     )
 
 

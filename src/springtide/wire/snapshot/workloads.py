@@ -21,23 +21,25 @@ def _strings(value: object) -> Iterator[str]:
     elif isinstance(value, msgspec.Struct):
         yield from _strings(msgspec.structs.astuple(value))
     elif isinstance(value, tuple):
-        for each in value:
-            yield from _strings(each)
+        for item in value:
+            yield from _strings(item)
 
 
 TERMS: Final = frozenset(
     term
-    for text in _strings((TABLE, _REPLICA_TYPES, kserve.TERMS, ray.TERMS, trainer.TERMS))
+    for text in _strings(
+        (TABLE, _REPLICA_TYPES, kserve.SNAPSHOT_PATHS, ray.SNAPSHOT_PATHS, trainer.SNAPSHOT_PATHS)
+    )
     for term in (text, *steps(text))
 )
 """The field names, keys and enumerated values that workloads are read by."""
 KEYS: Final = frozenset(
-    {each for each in TERMS if "/" in each}
+    {term for term in TERMS if "/" in term}
     | {key for row in TABLE for key in (*row.name_labels, *row.role_labels)}
 )
 """Label and annotation keys."""
 NAMES: Final = frozenset(
-    {*map(str.lower, _REPLICA_TYPES), *kserve.NAMES, *trainer.NAMES}
+    {*map(str.lower, _REPLICA_TYPES), *kserve.SNAPSHOT_VALUES, *trainer.SNAPSHOT_VALUES}
     | {role.label_value or role.name for row in TABLE for role in row.roles}
 )
 """Names and label values that have a fixed meaning."""

@@ -46,11 +46,11 @@ class CsvRow:
     def has(self, column: str) -> bool:
         return column in self._columns
 
-    def named(self, column: str) -> str:
+    def required_text(self, column: str) -> str:
         """Return a cell that must not be empty."""
         text = self.text(column)
         if not text.strip():
-            raise self.fault(column, "the cell is empty; enter a name.")
+            raise self.error(column, "the cell is empty; enter a name.")
         return text
 
     def amount(self, column: str, *, at_most: int = AMOUNT_MAX) -> int:
@@ -61,13 +61,13 @@ class CsvRow:
             if number.is_integer() and number <= at_most:
                 return int(number)
         reason = f"{quote_cell(text)} is not an integer from 0 to {at_most:,}; correct the cell."
-        raise self.fault(column, reason)
+        raise self.error(column, reason)
 
-    def optional(self, column: str) -> int | None:
+    def optional_amount(self, column: str) -> int | None:
         """Return a cell as an integer, or None if it is empty."""
         return self.amount(column) if self.text(column) else None
 
-    def fault(self, column: str, reason: str) -> InvalidDocumentError:
+    def error(self, column: str, reason: str) -> InvalidDocumentError:
         """Return an error located at one cell."""
         return InvalidDocumentError(self._source, line=self.line, field=column, reason=reason)
 
@@ -80,7 +80,7 @@ def read_rows(
     skipped, delimiter = _find_header(text, required)
     lines = _records(text, source, skipped=skipped, delimiter=delimiter)
     line, header = next(lines, (1, []))
-    names = [_column_name(each) for each in header]
+    names = [_column_name(cell) for cell in header]
     columns = _columns(names, source=source, line=line, required=required, optional=optional)
     # An unnamed first column is the index that pandas and R write.
     unnamed = [index for index, name in enumerate(names) if index and not name]
@@ -164,21 +164,23 @@ def _columns(
 ) -> dict[str, int]:
     columns = {name: index for index, name in enumerate(header) if name}
 
-    def fault(name: str, reason: str) -> InvalidDocumentError:
+    def column_error(name: str, reason: str) -> InvalidDocumentError:
         return InvalidDocumentError(source, line=line, field=name, reason=reason)
 
     for name in required:
         if name not in columns:
             reason = f"the column is missing; the first line must name {', '.join(required)}."
-            raise fault(name, reason)
+            raise column_error(name, reason)
     absent = [name for name in optional if name not in columns]
     for name in columns:
         # Other columns are ignored, unless they may be a misspelling.
         if name not in required and name not in optional and closest_match(name, absent):
             known = ", ".join([*required, *optional])
-            raise fault(quote_cell(name), f"unknown column; remove it, or use one of {known}.")
+            raise column_error(
+                quote_cell(name), f"unknown column; remove it, or use one of {known}."
+            )
         if header.count(name) > 1:
-            raise fault(name, "duplicate column; remove one of them.")
+            raise column_error(name, "duplicate column; remove one of them.")
     return columns
 
 
@@ -189,13 +191,13 @@ class UniqueNames:
         self._column = column
         self._lines: dict[str, int] = {}
 
-    def taken(self, row: CsvRow) -> str:
+    def add(self, row: CsvRow) -> str:
         """Return the row's name, or raise InvalidDocumentError for a duplicate."""
-        name = row.named(self._column)
+        name = row.required_text(self._column)
         if name.lower() in {"total", "totals", "grand total"}:
-            raise row.fault(self._column, "this looks like a row of totals; remove or rename it.")
+            raise row.error(self._column, "this looks like a row of totals; remove or rename it.")
         first = self._lines.setdefault(name, row.line)
         if first != row.line:
             reason = f"{quote_cell(name)} already appears on line {first}; rename one of them."
-            raise row.fault(self._column, reason)
+            raise row.error(self._column, reason)
         return name

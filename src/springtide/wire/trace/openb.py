@@ -34,14 +34,14 @@ def read_pods(data: bytes, *, source: str) -> tuple[TracePod, ...]:
 def _pod(row: CsvRow, names: UniqueNames) -> TracePod:
     gpus = row.amount("num_gpu", at_most=GPUS_MAX)
     return TracePod(
-        name=names.taken(row),
+        name=names.add(row),
         cpu_milli=row.amount("cpu_milli"),
         memory_mib=row.amount("memory_mib"),
         gpus=gpus,
         gpu_milli=_gpu_milli(row, gpus),
         models=_models(row),
-        created_s=row.optional("creation_time"),
-        deleted_s=row.optional("deletion_time"),
+        created_s=row.optional_amount("creation_time"),
+        deleted_s=row.optional_amount("deletion_time"),
     )
 
 
@@ -58,17 +58,17 @@ def _gpu_milli(row: CsvRow, gpus: int) -> int:
             reason = f"a pod with {gpus} GPUs must use whole GPUs; set gpu_milli to {GPU_MILLI}."
         case _:
             return milli
-    raise row.fault("gpu_milli", reason)
+    raise row.error("gpu_milli", reason)
 
 
 def _models(row: CsvRow) -> tuple[str, ...]:
     text = row.text("gpu_spec")
     if not text:
         return ()
-    models = tuple(each.strip() for each in text.split("|"))
+    models = tuple(model.strip() for model in text.split("|"))
     if not all(models):
         reason = "a model name is empty; use a list such as T4|P100."
-        raise row.fault("gpu_spec", reason)
+        raise row.error("gpu_spec", reason)
     return models
 
 
@@ -80,7 +80,7 @@ def read_nodes(data: bytes, *, source: str) -> tuple[TraceNode, ...]:
 
 def _node(row: CsvRow, names: UniqueNames) -> TraceNode:
     return TraceNode(
-        name=names.taken(row),
+        name=names.add(row),
         cpu_milli=row.amount("cpu_milli"),
         memory_mib=row.amount("memory_mib"),
         gpus=row.amount("gpu", at_most=GPUS_MAX),

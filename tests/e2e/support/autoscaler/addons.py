@@ -29,29 +29,33 @@ def start_kwok(plane):
         f"--kubeconfig={plane.kubeconfig('admin')}",
         "--manage-all-nodes",
         "--node-lease-duration-seconds=40",
-        *(f"--config={each}" for each in stages),
+        *(f"--config={stage}" for stage in stages),
     ]
-    plane.processes.start("kwok", command, environ={"KWOK_WORKDIR": str(plane.site.file("kwok"))})
+    plane.processes.start("kwok", command, environ={"KWOK_WORKDIR": str(plane.layout.file("kwok"))})
 
 
 def install_crds(plane, files, extra=()):
-    crds = [*(yaml.load(each.read_bytes(), yaml.CSafeLoader) for each in files), *extra]
+    crds = [*(yaml.load(file.read_bytes(), yaml.CSafeLoader) for file in files), *extra]
     for crd in crds:
         # Other versions would need conversion webhooks.
-        crd["spec"]["versions"] = [each for each in crd["spec"]["versions"] if each["storage"]]
+        crd["spec"]["versions"] = [
+            version for version in crd["spec"]["versions"] if version["storage"]
+        ]
         plane.create(CRDS, crd)
     eventually(
-        lambda: plane.ask("GET", f"{CRDS}/{crds[-1]['metadata']['name']}")["status"]["conditions"],
-        lambda found: ("Established", "True") in {(c["type"], c["status"]) for c in found or ()},
+        lambda: plane.request("GET", f"{CRDS}/{crds[-1]['metadata']['name']}")["status"][
+            "conditions"
+        ],
+        lambda items: ("Established", "True") in {(c["type"], c["status"]) for c in items or ()},
     )
 
 
 def merge(plane, path, patch):
-    return plane.ask("PATCH", path, patch, content_type="application/merge-patch+json")
+    return plane.request("PATCH", path, patch, content_type="application/merge-patch+json")
 
 
 def by_name(plane, path):
-    return {each["metadata"]["name"]: each for each in plane.ask("GET", path)["items"]}
+    return {item["metadata"]["name"]: item for item in plane.request("GET", path)["items"]}
 
 
 @contextmanager
@@ -59,9 +63,9 @@ def background_client(plane):
     """Yield an event loop in a thread, and a cluster client that belongs to it."""
     with BackgroundLoop() as loop:
         options = kube.ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))
-        connection = loop.done(kube.connect(options))
+        connection = loop.run(kube.connect(options))
         timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(0))
         try:
             yield loop, kube.KubeCluster(connection, waiting=timing)
         finally:
-            loop.done(connection.__aexit__(None, None, None))
+            loop.run(connection.__aexit__(None, None, None))

@@ -28,7 +28,7 @@ def running_cluster_api(plane):
     program, crds = addon("cluster-api")
     install_crds(plane, crds, map(_crd, ("FakeMachine", "FakeMachineTemplate", "FakeMachinePool")))
     path = kubeconfig(
-        plane.site.file("workload.json"),
+        plane.layout.file("workload.json"),
         plane.url,
         user={"token": "admin-token"},
         cluster={"certificate-authority-data": base64.b64encode(plane.ca_pem).decode()},
@@ -38,7 +38,7 @@ def running_cluster_api(plane):
         "stringData": {"value": Path(path).read_text()},
     }
     plane.create("/api/v1/namespaces/default/secrets", secret)
-    endpoint = {"host": "127.0.0.1", "port": plane.site.ports.api}
+    endpoint = {"host": "127.0.0.1", "port": plane.layout.ports.api}
     _create(plane, "Cluster", {"name": "test"}, spec={"controlPlaneEndpoint": endpoint})
     plane.processes.start(
         "cluster-api",
@@ -121,7 +121,7 @@ def _run_infrastructure(plane, stop):
                 _boot(plane, name, machines[name]["spec"]["nodeLabels"])
             for name in nodes - machines.keys():
                 nodes.remove(name)
-                plane.ask("DELETE", f"{NODES}/{name}")
+                plane.request("DELETE", f"{NODES}/{name}")
         except HTTPError as error:
             error.close()
             if error.code not in {404, 429}:
@@ -137,7 +137,7 @@ def _boot(plane, name, labels):
 
 def _resize_pool(plane, name, replicas):
     path = f"{INFRA}/fakemachinepools/{name}"
-    spec = plane.ask("GET", path)["spec"]
+    spec = plane.request("GET", path)["spec"]
     ids = spec.get("providerIDList", [])
     if len(ids) == replicas:
         return
@@ -149,5 +149,5 @@ def _resize_pool(plane, name, replicas):
         is_marked = "cluster.x-k8s.io/delete-machine" in machine["metadata"].get("annotations", {})
         if is_marked and machine["spec"]["providerID"] in ids and len(ids) > replicas:
             ids.remove(machine["spec"]["providerID"])
-            plane.ask("DELETE", f"{CORE}/machines/{key}")
+            plane.request("DELETE", f"{CORE}/machines/{key}")
     merge(plane, path, {"spec": {"providerIDList": ids}, "status": {"replicas": len(ids)}})

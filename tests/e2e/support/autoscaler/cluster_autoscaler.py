@@ -33,9 +33,9 @@ def configure_kwok_provider(plane, labels):
             "configmap": {"name": "kwok-provider-templates"},
         },
     }
-    for key, each in documents.items():
+    for key, document in documents.items():
         metadata = {"name": f"kwok-provider-{key}"}
-        plane.create(CONFIG_MAPS, {"metadata": metadata, "data": {key: json.dumps(each)}})
+        plane.create(CONFIG_MAPS, {"metadata": metadata, "data": {key: json.dumps(document)}})
     return {
         "KUBECONFIG": plane.kubeconfig("admin"),
         "KWOK_PROVIDER_MODE": "local",
@@ -63,9 +63,9 @@ def running_cluster_autoscaler(plane, labels):
     try:
         yield
     finally:
-        plane.stop("cluster-autoscaler", how=signal.SIGKILL)
+        plane.stop("cluster-autoscaler", sig=signal.SIGKILL)
         for path in (CONFIG_MAPS, BINDINGS, POLICIES):
-            plane.ask("DELETE", path)
+            plane.request("DELETE", path)
 
 
 def _label_hostnames(plane):

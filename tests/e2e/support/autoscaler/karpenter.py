@@ -16,7 +16,7 @@ INSTANCE_TYPE = "g6.6xlarge"
 
 def start_karpenter(plane):
     program, crds = addon("karpenter")
-    isolated = [sys.executable, isolate.__file__, str(plane.site.ports.api)]
+    isolated = [sys.executable, isolate.__file__, str(plane.layout.ports.api)]
     if subprocess.run([*isolated, sys.executable, "-Sc", ""], check=False).returncode:
         pytest.skip("not applicable: this system does not allow network namespaces")
     install_crds(plane, crds)
@@ -39,7 +39,7 @@ def start_karpenter(plane):
         "operatingSystems": ["linux"],
         "resources": {"cpu": "24", "memory": "96Gi", "pods": "110"},
     }
-    types = plane.site.file("instance-types.json")
+    types = plane.layout.file("instance-types.json")
     types.write_text(json.dumps([instance_type]))
     plane.processes.start(
         "karpenter",

@@ -50,14 +50,14 @@ class Sandbox:
         self.plane.processes.start(name, command)
         if wait:
             self.plane.processes.wait_until(
-                lambda: _is_ready(address), "ready", name=name, limit_s=WAIT_S
+                lambda: _is_ready(address), "ready", name=name, timeout_s=WAIT_S
             )
 
     def kill_autoscaler(self, name="autoscaler"):
-        self.plane.stop(name, how=signal.SIGKILL)
+        self.plane.stop(name, sig=signal.SIGKILL)
 
     def write(self, name, *documents):
-        path = self.plane.site.file(name)
+        path = self.plane.layout.file(name)
         path.write_text("\n---\n".join(map(json.dumps, documents)))
         return path
 
@@ -65,22 +65,22 @@ class Sandbox:
         return by_name(self.plane, NODES)
 
     def events(self, reason):
-        found = self.plane.ask("GET", f"/api/v1/events?fieldSelector=reason={reason}")["items"]
-        return [each["message"] for each in found]
+        events = self.plane.request("GET", f"/api/v1/events?fieldSelector=reason={reason}")["items"]
+        return [event["message"] for event in events]
 
     def wait_for_nodes(self, count):
-        eventually(lambda: list(self.nodes()), lambda found: len(found) == count, limit_s=WAIT_S)
+        eventually(lambda: list(self.nodes()), lambda names: len(names) == count, timeout_s=WAIT_S)
 
     def wait_for_pods(self, count):
         """Wait until there are this many pods and all are running."""
         eventually(
             lambda: list(phases(self.plane).values()),
-            lambda found: found == ["Running"] * count,
-            limit_s=WAIT_S,
+            lambda actual: actual == ["Running"] * count,
+            timeout_s=WAIT_S,
         )
 
     def delete_pods(self):
-        self.plane.ask("DELETE", PODS, {"gracePeriodSeconds": 0})
+        self.plane.request("DELETE", PODS, {"gracePeriodSeconds": 0})
 
     def reset(self):
         """Stop the autoscalers, remove what they have left, and check their logs."""
@@ -91,13 +91,13 @@ class Sandbox:
             logs += self.plane.processes.log(name).read_text()
             self.plane.processes.log(name).write_text("")
         self.delete_pods()
-        self.plane.ask("DELETE", NODES)
+        self.plane.request("DELETE", NODES)
         for namespace in ("default", "kube-system"):
-            self.plane.ask("DELETE", f"/api/v1/namespaces/{namespace}/events")
+            self.plane.request("DELETE", f"/api/v1/namespaces/{namespace}/events")
         status = "/api/v1/namespaces/kube-system/configmaps"
         for name in by_name(self.plane, status):
             if name.endswith("autoscaler-status"):
-                self.plane.ask("DELETE", f"{status}/{name}")
+                self.plane.request("DELETE", f"{status}/{name}")
         self.created.clear()
         assert "Traceback" not in logs, logs
 

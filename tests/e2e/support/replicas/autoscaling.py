@@ -23,8 +23,8 @@ from tests.support.fakes.prometheus_api import FakePrometheus
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
-E: Final = "hpa_expect_replicas"
-S: Final = "hpa_stateful_index"
+EXPECTED: Final = "hpa_expect_replicas"
+STATEFUL: Final = "hpa_stateful_index"
 RECORDED: Final = "hpa_recorded_index"
 """The stateful index, including protection records."""
 PLAIN: Final = "rooms_waiting"
@@ -35,9 +35,9 @@ DEPLOY: Final = Path(__file__).parents[4] / "deploy"
 SERVICES: Final = "/api/v1/namespaces/kube-system/services"
 APISERVICES: Final = "/apis/apiregistration.k8s.io/v1/apiservices"
 SETS: Final = "/apis/apps/v1/namespaces/default/statefulsets"
-SCALERS: Final = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers"
+HPAS: Final = "/apis/autoscaling/v2/namespaces/default/horizontalpodautoscalers"
 ROOT: Final = "/apis/external.metrics.k8s.io/v1beta1"
-FAST: Final = (
+FAST_HPA_FLAGS: Final = (
     "--horizontal-pod-autoscaler-sync-period=1s",
     "--horizontal-pod-autoscaler-downscale-stabilization=1s",
 )
@@ -49,34 +49,36 @@ class ServerProcess(msgspec.Struct, frozen=True, kw_only=True):
     plane: ControlPlane
     name: str
     port: int
-    pages: int
+    metrics_port: int
 
     def kill(self) -> None:
-        self.plane.processes.stop(self.name, how=signal.SIGKILL)
+        self.plane.processes.stop(self.name, sig=signal.SIGKILL)
 
-    def again(self) -> None:
-        """Restart the server."""
-        self.plane.processes.again(self.name)
+    def restart(self) -> None:
+        self.plane.processes.restart(self.name)
         self.wait()
 
-    def told(self, event: str) -> int:
+    def log_count(self, event: str) -> int:
         """Return how often it has logged an event."""
         return self.plane.processes.log(self.name).read_text().count(f'"event":"{event}"')
 
     def wait(self) -> None:
         """Wait until it serves."""
         self.plane.processes.wait_until(
-            lambda: self.told("serving") > self.told("stopped") and _answers(self.pages),
+            lambda: (
+                self.log_count("serving") > self.log_count("stopped")
+                and _is_ready(self.metrics_port)
+            ),
             "serving",
             name=self.name,
-            limit_s=60.0,
+            timeout_s=60.0,
         )
 
 
-def _answers(port: int) -> bool:
+def _is_ready(port: int) -> bool:
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/readyz", timeout=5) as answer:
-            return bool(answer.status == 200)
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/readyz", timeout=5) as response:
+            return bool(response.status == 200)
     except OSError:
         return False
 
@@ -85,45 +87,45 @@ def serve(
     plane: ControlPlane, name: str, document: Object, *, subcommand: str = ""
 ) -> ServerProcess:
     """Start `springtide replicas NAME` with a certificate for its Service, and wait until it serves."""
-    found = ServerProcess(plane=plane, name=name, port=free_port(), pages=free_port())
-    certify(plane, name, plane.authority)
-    whole = {
+    server = ServerProcess(plane=plane, name=name, port=free_port(), metrics_port=free_port())
+    write_certificate(plane, name, plane.authority)
+    config = {
         "apiVersion": "springtide.io/v1alpha1",
-        "bindAddress": f"127.0.0.1:{found.port}",
-        "metricsBindAddress": f"127.0.0.1:{found.pages}",
+        "bindAddress": f"127.0.0.1:{server.port}",
+        "metricsBindAddress": f"127.0.0.1:{server.metrics_port}",
         "shutdownDelay": "0s",
         "tls": {
-            "certFile": str(plane.site.file(f"{name}.pem")),
-            "keyFile": str(plane.site.file(f"{name}.key")),
+            "certFile": str(plane.layout.file(f"{name}.pem")),
+            "keyFile": str(plane.layout.file(f"{name}.key")),
         },
         **document,
     }
-    file = plane.site.file(f"{name}-configuration.json")
-    file.write_text(json.dumps(whole), encoding="utf-8")
+    file = plane.layout.file(f"{name}-configuration.json")
+    file.write_text(json.dumps(config), encoding="utf-8")
     options = [f"--config={file}", f"--kubeconfig={plane.kubeconfig(name)}"]
     command = [sys.executable, "-m", "springtide", "replicas", subcommand or name, *options]
     plane.processes.start(name, command)
-    found.wait()
-    return found
+    server.wait()
+    return server
 
 
-def certify(plane: ControlPlane, name: str, authority: trustme.CA) -> None:
+def write_certificate(plane: ControlPlane, name: str, authority: trustme.CA) -> None:
     """Write a serving certificate signed by `authority`."""
     pair = authority.issue_cert("127.0.0.1", f"springtide-replicas-{name}.kube-system.svc")
-    pair.private_key_pem.write_to_path(str(plane.site.file(f"{name}.key")))
-    pair.cert_chain_pems[0].write_to_path(str(plane.site.file(f"{name}.pem")))
+    pair.private_key_pem.write_to_path(str(plane.layout.file(f"{name}.key")))
+    pair.cert_chain_pems[0].write_to_path(str(plane.layout.file(f"{name}.pem")))
 
 
 def adapter(plane: ControlPlane, api: FakePrometheus, *, upstream: str = "") -> ServerProcess:
     """Start an adapter with a short refresh interval and an optional upstream."""
-    index = {"name": S, "role": "index", "refresh": "200ms", "hold": "1s"}
+    index = {"name": STATEFUL, "role": "index", "refresh": "200ms", "hold": "1s"}
     document: Object = {
         "kind": "ReplicasAdapterConfiguration",
         "prometheus": {"url": api.url},
         "metrics": [
-            {"name": E, "role": "expected", "refresh": "200ms", "hold": "1s"},
+            {"name": EXPECTED, "role": "expected", "refresh": "200ms", "hold": "1s"},
             index,
-            {**index, "name": RECORDED, "series": [S], "coverage": "records"},
+            {**index, "name": RECORDED, "series": [STATEFUL], "coverage": "records"},
             {"name": PLAIN, "role": "plain", "refresh": "200ms", "hold": "1s"},
         ],
     }
@@ -148,21 +150,23 @@ def register(plane: ControlPlane, port: int) -> None:
     name = "v1beta1.external.metrics.k8s.io"
     plane.create(APISERVICES, {"metadata": {"name": name}, "spec": registration})
     eventually(
-        lambda: plane.ask("GET", f"{APISERVICES}/{name}").get("status", {}).get("conditions", []),
-        lambda found: any(
-            each["type"] == "Available" and each["status"] == "True" for each in found
+        lambda: (
+            plane.request("GET", f"{APISERVICES}/{name}").get("status", {}).get("conditions", [])
+        ),
+        lambda items: any(
+            item["type"] == "Available" and item["status"] == "True" for item in items
         ),
     )
 
 
-def value(plane: ControlPlane, metric: str, target: str) -> str:
+def metric_value(plane: ControlPlane, metric: str, target: str) -> str:
     """Return a metric's value through the API server, or the error code."""
     path = f"{ROOT}/namespaces/default/{metric}?labelSelector=hpa_target_name%3D{target}"
     try:
-        (item,) = plane.ask("GET", path)["items"]
-    except HTTPError as fault:
-        fault.close()
-        return str(fault.code)
+        (item,) = plane.request("GET", path)["items"]
+    except HTTPError as error:
+        error.close()
+        return str(error.code)
     return str(item["value"])
 
 
@@ -170,14 +174,14 @@ def export(
     api: FakePrometheus, target: str, expected: int | None, indices: Sequence[int] = ()
 ) -> None:
     """Publish a workload's expected replica count and stateful indexes."""
-    before = [each for each in api.samples if each.labels["hpa_target_name"] != target]
+    before = [sample for sample in api.samples if sample.labels["hpa_target_name"] != target]
     after = FakePrometheus()
-    place = {"target": target, "namespace": "default"}
+    labels = {"target": target, "namespace": "default"}
     # Future timestamps keep the samples fresh for the whole test.
     if expected is not None:
-        after.put_member(E, expected, member=f"{target}-0", age_s=-3600, **place)
+        after.put_member(EXPECTED, expected, member=f"{target}-0", age_s=-3600, **labels)
     for ordinal, index in enumerate(indices):
-        after.put_member(S, index, member=f"{target}-{ordinal}", age_s=-3600, **place)
+        after.put_member(STATEFUL, index, member=f"{target}-{ordinal}", age_s=-3600, **labels)
     # Replace the samples atomically.
     api.samples = [*before, *after.samples]
 
@@ -201,7 +205,7 @@ def stateful_set(name: str, replicas: int) -> Object:
     }
 
 
-def scaler(name: str, *metrics: str) -> Object:
+def hpa(name: str, *metrics: str) -> Object:
     """Return an HPA that follows absolute counts without tolerance or delay."""
     selector = {"matchLabels": {"hpa_target_name": name}}
     target = {"type": "AverageValue", "averageValue": "1"}
@@ -219,9 +223,12 @@ def scaler(name: str, *metrics: str) -> Object:
             "metrics": [
                 {
                     "type": "External",
-                    "external": {"metric": {"name": each, "selector": selector}, "target": target},
+                    "external": {
+                        "metric": {"name": metric, "selector": selector},
+                        "target": target,
+                    },
                 }
-                for each in metrics
+                for metric in metrics
             ],
             "behavior": {"scaleUp": rule, "scaleDown": rule},
         },
@@ -230,15 +237,17 @@ def scaler(name: str, *metrics: str) -> Object:
 
 def replicas(plane: ControlPlane, name: str) -> tuple[int, int]:
     """Return a StatefulSet's desired and current replicas."""
-    found = plane.ask("GET", f"{SETS}/{name}")
-    return found["spec"]["replicas"], found["status"].get("replicas", 0)
+    stored = plane.request("GET", f"{SETS}/{name}")
+    return stored["spec"]["replicas"], stored["status"].get("replicas", 0)
 
 
-def wait_for_replicas(plane: ControlPlane, name: str, number: int) -> None:
-    eventually(lambda: replicas(plane, name), lambda found: found == (number, number), limit_s=120)
+def wait_for_replicas(plane: ControlPlane, name: str, count: int) -> None:
+    eventually(
+        lambda: replicas(plane, name), lambda actual: actual == (count, count), timeout_s=120
+    )
 
 
 def condition(plane: ControlPlane, name: str) -> Any:
     """Return an HPA's ScalingActive condition."""
-    listed = plane.ask("GET", f"{SCALERS}/{name}").get("status", {}).get("conditions", [])
-    return next((each for each in listed if each["type"] == "ScalingActive"), {})
+    conditions = plane.request("GET", f"{HPAS}/{name}").get("status", {}).get("conditions", [])
+    return next((item for item in conditions if item["type"] == "ScalingActive"), {})

@@ -20,32 +20,32 @@ from tests.support.harness.ports import free_port
 from tests.support.harness.processes import Processes
 
 PROMETHEUS: Final = "prometheus"
-ANSWER_S: Final = 5.0
-SCRAPE: Final = "1s"
+REQUEST_TIMEOUT_S: Final = 5.0
+SCRAPE_INTERVAL: Final = "1s"
 
 
 class SharedBackends:
-    def __init__(self, folder: Path, processes: Processes, aside: BackgroundLoop) -> None:
+    def __init__(self, folder: Path, processes: Processes, background: BackgroundLoop) -> None:
         self.folder = folder
         self.processes = processes
-        self.aside = aside
+        self.background = background
         self.prometheus_port = free_port()
         self._targets = folder / "targets"
         self._targets.mkdir()
         self._stack = AsyncExitStack()
-        self.etcd: Etcd = aside.done(self._etcd())
+        self.etcd: Etcd = background.run(self._start_etcd())
 
-    async def _etcd(self) -> Etcd:
-        found = Etcd(self.processes, self.folder, EtcdOptions())
-        await found.start()
-        return found
+    async def _start_etcd(self) -> Etcd:
+        etcd = Etcd(self.processes, self.folder, EtcdOptions())
+        await etcd.start()
+        return etcd
 
     def start_prometheus(self, path: str) -> None:
         """Start Prometheus and wait until it is ready."""
         jobs = [{"files": [f"{self._targets}/*.json"], "refresh_interval": "1s"}]
-        scraped = {"job_name": "members", "file_sd_configs": jobs}
-        pace = {"scrape_interval": SCRAPE, "scrape_timeout": SCRAPE}
-        document = {"global": pace, "scrape_configs": [scraped]}
+        scrape_config = {"job_name": "members", "file_sd_configs": jobs}
+        timing = {"scrape_interval": SCRAPE_INTERVAL, "scrape_timeout": SCRAPE_INTERVAL}
+        document = {"global": timing, "scrape_configs": [scrape_config]}
         file = self.folder / "prometheus.json"
         file.write_text(json.dumps(document), encoding="utf-8")
         self.processes.start(
@@ -57,66 +57,66 @@ class SharedBackends:
                 f"--web.listen-address=127.0.0.1:{self.prometheus_port}",
             ],
         )
-        eventually(self._answers, bool, limit_s=30)
+        eventually(self._is_prometheus_ready, bool, timeout_s=30)
 
-    def scrape(self, name: str, targets: list[str], *, every: str = SCRAPE) -> None:
+    def scrape(self, name: str, targets: list[str], *, interval: str = SCRAPE_INTERVAL) -> None:
         """Set a workload's scrape targets."""
-        pace = {"__scrape_interval__": every, "__scrape_timeout__": SCRAPE}
-        body = json.dumps([{"targets": targets, "labels": pace}])
-        half = self._targets / f"{name}.part"
-        half.write_text(body, encoding="utf-8")
-        half.rename(self._targets / f"{name}.json")
+        timing = {"__scrape_interval__": interval, "__scrape_timeout__": SCRAPE_INTERVAL}
+        body = json.dumps([{"targets": targets, "labels": timing}])
+        partial = self._targets / f"{name}.part"
+        partial.write_text(body, encoding="utf-8")
+        partial.rename(self._targets / f"{name}.json")
 
-    def forget(self, name: str) -> None:
+    def remove_targets(self, name: str) -> None:
         """Remove a workload's scrape targets."""
         (self._targets / f"{name}.json").unlink()
 
     def query(self, text: str) -> list[float]:
         """Return the values of a query."""
         url = f"http://127.0.0.1:{self.prometheus_port}/api/v1/query?query={text}"
-        with urllib.request.urlopen(url, timeout=ANSWER_S) as answer:
-            found = json.load(answer)["data"]["result"]
-        return [float(each["value"][1]) for each in found]
+        with urllib.request.urlopen(url, timeout=REQUEST_TIMEOUT_S) as response:
+            samples = json.load(response)["data"]["result"]
+        return [float(sample["value"][1]) for sample in samples]
 
-    def line(self, before: int) -> TcpProxy:
+    def proxy(self, port: int) -> TcpProxy:
         """Return a proxy to a port; `close` stops it."""
-        return self.aside.done(self._stack.enter_async_context(tcp_proxy(before)))
+        return self.background.run(self._stack.enter_async_context(tcp_proxy(port)))
 
     def put(self, key: str, text: str) -> None:
-        self.aside.done(self.etcd.do(api.put(key, text)))
+        self.background.run(self.etcd.transact(api.put(key, text)))
 
     def keys(self, prefix: str) -> list[str]:
-        answer = self.aside.done(self.etcd.do(api.get(prefix, is_prefix=True)))
-        return sorted(each.key.decode() for each in answer.found[0].kvs)
+        response = self.background.run(self.etcd.transact(api.get(prefix, is_prefix=True)))
+        return sorted(entry.key.decode() for entry in response.ranges[0].kvs)
 
     def history(self, key: str) -> list[dict[str, Any]]:
         """Return a key's values since its creation or the last compaction, oldest first."""
-        found: list[dict[str, Any]] = []
+        values: list[dict[str, Any]] = []
         revision = 0
-        while (kept := self._at(key, revision)) is not None:
-            found.append(json.loads(base64.b64decode(kept["value"])))
-            revision = int(kept["mod_revision"]) - 1
-        return found[::-1]
+        while (entry := self._get_at_revision(key, revision)) is not None:
+            values.append(json.loads(base64.b64decode(entry["value"])))
+            revision = int(entry["mod_revision"]) - 1
+        return values[::-1]
 
     def close(self) -> None:
         """Close all proxies."""
-        self.aside.done(self._stack.aclose())
-        self.aside.done(self.etcd.hand.close())
+        self.background.run(self._stack.aclose())
+        self.background.run(self.etcd.admin.close())
 
-    def _at(self, key: str, revision: int) -> dict[str, Any] | None:
-        asked = {"key": base64.b64encode(key.encode()).decode(), "revision": str(revision)}
+    def _get_at_revision(self, key: str, revision: int) -> dict[str, Any] | None:
+        body = {"key": base64.b64encode(key.encode()).decode(), "revision": str(revision)}
         request = urllib.request.Request(
-            f"{self.etcd.url}/v3/kv/range", data=json.dumps(asked).encode()
+            f"{self.etcd.url}/v3/kv/range", data=json.dumps(body).encode()
         )
         try:
-            with urllib.request.urlopen(request, timeout=ANSWER_S) as answer:
-                kept: list[dict[str, Any]] = json.load(answer).get("kvs", [])
-        except urllib.error.HTTPError as fault:
-            fault.close()
+            with urllib.request.urlopen(request, timeout=REQUEST_TIMEOUT_S) as response:
+                entries: list[dict[str, Any]] = json.load(response).get("kvs", [])
+        except urllib.error.HTTPError as error:
+            error.close()
             return None
-        return kept[0] if kept else None
+        return entries[0] if entries else None
 
-    def _answers(self) -> bool:
+    def _is_prometheus_ready(self) -> bool:
         try:
             return self.query("vector(1)") == [1]
         except OSError:
@@ -131,10 +131,13 @@ def shared_backends(folder: Path) -> Iterator[SharedBackends]:
         pytest.skip(MISSING)
     if prometheus is None:
         pytest.skip("there is no prometheus on the path")
-    with Processes(folder / "logs", patience_s=1.0) as processes, BackgroundLoop() as aside:
-        found = SharedBackends(folder, processes, aside)
+    with (
+        Processes(folder / "logs", stop_timeout_s=1.0) as processes,
+        BackgroundLoop() as background,
+    ):
+        backends = SharedBackends(folder, processes, background)
         try:
-            found.start_prometheus(prometheus)
-            yield found
+            backends.start_prometheus(prometheus)
+            yield backends
         finally:
-            found.close()
+            backends.close()

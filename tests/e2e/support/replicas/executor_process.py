@@ -18,7 +18,7 @@ from tests.support.fakes.prometheus_api import FakePrometheus
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
-ANSWER_S: Final = 5.0
+REQUEST_TIMEOUT_S: Final = 5.0
 STOP_S: Final = 15.0
 LIMIT_S: Final = 30.0
 
@@ -33,7 +33,7 @@ class ExecutorProcess:
         executor: Mapping[str, Any],
         *,
         name: str = "executor",
-        **more: Any,
+        **overrides: Any,
     ) -> None:
         self.folder = folder
         self.name = name
@@ -52,7 +52,7 @@ class ExecutorProcess:
             "interval": "200ms",
             "callTimeout": "1s",
             "settle": "2s",
-            **more,
+            **overrides,
         }
         self.config = folder / f"{name}.yaml"
         self.config.write_text(json.dumps(document))
@@ -63,10 +63,10 @@ class ExecutorProcess:
     def __exit__(
         self,
         kind: type[BaseException] | None,
-        fault: BaseException | None,
+        error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        self.end(signal.SIGKILL)
+        self.stop(signal.SIGKILL)
 
     @property
     def log(self) -> Path:
@@ -83,12 +83,12 @@ class ExecutorProcess:
                 env={**os.environ, **self.environ},
             )
 
-    def end(self, how: signal.Signals = signal.SIGTERM) -> int:
+    def stop(self, sig: signal.Signals = signal.SIGTERM) -> int:
         """Stop the process and return its exit code."""
         process, self._process = self._process, None
         if process is None:
             return 0
-        process.send_signal(how)
+        process.send_signal(sig)
         return process.wait(STOP_S)
 
     def wait(self) -> int:
@@ -97,37 +97,39 @@ class ExecutorProcess:
         process, self._process = self._process, None
         return process.wait(STOP_S)
 
-    def page(self, path: str) -> bytes:
+    def get(self, path: str) -> bytes:
         """GET an endpoint; return empty bytes if it is unavailable."""
         try:
             url = f"http://127.0.0.1:{self.port}{path}"
-            with urllib.request.urlopen(url, timeout=ANSWER_S) as answer:
-                data: bytes = answer.read()
+            with urllib.request.urlopen(url, timeout=REQUEST_TIMEOUT_S) as response:
+                data: bytes = response.read()
                 return data
-        except HTTPError as fault:
-            return fault.read()
+        except HTTPError as error:
+            return error.read()
         except OSError:
             return b""
 
     def status(self) -> dict[str, Any]:
         """Return the status, or an empty dict if it is unavailable."""
-        found: dict[str, Any] = json.loads(self.page("/v1/status") or b"{}")
-        return found
+        status: dict[str, Any] = json.loads(self.get("/v1/status") or b"{}")
+        return status
 
-    def until(self, **facts: Any) -> dict[str, Any]:
+    def wait_for_status(self, **fields: Any) -> dict[str, Any]:
         """Wait until the status has these fields."""
         return eventually(
             self.status,
-            lambda found: all(found.get(name) == fact for name, fact in facts.items()),
-            limit_s=LIMIT_S,
+            lambda status: all(status.get(name) == value for name, value in fields.items()),
+            timeout_s=LIMIT_S,
         )
 
-    def until_it_says(self, words: str) -> dict[str, Any]:
-        """Wait until the reason of the last decision contains `words`."""
-        return eventually(self.status, lambda found: words in found.get("why", ""), limit_s=LIMIT_S)
+    def wait_for_reason(self, text: str) -> dict[str, Any]:
+        """Wait until the reason of the last decision contains `text`."""
+        return eventually(
+            self.status, lambda status: text in status.get("why", ""), timeout_s=LIMIT_S
+        )
 
     def metric(self, name: str) -> float:
-        text = self.page("/metrics").decode()
+        text = self.get("/metrics").decode()
         (value,) = (
             sample.value
             for family in text_string_to_metric_families(text)
@@ -138,8 +140,10 @@ class ExecutorProcess:
 
     def events(self, name: str) -> list[dict[str, Any]]:
         """Return the log entries of an event."""
-        lines = (json.loads(each) for each in self.log.read_text().splitlines() if each[:1] == "{")
-        return [each for each in lines if each["event"] == name]
+        entries = (
+            json.loads(line) for line in self.log.read_text().splitlines() if line[:1] == "{"
+        )
+        return [entry for entry in entries if entry["event"] == name]
 
 
 def publish_metrics(
@@ -152,7 +156,7 @@ def publish_metrics(
     target: str = "chat",
 ) -> None:
     """Publish the expected replica count and the stateful index."""
-    api.samples = [each for each in api.samples if each.labels["hpa_target_name"] != target]
+    api.samples = [sample for sample in api.samples if sample.labels["hpa_target_name"] != target]
     api.put_member("hpa_expect_replicas", expect, member="a", target=target)
     api.put_member("hpa_status_generation", generation, member="a", target=target)
     serving = set(serving)

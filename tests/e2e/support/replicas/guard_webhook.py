@@ -20,9 +20,9 @@ def registration(plane: ControlPlane, port: int, authority: trustme.CA | None = 
     body: Any = json.loads(json.dumps(document.value))
     bundle = (authority or plane.authority).cert_pem.bytes()
     for hook in body["webhooks"]:
-        where = hook["clientConfig"]["service"]["path"]
+        hook_path = hook["clientConfig"]["service"]["path"]
         hook["clientConfig"] = {
-            "url": f"https://127.0.0.1:{port}{where}",
+            "url": f"https://127.0.0.1:{port}{hook_path}",
             "caBundle": base64.b64encode(bundle).decode(),
         }
         # Fail closed, so that a webhook outage cannot pass a test.

@@ -15,94 +15,104 @@ FAIL_OVER_S: Final = LEASE_S + 5.0
 ROUND_S: Final = 3.0
 STATUS_AGE_S: Final = 6.0
 DATA_AGE_S: Final = 4.0
-STEADY: Final = 70
+STEADY_ROOMS: Final = 70
 """Rooms per member that keep the replica count stable; scale-down starts at 60."""
-CALM: Final = 20
+LOW_ROOMS: Final = 20
 
 
 class MemberGroup:
-    def __init__(self, meeting: SharedBackends, name: str, members: list[SidecarProcess]) -> None:
-        self.meeting = meeting
+    def __init__(self, backends: SharedBackends, name: str, members: list[SidecarProcess]) -> None:
+        self.backends = backends
         self.name = name
         self.members = members
-        self._begun = 0
+        self._history_start = 0
         self.key = f"/atapp/hpa/default/StatefulSet/apps/v1/{name}"
 
-    def __getitem__(self, number: int) -> SidecarProcess:
+    def __getitem__(self, index: int) -> SidecarProcess:
         """Return a member by index, starting at 1."""
-        return self.members[number - 1]
+        return self.members[index - 1]
 
-    def begin(self) -> None:
-        """Start all, and wait for them."""
+    def start_and_wait(self) -> None:
         self.start()
         self.wait()
 
     def start(self) -> None:
-        for each in self.members:
-            each.start()
+        for member in self.members:
+            member.start()
 
     def wait(self) -> None:
         """Wait until all members serve, a count is decided and the metrics are valid."""
-        self.until(is_serving)
-        self.until_expected(len(self.members))
-        self.until(lambda seen: not seen["inputs"][0]["downUnknown"], self.leader())
-        self._begun = len(self.meeting.history(self.key)) - 1
+        self.wait_for(is_serving)
+        self.wait_for_count(len(self.members))
+        self.wait_for(lambda status: not status["inputs"][0]["downUnknown"], self.leader())
+        self._history_start = len(self.backends.history(self.key)) - 1
 
-    def leader(self, *, but: SidecarProcess | None = None) -> SidecarProcess:
+    def leader(self, *, excluding: SidecarProcess | None = None) -> SidecarProcess:
         """Wait for an active leader."""
 
-        def look() -> list[SidecarProcess]:
-            others = [each for each in self.members if each is not but and each.is_running]
-            return [each for each in others if each.status().get("isLeader")]
+        def poll() -> list[SidecarProcess]:
+            others = [
+                member for member in self.members if member is not excluding and member.is_running
+            ]
+            return [member for member in others if member.status().get("isLeader")]
 
-        return eventually(look, lambda found: len(found) == 1, limit_s=LIMIT_S)[0]
+        return eventually(poll, lambda leaders: len(leaders) == 1, timeout_s=LIMIT_S)[0]
 
-    def load(self, rooms: int) -> None:
+    def set_load(self, rooms: int) -> None:
         """Set every application's room count."""
-        for each in self.members:
-            each.application.rooms = rooms
+        for member in self.members:
+            member.application.rooms = rooms
 
-    def until(
-        self, is_so: Callable[[Object], bool], *members: SidecarProcess, limit_s: float = LIMIT_S
+    def wait_for(
+        self,
+        predicate: Callable[[Object], bool],
+        *members: SidecarProcess,
+        limit_s: float = LIMIT_S,
     ) -> None:
         """Wait for a status condition on these members, by default on all."""
-        for each in members or self.members:
-            eventually(each.status, lambda seen: bool(seen) and is_so(seen), limit_s=limit_s)
+        for member in members or self.members:
+            eventually(
+                member.status, lambda status: bool(status) and predicate(status), timeout_s=limit_s
+            )
 
-    def until_expected(
+    def wait_for_count(
         self, count: int, *members: SidecarProcess, limit_s: float = LIMIT_S
     ) -> None:
         """Wait until the round to `count` replicas is done."""
-        self.until(lambda seen: is_done(seen, count), *members, limit_s=limit_s)
+        self.wait_for(lambda status: is_done(status, count), *members, limit_s=limit_s)
 
     def history(self) -> list[Object]:
         """Return every status since start-up completed."""
-        return self.meeting.history(self.key)[self._begun :]
+        return self.backends.history(self.key)[self._history_start :]
 
     def generations(self) -> list[int]:
         """Return the generation history without consecutive duplicates."""
-        found = [int(each["generation"]) for each in self.history()]
-        return [each for at, each in enumerate(found) if at == 0 or found[at - 1] != each]
+        values = [int(status["generation"]) for status in self.history()]
+        return [
+            value for index, value in enumerate(values) if index == 0 or values[index - 1] != value
+        ]
 
     def records(self) -> list[int]:
         """Return the indexes that have a protection record."""
-        kept = self.meeting.keys(f"{self.key}/.ready/")
-        return sorted(int(each.rpartition("/")[2]) for each in kept)
+        keys = self.backends.keys(f"{self.key}/.ready/")
+        return sorted(int(key.rpartition("/")[2]) for key in keys)
 
-    def order(self, replicas: int) -> None:
+    def override_replicas(self, replicas: int) -> None:
         """Send a manual override to the leader."""
-        self.leader().ask("/v1/replicas", {"replicas": replicas, "force": True})
+        self.leader().request("/v1/replicas", {"replicas": replicas, "force": True})
 
 
-def is_done(seen: Object, count: int) -> bool:
+def is_done(status: Object, count: int) -> bool:
     """Return whether the status shows a finished round with `count` replicas."""
-    found = seen.get("round") or {}
-    return found.get("phase") == "Done" and found.get("current") == found.get("expect") == count
+    current = status.get("round") or {}
+    return (
+        current.get("phase") == "Done" and current.get("current") == current.get("expect") == count
+    )
 
 
-def is_serving(seen: Object) -> bool:
+def is_serving(status: Object) -> bool:
     """Return whether a member is Target and Ready."""
-    return bool(seen["isTarget"] and seen["isReady"])
+    return bool(status["isTarget"] and status["isReady"])
 
 
 def is_consecutive(generations: list[int]) -> bool:
@@ -111,50 +121,52 @@ def is_consecutive(generations: list[int]) -> bool:
 
 @contextmanager
 def member_group(
-    meeting: SharedBackends,
+    backends: SharedBackends,
     name: str,
     count: int = 3,
     *,
-    begins: bool = True,
-    parts: Object | None = None,
+    autostart: bool = True,
+    overrides: Object | None = None,
 ) -> Iterator[MemberGroup]:
     """Run `count` members; by default, wait until they are stable."""
     with ExitStack() as stack:
         members = []
-        for number in range(1, count + 1):
-            rooms = application(name, f"{name}-{number - 1}", rooms=STEADY)
-            members.append(SidecarProcess(meeting, name, number, stack.enter_context(rooms)))
-        found = MemberGroup(meeting, name, members)
-        stack.callback(_end, found)
-        meeting.scrape(name, [each for member in members for each in member.targets])
-        for each in members:
-            each.configure(document(name, parts or {}))
-        if begins:
-            found.begin()
-        yield found
-        for each in members:
-            assert not each.is_running or each.logged("bug") == []
+        for index in range(1, count + 1):
+            app = application(name, f"{name}-{index - 1}", rooms=STEADY_ROOMS)
+            members.append(SidecarProcess(backends, name, index, stack.enter_context(app)))
+        group = MemberGroup(backends, name, members)
+        stack.callback(_stop_group, group)
+        backends.scrape(name, [target for member in members for target in member.targets])
+        for member in members:
+            member.configure(document(name, overrides or {}))
+        if autostart:
+            group.start_and_wait()
+        yield group
+        for member in members:
+            assert not member.is_running or member.log_entries("bug") == []
 
 
 @contextmanager
 def member_groups(
-    meeting: SharedBackends, wanted: Mapping[str, Object]
+    backends: SharedBackends, configs: Mapping[str, Object]
 ) -> Iterator[dict[str, MemberGroup]]:
     """Run several workloads, each with its own configuration."""
     with ExitStack() as stack:
-        found = {
-            name: stack.enter_context(member_group(meeting, name, begins=False, parts=parts))
-            for name, parts in wanted.items()
+        groups = {
+            name: stack.enter_context(
+                member_group(backends, name, autostart=False, overrides=overrides)
+            )
+            for name, overrides in configs.items()
         }
-        for each in found.values():
-            each.start()
-        for each in found.values():
-            each.wait()
-        yield found
+        for group in groups.values():
+            group.start()
+        for group in groups.values():
+            group.wait()
+        yield groups
 
 
-def _end(found: MemberGroup) -> None:
-    for each in found.members:
-        if each.is_running:
-            each.kill()
-    found.meeting.forget(found.name)
+def _stop_group(group: MemberGroup) -> None:
+    for member in group.members:
+        if member.is_running:
+            member.kill()
+    group.backends.remove_targets(group.name)

@@ -22,14 +22,14 @@ from tests.support.fakes.tcp_proxy import ProxyMode, TcpProxy
 
 Object = dict[str, Any]
 
-ANSWER_S: Final = 10.0
+REQUEST_TIMEOUT_S: Final = 10.0
 LIMIT_S: Final = 30.0
 PORT_MIN: Final = 20_000
 PORT_MAX: Final = 32_000
 PORTS: Final = 10_000
 """These ports are below the ephemeral range."""
 
-_SHORT: Final[Object] = {
+_SHORT_INTERVALS: Final[Object] = {
     "controller": {"enabled": True, "initWait": "1s", "leaseTtl": "3s", "stopGrace": "20s"},
     "metrics": {
         "enabled": True,
@@ -52,84 +52,87 @@ class MemberProxies(msgspec.Struct, frozen=True):
 
     etcd: TcpProxy
     prometheus: TcpProxy
-    pages: TcpProxy
+    metrics: TcpProxy
 
 
 class SidecarProcess:
     """A sidecar and its application. Ports stay the same across restarts."""
 
     def __init__(
-        self, meeting: SharedBackends, workload: str, number: int, beside: StubApplication
+        self, backends: SharedBackends, workload: str, index: int, application: StubApplication
     ) -> None:
-        self.name = f"{workload}-{number - 1}"
-        self.number = number
-        self.application = beside
-        self._meeting = meeting
-        self._calls, self._pages = _port(), _port()
-        self.lines = MemberProxies(
-            meeting.line(meeting.etcd.port),
-            meeting.line(meeting.prometheus_port),
-            meeting.line(self._pages),
+        self.name = f"{workload}-{index - 1}"
+        self.index = index
+        self.application = application
+        self._backends = backends
+        self._admin_port, self._metrics_port = _port(), _port()
+        self.proxies = MemberProxies(
+            backends.proxy(backends.etcd.port),
+            backends.proxy(backends.prometheus_port),
+            backends.proxy(self._metrics_port),
         )
-        self.file = meeting.folder / f"{self.name}.json"
+        self.file = backends.folder / f"{self.name}.json"
 
     @property
     def targets(self) -> list[str]:
         """Return the scrape targets."""
-        return [f"127.0.0.1:{self.lines.pages.port}", self.application.address]
+        return [f"127.0.0.1:{self.proxies.metrics.port}", self.application.address]
 
     @property
     def url(self) -> str:
         """Return the admin API's URL."""
-        return f"http://127.0.0.1:{self._calls}"
+        return f"http://127.0.0.1:{self._admin_port}"
 
     @property
     def is_running(self) -> bool:
-        return self.name in self._meeting.processes
+        return self.name in self._backends.processes
 
     @property
     def process_id(self) -> int:
-        return self._meeting.processes.process_id(self.name)
+        return self._backends.processes.process_id(self.name)
 
     def configure(self, document: Mapping[str, Any]) -> None:
         """Write the configuration for the next start."""
-        asked = f"http://{self.application.address}"
-        own = {
+        app_url = f"http://{self.application.address}"
+        defaults = {
             "store": {
                 "etcd": {
-                    "endpoints": [f"http://127.0.0.1:{self.lines.etcd.port}"],
+                    "endpoints": [f"http://127.0.0.1:{self.proxies.etcd.port}"],
                     "timeout": "1s",
                     "memberTtl": "3s",
                     "confirmInterval": "1s",
                 }
             },
-            "prometheus": {"url": f"http://127.0.0.1:{self.lines.prometheus.port}"},
+            "prometheus": {"url": f"http://127.0.0.1:{self.proxies.prometheus.port}"},
             "application": {
                 "timeout": "500ms",
-                **{each: f"{asked}/{each}" for each in ("ready", "stateful", "events")},
+                **{
+                    endpoint: f"{app_url}/{endpoint}"
+                    for endpoint in ("ready", "stateful", "events")
+                },
             },
             "process": {
-                "bindAddress": f"127.0.0.1:{self._calls}",
-                "metricsBindAddress": f"127.0.0.1:{self._pages}",
+                "bindAddress": f"127.0.0.1:{self._admin_port}",
+                "metricsBindAddress": f"127.0.0.1:{self._metrics_port}",
             },
         }
-        self.file.write_text(json.dumps(merged(own, document)), encoding="utf-8")
+        self.file.write_text(json.dumps(merged(defaults, document)), encoding="utf-8")
 
     def start(self) -> None:
         """Start the process without waiting for readiness."""
-        processes = self._meeting.processes
+        processes = self._backends.processes
         command = [sys.executable, "-m", "springtide", "replicas", "run"]
         processes.start(self.name, [*command, f"--config={self.file}", f"--name={self.name}"])
 
     def kill(self) -> None:
-        self._meeting.processes.stop(self.name, how=signal.SIGKILL)
+        self._backends.processes.stop(self.name, sig=signal.SIGKILL)
 
     def terminate(self) -> None:
         os.kill(self.process_id, signal.SIGTERM)
 
     def wait(self) -> int:
         """Wait for the process to exit and return its code."""
-        return self._meeting.processes.ended(self.name, limit_s=LIMIT_S)
+        return self._backends.processes.wait(self.name, timeout_s=LIMIT_S)
 
     def freeze(self) -> None:
         os.kill(self.process_id, signal.SIGSTOP)
@@ -139,7 +142,7 @@ class SidecarProcess:
 
     def cut(self, mode: ProxyMode = ProxyMode.REFUSE) -> None:
         """Disrupt the connection to etcd."""
-        self._meeting.aside.loop.call_soon_threadsafe(self.lines.etcd.turn, mode)
+        self._backends.background.loop.call_soon_threadsafe(self.proxies.etcd.set_mode, mode)
 
     def heal(self) -> None:
         """Restore the connection to etcd."""
@@ -147,56 +150,58 @@ class SidecarProcess:
 
     def cut_metrics(self, mode: ProxyMode) -> None:
         """Set the mode of the connection to Prometheus."""
-        self._meeting.aside.loop.call_soon_threadsafe(self.lines.prometheus.turn, mode)
+        self._backends.background.loop.call_soon_threadsafe(self.proxies.prometheus.set_mode, mode)
 
-    def hide(self, mode: ProxyMode = ProxyMode.REFUSE) -> None:
+    def block_scrapes(self, mode: ProxyMode = ProxyMode.REFUSE) -> None:
         """Set the mode of incoming scrapes."""
         self.application.is_scraped = mode is ProxyMode.PASS
-        self._meeting.aside.loop.call_soon_threadsafe(self.lines.pages.turn, mode)
+        self._backends.background.loop.call_soon_threadsafe(self.proxies.metrics.set_mode, mode)
 
-    def ask(self, path: str, body: Object | None = None) -> Any:
+    def request(self, path: str, body: Object | None = None) -> Any:
         """Call the admin API."""
         data = None if body is None else json.dumps(body).encode()
-        with urllib.request.urlopen(f"{self.url}{path}", data=data, timeout=ANSWER_S) as answer:
-            return json.load(answer)
+        with urllib.request.urlopen(
+            f"{self.url}{path}", data=data, timeout=REQUEST_TIMEOUT_S
+        ) as response:
+            return json.load(response)
 
     def status(self) -> Object:
         """Return the status, or an empty dict if it is unavailable."""
         try:
-            found: Object = self.ask("/v1/status")
+            status: Object = self.request("/v1/status")
         except OSError:
             return {}
-        return found
+        return status
 
-    def figure(self, name: str) -> float | None:
+    def metric(self, name: str) -> float | None:
         """Return the value of a single-series metric, or None."""
-        url = f"http://127.0.0.1:{self._pages}/metrics"
-        with urllib.request.urlopen(url, timeout=ANSWER_S) as answer:
-            families = text_string_to_metric_families(answer.read().decode())
+        url = f"http://127.0.0.1:{self._metrics_port}/metrics"
+        with urllib.request.urlopen(url, timeout=REQUEST_TIMEOUT_S) as response:
+            families = text_string_to_metric_families(response.read().decode())
         samples = (sample for family in families for sample in family.samples)
-        return next((each.value for each in samples if each.name == name), None)
+        return next((sample.value for sample in samples if sample.name == name), None)
 
-    def logged(self, event: str) -> list[Object]:
+    def log_entries(self, event: str) -> list[Object]:
         """Return the log entries of an event, across restarts."""
-        with self._meeting.processes.log(self.name).open(encoding="utf-8") as lines:
-            found = [json.loads(line) for line in lines if line.startswith("{")]
-        return [each for each in found if each["event"] == event]
+        with self._backends.processes.log(self.name).open(encoding="utf-8") as lines:
+            entries = [json.loads(line) for line in lines if line.startswith("{")]
+        return [entry for entry in entries if entry["event"] == event]
 
 
 def merged(first: Mapping[str, Any], second: Mapping[str, Any]) -> Object:
     """Merge documents recursively; None removes a field."""
-    found = dict(first)
+    result = dict(first)
     for name, value in second.items():
-        here = found.get(name)
-        if isinstance(here, Mapping) and isinstance(value, Mapping):
-            found[name] = merged(here, value)
+        current = result.get(name)
+        if isinstance(current, Mapping) and isinstance(value, Mapping):
+            result[name] = merged(current, value)
         else:
-            found[name] = value
-    return {name: value for name, value in found.items() if value is not None}
+            result[name] = value
+    return {name: value for name, value in result.items() if value is not None}
 
 
-def document(name: str, parts: Object) -> Object:
-    """Return a configuration with short intervals, overridden by `parts`."""
+def document(name: str, overrides: Object) -> Object:
+    """Return a configuration with short intervals, overridden by `overrides`."""
     rooms = {
         "metric": "rooms",
         "aggregation": {"operator": "sum"},
@@ -209,7 +214,7 @@ def document(name: str, parts: Object) -> Object:
         "workload": {"name": name, "kind": "StatefulSet", "service": name},
         "policies": {"custom": [rooms]},
     }
-    return merged(merged(head, _SHORT), parts)
+    return merged(merged(head, _SHORT_INTERVALS), overrides)
 
 
 _PORTS: Final = iter(range(PORT_MIN + os.getpid() % PORTS, PORT_MAX))

@@ -15,38 +15,38 @@ MetricsText = Callable[[str], str]
 
 
 class PodApplication:
-    """With `lets_go` it drains immediately; otherwise the test controls `holds`."""
+    """With `auto_drain` it drains immediately; otherwise the test controls `holds_state`."""
 
     def __init__(self, name: str, address: str, metrics: MetricsText) -> None:
         self.name = name
-        self.holds = True
+        self.holds_state = True
         self.is_loaded = True
-        self.lets_go = True
-        self.news: list[dict[str, Any]] = []
+        self.auto_drain = True
+        self.events: list[dict[str, Any]] = []
         self._metrics = metrics
         self._server = _Server(self, address)
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.05,))
         self._thread.start()
 
-    def page(self, path: str) -> str:
+    def response_body(self, path: str) -> str:
         """Return the response body for a path."""
         match path:
             case "/ready":
                 return str(self.is_loaded).lower()
             case "/stateful":
-                return str(self.holds).lower()
+                return str(self.holds_state).lower()
             case _:
                 return self._metrics(self.name)
 
-    def hear(self, news: dict[str, Any]) -> None:
+    def on_event(self, event: dict[str, Any]) -> None:
         """Record an event, and drain on leaving the Target."""
-        self.news.append(news)
-        if news["kind"] == "target_changed" and (news["isTarget"] or self.lets_go):
-            self.holds = news["isTarget"]
+        self.events.append(event)
+        if event["kind"] == "target_changed" and (event["isTarget"] or self.auto_drain):
+            self.holds_state = event["isTarget"]
 
-    def told(self, kind: str) -> list[dict[str, Any]]:
+    def events_of(self, kind: str) -> list[dict[str, Any]]:
         """Return the received events of one kind."""
-        return [each for each in self.news if each["kind"] == kind]
+        return [event for event in self.events if event["kind"] == kind]
 
     def close(self) -> None:
         self._server.shutdown()
@@ -66,14 +66,14 @@ class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_GET(self) -> None:
-        self._answer(self._application.page(self.path).encode())
+        self._respond(self._application.response_body(self.path).encode())
 
     def do_POST(self) -> None:
         data = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self._application.hear(json.loads(data))
-        self._answer(b"")
+        self._application.on_event(json.loads(data))
+        self._respond(b"")
 
-    def _answer(self, body: bytes) -> None:
+    def _respond(self, body: bytes) -> None:
         self.send_response(200)
         self.send_header("Content-Type", "text/plain")
         self.send_header("Content-Length", str(len(body)))

@@ -14,21 +14,23 @@ CONDITIONS: Final = ("PodScheduled", "Initialized", "ContainersReady", "Ready")
 def container_of(pod: Object) -> Object:
     """Return the only container of a pod."""
     (container,) = pod["spec"]["containers"]
-    found: Object = container
-    return found
+    typed: Object = container
+    return typed
 
 
-def port_of(container: Object, wanted: str | int) -> int:
+def port_of(container: Object, port: str | int) -> int:
     """Return a port of a container, by its name or number."""
-    named = {each["name"]: each["containerPort"] for each in container["ports"]}
-    return int(named.get(wanted, wanted))
+    named = {entry["name"]: entry["containerPort"] for entry in container["ports"]}
+    return int(named.get(port, port))
 
 
 def environment(pod: Object, address: str) -> dict[str, str]:
     """Return the variables of the container."""
     return {
-        each["name"]: each["value"] if "value" in each else _field(pod, each["valueFrom"], address)
-        for each in container_of(pod).get("env", [])
+        variable["name"]: variable["value"]
+        if "value" in variable
+        else _field(pod, variable["valueFrom"], address)
+        for variable in container_of(pod).get("env", [])
     }
 
 
@@ -47,16 +49,16 @@ def status_of(
     pod: Object, address: str, *, is_running: bool, is_ready: bool, restarts: int
 ) -> Object:
     """Return the status of a pod whose container runs, or was killed."""
-    container, stamp = container_of(pod), api_objects.stamp(now())
-    met = {each: is_ready or each in CONDITIONS[:2] for each in CONDITIONS}
+    container, stamp = container_of(pod), api_objects.format_time(now())
+    met = {name: is_ready or name in CONDITIONS[:2] for name in CONDITIONS}
     return {
         "phase": "Running",
         "podIP": address,
         "podIPs": [{"ip": address}],
         "startTime": stamp,
         "conditions": [
-            {"type": name, "status": str(is_so), "lastTransitionTime": stamp}
-            for name, is_so in met.items()
+            {"type": name, "status": str(is_met), "lastTransitionTime": stamp}
+            for name, is_met in met.items()
         ],
         "containerStatuses": [
             {

@@ -37,29 +37,33 @@ class LabelChange(msgspec.Struct, frozen=True):
 
 class PodWatch:
     def __init__(self, plane: ControlPlane) -> None:
-        self.hears: list[PodListener] = []
-        self.ended = threading.Event()
+        self.listeners: list[PodListener] = []
+        self.stopped = threading.Event()
         self._plane = plane
         self._last: dict[str, tuple[str, str, bool]] = {}
-        self._told: list[LabelChange] = []
+        self._changes: list[LabelChange] = []
 
-    def told(self, prefix: str, *, since_s: float = 0.0) -> list[LabelChange]:
+    def changes(self, prefix: str, *, since_s: float = 0.0) -> list[LabelChange]:
         """Return the changes of pods with this name prefix, in order."""
-        return [each for each in self._told if each.pod.startswith(prefix) and each.at_s >= since_s]
+        return [
+            change
+            for change in self._changes
+            if change.pod.startswith(prefix) and change.at_s >= since_s
+        ]
 
     def deletions(self, prefix: str, *, since_s: float = 0.0) -> list[LabelChange]:
-        return [each for each in self.told(prefix, since_s=since_s) if each.is_deleted]
+        return [change for change in self.changes(prefix, since_s=since_s) if change.is_deleted]
 
-    def follow(self) -> None:
+    def run(self) -> None:
         """Watch until stopped."""
-        listed = self._plane.ask("GET", PODS)
-        for each in listed["items"]:
-            self._take("ADDED", each)
-        version = listed["metadata"]["resourceVersion"]
-        while not self.ended.is_set():
+        pod_list = self._plane.request("GET", PODS)
+        for item in pod_list["items"]:
+            self._on_event("ADDED", item)
+        version = pod_list["metadata"]["resourceVersion"]
+        while not self.stopped.is_set():
             for kind, pod in self._stream(version):
                 version = pod["metadata"]["resourceVersion"]
-                self._take(kind, pod)
+                self._on_event(kind, pod)
 
     def _stream(self, version: str) -> Iterator[tuple[str, Object]]:
         query = f"watch=1&timeoutSeconds={WATCH_S}&resourceVersion={version}"
@@ -74,30 +78,30 @@ class PodWatch:
                 assert event["type"] != "ERROR", event
                 yield event["type"], event["object"]
 
-    def _take(self, kind: str, pod: Object) -> None:
+    def _on_event(self, kind: str, pod: Object) -> None:
         metadata = pod["metadata"]
         labels = metadata.get("labels", {})
-        now = (
+        state = (
             labels.get(TARGET_LABEL, ""),
             labels.get(READY_LABEL, ""),
             "deletionTimestamp" in metadata,
         )
-        if kind != "DELETED" and self._last.get(metadata["uid"]) != now:
-            self._last[metadata["uid"]] = now
-            self._told.append(LabelChange(metadata["name"], *now, time.monotonic()))
-        for hear in self.hears:
-            hear(kind, pod)
+        if kind != "DELETED" and self._last.get(metadata["uid"]) != state:
+            self._last[metadata["uid"]] = state
+            self._changes.append(LabelChange(metadata["name"], *state, time.monotonic()))
+        for listener in self.listeners:
+            listener(kind, pod)
 
 
 @contextmanager
 def watching(plane: ControlPlane) -> Iterator[PodWatch]:
     """Watch pods in a thread, and assert that the thread survives."""
-    found = PodWatch(plane)
-    thread = threading.Thread(target=found.follow)
+    watch = PodWatch(plane)
+    thread = threading.Thread(target=watch.run)
     thread.start()
     try:
-        yield found
+        yield watch
         assert thread.is_alive(), "nobody has watched"
     finally:
-        found.ended.set()
+        watch.stopped.set()
         thread.join()

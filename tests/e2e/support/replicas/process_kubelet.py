@@ -48,33 +48,33 @@ class ProcessKubelet:
         self,
         plane: ControlPlane,
         api_url: str,
-        houses: Mapping[str, PodHooks],
+        hooks_by_app: Mapping[str, PodHooks],
         metrics: Callable[[str], str],
     ) -> None:
         self.plane = plane
         self.api_url = api_url
-        self.houses = houses
+        self.hooks_by_app = hooks_by_app
         self.metrics = metrics
         self.pods: dict[str, RunningPod] = {}
-        self.hooks: dict[str, list[int]] = {}
+        self.prestop_codes: dict[str, list[int]] = {}
         """Responses to preStop hooks."""
-        self.codes: dict[str, list[int]] = {}
-        """Exit codes by pod."""
-        self._of: dict[str, RunningPod] = {}
+        self.exit_codes: dict[str, list[int]] = {}
+        """By pod name."""
+        self._pods_by_uid: dict[str, RunningPod] = {}
         self._threads: list[threading.Thread] = []
 
     def register(self) -> None:
         self.plane.create(NODES, api_objects.node_object(FakeNode(name=NODE), when=now()))
 
-    def hear(self, kind: str, pod: Object) -> None:
+    def on_event(self, kind: str, pod: Object) -> None:
         """Handle a pod watch event."""
         metadata = pod["metadata"]
         uid, app = metadata["uid"], metadata.get("labels", {}).get("app")
-        if app not in self.houses or not pod["spec"].get("nodeName"):
+        if app not in self.hooks_by_app or not pod["spec"].get("nodeName"):
             return
-        running = self._of.get(uid)
+        running = self._pods_by_uid.get(uid)
         if running is None and kind != "DELETED":
-            running = self._of[uid] = self.pods[metadata["name"]] = RunningPod(self, pod)
+            running = self._pods_by_uid[uid] = self.pods[metadata["name"]] = RunningPod(self, pod)
             thread = threading.Thread(target=running.run)
             self._threads.append(thread)
             thread.start()
@@ -83,9 +83,9 @@ class ProcessKubelet:
 
     def close(self) -> None:
         """Kill all pods without a graceful shutdown."""
-        for each in self._of.values():
-            each.is_over = True
-            each.deleted.set()
+        for pod in self._pods_by_uid.values():
+            pod.is_aborted = True
+            pod.deleted.set()
         for thread in self._threads:
             thread.join()
 
@@ -94,13 +94,13 @@ class RunningPod:
     def __init__(self, kubelet: ProcessKubelet, pod: Object) -> None:
         self.name: str = pod["metadata"]["name"]
         self.deleted = threading.Event()
-        self.is_over = False
+        self.is_aborted = False
         self._kubelet = kubelet
         self._pod = pod
-        self._house = kubelet.houses[pod["metadata"]["labels"]["app"]]
-        self.address = self._house.address(self.name)
+        self._hooks = kubelet.hooks_by_app[pod["metadata"]["labels"]["app"]]
+        self.address = self._hooks.address(self.name)
         self._restarts = 0
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
         self._application: PodApplication | None = None
 
     @property
@@ -120,15 +120,15 @@ class RunningPod:
         """Run the pod until it is deleted."""
         self.start()
         self.deleted.wait()
-        if self.is_running and not self.is_over:
-            self._ask_hook()
-        self._end(signal.SIGKILL if self.is_over else signal.SIGTERM)
-        if not self.is_over:
+        if self.is_running and not self.is_aborted:
+            self._run_prestop_hook()
+        self._stop(signal.SIGKILL if self.is_aborted else signal.SIGTERM)
+        if not self.is_aborted:
             self._remove()
 
     def start(self) -> None:
         """Start the process and report Running, then Ready."""
-        with self._turn:
+        with self._lock:
             self._application = PodApplication(self.name, self.address, self._kubelet.metrics)
             self._report(is_running=True, is_ready=False)
             self._kubelet.plane.processes.start(
@@ -136,7 +136,7 @@ class RunningPod:
             )
         url = self.url("metrics")
         end_s = time.monotonic() + READY_S
-        while not _answers(f"{url}/readyz") and not self.deleted.is_set():
+        while not _is_ready(f"{url}/readyz") and not self.deleted.is_set():
             assert time.monotonic() < end_s, f"{self.name} is never ready"
             self.deleted.wait(PROBE_S)
         if not self.deleted.is_set():
@@ -144,7 +144,7 @@ class RunningPod:
 
     def kill(self) -> None:
         """Simulate an OOM kill, without an automatic restart."""
-        self._end(signal.SIGKILL)
+        self._stop(signal.SIGKILL)
         self._report(is_running=False, is_ready=False)
 
     def restart(self) -> None:
@@ -153,45 +153,45 @@ class RunningPod:
         self.start()
 
     def _command(self) -> list[str]:
-        path = self._house.configure(self.name, self.address, self._account())
+        path = self._hooks.configure(self.name, self.address, self._kubeconfig())
         return [sys.executable, "-m", "springtide", "replicas", "run", f"--config={path}"]
 
-    def _account(self) -> str:
+    def _kubeconfig(self) -> str:
         """Return a kubeconfig with the pod's ServiceAccount token."""
         plane, account = self._kubelet.plane, self._pod["spec"]["serviceAccountName"]
         path = f"/api/v1/namespaces/default/serviceaccounts/{account}/token"
         body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
         token = plane.create(path, body)["status"]["token"]
         return kubeconfig(
-            plane.site.file(f"{self.name}-kubeconfig.json"),
+            plane.layout.file(f"{self.name}-kubeconfig.json"),
             self._kubelet.api_url,
             user={"token": token},
-            cluster={"certificate-authority": str(plane.site.file("ca.pem"))},
+            cluster={"certificate-authority": str(plane.layout.file("ca.pem"))},
         )
 
-    def _ask_hook(self) -> None:
+    def _run_prestop_hook(self) -> None:
         hook = container_of(self._pod)["lifecycle"]["preStop"]["httpGet"]
         grace_s = self._pod["spec"]["terminationGracePeriodSeconds"]
         code = 0
         try:
             with urllib.request.urlopen(
                 f"{self.url(hook['port'])}{hook['path']}", timeout=grace_s
-            ) as answer:
-                code = answer.status
-        except HTTPError as fault:
-            code = fault.code
-            fault.close()
+            ) as response:
+                code = response.status
+        except HTTPError as error:
+            code = error.code
+            error.close()
         except OSError:
             pass
-        self._kubelet.hooks.setdefault(self.name, []).append(code)
+        self._kubelet.prestop_codes.setdefault(self.name, []).append(code)
 
-    def _end(self, how: signal.Signals) -> None:
-        with self._turn:
+    def _stop(self, sig: signal.Signals) -> None:
+        with self._lock:
             application, self._application = self._application, None
             if application is None:
                 return
-            code = self._kubelet.plane.processes.stop(self.name, how=how)
-            self._kubelet.codes.setdefault(self.name, []).append(code)
+            code = self._kubelet.plane.processes.stop(self.name, sig=sig)
+            self._kubelet.exit_codes.setdefault(self.name, []).append(code)
             application.close()
 
     def _report(self, *, is_running: bool, is_ready: bool) -> None:
@@ -203,8 +203,8 @@ class RunningPod:
             restarts=self._restarts,
         )
         body = {"metadata": {"uid": self._pod["metadata"]["uid"]}, "status": status}
-        _unless_gone(
-            lambda: self._kubelet.plane.ask(
+        _ignore_deleted(
+            lambda: self._kubelet.plane.request(
                 "PATCH", f"{PODS}/{self.name}/status", body, content_type=MERGE
             )
         )
@@ -214,22 +214,24 @@ class RunningPod:
             "gracePeriodSeconds": 0,
             "preconditions": {"uid": self._pod["metadata"]["uid"]},
         }
-        _unless_gone(lambda: self._kubelet.plane.ask("DELETE", f"{PODS}/{self.name}", options))
+        _ignore_deleted(
+            lambda: self._kubelet.plane.request("DELETE", f"{PODS}/{self.name}", options)
+        )
 
 
-def _answers(url: str) -> bool:
+def _is_ready(url: str) -> bool:
     try:
-        with urllib.request.urlopen(url, timeout=5) as answer:
-            return bool(answer.status == 200)
+        with urllib.request.urlopen(url, timeout=5) as response:
+            return bool(response.status == 200)
     except OSError:
         return False
 
 
-def _unless_gone(work: Callable[[], object]) -> None:
+def _ignore_deleted(call: Callable[[], object]) -> None:
     """Ignore errors for a pod that was deleted or replaced."""
     try:
-        work()
-    except HTTPError as fault:
-        fault.close()
-        if fault.code not in {404, 409}:
+        call()
+    except HTTPError as error:
+        error.close()
+        if error.code not in {404, 409}:
             raise

@@ -10,49 +10,52 @@ from typing import Final
 from tests.e2e.support.replicas.member_group import MemberGroup
 
 PUSH_S: Final = 0.5
-ANSWER_S: Final = 0.5
+REQUEST_TIMEOUT_S: Final = 0.5
 
 
 class Collector:
     """Polls members, instead of receiving pushes, and keeps their last metrics."""
 
-    def __init__(self, fleet: MemberGroup) -> None:
-        self._pages = {each: "" for member in fleet.members for each in member.targets}
-        self._ended = threading.Event()
+    def __init__(self, group: MemberGroup) -> None:
+        self._text_by_target = {target: "" for member in group.members for target in member.targets}
+        self._stopped = threading.Event()
         self._threads = [
-            threading.Thread(target=self._follow, args=(each,), name=f"push of {each}")
-            for each in self._pages
+            threading.Thread(target=self._poll, args=(target,), name=f"push of {target}")
+            for target in self._text_by_target
         ]
-        for each in self._threads:
-            each.start()
+        for thread in self._threads:
+            thread.start()
 
     def text(self) -> str:
-        lines = "".join(self._pages.values()).splitlines()
-        return "".join(f"{each}\n" for each in lines if each and not each.startswith("#"))
+        lines = "".join(self._text_by_target.values()).splitlines()
+        return "".join(f"{line}\n" for line in lines if line and not line.startswith("#"))
 
     def close(self) -> None:
-        self._ended.set()
-        for each in self._threads:
-            each.join()
+        self._stopped.set()
+        for thread in self._threads:
+            thread.join()
 
-    def _follow(self, target: str) -> None:
-        while not self._ended.wait(PUSH_S):
+    def _poll(self, target: str) -> None:
+        while not self._stopped.wait(PUSH_S):
             url = f"http://{target}/metrics"
-            with suppress(OSError), urllib.request.urlopen(url, timeout=ANSWER_S) as answer:
-                self._pages[target] = answer.read().decode()
+            with (
+                suppress(OSError),
+                urllib.request.urlopen(url, timeout=REQUEST_TIMEOUT_S) as response,
+            ):
+                self._text_by_target[target] = response.read().decode()
 
 
 @contextmanager
-def collector(fleet: MemberGroup) -> Iterator[str]:
+def collector(group: MemberGroup) -> Iterator[str]:
     """Run a collector for a workload and yield its address."""
-    found = Collector(fleet)
+    poller = Collector(group)
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             self.send_response(200)
             self.send_header("Content-Type", "text/plain; version=0.0.4")
             self.end_headers()
-            self.wfile.write(found.text().encode())
+            self.wfile.write(poller.text().encode())
 
         def log_message(self, *_: object) -> None:
             """Suppress request logging."""
@@ -66,4 +69,4 @@ def collector(fleet: MemberGroup) -> Iterator[str]:
         server.shutdown()
         thread.join()
         server.server_close()
-        found.close()
+        poller.close()

@@ -15,7 +15,7 @@ import msgspec
 from tests.e2e.support.commands import Object
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.objects import PODS, a_pod
-from tests.e2e.support.replicas.autoscaling import SCALERS
+from tests.e2e.support.replicas.autoscaling import HPAS
 from tests.support.fakes.kubernetes.hpa import (
     AMBIGUOUS,
     ReconcileResult,
@@ -24,7 +24,7 @@ from tests.support.fakes.kubernetes.hpa import (
 )
 from tests.support.fakes.kubernetes.hpa_behavior import DOWN, UP, HpaHistory, Rules
 from tests.support.fakes.kubernetes.hpa_calculator import Items
-from tests.support.fakes.kubernetes.hpa_cases import LOOSE, ROWS, HpaCase, autoscaler_of
+from tests.support.fakes.kubernetes.hpa_cases import DEFAULT_TOLERANCE, ROWS, HpaCase, autoscaler_of
 from tests.support.fakes.scripted_server import Body, ScriptedReply
 from tests.support.harness.polling import eventually
 
@@ -52,9 +52,9 @@ def slug(name: str) -> str:
 BY_SLUG: Final = {slug(name): row for name, row in ROWS.items()}
 
 
-def define(plane: ControlPlane) -> None:
+def install_crd(plane: ControlPlane) -> None:
     """Install the Crew CRD."""
-    columns = {
+    schema = {
         "type": "object",
         "properties": {
             "spec": {"type": "object", "properties": {"replicas": {"type": "integer"}}},
@@ -73,59 +73,59 @@ def define(plane: ControlPlane) -> None:
         "name": "v1",
         "served": True,
         "storage": True,
-        "schema": {"openAPIV3Schema": columns},
+        "schema": {"openAPIV3Schema": schema},
         "subresources": {"status": {}, "scale": paths},
     }
     names = {"plural": "crews", "singular": "crew", "kind": "Crew", "listKind": "CrewList"}
     spec = {"group": GROUP, "scope": "Namespaced", "names": names, "versions": [version]}
     plane.create(DEFINITIONS, {"metadata": {"name": f"crews.{GROUP}"}, "spec": spec})
-    eventually(lambda: is_served(plane), bool, limit_s=30)
+    eventually(lambda: is_served(plane), bool, timeout_s=30)
 
 
 def is_served(plane: ControlPlane) -> bool:
     """Return whether crews can be listed."""
     try:
-        return "items" in plane.ask("GET", CREWS)
-    except HTTPError as fault:
-        fault.close()
+        return "items" in plane.request("GET", CREWS)
+    except HTTPError as error:
+        error.close()
         return False
 
 
-def answer(path: str, _request: Body) -> ScriptedReply | Body | list[Any]:
+def serve_metrics(path: str, _request: Body) -> ScriptedReply | Body | list[Any]:
     """Serve a case's values as an external metrics API."""
-    asked = urlsplit(path)
-    selector = parse_qs(asked.query)["labelSelector"][0]
+    url = urlsplit(path)
+    selector = parse_qs(url.query)["labelSelector"][0]
     row = BY_SLUG[selector.partition("=")[2]]
-    items = row.answers[METRICS.index(asked.path.rpartition("/")[2])]
+    items = row.values[METRICS.index(url.path.rpartition("/")[2])]
     if items is None:
         return ScriptedReply(status=503, body=b'{"kind":"Status","status":"Failure","code":503}')
-    return _listed(items)
+    return _value_list(items)
 
 
-def _listed(items: Items) -> Body:
-    listed = [
+def _value_list(items: Items) -> Body:
+    values = [
         {
             "metricName": "e",
             "metricLabels": {},
             "timestamp": "2026-01-02T03:04:05Z",
-            "value": f"{each}m",
+            "value": f"{millis}m",
         }
-        for each in items
+        for millis in items
     ]
     kind = {"kind": "ExternalMetricValueList", "apiVersion": "external.metrics.k8s.io/v1beta1"}
-    return {**kind, "metadata": {}, "items": listed}
+    return {**kind, "metadata": {}, "items": values}
 
 
 def create(plane: ControlPlane, name: str, row: HpaCase) -> None:
     """Create a case's Crew, ready pods and HPA."""
     scale = row.scale
     kind = {"apiVersion": f"{GROUP}/v1", "kind": "Crew", "metadata": {"name": name}}
-    plane.create(CREWS, {**kind, "spec": {"replicas": scale.wanted}})
-    status = {"replicas": scale.there, "selector": f"app={name}"}
-    plane.ask("PATCH", f"{CREWS}/{name}/status", {"status": status}, content_type=MERGE)
+    plane.create(CREWS, {**kind, "spec": {"replicas": scale.desired}})
+    status = {"replicas": scale.current, "selector": f"app={name}"}
+    plane.request("PATCH", f"{CREWS}/{name}/status", {"status": status}, content_type=MERGE)
     for number in range(scale.ready):
         ready_pod(plane, f"{name}-{number}", app=name)
-    plane.create(SCALERS, autoscaler(name, row))
+    plane.create(HPAS, autoscaler(name, row))
 
 
 def ready_pod(plane: ControlPlane, name: str, *, app: str) -> None:
@@ -135,7 +135,7 @@ def ready_pod(plane: ControlPlane, name: str, *, app: str) -> None:
     plane.create(PODS, body)
     ready = {"type": "Ready", "status": "True"}
     status = {"phase": "Running", "conditions": [ready]}
-    plane.ask("PATCH", f"{PODS}/{name}/status", {"status": status}, content_type=MERGE)
+    plane.request("PATCH", f"{PODS}/{name}/status", {"status": status}, content_type=MERGE)
 
 
 def autoscaler(name: str, row: HpaCase) -> Object:
@@ -149,8 +149,8 @@ def autoscaler(name: str, row: HpaCase) -> Object:
         "metadata": {"name": name},
         "spec": {
             "scaleTargetRef": {"apiVersion": f"{GROUP}/v1", "kind": "Crew", "name": name},
-            "minReplicas": row.bounds.least,
-            "maxReplicas": row.bounds.most,
+            "minReplicas": row.bounds.minimum,
+            "maxReplicas": row.bounds.maximum,
             "metrics": [
                 {
                     "type": "External",
@@ -159,7 +159,7 @@ def autoscaler(name: str, row: HpaCase) -> Object:
                         "target": {"type": row.kind, key: "1"},
                     },
                 }
-                for metric, _ in zip(METRICS, row.answers, strict=False)
+                for metric, _ in zip(METRICS, row.values, strict=False)
             ],
             "behavior": behavior,
         },
@@ -167,7 +167,7 @@ def autoscaler(name: str, row: HpaCase) -> Object:
 
 
 def _rules(rules: Rules, row: HpaCase) -> Object:
-    tolerance = {} if row.tolerance == LOOSE else {"tolerance": "0"}
+    tolerance = {} if row.tolerance == DEFAULT_TOLERANCE else {"tolerance": "0"}
     if rules in DEFAULT_RULES:
         return tolerance
     return {
@@ -175,8 +175,8 @@ def _rules(rules: Rules, row: HpaCase) -> Object:
         "stabilizationWindowSeconds": int(rules.window_s),
         "selectPolicy": rules.select,
         "policies": [
-            {"type": each.kind, "value": each.value, "periodSeconds": int(each.period_s)}
-            for each in rules.policies
+            {"type": policy.kind, "value": policy.value, "periodSeconds": int(policy.period_s)}
+            for policy in rules.policies
         ],
     }
 
@@ -186,17 +186,17 @@ class ScaleRecorder:
 
     def __init__(self, plane: ControlPlane, rows: Mapping[str, HpaCase]) -> None:
         self._plane = plane
-        self._written = {name: [row.scale.wanted] for name, row in rows.items()}
+        self._written = {name: [row.scale.desired] for name, row in rows.items()}
 
-    def look(self) -> dict[str, HpaObservation]:
+    def poll(self) -> dict[str, HpaObservation]:
         """Poll and return the observations so far."""
-        for each in self._plane.ask("GET", CREWS)["items"]:
-            written = self._written[each["metadata"]["name"]]
-            if each["spec"]["replicas"] != written[-1]:
-                written.append(each["spec"]["replicas"])
+        for crew in self._plane.request("GET", CREWS)["items"]:
+            written = self._written[crew["metadata"]["name"]]
+            if crew["spec"]["replicas"] != written[-1]:
+                written.append(crew["spec"]["replicas"])
         reasons = {
-            each["metadata"]["name"]: active_reason(each)
-            for each in self._plane.ask("GET", SCALERS)["items"]
+            item["metadata"]["name"]: active_reason(item)
+            for item in self._plane.request("GET", HPAS)["items"]
         }
         return {
             name: HpaObservation(written=list(written), reason=reasons[name])
@@ -206,18 +206,18 @@ class ScaleRecorder:
 
 def active_reason(scaler: Object) -> str:
     """Return the reason of the condition ScalingActive, empty if there is none yet."""
-    listed: Sequence[Object] = scaler.get("status", {}).get("conditions", [])
-    found = [each["reason"] for each in listed if each["type"] == "ScalingActive"]
-    return found[0] if found else ""
+    conditions: Sequence[Object] = scaler.get("status", {}).get("conditions", [])
+    reasons = [item["reason"] for item in conditions if item["type"] == "ScalingActive"]
+    return reasons[0] if reasons else ""
 
 
 def simulated(row: HpaCase) -> HpaObservation:
     """Return the fake HPA's result for a case."""
     autoscaler = autoscaler_of(row)
-    written = reconcile_repeatedly(autoscaler, row.scale, row.answers)
-    scale = msgspec.structs.replace(row.scale, wanted=written[-1])
+    written = reconcile_repeatedly(autoscaler, row.scale, row.values)
+    scale = msgspec.structs.replace(row.scale, desired=written[-1])
     last: ReconcileResult = reconcile(
-        autoscaler, HpaHistory(), scale=scale, answers=row.answers, now_s=0.0
+        autoscaler, HpaHistory(), scale=scale, metric_values=row.values, now_s=0.0
     )[1]
     assert last.reason != AMBIGUOUS
     return HpaObservation(written=written, reason=last.reason)

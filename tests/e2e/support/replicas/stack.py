@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.e2e.conftest import Planes
+from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import Object, PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.node_fleet import BackgroundLoop
@@ -21,9 +21,9 @@ from tests.e2e.support.rbac import ROOT, grant
 from tests.e2e.support.replicas.autoscaling import (
     ACCOUNT,
     DEPLOY,
-    FAST,
-    E,
-    S,
+    EXPECTED,
+    FAST_HPA_FLAGS,
+    STATEFUL,
     ServerProcess,
     register,
     serve,
@@ -38,7 +38,7 @@ from tests.support.fakes.tcp_proxy import ProxyMode, TcpProxy, tcp_proxy
 from tools.kubectl import MISSING as KUBECTL_MISSING
 from tools.kubectl import find_kubectl
 
-SILENCE_S: Final = 3600
+NODE_GRACE_S: Final = 3600
 """Our node has no heartbeat."""
 GUARD: Final = "system:serviceaccount:kube-system:springtide-replicas-guard"
 
@@ -46,44 +46,46 @@ GUARD: Final = "system:serviceaccount:kube-system:springtide-replicas-guard"
 class FullStack(StackBase):
     def __init__(self, plane: ControlPlane, folder: Path) -> None:
         super().__init__(plane, folder)
-        self.companies: dict[str, StackWorkload] = {}
+        self.workloads: dict[str, StackWorkload] = {}
         self.adapter: ServerProcess
-        self._aside: BackgroundLoop
-        self._line: TcpProxy
+        self._background: BackgroundLoop
+        self._proxy: TcpProxy
 
     def cut(self, *, is_cut: bool) -> None:
         """Partition only the members from the API server, or reconnect them."""
         mode = ProxyMode.REFUSE if is_cut else ProxyMode.PASS
-        self._aside.loop.call_soon_threadsafe(self._line.turn, mode)
+        self._background.loop.call_soon_threadsafe(self._proxy.set_mode, mode)
 
-    def says(self, pod: str) -> str:
+    def load_metrics(self, pod: str) -> str:
         """Return the load metrics of a pod's application."""
-        return self.companies[pod.partition("-")[0]].says(pod)
+        return self.workloads[pod.partition("-")[0]].load_metrics(pod)
 
     @contextmanager
     def running(self) -> Iterator[None]:
         """Run all components except the workloads."""
         with ExitStack() as stack:
-            self._aside = stack.enter_context(BackgroundLoop())
-            opened = tcp_proxy(self.plane.site.ports.api)
-            self._line = self._aside.done(opened.__aenter__())
-            stack.callback(lambda: self._aside.done(opened.__aexit__(None, None, None)))
-            houses = {name: each.house for name, each in self.companies.items()}
-            url = f"https://127.0.0.1:{self._line.port}"
-            self.kubelet = ProcessKubelet(self.plane, url, houses, self.says)
+            self._background = stack.enter_context(BackgroundLoop())
+            proxy_context = tcp_proxy(self.plane.layout.ports.api)
+            self._proxy = self._background.run(proxy_context.__aenter__())
+            stack.callback(lambda: self._background.run(proxy_context.__aexit__(None, None, None)))
+            hooks = {name: workload.hooks for name, workload in self.workloads.items()}
+            url = f"https://127.0.0.1:{self._proxy.port}"
+            self.kubelet = ProcessKubelet(self.plane, url, hooks, self.load_metrics)
             self.kubelet.register()
             stack.callback(self.kubelet.close)
             self._start_prometheus()
             self._start_adapter()
             self._start_guard()
             self.watch = stack.enter_context(watching(self.plane))
-            self.watch.hears.append(self.kubelet.hear)
+            self.watch.listeners.append(self.kubelet.on_event)
             yield
 
     def _start_prometheus(self) -> None:
         program = shutil.which("prometheus")
         assert program is not None
-        scrapes = [each for company in self.companies.values() for each in company.scrapes()]
+        scrapes = [
+            config for workload in self.workloads.values() for config in workload.scrape_configs()
+        ]
         file = self.folder / "prometheus.json"
         file.write_text(json.dumps({"scrape_configs": scrapes}))
         options = [
@@ -94,13 +96,13 @@ class FullStack(StackBase):
         self.plane.processes.start("prometheus", [program, *options])
 
     def _start_adapter(self) -> None:
-        own = {"refresh": "500ms", "hold": "3s", "maxAge": "10s"}
+        timing = {"refresh": "500ms", "hold": "3s", "maxAge": "10s"}
         document: Object = {
             "kind": "ReplicasAdapterConfiguration",
             "prometheus": {"url": self.prometheus},
             "metrics": [
-                {"name": E, "role": "expected", **own},
-                {"name": S, "role": "index", **own},
+                {"name": EXPECTED, "role": "expected", **timing},
+                {"name": STATEFUL, "role": "index", **timing},
             ],
         }
         self.adapter = serve(self.plane, "adapter", document)
@@ -110,39 +112,45 @@ class FullStack(StackBase):
         document: Object = {
             "kind": "ReplicasGuardConfiguration",
             "prometheus": {"url": self.prometheus},
-            "index": {"name": S, "role": "index", "refresh": "500ms", "hold": "3s"},
+            "index": {"name": STATEFUL, "role": "index", "refresh": "500ms", "hold": "3s"},
         }
         guard = serve(self.plane, "guard", document)
         self.plane.create(HOOKS, registration(self.plane, guard.port))
 
 
 @contextmanager
-def full_stack(planes: Planes, folder: Path, **companies: dict[str, Any]) -> Iterator[FullStack]:
+def full_stack(
+    planes: PlaneFactory, folder: Path, **workloads: dict[str, Any]
+) -> Iterator[FullStack]:
     """Run the stack and assert that no component logs an unexpected exception."""
     if shutil.which("prometheus") is None:
         pytest.skip("There is no prometheus: install it.")
     if find_kubectl() is None:
         pytest.skip(KUBECTL_MISSING)
-    found = FullStack(_plane(planes), folder)
-    for net, (name, more) in enumerate(companies.items(), start=21):
-        found.companies[name] = StackWorkload(found, StackIdentity(name=name, **more), net=net)
-    with found.running():
-        yield found
-    for name in found.plane.processes.names:
-        assert '"event":"bug"' not in found.plane.processes.log(name).read_text(errors="replace")
+    stack = FullStack(_plane(planes), folder)
+    for subnet, (name, fields) in enumerate(workloads.items(), start=21):
+        stack.workloads[name] = StackWorkload(
+            stack, StackIdentity(name=name, **fields), subnet=subnet
+        )
+    with stack.running():
+        yield stack
+    for name in stack.plane.processes.names:
+        assert '"event":"bug"' not in stack.plane.processes.log(name).read_text(errors="replace")
 
 
-def _plane(planes: Planes) -> ControlPlane:
+def _plane(planes: PlaneFactory) -> ControlPlane:
     """Return a control plane with controllers and a namespace administrator."""
     users = ACCOUNT | {"guard": f"guard-token,{GUARD},8"}
-    found = planes(
-        PlaneOptions(has_controllers=True, users=users, controller_flags=FAST, grace_s=SILENCE_S)
+    plane = planes(
+        PlaneOptions(
+            has_controllers=True, users=users, controller_flags=FAST_HPA_FLAGS, grace_s=NODE_GRACE_S
+        )
     )
     for name in ("adapter", "guard"):
-        grant(found, DEPLOY / f"replicas-{name}" / "rbac.yaml")
+        grant(plane, DEPLOY / f"replicas-{name}" / "rbac.yaml")
     group = "rbac.authorization.k8s.io"
     role = {"kind": "ClusterRole", "name": "cluster-admin", "apiGroup": group}
-    nobody = {"kind": "User", "name": "nobody", "apiGroup": group}
-    body = {"metadata": {"name": "people"}, "roleRef": role, "subjects": [nobody]}
-    found.create(f"{ROOT}/namespaces/default/rolebindings", body)
-    return found
+    subject = {"kind": "User", "name": "nobody", "apiGroup": group}
+    body = {"metadata": {"name": "people"}, "roleRef": role, "subjects": [subject]}
+    plane.create(f"{ROOT}/namespaces/default/rolebindings", body)
+    return plane

@@ -26,11 +26,11 @@ class StackBase:
 
     def kubectl(self, *arguments: str, text: str = "", user: str = "admin") -> str:
         """Run kubectl, assert success and return its output."""
-        done = self.tries(*arguments, text=text, user=user)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        result = self.try_kubectl(*arguments, text=text, user=user)
+        assert result.returncode == 0, result.stderr
+        return result.stdout
 
-    def tries(
+    def try_kubectl(
         self, *arguments: str, text: str = "", user: str = "admin"
     ) -> "subprocess.CompletedProcess[str]":
         """Run kubectl without checking its exit code."""
@@ -41,10 +41,13 @@ class StackBase:
         return subprocess.run(command, input=text, capture_output=True, text=True, check=False)
 
 
-def springtide(*words: str) -> str:
+def springtide(*arguments: str) -> str:
     """Run the CLI and return its output."""
-    done = subprocess.run(
-        [sys.executable, "-m", "springtide", *words], capture_output=True, text=True, check=False
+    result = subprocess.run(
+        [sys.executable, "-m", "springtide", *arguments],
+        capture_output=True,
+        text=True,
+        check=False,
     )
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    assert result.returncode == 0, result.stderr
+    return result.stdout

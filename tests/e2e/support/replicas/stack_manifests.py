@@ -9,8 +9,8 @@ import msgspec
 from tests.e2e.support.commands import Object
 from tests.e2e.support.replicas.pod_application import PORT
 
-CALLS, PAGES = 9398, 9399
-SCRAPE: Final = "1s"
+ADMIN_PORT, METRICS_PORT = 9398, 9399
+SCRAPE_INTERVAL: Final = "1s"
 UP, DOWN = 100, 80
 """Scale-up and scale-down thresholds per member."""
 
@@ -40,7 +40,7 @@ def configuration(identity: StackIdentity, prometheus: str) -> Object:
             "pullInterval": "1s",
             "pullRetryInterval": "1s",
             "exportInterval": "1s",
-            "scrapeInterval": SCRAPE,
+            "scrapeInterval": SCRAPE_INTERVAL,
         },
         "policies": {
             "custom": [
@@ -60,20 +60,20 @@ def configuration(identity: StackIdentity, prometheus: str) -> Object:
 
 def pod_configuration(document: Object, address: str, kubeconfig: str) -> Object:
     """Adapt the configuration to a pod's loopback address."""
-    beside = f"http://{address}:{PORT}"
+    app_url = f"http://{address}:{PORT}"
     kubernetes = {**document["store"]["kubernetes"], "kubeconfig": kubeconfig}
     return {
         **document,
         "store": {"kubernetes": kubernetes},
         "application": {
-            "ready": f"{beside}/ready",
-            "stateful": f"{beside}/stateful",
-            "events": f"{beside}/events",
+            "ready": f"{app_url}/ready",
+            "stateful": f"{app_url}/stateful",
+            "events": f"{app_url}/events",
         },
         "process": {
             **document["process"],
-            "bindAddress": f"{address}:{CALLS}",
-            "metricsBindAddress": f"{address}:{PAGES}",
+            "bindAddress": f"{address}:{ADMIN_PORT}",
+            "metricsBindAddress": f"{address}:{METRICS_PORT}",
         },
     }
 
@@ -84,7 +84,7 @@ def workload(identity: StackIdentity, replicas: int) -> Object:
     container = {
         "name": "member",
         "image": "registry.invalid/member:1",
-        "ports": [{"name": "metrics", "containerPort": PAGES}],
+        "ports": [{"name": "metrics", "containerPort": METRICS_PORT}],
     }
     kinds: Object = {
         "StatefulSet": {"serviceName": identity.name, "podManagementPolicy": "Parallel"},
@@ -112,7 +112,7 @@ def targets(addresses: Mapping[str, str]) -> list[Object]:
     """Return the targets that Prometheus pod discovery would produce."""
     return [
         {
-            "targets": [f"{address}:{PAGES}"],
+            "targets": [f"{address}:{METRICS_PORT}"],
             "labels": {
                 "__meta_kubernetes_namespace": "default",
                 "__meta_kubernetes_pod_name": name,
@@ -123,25 +123,25 @@ def targets(addresses: Mapping[str, str]) -> list[Object]:
     ]
 
 
-def scrapes(identity: StackIdentity, found: Object, files: Path) -> Sequence[Object]:
+def scrape_configs(identity: StackIdentity, monitor: Object, files: Path) -> Sequence[Object]:
     """Translate a PodMonitor as prometheus-operator does, and add the applications."""
-    (endpoint,) = found["spec"]["podMetricsEndpoints"]
-    words = {"sourceLabels": "source_labels", "targetLabel": "target_label"}
+    (endpoint,) = monitor["spec"]["podMetricsEndpoints"]
+    field_names = {"sourceLabels": "source_labels", "targetLabel": "target_label"}
     relabelled = [
-        {words.get(key, key): value for key, value in each.items()}
-        for each in endpoint["relabelings"]
+        {field_names.get(key, key): value for key, value in rule.items()}
+        for rule in endpoint["relabelings"]
     ]
     shared = {
-        "scrape_interval": SCRAPE,
-        "scrape_timeout": SCRAPE,
+        "scrape_interval": SCRAPE_INTERVAL,
+        "scrape_timeout": SCRAPE_INTERVAL,
         "honor_labels": endpoint["honorLabels"],
         "metrics_path": endpoint["path"],
         "file_sd_configs": [{"files": [str(files)]}],
         "metric_relabel_configs": endpoint["metricRelabelings"],
     }
-    beside = {"source_labels": ["application"], "target_label": "__address__"}
-    gone = {"action": "labeldrop", "regex": "application"}
+    app_rule = {"source_labels": ["application"], "target_label": "__address__"}
+    drop_rule = {"action": "labeldrop", "regex": "application"}
     return (
-        {"job_name": identity.name, "relabel_configs": [*relabelled, gone], **shared},
-        {"job_name": f"{identity.name}-app", "relabel_configs": [*relabelled, beside, gone], **shared},
+        {"job_name": identity.name, "relabel_configs": [*relabelled, drop_rule], **shared},
+        {"job_name": f"{identity.name}-app", "relabel_configs": [*relabelled, app_rule, drop_rule], **shared},
     )  # fmt: skip

@@ -23,11 +23,11 @@ HANGING: Final = "hanging"
 
 class ReceivedEvent(msgspec.Struct, frozen=True):
     at_s: float
-    news: dict[str, Any]
+    body: dict[str, Any]
 
     @property
     def kind(self) -> str:
-        return str(self.news["kind"])
+        return str(self.body["kind"])
 
 
 class StubApplication:
@@ -39,9 +39,9 @@ class StubApplication:
         self.rooms = rooms
         self.metric = "rooms"
         self.is_scraped = True
-        self.told: list[ReceivedEvent] = []
+        self.events: list[ReceivedEvent] = []
         self._labels = LABELS.format(workload=workload, member=member)
-        self._ended = threading.Event()
+        self._stopped = threading.Event()
         self._server = _Server(("127.0.0.1", 0), _Handler)
         self._server.application = self
         self.address = f"127.0.0.1:{self._server.server_port}"
@@ -50,25 +50,24 @@ class StubApplication:
         )
         self._thread.start()
 
-    def news(self, kind: str) -> list[ReceivedEvent]:
+    def events_of(self, kind: str) -> list[ReceivedEvent]:
         """Return the received events of one kind."""
-        return [each for each in list(self.told) if each.kind == kind]
+        return [event for event in list(self.events) if event.kind == kind]
 
-    def answer(self, path: str) -> str | None:
+    def response_body(self, path: str) -> str | None:
         """Return the response body, or None for an error."""
         if path == "/metrics":
-            return self.page() if self.is_scraped else None
-        said = self.ready if path == "/ready" else self.stateful
-        if said == HANGING:
-            self._ended.wait(HANG_S_MAX)
-        return None if said == BROKEN else said
+            return self.metrics_text() if self.is_scraped else None
+        value = self.ready if path == "/ready" else self.stateful
+        if value == HANGING:
+            self._stopped.wait(HANG_S_MAX)
+        return None if value == BROKEN else value
 
-    def page(self) -> str:
-        """Return the metrics text."""
+    def metrics_text(self) -> str:
         return f"{self.metric}{{{self._labels}}} {self.rooms}\n"
 
     def close(self) -> None:
-        self._ended.set()
+        self._stopped.set()
         self._server.shutdown()
         self._thread.join()
         self._server.server_close()
@@ -86,9 +85,9 @@ class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_GET(self) -> None:
-        said = self._application.answer(self.path)
-        body = (said or "").encode()
-        self.send_response(500 if said is None else 200)
+        text = self._application.response_body(self.path)
+        body = (text or "").encode()
+        self.send_response(500 if text is None else 200)
         self.send_header("Content-Type", "text/plain; version=0.0.4")
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -96,7 +95,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        self._application.told.append(ReceivedEvent(time.monotonic(), json.loads(body)))
+        self._application.events.append(ReceivedEvent(time.monotonic(), json.loads(body)))
         self.send_response(204)
         self.end_headers()
 
@@ -111,8 +110,8 @@ class _Handler(BaseHTTPRequestHandler):
 
 @contextmanager
 def application(workload: str, member: str, *, rooms: int) -> Iterator[StubApplication]:
-    found = StubApplication(workload, member, rooms=rooms)
+    stub = StubApplication(workload, member, rooms=rooms)
     try:
-        yield found
+        yield stub
     finally:
-        found.close()
+        stub.close()

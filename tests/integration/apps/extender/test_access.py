@@ -17,7 +17,7 @@ from tests.support.harness.loopback import call
 from tests.support.harness.simulation_server import SimulationPki
 
 OPEN = {"/healthz", "/livez", "/readyz", "/version", "/openapi.json", "/webhook"}
-ALL = {each.path for each in ENDPOINTS}
+ALL = {endpoint.path for endpoint in ENDPOINTS}
 WHY = {"/v1/why"}
 
 
@@ -45,23 +45,25 @@ async def review(token: str) -> str:
 def test_allowed_endpoints(
     tmp_path: Path, client: str, header: str, config: dict[str, Any], allowed: set[str]
 ) -> None:
-    papers = SimulationPki(tmp_path)
+    pki = SimulationPki(tmp_path)
     entry = AccessEntry(mode="restricted", why_identities=("reader",), **config)
     guard = RestrictedAccess(
         entry, SimulationClocks(MachineClock(), MachineWallClock()), review=review
     )
     options: dict[str, Any] = {
-        "tls": papers.of("scheduler") if client == "certified" else papers.anonymous(),
+        "tls": pki.client_context("scheduler") if client == "certified" else pki.anonymous(),
         "source": "127.0.0.1" if client == "local" else "127.0.0.2",
         "extra": header and f"{header}\r\n",
     }
 
     async def work() -> dict[str, int]:
-        cluster, certificates = MemoryCluster(FakeCluster().store), ServerCertificates(papers.files)
+        cluster, certificates = MemoryCluster(FakeCluster().store), ServerCertificates(pki.files)
         async with running_extender(cluster, certificates=certificates, guard=guard) as extender:
             return {
-                each.path: (await call(extender.calls, each.method, each.path, **options)).status
-                for each in ENDPOINTS
+                endpoint.path: (
+                    await call(extender.calls, endpoint.method, endpoint.path, **options)
+                ).status
+                for endpoint in ENDPOINTS
             }
 
     assert {path for path, status in run(work()).items() if status not in (401, 403)} == allowed

@@ -18,7 +18,7 @@ from springtide.wire.k8s.leases import lease_object
 from tests.support.fakes.clock import FirstRng
 from tests.support.fakes.kube_api import KubeApi, serve_api
 from tests.support.fakes.list_server import kubeconfig
-from tests.support.fakes.memory_cluster import LEASE_PLACE
+from tests.support.fakes.memory_cluster import LEASE_RESOURCE
 from tests.support.fakes.tcp_proxy import tcp_proxy
 from tests.support.harness.extender import FakeCluster, run, running_extender
 from tests.support.harness.loopback import CapturedLog
@@ -32,9 +32,9 @@ async def poll(condition: Callable[[], object]) -> None:
 def test_all_watches_restart_only_if_the_lease_was_renewed_unseen(tmp_path: Path) -> None:
     world, log = FakeCluster(), CapturedLog()
     lease = Lease(namespace="ns", name="lease", holder="host_1", duration_s=1)
-    world.store.create(LEASE_PLACE, "ns", lease_object(lease))
+    world.store.create(LEASE_RESOURCE, "ns", lease_object(lease))
     api = KubeApi(world.store)
-    waiting = InformerTiming(clock=MachineClock(), rng=FirstRng())
+    timing = InformerTiming(clock=MachineClock(), rng=FirstRng())
 
     async def work() -> None:
         async with serve_api(api) as url, tcp_proxy(int(url.rpartition(":")[2])) as relay:
@@ -42,9 +42,9 @@ def test_all_watches_restart_only_if_the_lease_was_renewed_unseen(tmp_path: Path
             async with (
                 await connect(ConnectionOptions(kubeconfig=config)) as connection,
                 running_extender(
-                    KubeCluster(connection, waiting=waiting),
-                    candidacy=LeaderElectionConfig(namespace="ns", name="lease", identity="host"),
-                    watchdog=LeaseWatchdog(connection, waiting=waiting, log=log),
+                    KubeCluster(connection, waiting=timing),
+                    election=LeaderElectionConfig(namespace="ns", name="lease", identity="host"),
+                    watchdog=LeaseWatchdog(connection, timing=timing, log=log),
                 ) as extender,
             ):
                 await poll(lambda: extender.log.of("lost"))
@@ -53,10 +53,10 @@ def test_all_watches_restart_only_if_the_lease_was_renewed_unseen(tmp_path: Path
                 relay.freeze()
                 world.add_node("a")
                 world.store.merge(
-                    LEASE_PLACE, "ns", "lease", {"spec": {"leaseDurationSeconds": 3600}}
+                    LEASE_RESOURCE, "ns", "lease", {"spec": {"leaseDurationSeconds": 3600}}
                 )
                 await poll(
-                    lambda: extender.process.scheduling.is_leading and "a" in extender.live.stock
+                    lambda: extender.server.driver.is_leading and "a" in extender.scheduler.nodes
                 )
 
                 pod = world.add_pod("train", gpu=1)

@@ -36,28 +36,28 @@ Samples = dict[tuple[str, frozenset[tuple[str, str]]], float]
 
 
 def samples(text: str) -> Samples:
-    """Return HAMi's own numbers by name and labels, but for the version."""
-    found = filter(None, map(SAMPLE.fullmatch, text.splitlines()))
+    """Return HAMi's samples by name and labels, without the build info."""
+    matches = filter(None, map(SAMPLE.fullmatch, text.splitlines()))
     return {
-        (each["name"], frozenset(LABEL.findall(each["labels"]))): float(each["value"])
-        for each in found
-        if each["name"].startswith("hami_") and each["name"] != BUILD
+        (match["name"], frozenset(LABEL.findall(match["labels"]))): float(match["value"])
+        for match in matches
+        if match["name"].startswith("hami_") and match["name"] != BUILD
     }
 
 
-def dumped(moment: str) -> FakeCluster:
-    """Return the cluster of a dump, whose plugins have just answered."""
+def load_dump(moment: str) -> FakeCluster:
+    """Return the cluster of a dump, with fresh device plugin handshakes."""
     world = FakeCluster()
-    for each in json.loads(gzip.decompress((DUMP / f"{moment}.json.gz").read_bytes()))["items"]:
-        metadata = each["metadata"]
+    for item in json.loads(gzip.decompress((DUMP / f"{moment}.json.gz").read_bytes()))["items"]:
+        metadata = item["metadata"]
         if HANDSHAKE in metadata.get("annotations", {}):
             metadata["annotations"][HANDSHAKE] = "Reported"
-        world.store.create(PLACES[each["kind"]], metadata.get("namespace", ""), each)
+        world.store.create(PLACES[item["kind"]], metadata.get("namespace", ""), item)
     return world
 
 
 @pytest.mark.parametrize("moment", ["before", "after"])
-def test_every_number_of_hami_is_served_again(moment: str) -> None:
+def test_metrics_equal_the_recorded_metrics_of_hami(moment: str) -> None:
     config = parse_device_config(
         (DUMP / "hami-device-config.yaml").read_bytes(), "the configuration"
     )
@@ -65,42 +65,44 @@ def test_every_number_of_hami_is_served_again(moment: str) -> None:
         build_families(config, PlacementPolicies()),
         DeviceSchedulerSettings(scheduler_name=SCHEDULER),
     )
-    served = gzip.decompress((DUMP / f"{moment}-hami-metrics.txt.gz").read_bytes()).decode()
+    recorded = gzip.decompress((DUMP / f"{moment}-hami-metrics.txt.gz").read_bytes()).decode()
 
     async def work() -> str:
-        async with running_extender(MemoryCluster(dumped(moment).store), live=live) as extender:
+        async with running_extender(
+            MemoryCluster(load_dump(moment).store), scheduler=live
+        ) as extender:
             return (await extender.get("/metrics")).body.decode()
 
-    ours = samples(run(work()))
+    actual = samples(run(work()))
 
-    assert len(ours) > 1000
-    assert ours == samples(served)
+    assert len(actual) > 1000
+    assert actual == samples(recorded)
 
 
-def allocation(position: int, **made: object) -> dict[str, object]:
-    """Return one entry of what is written on a pod about its MIG instances."""
+def allocation(position: int, **fields: object) -> dict[str, object]:
+    """Return one entry of a pod's MIG allocation annotation."""
     return {
         "containerIndex": 0,
         "deviceIndex": position,
         "gpuUUID": "GPU-0",
         "profile": "1g.5gb",
         "placement": {"start": 6 - position, "size": 1},
-        **made,
+        **fields,
     }
 
 
-def test_mig_instances_are_told_once_their_plugin_has_made_them() -> None:
+def test_mig_instances_are_reported_once_the_plugin_has_created_them() -> None:
     world = FakeCluster()
     world.add_node("gpu-1", mig_card())
-    made = {"migUUID": "MIG-a", "gpuInstanceID": 7, "computeInstanceID": 0}
+    instance = {"migUUID": "MIG-a", "gpuInstanceID": 7, "computeInstanceID": 0}
     text = "GPU-0,NVIDIA,4864,15:GPU-0,NVIDIA,4864,15:;"
-    notes = {
+    annotations = {
         NODE: "gpu-1",
         "hami.io/vgpu-devices-allocated": text,
-        "hami.io/vgpu-mig-allocations": json.dumps([allocation(0, **made), allocation(1)]),
+        "hami.io/vgpu-mig-allocations": json.dumps([allocation(0, **instance), allocation(1)]),
     }
     running_pod = pod_object("train", gpu=2, gpumem=4000)
-    running_pod["metadata"]["annotations"] = notes
+    running_pod["metadata"]["annotations"] = annotations
     running_pod["spec"]["nodeName"] = "gpu-1"
     world.store.create(PODS, "team", running_pod)
 
@@ -108,9 +110,9 @@ def test_mig_instances_are_told_once_their_plugin_has_made_them() -> None:
         async with running_extender(MemoryCluster(world.store)) as extender:
             return (await extender.get("/metrics")).body.decode()
 
-    served = run(work())
+    exposition = run(work())
 
-    (line,) = [each for each in served.splitlines() if each.startswith(f"{INSTANCE}{{")]
+    (line,) = [sample for sample in exposition.splitlines() if sample.startswith(f"{INSTANCE}{{")]
     assert line == (
         f'{INSTANCE}{{node="gpu-1",device_uuid="GPU-0",device_index="0",mig_uuid="MIG-a",'
         'profile="1g.5gb",gpu_instance_id="7",compute_instance_id="0",'
@@ -120,14 +122,16 @@ def test_mig_instances_are_told_once_their_plugin_has_made_them() -> None:
 
 def test_legacy_metrics_have_the_labels_that_hami_declares() -> None:
     async def work() -> str:
-        cluster = MemoryCluster(dumped("after").store)
+        cluster = MemoryCluster(load_dump("after").store)
         async with running_extender(
             cluster, settings=ExtenderSettings(legacy_metrics=True)
         ) as extender:
             return (await extender.get("/metrics")).body.decode()
 
-    found = filter(None, map(SAMPLE.fullmatch, run(work()).splitlines()))
-    labels = {each["name"]: set(dict(LABEL.findall(each["labels"]))) - {"zone"} for each in found}
+    matches = filter(None, map(SAMPLE.fullmatch, run(work()).splitlines()))
+    labels = {
+        match["name"]: set(dict(LABEL.findall(match["labels"]))) - {"zone"} for match in matches
+    }
 
     device = {"nodeid", "deviceuuid", "deviceidx"}
     assert labels["nodeGPUMemoryPercentage"] == device

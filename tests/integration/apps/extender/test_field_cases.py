@@ -16,7 +16,7 @@ from tests.support.harness.extender import (
 from tests.support.harness.loopback import call
 
 NULL = b"null"
-FILTERS_WITHOUT_SENSE: list[bytes | dict[str, Any]] = [
+MALFORMED_FILTERS: list[bytes | dict[str, Any]] = [
     b"",
     NULL,
     {"NodeNames": ["n1"]},
@@ -33,73 +33,72 @@ def one_node() -> FakeCluster:
     return world
 
 
-def assert_nothing_is_held(extender: RunningExtender) -> None:
-    """See that no call has left anything."""
-    assert not extender.live.tracking.reservations
-    assert not extender.live.ledger.holdings
-    assert not extender.live.ledger.quotas.counts()
+def assert_nothing_reserved(extender: RunningExtender) -> None:
+    assert not extender.scheduler.pods.reservations
+    assert not extender.scheduler.ledger.holdings
+    assert not extender.scheduler.ledger.quotas.counts()
 
 
-@pytest.mark.parametrize("body", FILTERS_WITHOUT_SENSE)
-def test_fc_025_a_filter_call_without_sense_gets_an_error_and_changes_nothing(
+@pytest.mark.parametrize("body", MALFORMED_FILTERS)
+def test_fc_025_malformed_filter_call_returns_an_error_and_changes_nothing(
     body: bytes | dict[str, Any],
 ) -> None:
     world = one_node()
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
-            answered = await extender.post("/filter", body)
-            assert_nothing_is_held(extender)
+            response = await extender.post("/filter", body)
+            assert_nothing_reserved(extender)
             after = await extender.filter(world.add_pod("p", gpu=1), "n1")
 
-            assert answered["Error"]
-            assert (answered["Nodes"], answered["NodeNames"]) == (None, None)
+            assert response["Error"]
+            assert (response["Nodes"], response["NodeNames"]) == (None, None)
             assert after["NodeNames"] == ["n1"]
 
     run(work())
 
 
-def test_fc_025_a_bind_call_without_sense_gets_an_error_and_changes_nothing() -> None:
+def test_fc_025_malformed_bind_call_returns_an_error_and_changes_nothing() -> None:
     world = one_node()
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
-            answered = await extender.post("/bind", {})
+            response = await extender.post("/bind", {})
 
-            assert answered["Error"] == "extender binding args missing PodName"
+            assert response["Error"] == "extender binding args missing PodName"
             assert world.lock("n1") is None
-            assert_nothing_is_held(extender)
+            assert_nothing_reserved(extender)
 
     run(work())
 
 
-def lowered(value: dict[str, Any]) -> dict[str, Any]:
-    """Return a call as people write it by hand."""
-    return {f"{key[0].lower()}{key[1:]}": each for key, each in value.items()}
+def lower_camel_keys(value: dict[str, Any]) -> dict[str, Any]:
+    """Return the body as it is often written by hand."""
+    return {f"{key[0].lower()}{key[1:]}": item for key, item in value.items()}
 
 
 @pytest.mark.parametrize("amount", ["1000", 1000])
-def test_fc_040_both_spellings_of_a_call_are_read_and_answered_as_go_spells_them(
+def test_fc_040_accepts_both_key_cases_and_responds_with_go_field_names(
     amount: str | int,
 ) -> None:
-    async def filtered(*, is_lowered: bool) -> dict[str, Any]:
+    async def filter_and_bind(*, is_lower: bool) -> dict[str, Any]:
         world = one_node()
         pod = world.add_pod("p", gpu=1)
         pod["spec"]["containers"][0]["resources"]["limits"]["nvidia.com/gpumem"] = amount
         body = {"Pod": pod, "Nodes": None, "NodeNames": ["n1"]}
         async with running_extender(FailingCluster(world.store)) as extender:
-            found: dict[str, Any] = await extender.post(
-                "/filter", lowered(body) if is_lowered else body
+            response: dict[str, Any] = await extender.post(
+                "/filter", lower_camel_keys(body) if is_lower else body
             )
             assert await extender.bind(pod, "n1") == ""
             memory = world.annotations("p")["hami.io/vgpu-devices-allocated"].split(",")[2]
             assert memory == "1000"
-            return found
+            return response
 
-    spelled, low = (run(filtered(is_lowered=each)) for each in (False, True))
+    upper, lower = (run(filter_and_bind(is_lower=is_lower)) for is_lower in (False, True))
 
-    assert spelled == low
-    assert spelled == {
+    assert upper == lower
+    assert upper == {
         "Nodes": None,
         "NodeNames": ["n1"],
         "FailedNodes": None,
@@ -108,39 +107,39 @@ def test_fc_040_both_spellings_of_a_call_are_read_and_answered_as_go_spells_them
     }
 
 
-def test_fc_043_a_filter_call_with_both_forms_of_nodes_is_refused_before_any_work() -> None:
+def test_fc_043_rejects_a_filter_call_with_both_nodes_and_node_names() -> None:
     world = one_node()
     pod = world.add_pod("p", gpu=1)
     both = {"Pod": pod, "NodeNames": ["n1"], "Nodes": {"items": [{"metadata": {"name": "n1"}}]}}
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
-            answered = await extender.post("/filter", both)
+            response = await extender.post("/filter", both)
 
-            assert "Nodes and NodeNames are mutually exclusive" in answered["Error"]
-            assert_nothing_is_held(extender)
+            assert "Nodes and NodeNames are mutually exclusive" in response["Error"]
+            assert_nothing_reserved(extender)
 
     run(work())
 
 
-def test_fc_043_a_filter_call_needs_a_leader_that_knows_the_cluster() -> None:
+def test_fc_043_filter_call_needs_a_leader_with_synced_caches() -> None:
     world = one_node()
     pod = world.add_pod("p", gpu=1)
     settings = ExtenderSettings(deadlines=ExtenderDeadlines(ready_s=0.01, drain_s=1.0))
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store), settings=settings) as extender:
-            extender.process.scheduling.lead(is_leading=False)
+            extender.server.driver.set_leading(is_leading=False)
             follower = await extender.filter(pod, "n1")
-            extender.process.scheduling.lead(is_leading=True)
-            extender.process.scheduling.ready.clear()
-            unknowing = await extender.filter(pod, "n1")
-            extender.process.scheduling.ready.set()
+            extender.server.driver.set_leading(is_leading=True)
+            extender.server.driver.ready.clear()
+            unsynced = await extender.filter(pod, "n1")
+            extender.server.driver.ready.set()
 
             assert follower["Error"]
-            assert unknowing["Error"]
-            assert_nothing_is_held(extender)
-            page = await call(extender.calls, "GET", "/openapi.json")
-            assert msgspec.json.decode(page.body)["openapi"] == "3.1.0"
+            assert unsynced["Error"]
+            assert_nothing_reserved(extender)
+            openapi = await call(extender.calls, "GET", "/openapi.json")
+            assert msgspec.json.decode(openapi.body)["openapi"] == "3.1.0"
 
     run(work())

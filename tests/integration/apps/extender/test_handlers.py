@@ -41,7 +41,7 @@ GARBAGE = [
 
 
 @pytest.mark.parametrize("body", GARBAGE)
-def test_a_filter_or_bind_call_that_makes_no_sense_is_answered_with_an_error(body: bytes) -> None:
+def test_malformed_filter_or_bind_call_returns_an_error(body: bytes) -> None:
     world = FakeCluster()
     world.add_node("a")
 
@@ -60,7 +60,7 @@ def test_a_filter_or_bind_call_that_makes_no_sense_is_answered_with_an_error(bod
 
 
 @pytest.mark.parametrize("body", GARBAGE)
-def test_a_review_that_makes_no_sense_is_answered_with_an_error(body: bytes) -> None:
+def test_malformed_admission_review_returns_400(body: bytes) -> None:
     async def work() -> None:
         async with running_extender(FailingCluster(FakeCluster().store)) as extender:
             response = (await extender.post("/webhook", body))["response"]
@@ -71,7 +71,7 @@ def test_a_review_that_makes_no_sense_is_answered_with_an_error(body: bytes) -> 
     run(work())
 
 
-def test_bodies_that_are_too_large_or_too_slow_are_told_so() -> None:
+def test_oversized_and_slow_bodies_return_errors() -> None:
     settings = ExtenderSettings(
         deadlines=ExtenderDeadlines(body_s=0.05, drain_s=1.0),
         sizes=ExtenderLimits(body_bytes=1000, review_bytes=9),
@@ -106,7 +106,7 @@ def test_bodies_that_are_too_large_or_too_slow_are_told_so() -> None:
         ("GET", "/debug/pprof/", 404),
     ],
 )
-def test_other_methods_and_paths_are_refused(method: str, path: str, status: int) -> None:
+def test_rejects_other_methods_and_paths(method: str, path: str, status: int) -> None:
     async def work() -> None:
         async with running_extender(FailingCluster(FakeCluster().store)) as extender:
             assert (await call(extender.calls, method, path, b"")).status == status
@@ -126,21 +126,21 @@ def review(pod: Any, *, version: str = "v1") -> dict[str, Any]:
 def changes(response: Any) -> dict[str, Any]:
     """Return the values of a patch by their paths."""
     operations = msgspec.json.decode(base64.b64decode(response["patch"]))
-    return {each["path"]: each["value"] for each in operations}
+    return {operation["path"]: operation["value"] for operation in operations}
 
 
 @pytest.mark.parametrize("version", ["v1", "v1beta1"])
-def test_a_pod_that_asks_for_devices_is_completed(version: str) -> None:
+def test_webhook_mutates_a_pod_that_requests_devices(version: str) -> None:
     pod = pod_object("train", gpumem=3000)
     del pod["spec"]["schedulerName"]
 
     async def work() -> None:
         async with running_extender(FailingCluster(FakeCluster().store)) as extender:
-            answered = await extender.post("/webhook", review(pod, version=version))
+            reply = await extender.post("/webhook", review(pod, version=version))
 
-            response = answered["response"]
+            response = reply["response"]
             limits = "/spec/containers/0/resources/limits"
-            assert answered["apiVersion"] == f"admission.k8s.io/{version}"
+            assert reply["apiVersion"] == f"admission.k8s.io/{version}"
             assert response["allowed"]
             assert response["uid"] == "r1"
             assert changes(response)["/spec/schedulerName"] == SCHEDULER
@@ -149,12 +149,12 @@ def test_a_pod_that_asks_for_devices_is_completed(version: str) -> None:
     run(work())
 
 
-def test_a_pod_that_asks_for_none_is_left_alone() -> None:
+def test_webhook_does_not_mutate_a_pod_without_device_requests() -> None:
     async def work() -> None:
         async with running_extender(FailingCluster(FakeCluster().store)) as extender:
-            answered = await extender.post("/webhook", review(pod_object("web")))
+            reply = await extender.post("/webhook", review(pod_object("web")))
 
-            assert answered["response"] == {"uid": "r1", "allowed": True}
+            assert reply["response"] == {"uid": "r1", "allowed": True}
 
     run(work())
 
@@ -167,7 +167,7 @@ def test_a_pod_that_asks_for_none_is_left_alone() -> None:
         ({"privileged": True}, "container main is privileged"),
     ],
 )
-def test_a_pod_that_cannot_be_is_denied(spec: dict[str, Any], message: str) -> None:
+def test_webhook_denies_an_invalid_pod(spec: dict[str, Any], message: str) -> None:
     pod = pod_object("train", gpu=1)
     if spec.pop("privileged", False):
         pod["spec"]["containers"][0]["securityContext"] = {"privileged": True}
@@ -175,9 +175,9 @@ def test_a_pod_that_cannot_be_is_denied(spec: dict[str, Any], message: str) -> N
 
     async def work() -> None:
         async with running_extender(FailingCluster(FakeCluster().store)) as extender:
-            answered = await extender.post("/webhook", review(pod))
+            reply = await extender.post("/webhook", review(pod))
 
-            assert answered["response"]["status"] == {
+            assert reply["response"]["status"] == {
                 "code": 403,
                 "reason": "Forbidden",
                 "message": message,
@@ -186,32 +186,32 @@ def test_a_pod_that_cannot_be_is_denied(spec: dict[str, Any], message: str) -> N
     run(work())
 
 
-def test_a_review_needs_the_type_of_its_content() -> None:
+def test_webhook_requires_a_json_content_type() -> None:
     body = msgspec.json.encode(review(pod_object("web")))
 
     async def work() -> None:
         async with running_extender(FailingCluster(FakeCluster().store)) as extender:
-            answered = await call(
+            reply = await call(
                 extender.calls, "POST", "/webhook", body, extra="Content-Type: text/plain\r\n"
             )
 
-            status = msgspec.json.decode(answered.body)["response"]["status"]
+            status = msgspec.json.decode(reply.body)["response"]["status"]
             assert status["message"] == "contentType=text/plain, expected application/json"
 
     run(work())
 
 
-def test_probes_say_how_it_stands() -> None:
+def test_probes_report_health_readiness_and_shutdown() -> None:
     async def work() -> None:
         async with running_extender(FailingCluster(FakeCluster().store)) as extender:
             bodies = {
                 path: (await extender.get(path)).body.decode()
                 for path in ("/healthz", "/livez", "/readyz", "/readyz?verbose", "/version")
             }
-            extender.process.surface.readiness.is_shutting_down = True
-            extender.process.scheduling.is_stopping = True
+            extender.server.handlers.readiness.is_shutting_down = True
+            extender.server.driver.is_stopping = True
             stopping = await extender.get("/readyz")
-            refused = await extender.filter(FakeCluster().add_pod("train", gpu=1), "a")
+            rejected = await extender.filter(FakeCluster().add_pod("train", gpu=1), "a")
 
             assert [bodies[path] for path in ("/healthz", "/livez", "/readyz")] == ["ok"] * 3
             assert "[+]pods-synced ok" in bodies["/readyz?verbose"]
@@ -219,12 +219,12 @@ def test_probes_say_how_it_stands() -> None:
             assert "version" in msgspec.json.decode(bodies["/version"])
             assert stopping.status == 503
             assert b"[-]shutdown failed" in stopping.body
-            assert "shutting down" in refused["Error"]
+            assert "shutting down" in rejected["Error"]
 
     run(work())
 
 
-def test_metrics_tell_devices_and_decisions() -> None:
+def test_metrics_report_devices_and_decisions() -> None:
     world = FakeCluster()
     world.add_node("a", card('GPU-"odd"'))
 
@@ -232,11 +232,11 @@ def test_metrics_tell_devices_and_decisions() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
             await extender.filter(world.add_pod("train", gpu=1, gpumem=1024, gpucores=50), "a")
             await extender.filter(world.add_pod("huge", gpu=1, gpumem=90000), "a")
-            await extender.settled()
-            page = await extender.get("/metrics")
-            text = page.body.decode()
+            await extender.wait_idle()
+            response = await extender.get("/metrics")
+            text = response.body.decode()
 
-            assert page.headers["content-type"].startswith("text/plain; version=0.0.4")
+            assert response.headers["content-type"].startswith("text/plain; version=0.0.4")
             for line in (
                 (
                     'hami_gpu_core_allocated_ratio{node="a",device_uuid="GPU-\\"odd\\"",'
@@ -257,23 +257,23 @@ def test_metrics_tell_devices_and_decisions() -> None:
     run(work())
 
 
-def test_calls_need_a_certificate_where_authorities_are_given_but_probes_do_not(
+def test_client_ca_requires_a_certificate_for_calls_but_not_for_probes(
     tmp_path: Path,
 ) -> None:
     authority = trustme.CA()
-    made = authority.issue_cert("localhost")
-    made.private_key_pem.write_to_path(tmp_path / "tls.key")
-    made.cert_chain_pems[0].write_to_path(tmp_path / "tls.crt")
+    certificate = authority.issue_cert("localhost")
+    certificate.private_key_pem.write_to_path(tmp_path / "tls.key")
+    certificate.cert_chain_pems[0].write_to_path(tmp_path / "tls.crt")
     authority.cert_pem.write_to_path(tmp_path / "ca.crt")
     files = CertificateFiles(
         certificate=str(tmp_path / "tls.crt"),
         key=str(tmp_path / "tls.key"),
         client_authorities=str(tmp_path / "ca.crt"),
     )
-    silent, known = (ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) for _ in range(2))
-    authority.configure_trust(silent)
-    authority.configure_trust(known)
-    authority.issue_cert("scheduler").configure_cert(known)
+    anonymous, certified = (ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) for _ in range(2))
+    authority.configure_trust(anonymous)
+    authority.configure_trust(certified)
+    authority.issue_cert("scheduler").configure_cert(certified)
     settings = ExtenderSettings(
         needs_client_certificate=True, deadlines=ExtenderDeadlines(drain_s=1.0)
     )
@@ -286,14 +286,14 @@ def test_calls_need_a_certificate_where_authorities_are_given_but_probes_do_not(
         ) as extender:
             calls = extender.calls
 
-            assert (await call(calls, "POST", "/filter", b"{}", tls=silent)).status == 403
-            assert (await call(calls, "POST", "/filter", b"{}", tls=known)).status == 200
-            assert (await call(calls, "GET", "/readyz", tls=silent)).status == 200
+            assert (await call(calls, "POST", "/filter", b"{}", tls=anonymous)).status == 403
+            assert (await call(calls, "POST", "/filter", b"{}", tls=certified)).status == 200
+            assert (await call(calls, "GET", "/readyz", tls=anonymous)).status == 200
 
     run(work())
 
 
-def test_answers_that_are_under_way_at_the_end_are_finished() -> None:
+def test_shutdown_completes_in_flight_requests() -> None:
     world = FakeCluster()
     world.add_node("a")
 
@@ -301,10 +301,10 @@ def test_answers_that_are_under_way_at_the_end_are_finished() -> None:
         cluster = FailingCluster(world.store)
         async with running_extender(cluster) as extender:
             pod = world.add_pod("train", gpu=1)
-            cluster.held.clear()
-            asked = asyncio.create_task(extender.filter(pod, "a"))
-            await until(lambda: extender.live.tracking.reservations)
-            asyncio.get_running_loop().call_later(0.2, cluster.held.set)
-        assert (await asked)["NodeNames"] == ["a"]
+            cluster.unblocked.clear()
+            in_flight = asyncio.create_task(extender.filter(pod, "a"))
+            await until(lambda: extender.scheduler.pods.reservations)
+            asyncio.get_running_loop().call_later(0.2, cluster.unblocked.set)
+        assert (await in_flight)["NodeNames"] == ["a"]
 
     run(work())

@@ -7,7 +7,7 @@ from springtide.apps.extender.role_labels import ROLE
 from springtide.model.lease import Lease
 from springtide.runtime.leader_election import LeaderElectionConfig
 from springtide.wire.k8s.leases import lease_object
-from tests.support.fakes.memory_cluster import LEASE_PLACE
+from tests.support.fakes.memory_cluster import LEASE_RESOURCE
 from tests.support.fakes.object_store import Object
 from tests.support.harness.extender import (
     PODS,
@@ -19,63 +19,65 @@ from tests.support.harness.extender import (
 )
 
 LEASE = Lease(namespace="kube-system", name="hami-scheduler")
-SPACE = "kube-system"
+NAMESPACE = "kube-system"
 
 
 def held_by(holder: str, *, renewed: str = "2026-01-01T00:00:00.000000Z") -> Object:
     """Return the lease as its holder writes it."""
-    held = Lease(namespace=SPACE, name=LEASE.name, holder=holder, duration_s=3600, renewed=renewed)
-    return lease_object(held)
+    lease = Lease(
+        namespace=NAMESPACE, name=LEASE.name, holder=holder, duration_s=3600, renewed=renewed
+    )
+    return lease_object(lease)
 
 
-def beside(host: str) -> LeaderElectionConfig:
+def colocated(host: str) -> LeaderElectionConfig:
     """Return a configuration that follows the colocated kube-scheduler."""
-    return LeaderElectionConfig(namespace=SPACE, name=LEASE.name, identity=host)
+    return LeaderElectionConfig(namespace=NAMESPACE, name=LEASE.name, identity=host)
 
 
-def standing(identity: str) -> LeaderElectionConfig:
+def standalone(identity: str) -> LeaderElectionConfig:
     """Return a configuration that competes for its own Lease."""
-    return LeaderElectionConfig(namespace=SPACE, name="own", identity=identity, is_beside=False)
+    return LeaderElectionConfig(namespace=NAMESPACE, name="own", identity=identity, is_beside=False)
 
 
 def replica(name: str) -> Object:
     """Return the pod of a replica."""
     labels = {"app.kubernetes.io/component": "hami-scheduler"}
-    return {"metadata": {"name": name, "namespace": SPACE, "labels": labels}, "spec": {}}
+    return {"metadata": {"name": name, "namespace": NAMESPACE, "labels": labels}, "spec": {}}
 
 
 def settings(name: str) -> ExtenderSettings:
     """Return the settings of a replica."""
     return ExtenderSettings(
-        pod_name=name, pod_namespace=SPACE, deadlines=ExtenderDeadlines(drain_s=1.0)
+        pod_name=name, pod_namespace=NAMESPACE, deadlines=ExtenderDeadlines(drain_s=1.0)
     )
 
 
 def role(world: FakeCluster, name: str) -> str | None:
     """Return how a replica is labelled."""
-    label: str | None = world.store.read(PODS, SPACE, name)["metadata"]["labels"].get(ROLE)
+    label: str | None = world.store.read(PODS, NAMESPACE, name)["metadata"]["labels"].get(ROLE)
     return label
 
 
-def test_one_of_two_replicas_decides_and_the_other_takes_over() -> None:
+def test_only_the_leader_filters_and_the_follower_takes_over() -> None:
     world = FakeCluster()
     world.add_node("a")
-    world.store.create(LEASE_PLACE, SPACE, held_by("one_1234"))
+    world.store.create(LEASE_RESOURCE, NAMESPACE, held_by("one_1234"))
     for name in ("one", "two"):
-        world.store.create(PODS, SPACE, replica(name))
+        world.store.create(PODS, NAMESPACE, replica(name))
 
     async def work() -> None:
         cluster = FailingCluster(world.store)
         async with (
-            running_extender(cluster, settings=settings("one"), candidacy=beside("one")) as one,
-            running_extender(cluster, settings=settings("two"), candidacy=beside("two")) as two,
+            running_extender(cluster, settings=settings("one"), election=colocated("one")) as one,
+            running_extender(cluster, settings=settings("two"), election=colocated("two")) as two,
         ):
             await until(lambda: role(world, "one") == "leader")
             await until(lambda: role(world, "two") == "follower")
             first = await one.filter(world.add_pod("p1", gpu=1), "a")
             follower = await two.filter(world.add_pod("p2", gpu=1), "a")
             reviewed = await two.post("/webhook", b"{}")
-            world.store.merge(LEASE_PLACE, SPACE, LEASE.name, held_by("two_5678"))
+            world.store.merge(LEASE_RESOURCE, NAMESPACE, LEASE.name, held_by("two_5678"))
             await until(lambda: role(world, "two") == "leader")
             await until(lambda: role(world, "one") == "follower")
             second = await two.filter(world.pod("p2"), "a")
@@ -86,33 +88,33 @@ def test_one_of_two_replicas_decides_and_the_other_takes_over() -> None:
             assert reviewed["response"]["status"]["code"] == 400
             assert second["NodeNames"] == ["a"]
             assert "is not the leader" in former["Error"]
-            assert len(list(two.live.holders.all())) == 2
-            two.live.ledger.check()
+            assert len(list(two.scheduler.allocations.all())) == 2
+            two.scheduler.ledger.check()
 
     run(work())
 
 
-def test_a_lease_that_is_gone_or_of_a_longer_name_is_nobodys() -> None:
+def test_does_not_lead_with_a_deleted_lease_or_a_holder_with_a_longer_name() -> None:
     world = FakeCluster()
-    world.store.create(LEASE_PLACE, SPACE, held_by("one-0_1234"))
+    world.store.create(LEASE_RESOURCE, NAMESPACE, held_by("one-0_1234"))
 
     async def work() -> None:
         async with running_extender(
-            FailingCluster(world.store), candidacy=beside("one")
+            FailingCluster(world.store), election=colocated("one")
         ) as extender:
-            scheduling = extender.process.scheduling
-            before = scheduling.is_leading
-            world.store.merge(LEASE_PLACE, SPACE, LEASE.name, held_by("one_1"))
-            await until(lambda: scheduling.is_leading)
-            world.store.delete(LEASE_PLACE, SPACE, LEASE.name, {})
-            await until(lambda: not scheduling.is_leading)
+            driver = extender.server.driver
+            before = driver.is_leading
+            world.store.merge(LEASE_RESOURCE, NAMESPACE, LEASE.name, held_by("one_1"))
+            await until(lambda: driver.is_leading)
+            world.store.delete(LEASE_RESOURCE, NAMESPACE, LEASE.name, {})
+            await until(lambda: not driver.is_leading)
 
             assert not before
 
     run(work())
 
 
-def test_replicas_elect_one_that_gives_the_lease_back_at_its_end() -> None:
+def test_elected_leader_releases_the_lease_at_shutdown() -> None:
     world = FakeCluster()
     world.add_node("a")
 
@@ -120,21 +122,21 @@ def test_replicas_elect_one_that_gives_the_lease_back_at_its_end() -> None:
         cluster = FailingCluster(world.store)
         async with AsyncExitStack() as former:
             one = await former.enter_async_context(
-                running_extender(cluster, candidacy=standing("one_1"))
+                running_extender(cluster, election=standalone("one_1"))
             )
-            await until(lambda: one.process.scheduling.is_leading)
-            async with running_extender(cluster, candidacy=standing("two_2")) as two:
+            await until(lambda: one.server.driver.is_leading)
+            async with running_extender(cluster, election=standalone("two_2")) as two:
                 first = await one.filter(world.add_pod("p1", gpu=1), "a")
                 follower = await two.filter(world.add_pod("p2", gpu=1), "a")
                 await former.aclose()
-                await until(lambda: two.process.scheduling.is_leading)
+                await until(lambda: two.server.driver.is_leading)
                 second = await two.filter(world.pod("p2"), "a")
 
                 assert first["NodeNames"] == ["a"]
                 assert "is not the leader" in follower["Error"]
                 assert second["NodeNames"] == ["a"]
-                assert len(list(two.live.holders.all())) == 2
-        lease = world.store.read(LEASE_PLACE, SPACE, "own")
+                assert len(list(two.scheduler.allocations.all())) == 2
+        lease = world.store.read(LEASE_RESOURCE, NAMESPACE, "own")
 
         assert not lease["spec"].get("holderIdentity")
 

@@ -31,8 +31,7 @@ POD = {**pod_object("evil", gpu=1), "metadata": {"name": "evil", "namespace": "t
 DEEP = b'{"a":' * 20_000
 
 
-def question(path: str, *, version: str = "v1") -> bytes:
-    """Return a body that would be answered if it came whole."""
+def valid_body(path: str, *, version: str = "v1") -> bytes:
     bodies: dict[str, Any] = {
         "/filter": {"Pod": POD, "Nodes": None, "NodeNames": ["a"]},
         "/bind": {"PodName": "evil", "PodNamespace": "team", "PodUID": "e", "Node": "a"},
@@ -45,10 +44,10 @@ def question(path: str, *, version: str = "v1") -> bytes:
     return msgspec.json.encode(bodies[path])
 
 
-def fault(path: str, answered: RawResponse) -> str:
+def error_text(path: str, response: RawResponse) -> str:
     """Return the error text of a 200 response."""
-    assert answered.status == 200, answered
-    body = msgspec.json.decode(answered.body)
+    assert response.status == 200, response
+    body = msgspec.json.decode(response.body)
     if path != "/webhook":
         return str(body["Error"])
     assert not body["response"]["allowed"]
@@ -57,19 +56,19 @@ def fault(path: str, answered: RawResponse) -> str:
 
 @asynccontextmanager
 async def attacked() -> AsyncIterator[RunningExtender]:
-    """Run an extender of one node; at the end others are answered, and nothing is held."""
+    """Run a one-node extender; on exit, check that it leaked nothing and still serves."""
     world = FakeCluster()
     world.add_node("a")
     async with running_extender(FailingCluster(world.store), settings=SETTINGS) as extender:
         yield extender
-        assert not extender.live.tracking.reservations
-        extender.live.ledger.check()
+        assert not extender.scheduler.pods.reservations
+        extender.scheduler.ledger.check()
         assert (await extender.filter(world.add_pod("good", gpu=1), "a"))["NodeNames"] == ["a"]
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_a_body_that_breaks_off_is_let_go(path: str) -> None:
-    body = question(path)
+def test_truncated_body_closes_the_connection(path: str) -> None:
+    body = valid_body(path)
 
     async def work() -> None:
         async with attacked() as extender:
@@ -86,28 +85,28 @@ def test_a_body_that_breaks_off_is_let_go(path: str) -> None:
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_a_body_that_comes_byte_by_byte_is_given_up(path: str) -> None:
-    body = question(path)
+def test_trickled_body_times_out(path: str) -> None:
+    body = valid_body(path)
 
     async def trickle(writer: asyncio.StreamWriter) -> None:
-        for each in body:
-            writer.write(bytes([each]))
+        for byte in body:
+            writer.write(bytes([byte]))
             await asyncio.sleep(0.01)
 
     async def work() -> None:
         async with attacked() as extender, connected(extender.calls) as (reader, writer):
             writer.write(head("POST", path, length=len(body)))
             trickling = asyncio.create_task(trickle(writer))
-            said = fault(path, await read_response(reader))
+            error = error_text(path, await read_response(reader))
             trickling.cancel()
-            assert "was not received within 0.1 s" in said
+            assert "was not received within 0.1 s" in error
 
     run(work())
 
 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("extra", ["Content-Length: 3000000\r\n", CHUNKED], ids=["told", "chunked"])
-def test_a_body_that_is_too_large_is_refused_in_words_that_arrive(path: str, extra: str) -> None:
+def test_oversized_body_gets_an_error_response_after_the_upload(path: str, extra: str) -> None:
     async def send(writer: asyncio.StreamWriter) -> None:
         part = b" " * 30_000
         for _ in range(100):
@@ -117,9 +116,9 @@ def test_a_body_that_is_too_large_is_refused_in_words_that_arrive(path: str, ext
     async def work() -> None:
         async with attacked() as extender, connected(extender.calls) as (reader, writer):
             writer.write(head("POST", path, extra=extra))
-            # A caller that looks at the answer only when it has sent everything still finds it.
+            # A client that reads only after sending the whole body must still get the response.
             await send(writer)
-            assert "larger than" in fault(path, await read_response(reader))
+            assert "larger than" in error_text(path, await read_response(reader))
 
     run(work())
 
@@ -140,59 +139,59 @@ def test_a_body_that_is_too_large_is_refused_in_words_that_arrive(path: str, ext
     ],
     ids=["deep", "lists", "deep-pod", "deep-review", "deep-affinity", "utf-8", "mark", "numbers"],
 )
-def test_a_body_that_cannot_be_read_is_answered_in_words(path: str, body: bytes) -> None:
+def test_undecodable_body_gets_an_error_message(path: str, body: bytes) -> None:
     async def work() -> None:
         async with attacked() as extender:
-            answered = await call(extender.calls, "POST", path, body, extra=JSON_BODY)
-            assert fault(path, answered)
+            response = await call(extender.calls, "POST", path, body, extra=JSON_BODY)
+            assert error_text(path, response)
 
     run(work())
 
 
 @pytest.mark.parametrize("version", ["v1", "v1beta1"])
-def test_a_pod_with_what_nobody_reads_nested_deep_is_reviewed_or_refused(version: str) -> None:
+def test_pod_with_a_deeply_nested_unknown_field_gets_an_admission_response(version: str) -> None:
     deep = b'{"metadata":{"name":"evil"},"spec":{"containers":[{"name":"c"}],"x":' + DEEP + b"1"
-    body = question("/webhook", version=version).replace(
+    body = valid_body("/webhook", version=version).replace(
         msgspec.json.encode(POD), deep + b"}" * 20_002
     )
 
     async def work() -> None:
         async with attacked() as extender:
-            answered = await call(extender.calls, "POST", "/webhook", body, extra=JSON_BODY)
-            assert msgspec.json.decode(answered.body)["apiVersion"].startswith("admission.k8s.io/")
+            response = await call(extender.calls, "POST", "/webhook", body, extra=JSON_BODY)
+            assert msgspec.json.decode(response.body)["apiVersion"].startswith("admission.k8s.io/")
 
     run(work())
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_a_body_that_is_compressed_is_refused_in_words(path: str) -> None:
-    body = gzip.compress(question(path))
+def test_rejects_a_compressed_body(path: str) -> None:
+    body = gzip.compress(valid_body(path))
 
     async def work() -> None:
         async with attacked() as extender:
             extra = f"{JSON_BODY}Content-Encoding: gzip\r\n"
-            answered = await call(extender.calls, "POST", path, body, extra=extra)
-            assert fault(path, answered) == "send the body uncompressed, not as gzip"
+            response = await call(extender.calls, "POST", path, body, extra=extra)
+            assert error_text(path, response) == "send the body uncompressed, not as gzip"
 
     run(work())
 
 
 @pytest.mark.parametrize("kind", ["text/plain", "application/x-www-form-urlencoded", "\x80;;=", ""])
-def test_kube_scheduler_is_read_whatever_it_calls_its_body(kind: str) -> None:
-    body = question("/filter").replace(b"nvidia.com/gpu", b"cpu")
+def test_filter_accepts_any_content_type(kind: str) -> None:
+    body = valid_body("/filter").replace(b"nvidia.com/gpu", b"cpu")
 
     async def work() -> None:
         async with attacked() as extender:
-            answered = await call(
+            response = await call(
                 extender.calls, "POST", "/filter", body, extra=f"Content-Type: {kind}\r\n"
             )
-            assert msgspec.json.decode(answered.body)["NodeNames"] == ["a"]
+            assert msgspec.json.decode(response.body)["NodeNames"] == ["a"]
 
     run(work())
 
 
 @pytest.mark.parametrize(
-    "said",
+    "data",
     [
         b"POST /filter HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nffffffffffffffffff\r\n",
         b"POST /filter HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n{}\r\n",
@@ -212,46 +211,44 @@ def test_kube_scheduler_is_read_whatever_it_calls_its_body(kind: str) -> None:
         *("path", "connect", "version", "many-fields", "long-path", "tls", "http2"),
     ],
 )
-def test_what_is_no_request_ends_its_connection_alone(said: bytes) -> None:
+def test_malformed_http_closes_only_its_own_connection(data: bytes) -> None:
     async def work() -> None:
         async with attacked() as extender, connected(extender.calls) as (reader, writer):
-            writer.write(said)
+            writer.write(data)
             try:
-                answered = await reader.read()
+                response = await reader.read()
             except ConnectionError:
-                answered = b""
-            assert answered.partition(b"\r\n")[0] in (b"", b"HTTP/1.1 400 Bad Request")
+                response = b""
+            assert response.partition(b"\r\n")[0] in (b"", b"HTTP/1.1 400 Bad Request")
 
     run(work())
 
 
-def test_an_old_caller_is_answered_and_let_go() -> None:
+def test_http_1_0_request_gets_a_response_and_the_connection_closes() -> None:
     async def work() -> None:
         async with attacked() as extender, connected(extender.calls) as (reader, writer):
             writer.write(b"POST /bind HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}")
-            assert "missing PodName" in fault("/bind", await read_response(reader))
+            assert "missing PodName" in error_text("/bind", await read_response(reader))
             assert await reader.read() == b""
 
     run(work())
 
 
-def test_requests_in_a_row_are_answered_in_a_row() -> None:
+def test_pipelined_requests_get_responses_in_order() -> None:
     async def work() -> None:
         async with attacked() as extender, connected(extender.calls) as (reader, writer):
             for path in PATHS * 50:
                 writer.write(head("POST", path, length=2) + b"{}")
                 writer.write(head("GET", "/livez"))
             for path in PATHS * 50:
-                assert fault(path, await read_response(reader))
+                assert error_text(path, await read_response(reader))
                 assert (await read_response(reader)).body == b"ok"
 
     run(work())
 
 
 @pytest.mark.parametrize(("length", "first"), [(2, b"100 Continue"), (3_000_000, b"200 OK")])
-def test_a_caller_that_asks_first_is_told_to_go_on_or_what_is_wrong(
-    length: int, first: bytes
-) -> None:
+def test_expect_100_continue_gets_continue_or_an_early_error(length: int, first: bytes) -> None:
     async def work() -> None:
         async with attacked() as extender, connected(extender.calls) as (reader, writer):
             writer.write(head("POST", "/bind", length=length, extra="Expect: 100-continue\r\n"))
@@ -259,13 +256,13 @@ def test_a_caller_that_asks_first_is_told_to_go_on_or_what_is_wrong(
             if length == 2:
                 await reader.readline()
                 writer.write(b"{}")
-                assert "missing PodName" in fault("/bind", await read_response(reader))
+                assert "missing PodName" in error_text("/bind", await read_response(reader))
 
     run(work())
 
 
-def test_many_that_stop_in_the_middle_keep_nobody_from_an_answer() -> None:
-    body = question("/filter")
+def test_stalled_clients_do_not_block_others() -> None:
+    body = valid_body("/filter")
 
     async def work() -> None:
         async with attacked() as extender, AsyncExitStack() as stack:
@@ -278,7 +275,7 @@ def test_many_that_stop_in_the_middle_keep_nobody_from_an_answer() -> None:
 
 
 @pytest.mark.parametrize("path", ["/nowhere", "/livez", "/metrics"])
-def test_a_body_that_nobody_wants_does_not_hide_the_answer(path: str) -> None:
+def test_unread_body_does_not_prevent_the_response(path: str) -> None:
     async def work() -> None:
         async with attacked() as extender, connected(extender.calls) as (reader, writer):
             writer.write(head("POST", path, length=3_000_000))

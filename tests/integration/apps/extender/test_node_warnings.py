@@ -27,7 +27,7 @@ def test_unusable_registrations_are_logged_when_first_seen() -> None:
             await until(lambda: len(log.of("registration_unreadable")) > 1)
             await extender.filter(world.add_pod("p", gpu=1), "n1")
 
-        assert [each["node"] for each in log.of("registration_unreadable")] == ["n1", "n2"]
+        assert [record["node"] for record in log.of("registration_unreadable")] == ["n1", "n2"]
         assert str(log.of("registration_unreadable")[0]["message"]).count(REGISTRATION) == 1
         assert log.of("filter")[0]["reasons"] == {"device registration malformed": 1}
 
@@ -39,6 +39,8 @@ def test_devices_of_a_disabled_family_are_logged() -> None:
     node, logged = SAMPLES["Biren"].node("n1"), []
     cluster.add(node)
 
-    NodeWarnings(cluster.live, lambda _event, **fields: logged.append(fields)).node_seen(node)
+    NodeWarnings(cluster.scheduler, lambda _event, **fields: logged.append(fields)).update_node(
+        node
+    )
 
     assert "configure the biren section" in logged[0]["message"]

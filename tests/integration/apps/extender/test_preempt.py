@@ -25,8 +25,8 @@ def test_both_forms_of_victims_are_returned_as_uids(field: str, victim: object) 
             )
             error = await call(extender.calls, "POST", "/preempt", malformed)
 
-        kept = {"n1": {"Pods": [{"UID": "u"}], "NumPDBViolations": 1}}
-        assert result == {"NodeNameToMetaVictims": kept}
+        expected = {"n1": {"Pods": [{"UID": "u"}], "NumPDBViolations": 1}}
+        assert result == {"NodeNameToMetaVictims": expected}
         assert (error.status, error.body.strip()) == (400, b"a victim in Pods has no UID")
 
     run(work())

@@ -37,7 +37,7 @@ def two_nodes() -> FakeCluster:
 
 # The second pod gets its device count only at admission.
 @pytest.mark.parametrize(("form", "best"), [("names", 10), ("nodes", 0)])
-def test_recorded_calls_are_answered_with_the_nodes_and_their_scores(form: str, best: int) -> None:
+def test_recorded_calls_return_the_nodes_and_their_scores(form: str, best: int) -> None:
     world = two_nodes()
     filter_call, priority_call = (
         (CALLS / f"{form}-{verb}.json").read_bytes() for verb in ("filter", "prioritize")
@@ -45,7 +45,7 @@ def test_recorded_calls_are_answered_with_the_nodes_and_their_scores(form: str, 
 
     async def work() -> None:
         async with running_extender(
-            FailingCluster(world.store), live=new_scheduler(OFFERS)
+            FailingCluster(world.store), scheduler=new_scheduler(OFFERS)
         ) as extender:
             busy = world.add_pod("busy", gpu=1, gpumem=5000)
             await extender.filter(busy, "gpu-1")
@@ -55,8 +55,8 @@ def test_recorded_calls_are_answered_with_the_nodes_and_their_scores(form: str, 
             scores = await extender.post("/prioritize", priority_call)
 
             items = (filtered["Nodes"] or {}).get("items", [])
-            kept = filtered["NodeNames"] or [each["metadata"]["name"] for each in items]
-            assert kept == ["gpu-2", "gpu-1"]
+            names = filtered["NodeNames"] or [item["metadata"]["name"] for item in items]
+            assert names == ["gpu-2", "gpu-1"]
             assert filtered["Error"] == ""
             assert scores == [{"Host": "gpu-2", "Score": 0}, {"Host": "gpu-1", "Score": best}]
 
@@ -69,25 +69,27 @@ def test_the_node_that_the_scheduler_chose_is_reserved_by_the_bind() -> None:
 
     async def work() -> None:
         async with running_extender(
-            FailingCluster(world.store), live=new_scheduler(OFFERS)
+            FailingCluster(world.store), scheduler=new_scheduler(OFFERS)
         ) as extender:
             filtered = await extender.filter(train, "gpu-1", "gpu-2")
             before = dict(world.annotations("train"))
             error = await extender.bind(train, "gpu-2")
-            await extender.settled()
+            await extender.wait_idle()
 
             assert filtered["NodeNames"] == ["gpu-1", "gpu-2"]
             assert before == {}
             assert error == ""
             assert world.annotations("train")[NODE] == "gpu-2"
             assert world.pod("train")["spec"]["nodeName"] == "gpu-2"
-            (told,) = [each for each in extender.log.of("filter") if each["pod"] == "team/train"]
-            assert told["verdict"] == "offered"
+            (record,) = [
+                entry for entry in extender.log.of("filter") if entry["pod"] == "team/train"
+            ]
+            assert record["verdict"] == "offered"
 
     run(work())
 
 
-def test_faults_are_told_by_status_because_the_answer_has_no_place_for_them() -> None:
+def test_errors_use_http_status_because_the_response_has_no_error_field() -> None:
     world = FakeCluster()
     world.add_node("a")
     settings = ExtenderSettings(
@@ -98,7 +100,7 @@ def test_faults_are_told_by_status_because_the_answer_has_no_place_for_them() ->
         async with running_extender(FailingCluster(world.store), settings=settings) as extender:
             broken = await call(extender.calls, "POST", "/prioritize", b"{")
             large = await call(extender.calls, "POST", "/prioritize", b" " * 1001)
-            extender.process.scheduling.lead(is_leading=False)
+            extender.server.driver.set_leading(is_leading=False)
             body = json.dumps({"Pod": world.add_pod("p", gpu=1), "NodeNames": ["a"]}).encode()
             following = await call(extender.calls, "POST", "/prioritize", body)
 

@@ -59,11 +59,11 @@ def test_a_pod_that_is_filtered_again_during_its_bind_can_be_bound() -> None:
             await extender.bind(first, "n1")
             await extender.filter(second, "n1")
             abandoned = asyncio.create_task(extender.bind(second, "n1"))
-            await until(lambda: extender.process.scheduling.binds)
+            await until(lambda: extender.server.driver.binds)
 
             await extender.filter(second, "n1")
 
-            assert extender.process.scheduling.binds == 0
+            assert extender.server.driver.binds == 0
             assert "cancelled" in await abandoned
             world.allocate("n1")
             assert await extender.bind(second, "n1") == ""
@@ -79,7 +79,7 @@ def test_a_failed_bind_releases_its_cards(*, writes_at_bind: bool) -> None:
 
     async def work() -> None:
         async with running_extender(
-            FailingBindings(world, ApiServerError("500")), live=live
+            FailingBindings(world, ApiServerError("500")), scheduler=live
         ) as extender:
             await extender.filter(first, "gpu-1")
 
@@ -97,7 +97,7 @@ def test_a_lock_does_not_expire_during_allocation() -> None:
     live = new_scheduler(DeviceSchedulerSettings(single_wait_s=0))
 
     async def work() -> None:
-        async with running_extender(MemoryCluster(world.store), live=live) as extender:
+        async with running_extender(MemoryCluster(world.store), scheduler=live) as extender:
             await extender.filter(pod, "gpu-1")
 
             assert (await extender.bind(pod, "gpu-1")).endswith("node lock contention")
@@ -135,14 +135,14 @@ def test_a_reservation_for_an_unknown_uid_is_released(name: str) -> None:
     live = new_scheduler(DeviceSchedulerSettings(writes_at_bind=True))
 
     async def work() -> None:
-        async with running_extender(MemoryCluster(world.store), live=live) as extender:
-            scheduling = extender.process.scheduling
+        async with running_extender(MemoryCluster(world.store), scheduler=live) as extender:
+            driver = extender.server.driver
             assert (await extender.filter(pod, "n1"))["NodeNames"] == ["n1"]
 
-            scheduling.ask(live.tick(now_s=scheduling.now_s() + 3))
-            await extender.settled()
+            driver.submit(live.tick(now_s=driver.now_s() + 3))
+            await extender.wait_idle()
 
             assert not live.ledger.holdings
-            assert "unknown" not in live.tracking.waiting
+            assert "unknown" not in live.pods.pending
 
     run(work())

@@ -33,13 +33,13 @@ def test_a_pod_gets_a_node_and_is_bound_to_it() -> None:
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
             pod = world.add_pod("train", gpu=1, gpumem=3000, gpucores=30)
-            answer = await extender.filter(pod, "a", "b")
-            node = answer["NodeNames"][0]
+            result = await extender.filter(pod, "a", "b")
+            node = result["NodeNames"][0]
             written = world.annotations("train")
             error = await extender.bind(pod, node)
-            await extender.settled()
+            await extender.wait_idle()
 
-            assert answer == {
+            assert result == {
                 "Nodes": None,
                 "NodeNames": [node],
                 "FailedNodes": None,
@@ -52,28 +52,28 @@ def test_a_pod_gets_a_node_and_is_bound_to_it() -> None:
             assert world.pod("train")["spec"]["nodeName"] == node
             assert world.annotations("train")[PHASE] == "allocating"
             assert (world.lock(node) or "").endswith(",team,train")
-            assert [each["count"] for each in world.events("FilteringSucceed")] == [1]
-            assert [each["count"] for each in world.events("BindingSucceed")] == [1]
-            assert [each["pod"] for each in extender.log.of("filter")] == ["team/train"]
+            assert [event["count"] for event in world.events("FilteringSucceed")] == [1]
+            assert [event["count"] for event in world.events("BindingSucceed")] == [1]
+            assert [record["pod"] for record in extender.log.of("filter")] == ["team/train"]
 
     run(work())
 
 
-def test_a_filter_call_writes_nothing_where_the_bind_writes_everything() -> None:
+def test_writes_at_bind_defers_all_writes_to_the_bind() -> None:
     world = two_nodes()
     settings = DeviceSchedulerSettings(scheduler_name=SCHEDULER, writes_at_bind=True)
 
     async def work() -> None:
         async with running_extender(
-            FailingCluster(world.store), live=new_scheduler(settings)
+            FailingCluster(world.store), scheduler=new_scheduler(settings)
         ) as extender:
             pod = world.add_pod("train", gpu=1, gpumem=3000, gpucores=30)
-            answer = await extender.filter(pod, "a")
+            result = await extender.filter(pod, "a")
             written = world.annotations("train")
             error = await extender.bind(pod, "a")
-            await extender.settled()
+            await extender.wait_idle()
 
-            assert answer["NodeNames"] == ["a"]
+            assert result["NodeNames"] == ["a"]
             assert written == {}
             assert error == ""
             assert world.annotations("train")[NODE] == "a"
@@ -84,21 +84,21 @@ def test_a_filter_call_writes_nothing_where_the_bind_writes_everything() -> None
     run(work())
 
 
-def test_a_process_whose_lease_has_run_out_meanwhile_binds_nothing_that_it_alone_knows_of() -> None:
+def test_unwritten_reservation_is_not_bound_after_the_lease_expires() -> None:
     world = two_nodes()
     cluster = FailingCluster(world.store)
     settings = DeviceSchedulerSettings(scheduler_name=SCHEDULER, writes_at_bind=True)
 
     async def work() -> None:
-        async with running_extender(cluster, live=new_scheduler(settings)) as extender:
+        async with running_extender(cluster, scheduler=new_scheduler(settings)) as extender:
             pod = world.add_pod("train", gpu=1)
             await extender.filter(pod, "a")
-            await extender.settled()
-            cluster.held.clear()
+            await extender.wait_idle()
+            cluster.unblocked.clear()
             binding = asyncio.create_task(extender.bind(pod, "a"))
-            await until(lambda: extender.process.scheduling.binds)
-            extender.process.scheduling.holds = lambda: False
-            cluster.held.set()
+            await until(lambda: extender.server.driver.binds)
+            extender.server.driver.holds_lease = lambda: False
+            cluster.unblocked.set()
             error = await binding
 
             assert error == "this replica is no longer the leader; the pod will be rescheduled"
@@ -109,7 +109,7 @@ def test_a_process_whose_lease_has_run_out_meanwhile_binds_nothing_that_it_alone
     run(work())
 
 
-def test_whole_nodes_go_back_as_they_were_sent() -> None:
+def test_full_node_objects_are_returned_unchanged() -> None:
     world = two_nodes()
 
     async def work() -> None:
@@ -117,12 +117,12 @@ def test_whole_nodes_go_back_as_they_were_sent() -> None:
             pod = world.add_pod("train", gpu=1)
             items = [{"metadata": {"name": name}, "x": {"y": [name]}} for name in ("a", "b")]
             body = {"Pod": pod, "Nodes": {"metadata": {}, "items": items}, "NodeNames": None}
-            answer = await extender.post("/filter", body)
+            result = await extender.post("/filter", body)
 
             node = world.annotations("train")[NODE]
-            assert answer["NodeNames"] is None
-            assert answer["Nodes"]["items"] == [
-                each for each in items if each["x"] == {"y": [node]}
+            assert result["NodeNames"] is None
+            assert result["Nodes"]["items"] == [
+                item for item in items if item["x"] == {"y": [node]}
             ]
 
     run(work())
@@ -134,10 +134,10 @@ def test_a_pod_without_devices_keeps_all_of_its_nodes() -> None:
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
             pod = world.add_pod("web")
-            answer = await extender.filter(pod, "b", "nowhere", "a")
+            result = await extender.filter(pod, "b", "nowhere", "a")
             error = await extender.bind(pod, "b")
 
-            assert answer["NodeNames"] == ["b", "nowhere", "a"]
+            assert result["NodeNames"] == ["b", "nowhere", "a"]
             assert error == ""
             assert world.pod("web")["spec"]["nodeName"] == "b"
             assert NODE not in world.annotations("web")
@@ -150,13 +150,13 @@ def test_a_pod_that_fits_nowhere_gets_a_reason_for_each_node() -> None:
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
-            answer = await extender.filter(
+            result = await extender.filter(
                 world.add_pod("huge", gpu=1, gpumem=90000), "a", "b", "nowhere"
             )
-            await extender.settled()
+            await extender.wait_idle()
 
-            assert answer["NodeNames"] is None
-            assert answer["FailedNodes"] == {
+            assert result["NodeNames"] is None
+            assert result["FailedNodes"] == {
                 "a": "2/2 CardInsufficientMemory",
                 "b": "2/2 CardInsufficientMemory",
                 "nowhere": "node unregistered",
@@ -175,35 +175,35 @@ def test_a_call_without_any_nodes_is_an_error() -> None:
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
-            answer = await extender.post("/filter", {"Pod": world.add_pod("train", gpu=1)})
+            result = await extender.post("/filter", {"Pod": world.add_pod("train", gpu=1)})
 
-            assert "missing both" in answer["Error"]
+            assert "missing both" in result["Error"]
 
     run(work())
 
 
-def test_a_reservation_that_cannot_be_written_is_taken_back() -> None:
+def test_reservation_is_released_when_its_write_fails() -> None:
     world = FakeCluster()
     world.add_node("a", card("only"))
 
     async def work() -> None:
         cluster = FailingCluster(world.store)
         async with running_extender(cluster) as extender:
-            cluster.faults = [ConflictError("somebody was faster"), ApiServerError("it is on fire")]
+            cluster.errors = [ConflictError("somebody was faster"), ApiServerError("it is on fire")]
             pod = world.add_pod("train", gpu=1)
             first, second = await extender.filter(pod, "a"), await extender.filter(pod, "a")
-            held = list(extender.live.holders.all())
+            allocations = list(extender.scheduler.allocations.all())
             other = await extender.filter(world.add_pod("other", gpu=1), "a")
 
             assert "somebody was faster" in first["Error"]
             assert "it is on fire" in second["Error"]
-            assert held == []
+            assert allocations == []
             assert other["NodeNames"] == ["a"]
 
     run(work())
 
 
-def test_what_an_earlier_call_has_written_is_taken_off_where_a_later_one_cannot_write() -> None:
+def test_failed_refilter_removes_the_earlier_annotations() -> None:
     world = FakeCluster()
     world.add_node("a", card("only"))
 
@@ -213,32 +213,32 @@ def test_what_an_earlier_call_has_written_is_taken_off_where_a_later_one_cannot_
             pod = world.add_pod("train", gpu=1)
             await extender.filter(pod, "a")
             await until(lambda: NODE in world.annotations("train"))
-            cluster.faults = [ApiServerError("it is on fire")]
+            cluster.errors = [ApiServerError("it is on fire")]
             again = await extender.filter(world.pod("train"), "a")
 
             assert "it is on fire" in again["Error"]
             await until(lambda: not world.annotations("train").get(NODE))
-            assert list(extender.live.holders.all()) == []
+            assert list(extender.scheduler.allocations.all()) == []
 
     run(work())
 
 
-def test_the_same_pod_asked_twice_at_once_holds_its_devices_once() -> None:
+def test_concurrent_filters_of_one_pod_reserve_its_devices_once() -> None:
     world = two_nodes()
 
     async def work() -> None:
         cluster = FailingCluster(world.store)
         async with running_extender(cluster) as extender:
             pod = world.add_pod("train", gpu=1)
-            cluster.held.clear()
+            cluster.unblocked.clear()
             calls = [asyncio.create_task(extender.filter(pod, "a", "b")) for _ in range(3)]
-            await until(lambda: extender.live.tracking.reservations)
-            cluster.held.set()
-            answers = [await each for each in calls]
+            await until(lambda: extender.scheduler.pods.reservations)
+            cluster.unblocked.set()
+            results = [await task for task in calls]
 
-            assert len({each["NodeNames"][0] for each in answers}) == 1
-            assert len(list(extender.live.holders.all())) == 1
-            extender.live.ledger.check()
+            assert len({result["NodeNames"][0] for result in results}) == 1
+            assert len(list(extender.scheduler.allocations.all())) == 1
+            extender.scheduler.ledger.check()
 
     run(work())
 
@@ -249,38 +249,38 @@ def test_binds_to_one_node_wait_for_it_in_order() -> None:
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
-            pods = [world.add_pod(f"p{each}", gpu=1, gpumem=100, gpucores=1) for each in range(4)]
+            pods = [world.add_pod(f"p{index}", gpu=1, gpumem=100, gpucores=1) for index in range(4)]
             for pod in pods:
                 assert (await extender.filter(pod, "a"))["NodeNames"] == ["a"]
             binds = [asyncio.create_task(extender.bind(pod, "a")) for pod in pods]
-            served = []
+            lock_holders = []
             for bind in binds:
                 assert await bind == ""
-                served.append((world.lock("a") or "").rpartition(",")[2])
+                lock_holders.append((world.lock("a") or "").rpartition(",")[2])
                 world.allocate("a")
 
-            assert sorted(served) == ["p0", "p1", "p2", "p3"]
-            assert not extender.live.tracking.reservations
+            assert sorted(lock_holders) == ["p0", "p1", "p2", "p3"]
+            assert not extender.scheduler.pods.reservations
 
     run(work())
 
 
-def test_a_bind_of_what_is_not_there_is_told() -> None:
+def test_bind_of_an_unknown_pod_node_or_reservation_returns_an_error() -> None:
     world = two_nodes()
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
             pod = world.add_pod("train", gpu=1)
-            gone = {"metadata": {"name": "x", "namespace": "team", "uid": "y"}}
+            unknown = {"metadata": {"name": "x", "namespace": "team", "uid": "y"}}
 
-            assert "not found" in await extender.bind(gone, "a")
+            assert "not found" in await extender.bind(unknown, "a")
             assert "not found" in await extender.bind(pod, "nowhere")
             assert "no devices reserved" in await extender.bind(pod, "a")
 
     run(work())
 
 
-def test_what_is_killed_between_filter_and_bind_is_known_to_the_next_process() -> None:
+def test_reservation_survives_a_restart_between_filter_and_bind() -> None:
     world = FakeCluster()
     world.add_node("a", card("only"))
 
@@ -290,39 +290,39 @@ def test_what_is_killed_between_filter_and_bind_is_known_to_the_next_process() -
         async with running_extender(cluster) as before:
             await before.filter(pod, "a")
         async with running_extender(cluster) as after:
-            refused = await after.filter(world.add_pod("late", gpu=1), "a")
-            held = [each.uid for each in after.live.holders.all()]
+            rejected = await after.filter(world.add_pod("late", gpu=1), "a")
+            uids = [allocation.uid for allocation in after.scheduler.allocations.all()]
             error = await after.bind(world.pod("train"), "a")
             world.allocate("a")
             world.store.delete(("", "pods"), "team", "train", {})
-            await until(lambda: not list(after.live.holders.all()))
+            await until(lambda: not list(after.scheduler.allocations.all()))
             placed = await after.filter(world.pod("late"), "a")
 
-            assert refused["FailedNodes"]
-            assert held == [pod["metadata"]["uid"]]
+            assert rejected["FailedNodes"]
+            assert uids == [pod["metadata"]["uid"]]
             assert error == ""
             assert placed["NodeNames"] == ["a"]
-            after.live.ledger.check()
+            after.scheduler.ledger.check()
 
     run(work())
 
 
-def test_nobody_is_answered_before_the_cluster_is_known() -> None:
+def test_filter_waits_for_the_caches_to_sync() -> None:
     world = two_nodes()
     world.store.create(QUOTAS, "team", {"metadata": {"name": "q", "namespace": "team"}, "spec": {}})
 
     async def work() -> None:
-        async with running_extender(FailingCluster(world.store), waits=False) as extender:
+        async with running_extender(FailingCluster(world.store), wait_ready=False) as extender:
             pod = world.add_pod("train", gpu=1)
-            answer = await extender.filter(pod, "a", "b")
+            result = await extender.filter(pod, "a", "b")
 
-            assert answer["NodeNames"]
+            assert result["NodeNames"]
             assert extender.log.of("rebuilt")
 
     run(work())
 
 
-def test_a_node_that_goes_and_comes_back_has_its_pods_again() -> None:
+def test_recreated_node_keeps_the_allocations_of_its_pods() -> None:
     world = FakeCluster()
     world.add_node("a", card("only"))
 
@@ -333,12 +333,12 @@ def test_a_node_that_goes_and_comes_back_has_its_pods_again() -> None:
             await extender.bind(pod, "a")
             world.allocate("a")
             world.store.delete(("", "nodes"), "", "a", {})
-            gone = await extender.filter(world.add_pod("other", gpu=1), "a")
+            deleted = await extender.filter(world.add_pod("other", gpu=1), "a")
             world.add_node("a", card("only"))
-            back = await extender.filter(world.pod("other"), "a")
+            recreated = await extender.filter(world.pod("other"), "a")
 
-            assert gone["FailedNodes"] == {"a": "node unregistered"}
-            assert "a" in back["FailedNodes"]
-            assert back["FailedNodes"]["a"] != "node unregistered"
+            assert deleted["FailedNodes"] == {"a": "node unregistered"}
+            assert "a" in recreated["FailedNodes"]
+            assert recreated["FailedNodes"]["a"] != "node unregistered"
 
     run(work())

@@ -26,7 +26,7 @@ REGISTER = "hami.io/node-nvidia-register"
 HANDSHAKE = "hami.io/node-handshake"
 
 
-class Mute(MemoryCluster):
+class SilentCluster(MemoryCluster):
     """A cluster that delivers no events."""
 
     async def follow(self, *_: object, **__: object) -> Never:
@@ -35,16 +35,16 @@ class Mute(MemoryCluster):
         raise AssertionError
 
 
-async def ask(extender: RunningExtender, query: str) -> RawResponse:
+async def get_why(extender: RunningExtender, query: str) -> RawResponse:
     """Query the scheduler-facing listener."""
     return await call(extender.calls, "GET", f"/v1/why?{query}")
 
 
 async def why(extender: RunningExtender, query: str) -> Any:
-    """Return the answer about one pod."""
-    found = await ask(extender, query)
-    assert found.status == 200, found
-    report = msgspec.json.decode(found.body, type=WhyReport)
+    """Return the explanation of one pod."""
+    response = await get_why(extender, query)
+    assert response.status == 200, response
+    report = msgspec.json.decode(response.body, type=WhyReport)
     assert report.kind == "Why"
     (pod,) = report.pods
     return pod
@@ -54,7 +54,7 @@ async def why(extender: RunningExtender, query: str) -> Any:
     "query",
     ["pod=team/big", "pod=pod/big&namespace=team", "pod=big&namespace=team", "pod=pod/team/big"],
 )
-def test_a_pod_that_fits_nowhere_is_told_why_and_what_would_help(query: str) -> None:
+def test_unschedulable_pod_gets_reasons_and_suggested_changes(query: str) -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("big", gpu=1, gpumem=90000)
@@ -71,7 +71,7 @@ def test_a_pod_that_fits_nowhere_is_told_why_and_what_would_help(query: str) -> 
     run(work())
 
 
-def test_what_is_reserved_but_not_written_yet_is_taken() -> None:
+def test_unwritten_reservations_count_as_allocated() -> None:
     world = FakeCluster()
     world.add_node("a")
     cluster = FailingCluster(world.store)
@@ -80,13 +80,13 @@ def test_what_is_reserved_but_not_written_yet_is_taken() -> None:
 
     async def work() -> None:
         async with running_extender(cluster) as extender:
-            cluster.held.clear()
+            cluster.unblocked.clear()
             filtering = asyncio.create_task(extender.filter(first, "a"))
-            await until(lambda: extender.live.tracking.reservations)
+            await until(lambda: extender.scheduler.pods.reservations)
 
             about_next = await why(extender, "pod=team/next")
             about_first = await why(extender, "pod=team/first")
-            cluster.held.set()
+            cluster.unblocked.set()
             await filtering
 
             assert NODE not in first["metadata"].get("annotations", {})
@@ -97,7 +97,7 @@ def test_what_is_reserved_but_not_written_yet_is_taken() -> None:
     run(work())
 
 
-def test_devices_that_are_not_there_any_more_are_not_counted_on() -> None:
+def test_unregistered_devices_are_not_counted() -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("train", gpu=1, gpumem=1000)
@@ -106,10 +106,12 @@ def test_devices_that_are_not_there_any_more_are_not_counted_on() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
             node = world.store.read(NODES, "", "a")
             registered = node["metadata"]["annotations"][REGISTER]
-            gone = {"status": {"allocatable": {"nvidia.com/gpu": "0"}}}
-            asked = {"metadata": {"annotations": {HANDSHAKE: "Requesting_2020-01-01 00:00:00"}}}
-            world.store.merge(NODES, "", "a", {**gone, **asked})
-            await until(lambda: extender.live.ledger.view(0, "NVIDIA") is None)
+            no_devices = {"status": {"allocatable": {"nvidia.com/gpu": "0"}}}
+            stale_handshake = {
+                "metadata": {"annotations": {HANDSHAKE: "Requesting_2020-01-01 00:00:00"}}
+            }
+            world.store.merge(NODES, "", "a", {**no_devices, **stale_handshake})
+            await until(lambda: extender.scheduler.ledger.view(0, "NVIDIA") is None)
 
             pod = await why(extender, "pod=team/train")
 
@@ -120,7 +122,7 @@ def test_devices_that_are_not_there_any_more_are_not_counted_on() -> None:
     run(work())
 
 
-def test_each_node_is_told_by_itself_where_that_is_asked() -> None:
+def test_all_nodes_returns_one_verdict_per_node() -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_node("b")
@@ -130,22 +132,22 @@ def test_each_node_is_told_by_itself_where_that_is_asked() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
             pod = await why(extender, "pod=team/big&allNodes=true")
 
-            assert [each.nodes for each in pod.verdicts] == [("a",), ("b",)]
+            assert [verdict.nodes for verdict in pod.verdicts] == [("a",), ("b",)]
             assert pod.verdicts[0].devices[0].devices[0].reason == "CardInsufficientMemory"
 
     run(work())
 
 
-def test_it_is_answered_by_the_policies_and_resources_of_the_process() -> None:
+def test_uses_the_configured_policies_and_resource_names() -> None:
     config = {"nvidia": {"resourceCountName": "example.com/gpu"}}
-    choosing = PlacementSettings(policies=PlacementPolicies(node="spread"), device_config=config)
+    placement = PlacementSettings(policies=PlacementPolicies(node="spread"), device_config=config)
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("train", gpu=1, gpumem=1000)
 
     async def work() -> None:
         async with running_extender(
-            FailingCluster(world.store), settings=ExtenderSettings(choosing=choosing)
+            FailingCluster(world.store), settings=ExtenderSettings(choosing=placement)
         ) as extender:
             pod = await why(extender, "pod=team/train")
 
@@ -160,7 +162,7 @@ def test_it_is_answered_by_the_policies_and_resources_of_the_process() -> None:
     [
         ("", 400, "The pod parameter is required"),
         ("pod=", 400, "The pod parameter is required"),
-        ("&".join(f"pod=p{each}" for each in range(17)), 400, "names 17 pods"),
+        ("&".join(f"pod=p{index}" for index in range(17)), 400, "names 17 pods"),
         (
             "pod=team/nobody",
             404,
@@ -168,46 +170,48 @@ def test_it_is_answered_by_the_policies_and_resources_of_the_process() -> None:
         ),
     ],
 )
-def test_questions_that_cannot_be_answered_are_told_why(
-    query: str, status: int, sentence: str
-) -> None:
+def test_invalid_queries_return_an_error_message(query: str, status: int, sentence: str) -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("train", gpu=1)
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
-            found = await ask(extender, query)
+            response = await get_why(extender, query)
 
-            assert found.status == status
-            assert sentence in msgspec.json.decode(found.body)["error"]
+            assert response.status == status
+            assert sentence in msgspec.json.decode(response.body)["error"]
 
     run(work())
 
 
-def test_before_the_cluster_is_known_there_is_no_answer() -> None:
+def test_returns_503_before_the_caches_sync() -> None:
     async def work() -> None:
-        async with running_extender(Mute(FakeCluster().store), waits=False) as extender:
-            found = await ask(extender, "pod=team/train")
+        async with running_extender(
+            SilentCluster(FakeCluster().store), wait_ready=False
+        ) as extender:
+            response = await get_why(extender, "pod=team/train")
 
-            assert found.status == 503
-            assert "caches have not synced yet" in msgspec.json.decode(found.body)["error"]
+            assert response.status == 503
+            assert "caches have not synced yet" in msgspec.json.decode(response.body)["error"]
 
     run(work())
 
 
 @pytest.mark.e2e
-def test_of_many_questions_at_once_some_are_told_to_come_back() -> None:
+def test_excess_concurrent_queries_return_503() -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("train", gpu=1)
 
     async def work() -> None:
         async with running_extender(FailingCluster(world.store)) as extender:
-            found = await asyncio.gather(*(ask(extender, "pod=team/train") for _ in range(14)))
+            responses = await asyncio.gather(
+                *(get_why(extender, "pod=team/train") for _ in range(14))
+            )
             after = await extender.filter(world.add_pod("next", gpu=1), "a")
 
-            statuses = [each.status for each in found]
+            statuses = [response.status for response in responses]
             assert statuses.count(503) == 14 - 9
             assert statuses.count(200) == 9
             assert after["NodeNames"] == ["a"]
@@ -215,7 +219,7 @@ def test_of_many_questions_at_once_some_are_told_to_come_back() -> None:
     run(work())
 
 
-def test_only_those_who_may_call_are_answered() -> None:
+def test_is_not_served_on_the_metrics_listener() -> None:
     async def work() -> None:
         async with running_extender(FailingCluster(FakeCluster().store)) as extender:
             assert (await extender.get("/v1/why?pod=a/b")).status == 404

@@ -17,7 +17,7 @@ from tests.support.fakes.kubernetes.device_plugin import pending_annotations
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
 from tests.support.harness.autoscaler import AutoscaledCluster, in_virtual_time
 from tests.support.harness.gang_cluster import GangCluster
-from tests.support.harness.gang_service import PLACES, LiveGangs
+from tests.support.harness.gang_service import RESOURCES, LiveGangs
 
 GPU = "nvidia.com/gpu"
 
@@ -88,7 +88,7 @@ async def test_raising_the_minimum_releases_nothing():
     live.submit("job", 2)
 
     async with live.running():
-        live.store.merge(PLACES["PodGroup"], "default", "job", {"spec": {"minMember": 3}})
+        live.store.merge(RESOURCES["PodGroup"], "default", "job", {"spec": {"minMember": 3}})
         live.submit("job", 3)
         await sleep(65)
 
@@ -125,7 +125,7 @@ async def test_the_cache_survives_a_restart_and_its_loss_costs_only_the_preferen
     live.remove("job-0")
     live.create(GangCluster("a"))
     live.submit("job")
-    live.store.merge(PLACES["ConfigMap"], "default", "volcano-cache", {"data": damage})
+    live.store.merge(RESOURCES["ConfigMap"], "default", "volcano-cache", {"data": damage})
 
     async with live.running():
         await sleep(5)
@@ -152,7 +152,7 @@ async def test_the_devices_of_hami_are_never_allocated():
 
 
 @in_virtual_time
-async def test_only_a_shortage_of_nodes_asks_for_a_scale_up_and_waiting_causes_no_writes():
+async def test_only_a_node_shortage_triggers_scale_up_and_pending_jobs_cause_no_writes():
     objects = GangCluster("a")
     objects.add_queue("small", capability={ASCEND_910: 4})
     objects.add_job("limited", queue="small")
@@ -167,7 +167,7 @@ async def test_only_a_shortage_of_nodes_asks_for_a_scale_up_and_waiting_causes_n
         await sleep(40)
 
     reasons = {
-        name: [each["reason"] for each in live.get(name)["status"].get("conditions", ())]
+        name: [condition["reason"] for condition in live.get(name)["status"].get("conditions", ())]
         for name in live.placement()
     }
     assert reasons == {
@@ -182,13 +182,13 @@ async def test_only_a_shortage_of_nodes_asks_for_a_scale_up_and_waiting_causes_n
 
 @pytest.mark.parametrize("damage", ["node", "report", "no report"])
 @in_virtual_time
-async def test_unreadable_input_is_not_a_fault(damage):
+async def test_unreadable_input_is_not_a_hardware_fault(damage):
     live = LiveGangs(GangCluster("a", "b"))
     live.submit("job", labels={"fault-scheduling": "force"})
-    report = PLACES["ConfigMap"], "kube-system", "mindx-dl-deviceinfo-a"
+    report = RESOURCES["ConfigMap"], "kube-system", "mindx-dl-deviceinfo-a"
     async with live.running():
         if damage == "node":
-            live.store.merge(PLACES["Node"], "", "a", {"status": {"allocatable": {"cpu": "?"}}})
+            live.store.merge(RESOURCES["Node"], "", "a", {"status": {"allocatable": {"cpu": "?"}}})
         elif damage == "report":
             live.store.merge(*report, {"data": {"DeviceInfoCfg": "{"}})
         else:
@@ -234,9 +234,9 @@ async def test_why_names_the_queue_or_the_preemption():
         await sleep(3)
     dump = json.dumps(
         [
-            each
+            item
             for kind in ("Node", "Pod", "PodGroup", "Queue")
-            for each in live.store.listed(PLACES[kind])
+            for item in live.store.list_objects(RESOURCES[kind])
         ]
     )
 
@@ -258,7 +258,7 @@ async def test_an_undecodable_pod_with_devices_closes_its_node_until_it_is_gone(
 
     async with live.running():
         before = live.placement()["job-0"]
-        live.store.delete(PLACES["Pod"], "default", "odd", {"gracePeriodSeconds": 0})
+        live.store.delete(RESOURCES["Pod"], "default", "odd", {"gracePeriodSeconds": 0})
         await sleep(3)
 
     assert (before, live.placement()["job-0"]) == (node, "a")

@@ -13,7 +13,7 @@ from springtide.state.informers import watched_resources
 from springtide.wire import yaml
 from tests.support.harness.autoscaler import in_virtual_time
 from tests.support.harness.gang_cluster import GangCluster
-from tests.support.harness.gang_service import PLACES, LiveGangs
+from tests.support.harness.gang_service import RESOURCES, LiveGangs
 
 RECORDED = Path(__file__).parents[3] / "recorded" / "volcano"
 
@@ -29,7 +29,7 @@ def task(live, name, status=1, node=""):
 
 
 async def scored(live, name, nodes):
-    body = {"task": task(live, name), "nodes": [{"Name": each} for each in nodes]}
+    body = {"task": task(live, name), "nodes": [{"Name": node} for node in nodes]}
     return list((await live.post("prioritize", body))["nodeScore"])
 
 
@@ -43,28 +43,28 @@ def load_session(live, session):
     """Make the cluster what Volcano saw when it opened a session."""
     jobs = session["Jobs"].values()
     for kind, objects in {
-        "Node": [each["Node"] for each in session["Nodes"].values()],
+        "Node": [node["Node"] for node in session["Nodes"].values()],
         "PodGroup": [job["PodGroup"] for job in jobs if job["PodGroup"]],
-        "Pod": [each["Pod"] for job in jobs for each in job["Tasks"].values()],
+        "Pod": [info["Pod"] for job in jobs for info in job["Tasks"].values()],
     }.items():
-        place = PLACES[kind]
-        wanted = {
-            (each["metadata"].get("namespace", ""), each["metadata"]["name"]): each
-            for each in objects
+        place = RESOURCES[kind]
+        desired = {
+            (item["metadata"].get("namespace", ""), item["metadata"]["name"]): item
+            for item in objects
         }
-        for key in live.store.objects[place].keys() - wanted.keys():
+        for key in live.store.objects[place].keys() - desired.keys():
             live.store.delete(place, *key, {})
-        for key, each in wanted.items():
-            del each["metadata"]["resourceVersion"]
-            if each["spec"].get("nodeName") and ASCEND_910 in str(each["spec"]):
+        for key, item in desired.items():
+            del item["metadata"]["resourceVersion"]
+            if item["spec"].get("nodeName") and ASCEND_910 in str(item["spec"]):
                 # The recorder chose no chips.
-                each["metadata"]["annotations"][ASCEND_910] = ",".join(
+                item["metadata"]["annotations"][ASCEND_910] = ",".join(
                     f"Ascend910-{i}" for i in range(8)
                 )
             if key in live.store.objects[place]:
-                live.store.merge(place, *key, each)
+                live.store.merge(place, *key, item)
             else:
-                live.store.create(place, key[0], each)
+                live.store.create(place, key[0], item)
 
 
 @pytest.mark.parametrize("name", ["gang-decides-victims", "extender-decides-victims"])
@@ -82,17 +82,17 @@ async def test_recorded_traffic_replays(name):
                 load_session(live, request)
                 await sleep(0.1)
             elif verb == "prioritize" and request["nodes"]:
-                assert response["nodeScore"].keys() <= {each["Name"] for each in request["nodes"]}
+                assert response["nodeScore"].keys() <= {node["Name"] for node in request["nodes"]}
                 planned[request["task"]["UID"]] = list(response["nodeScore"])
             elif verb == "allocateFunc":
                 # Volcano chose its nodes without these scores, so some choices must be vetoed.
                 placed = request["task"]
                 for node in planned.pop(placed["UID"], ()):
                     assert bool(response["errorMessage"]) == (placed["NodeName"] != node)
-                    right = await live.post(verb, {"task": placed | {"NodeName": node}})
-                    accepted[placed["Name"]] += not right["errorMessage"]
+                    corrected = await live.post(verb, {"task": placed | {"NodeName": node}})
+                    accepted[placed["Name"]] += not corrected["errorMessage"]
             elif verb in {"preemptable", "reclaimable"}:
-                assert all(each in request["evictees"] for each in response["victims"])
+                assert all(victim in request["evictees"] for victim in response["victims"])
             else:
                 assert response == line["answer"]
 
@@ -133,9 +133,9 @@ async def test_a_node_that_volcano_keeps_rejecting_is_replaced():
     live.submit("job")
 
     async with live.running(behind_volcano=True):
-        answers = [await sleep(1, await scored(live, "job-0", "b")) for _ in range(35)]
+        scores = [await sleep(1, await scored(live, "job-0", "b")) for _ in range(35)]
 
-    assert (answers[0], answers[-1]) == ([], ["b"])
+    assert (scores[0], scores[-1]) == ([], ["b"])
 
 
 @pytest.mark.parametrize("is_accepted", [False, True])
@@ -172,7 +172,7 @@ async def test_a_gang_is_evicted_once_volcano_evicts_one_of_its_pods():
 
 
 @in_virtual_time
-async def test_r50_the_sidecar_of_a_silent_volcano_does_nothing():
+async def test_r50_the_sidecar_does_nothing_while_volcano_is_silent():
     live = LiveGangs(GangCluster("a"))
 
     async with live.running(behind_volcano=True):
@@ -195,7 +195,7 @@ def test_the_example_role_allows_every_watch():
         for name in rule["resources"]
     }
 
-    assert allowed == {(each.group, each.plural) for each in watched_resources()}
+    assert allowed == {(resource.group, resource.plural) for resource in watched_resources()}
 
 
 @in_virtual_time

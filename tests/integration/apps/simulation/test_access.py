@@ -25,68 +25,70 @@ from springtide.wire.openapi import Endpoint
 from tests.support.fakes.virtual_time import LoopClock
 from tests.support.fakes.virtual_time import run as run_virtually
 from tests.support.harness.extender import run
-from tests.support.harness.simulation_server import CLIENT, SimulationPki, limited, simulator
-from tests.support.harness.simulation_service import A10, body, fitting, node, pod
+from tests.support.harness.simulation_server import CLIENT, SimulationPki, settings_with, simulator
+from tests.support.harness.simulation_service import A10, body, fitting_nodes, node, pod
 
 CALL = body(pod(), node("t", A10))
 USER = "system:serviceaccount:kube-system:autoscaler"
 BEARER = "Authorization: Bearer {}\r\n"
 
 
-def test_a_listed_common_name_is_answered(tmp_path: Path) -> None:
+def test_accepts_a_listed_common_name(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            answer = await server.say("POST", "/filter-simulation", CALL)
+            response = await server.call_json("POST", "/filter-simulation", CALL)
 
-            assert fitting(answer) == ["t"]
+            assert fitting_nodes(response) == ["t"]
 
     run(work())
 
 
-def test_a_listed_san_is_answered_and_is_who_the_client_is(tmp_path: Path) -> None:
+def test_accepts_a_listed_san_and_logs_it_as_the_client(tmp_path: Path) -> None:
     async def work() -> None:
         access = AccessPolicy(identities=frozenset({"a.example"}))
-        async with simulator(tmp_path, settings=limited(access=access)) as server:
-            tls = server.papers.of("somebody", "b.example", "a.example")
-            answer = await server.ask("POST", "/filter-simulation", CALL, tls=tls)
+        async with simulator(tmp_path, settings=settings_with(access=access)) as server:
+            tls = server.pki.client_context("somebody", "b.example", "a.example")
+            response = await server.request("POST", "/filter-simulation", CALL, tls=tls)
 
-            assert answer.status == 200
+            assert response.status == 200
             assert server.log.of("simulated")[0]["client"] == "a.example"
 
     run(work())
 
 
-@pytest.mark.parametrize("endpoint", [each for each in ENDPOINTS if each.path != "/healthz"])
-def test_without_a_certificate_nothing_is_answered_but_whether_it_lives(
+@pytest.mark.parametrize(
+    "endpoint", [endpoint for endpoint in ENDPOINTS if endpoint.path != "/healthz"]
+)
+def test_every_endpoint_but_healthz_requires_a_certificate(
     endpoint: Endpoint, tmp_path: Path
 ) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            anonymous = server.papers.anonymous()
-            assert (await server.ask("GET", "/healthz", tls=anonymous)).status == 200
+            anonymous = server.pki.anonymous()
+            assert (await server.request("GET", "/healthz", tls=anonymous)).status == 200
             path = endpoint.path.replace("{id}", "x")
             sent = b"{}" if endpoint.body else None
-            answer = await server.ask(endpoint.method, path, sent, tls=anonymous)
+            response = await server.request(endpoint.method, path, sent, tls=anonymous)
 
-            assert answer.status == 401
-            assert answer.headers["www-authenticate"] == "Bearer"
-            told = msgspec.json.decode(answer.body)
-            why = told["Error"] if endpoint is FILTER else told["detail"]
-            assert "Present a client certificate" in why
+            assert response.status == 401
+            assert response.headers["www-authenticate"] == "Bearer"
+            problem = msgspec.json.decode(response.body)
+            message = problem["Error"] if endpoint is FILTER else problem["detail"]
+            assert "Present a client certificate" in message
 
     run(work())
 
 
-def test_an_unlisted_identity_is_refused_before_its_body_is_read(tmp_path: Path) -> None:
+def test_rejects_an_unlisted_identity_before_reading_the_body(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            stranger = server.papers.of("stranger")
-            answer = await server.ask("POST", "/v1/estimate", CALL, tls=stranger)
-            filtered = await server.ask("POST", "/filter-simulation", CALL, tls=stranger)
+            unlisted = server.pki.client_context("stranger")
+            response = await server.request("POST", "/v1/estimate", CALL, tls=unlisted)
+            filtered = await server.request("POST", "/filter-simulation", CALL, tls=unlisted)
 
-            assert answer.status == filtered.status == 403
-            assert answer.headers["content-type"] == "application/problem+json"
-            assert msgspec.json.decode(answer.body)["detail"].startswith(
+            assert response.status == filtered.status == 403
+            assert response.headers["content-type"] == "application/problem+json"
+            assert msgspec.json.decode(response.body)["detail"].startswith(
                 "stranger, stranger.example"
             )
             assert msgspec.json.decode(filtered.body)["Error"].startswith("Denied: stranger")
@@ -96,47 +98,47 @@ def test_an_unlisted_identity_is_refused_before_its_body_is_read(tmp_path: Path)
 
 
 @pytest.mark.parametrize("kind", ["expired", "wrong authority"])
-def test_a_certificate_that_proves_nothing_ends_the_handshake(kind: str, tmp_path: Path) -> None:
+def test_expired_or_untrusted_certificate_fails_the_handshake(kind: str, tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
             other = trustme.CA() if kind == "wrong authority" else None
-            tls = server.papers.of(CLIENT, authority=other, expired=other is None)
+            tls = server.pki.client_context(CLIENT, authority=other, expired=other is None)
 
             with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)):
-                await server.ask("GET", "/version", tls=tls)
-            assert (await server.ask("GET", "/version")).status == 200
+                await server.request("GET", "/version", tls=tls)
+            assert (await server.request("GET", "/version")).status == 200
 
     run(work())
 
 
-def test_a_renewed_authority_decides_on_the_next_handshake(tmp_path: Path) -> None:
+def test_renewed_client_ca_applies_to_the_next_handshake(tmp_path: Path) -> None:
     async def work() -> None:
-        papers = SimulationPki(tmp_path)
-        async with simulator(tmp_path, papers=papers) as server:
+        pki = SimulationPki(tmp_path)
+        async with simulator(tmp_path, pki=pki) as server:
             renewed = trustme.CA()
-            tls = papers.of(CLIENT, authority=renewed)
-            renewed.cert_pem.write_to_path(papers.files.client_authorities)
-            assert server.where.certificates.renew()
+            tls = pki.client_context(CLIENT, authority=renewed)
+            renewed.cert_pem.write_to_path(pki.files.client_authorities)
+            assert server.listeners.certificates.renew()
 
-            assert (await server.ask("GET", "/version", tls=tls)).status == 200
+            assert (await server.request("GET", "/version", tls=tls)).status == 200
             with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)):
-                await server.ask("GET", "/version")
+                await server.request("GET", "/version")
 
     run(work())
 
 
-def test_who_calls_too_often_is_told_when_to_try_again_and_others_are_not(tmp_path: Path) -> None:
+def test_rate_limit_is_per_client_and_sets_retry_after(tmp_path: Path) -> None:
     async def work() -> None:
         access = AccessPolicy(identities=frozenset({CLIENT, "other"}), calls_per_s=0.01, burst=2)
-        async with simulator(tmp_path, settings=limited(access=access)) as server:
-            first = [await server.ask("GET", "/version") for _ in range(2)]
-            refused = await server.ask("GET", "/version")
-            filtered = await server.ask("POST", "/filter-simulation", CALL)
-            other = await server.ask("GET", "/version", tls=server.papers.of("other"))
+        async with simulator(tmp_path, settings=settings_with(access=access)) as server:
+            first = [await server.request("GET", "/version") for _ in range(2)]
+            throttled = await server.request("GET", "/version")
+            filtered = await server.request("POST", "/filter-simulation", CALL)
+            other = await server.request("GET", "/version", tls=server.pki.client_context("other"))
 
-            assert [each.status for each in first] == [200, 200]
-            assert refused.status == 429
-            assert 0 < int(refused.headers["retry-after"]) <= 100
+            assert [response.status for response in first] == [200, 200]
+            assert throttled.status == 429
+            assert 0 < int(throttled.headers["retry-after"]) <= 100
             assert filtered.status == 200
             assert msgspec.json.decode(filtered.body)["Error"].startswith("Overloaded: autoscaler")
             assert "retry-after" in filtered.headers
@@ -145,120 +147,118 @@ def test_who_calls_too_often_is_told_when_to_try_again_and_others_are_not(tmp_pa
     run(work())
 
 
-class Api:
+class FakeTokenReviews:
     """A TokenReview API that knows one token and counts requests."""
 
     def __init__(self) -> None:
-        self.asked: list[str] = []
-        self.fault: ClusterError | None = None
+        self.reviewed: list[str] = []
+        self.error: ClusterError | None = None
 
     async def review(self, token: str) -> str:
         """Return the user."""
-        self.asked.append(token)
+        self.reviewed.append(token)
         await asyncio.sleep(0)
-        if self.fault is not None:
-            raise self.fault
+        if self.error is not None:
+            raise self.error
         return USER if token == "good" else ""
 
 
-def test_a_token_of_a_listed_user_is_answered_and_reviewed_once(tmp_path: Path) -> None:
+def test_accepts_the_token_of_a_listed_user_and_reviews_it_once(tmp_path: Path) -> None:
     async def work() -> None:
-        api = Api()
-        settings = limited(access=AccessPolicy(identities=frozenset({USER})))
+        api = FakeTokenReviews()
+        settings = settings_with(access=AccessPolicy(identities=frozenset({USER})))
         async with simulator(tmp_path, settings=settings, review=api.review) as server:
-            anonymous = server.papers.anonymous()
+            anonymous = server.pki.anonymous()
             good = [
-                await server.ask("GET", "/version", tls=anonymous, extra=BEARER.format("good"))
+                await server.request("GET", "/version", tls=anonymous, extra=BEARER.format("good"))
                 for _ in range(3)
             ]
-            bad = await server.ask("GET", "/version", tls=anonymous, extra=BEARER.format("bad"))
-            none = await server.ask("GET", "/version", tls=anonymous)
+            bad = await server.request("GET", "/version", tls=anonymous, extra=BEARER.format("bad"))
+            none = await server.request("GET", "/version", tls=anonymous)
 
-            assert [each.status for each in good] == [200] * 3
-            assert api.asked == ["good", "bad"]
+            assert [response.status for response in good] == [200] * 3
+            assert api.reviewed == ["good", "bad"]
             assert bad.status == none.status == 401
             assert b"or send a bearer token" in none.body
-            assert not any("good" in str(facts) for _, facts in server.log.events)
+            assert not any("good" in str(fields) for _, fields in server.log.events)
 
     run(work())
 
 
-def test_a_token_counts_for_nothing_where_tokens_are_not_taken(tmp_path: Path) -> None:
+def test_rejects_tokens_when_token_review_is_disabled(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            answer = await server.ask(
-                "GET", "/version", tls=server.papers.anonymous(), extra=BEARER.format("good")
+            response = await server.request(
+                "GET", "/version", tls=server.pki.anonymous(), extra=BEARER.format("good")
             )
 
-            assert answer.status == 401
+            assert response.status == 401
 
     run(work())
 
 
-def test_an_api_server_that_cannot_be_asked_lets_nobody_in(tmp_path: Path) -> None:
+def test_token_review_with_an_unreachable_api_server_returns_503(tmp_path: Path) -> None:
     async def work() -> None:
-        api = Api()
-        api.fault = ClusterUnreachableError("The API server is away. Try again.")
-        settings = limited(access=AccessPolicy(identities=frozenset({USER})))
+        api = FakeTokenReviews()
+        api.error = ClusterUnreachableError("The API server is away. Try again.")
+        settings = settings_with(access=AccessPolicy(identities=frozenset({USER})))
         async with simulator(tmp_path, settings=settings, review=api.review) as server:
-            answer = await server.ask(
-                "GET", "/version", tls=server.papers.anonymous(), extra=BEARER.format("good")
+            response = await server.request(
+                "GET", "/version", tls=server.pki.anonymous(), extra=BEARER.format("good")
             )
 
-            assert answer.status == 503
-            assert answer.headers["retry-after"] == "1"
+            assert response.status == 503
+            assert response.headers["retry-after"] == "1"
 
     run(work())
 
 
-def test_what_was_said_of_a_token_is_forgotten_after_a_while() -> None:
+def test_cached_token_reviews_expire() -> None:
     async def work() -> None:
-        api = Api()
+        api = FakeTokenReviews()
         tokens = TokenCache(api.review, LoopClock())
 
         assert await tokens.user("good") == await tokens.user("good") == USER
         assert await tokens.user("bad") == await tokens.user("bad") == ""
-        assert api.asked == ["good", "bad"]
+        assert api.reviewed == ["good", "bad"]
         await asyncio.sleep(INVALID_TTL_S)
         assert await tokens.user("good") == USER
         assert await tokens.user("bad") == ""
-        assert api.asked == ["good", "bad", "bad"]
+        assert api.reviewed == ["good", "bad", "bad"]
         await asyncio.sleep(VALID_TTL_S)
         assert await tokens.user("good") == USER
-        assert api.asked[3:] == ["good"]
+        assert api.reviewed[3:] == ["good"]
 
     run_virtually(work())
 
 
-def test_one_token_is_reviewed_once_for_all_who_send_it_at_the_same_time() -> None:
+def test_concurrent_requests_with_one_token_share_one_review() -> None:
     async def work() -> None:
-        api = Api()
+        api = FakeTokenReviews()
         tokens = TokenCache(api.review, LoopClock())
 
         users = await asyncio.gather(*(tokens.user("good") for _ in range(16)))
 
         assert users == [USER] * 16
-        assert api.asked == ["good"]
+        assert api.reviewed == ["good"]
 
     run_virtually(work())
 
 
-def test_a_flood_of_unknown_tokens_is_not_passed_on() -> None:
+def test_reviews_of_unknown_tokens_are_rate_limited() -> None:
     async def work() -> None:
-        api = Api()
+        api = FakeTokenReviews()
         tokens = TokenCache(api.review, LoopClock())
 
-        answers = [await tokens.user(f"bad-{number}") for number in range(2 * REVIEWS_BURST)]
+        results = [await tokens.user(f"bad-{number}") for number in range(2 * REVIEWS_BURST)]
 
-        assert len(api.asked) == REVIEWS_BURST
-        assert all(isinstance(each, AccessDenial) for each in answers[REVIEWS_BURST:])
+        assert len(api.reviewed) == REVIEWS_BURST
+        assert all(isinstance(result, AccessDenial) for result in results[REVIEWS_BURST:])
 
     run_virtually(work())
 
 
-class Date:
-    """A calendar that stands still."""
-
+class FixedWallClock:
     def __init__(self, unix_s: float) -> None:
         self._unix_s = unix_s
 
@@ -267,20 +267,20 @@ class Date:
         return self._unix_s
 
 
-@pytest.mark.parametrize(("later_s", "is_let_in"), [(-1.0, True), (0.0, False), (1.0, False)])
-def test_a_certificate_that_runs_out_on_a_connection_counts_no_more(
-    later_s: float, *, is_let_in: bool
+@pytest.mark.parametrize(("later_s", "is_allowed"), [(-1.0, True), (0.0, False), (1.0, False)])
+def test_rejects_a_certificate_that_expires_on_an_open_connection(
+    later_s: float, *, is_allowed: bool
 ) -> None:
     peer = {"subject": ((("commonName", CLIENT),),), "notAfter": "Jan  1 00:00:00 2030 GMT"}
-    times = SimulationClocks(LoopClock(), Date(1_893_456_000 + later_s))
-    keeper = AccessControl(AccessPolicy(identities=frozenset({CLIENT})), times)
-    route = Route(endpoint=GET, answer=unanswered)
+    clocks = SimulationClocks(LoopClock(), FixedWallClock(1_893_456_000 + later_s))
+    guard = AccessControl(AccessPolicy(identities=frozenset({CLIENT})), clocks)
+    route = Route(endpoint=GET, answer=unreachable_handler)
 
-    client = run_virtually(keeper(route, HttpRequest(path=GET.path, peer=peer)))
+    client = run_virtually(guard(route, HttpRequest(path=GET.path, peer=peer)))
 
-    assert (client == CLIENT) is is_let_in
-    assert isinstance(client, HttpResponse) is not is_let_in
+    assert (client == CLIENT) is is_allowed
+    assert isinstance(client, HttpResponse) is not is_allowed
 
 
-async def unanswered(_asked: HttpRequest) -> HttpResponse:
+async def unreachable_handler(_request: HttpRequest) -> HttpResponse:
     raise AssertionError("the guard alone is asked")

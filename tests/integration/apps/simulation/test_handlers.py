@@ -28,14 +28,14 @@ from tests.support.harness.simulation_server import (
     CLIENT,
     OTHER,
     RunningSimulator,
-    limited,
+    settings_with,
     simulator,
 )
 from tests.support.harness.simulation_service import (
     A10,
     Json,
     body,
-    fitting,
+    fitting_nodes,
     node,
     pod,
     profile,
@@ -48,19 +48,21 @@ COLD = node("cold", labels={"pool": "cold"})
 PROFILE = profile("p", pool="cold")
 
 
-def test_a_filter_call_is_answered_as_without_a_server(tmp_path: Path) -> None:
-    asked = body(pod(gpu=1, gpumem=20000), node("a", A10), node("b", card("x", memory=1000)), COLD)
+def test_filter_response_equals_the_direct_simulation(tmp_path: Path) -> None:
+    request = body(
+        pod(gpu=1, gpumem=20000), node("a", A10), node("b", card("x", memory=1000)), COLD
+    )
 
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            answer = await server.ask("POST", "/filter-simulation", asked)
+            response = await server.request("POST", "/filter-simulation", request)
 
-            assert answer.body == filter_simulation(asked, build_context()).body
+            assert response.body == filter_simulation(request, build_context()).body
 
     run(work())
 
 
-def test_calls_at_the_same_time_are_answered_as_one_after_the_other(tmp_path: Path) -> None:
+def test_concurrent_calls_return_the_same_results_as_sequential_ones(tmp_path: Path) -> None:
     calls = [
         body(pod(f"p{number}", gpu=1, gpumem=1500 * number), node("a", A10), node(f"b{number}", A10, A10))
         for number in range(1, 17)
@@ -68,31 +70,31 @@ def test_calls_at_the_same_time_are_answered_as_one_after_the_other(tmp_path: Pa
 
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            asking = [server.ask("POST", "/filter-simulation", each) for each in calls]
-            answers = await asyncio.gather(*asking)
+            in_flight = [server.request("POST", "/filter-simulation", request) for request in calls]
+            responses = await asyncio.gather(*in_flight)
 
-            assert [each.body for each in answers] == [
-                filter_simulation(each, build_context()).body for each in calls
+            assert [response.body for response in responses] == [
+                filter_simulation(request, build_context()).body for request in calls
             ]
 
     run(work())
 
 
-def test_registrations_are_trusted_where_the_caller_says_so(tmp_path: Path) -> None:
-    sick = node("t", msgspec.structs.replace(A10, is_healthy=False))
+def test_dynamic_fields_parameter_resets_or_keeps_device_health(tmp_path: Path) -> None:
+    unhealthy = node("t", msgspec.structs.replace(A10, is_healthy=False))
 
     async def work() -> None:
         async with simulator(tmp_path) as server:
             path = "/filter-simulation?dynamicFields={}"
-            answers = [
-                await server.say("POST", path.format(said), body(pod(), sick))
-                for said in ("reset", "keep", "kept")
+            results = [
+                await server.call_json("POST", path.format(mode), body(pod(), unhealthy))
+                for mode in ("reset", "keep", "kept")
             ]
 
-            assert fitting(answers[0]) == ["t"]
-            assert reasons(answers[1]) == {"t": "1/1 CardNotHealth"}
+            assert fitting_nodes(results[0]) == ["t"]
+            assert reasons(results[1]) == {"t": "1/1 CardNotHealth"}
             assert (
-                answers[2]["Error"]
+                results[2]["Error"]
                 == 'Invalid: dynamicFields is "kept"; expected one of reset, keep'
             )
 
@@ -102,85 +104,92 @@ def test_registrations_are_trusted_where_the_caller_says_so(tmp_path: Path) -> N
 def test_a_session_is_opened_forked_reverted_and_ended(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            path = f"/v1/sessions/{await server.opened(node('t', A10))}"
+            path = f"/v1/sessions/{await server.open_session(node('t', A10))}"
             await change(server, f"{path}:fork")
-            placed = await change(server, f"{path}:place", pods=[{"pod": named("a"), "node": "t"}])
-            seen = await server.say("POST", f"{path}:evaluate", {"pods": [named("b")]})
+            placed = await change(
+                server, f"{path}:place", pods=[{"pod": large_pod("a"), "node": "t"}]
+            )
+            evaluated = await server.call_json(
+                "POST", f"{path}:evaluate", {"pods": [large_pod("b")]}
+            )
             await change(server, f"{path}:revert")
-            content = await server.say("GET", path)
-            closed = await server.ask("DELETE", path)
-            gone = await server.ask("GET", path)
+            content = await server.call_json("GET", path)
+            closed = await server.request("DELETE", path)
+            ended = await server.request("GET", path)
 
             assert placed["results"][0]["placed"]
-            assert seen["evaluations"][0]["refused"][0]["reason"] == "1/1 CardInsufficientMemory"
+            assert (
+                evaluated["evaluations"][0]["refused"][0]["reason"] == "1/1 CardInsufficientMemory"
+            )
             assert content["content"] == [{"name": "t", "pods": []}]
             assert (closed.status, closed.body) == (204, b"")
-            assert gone.status == 410
-            assert read(gone.body)["type"].endswith("/session-ended")
+            assert ended.status == 410
+            assert read(ended.body)["type"].endswith("/session-ended")
 
     run(work())
 
 
-def test_a_session_is_not_there_for_other_clients(tmp_path: Path) -> None:
+def test_session_is_not_visible_to_other_clients(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            name = await server.opened(node("t", A10))
-            other = await server.ask("GET", f"/v1/sessions/{name}", tls=server.papers.of(OTHER))
+            name = await server.open_session(node("t", A10))
+            other = await server.request(
+                "GET", f"/v1/sessions/{name}", tls=server.pki.client_context(OTHER)
+            )
 
             assert other.status == 404
 
     run(work())
 
 
-def named(name: str) -> Json:
-    """Return a pod that has half of a card and more."""
-    made = pod(name, gpu=1, gpumem=20000)
-    made["metadata"]["uid"] = name
-    return made
+def large_pod(name: str) -> Json:
+    """Return a pod that needs more than half of a card."""
+    item = pod(name, gpu=1, gpumem=20000)
+    item["metadata"]["uid"] = name
+    return item
 
 
 async def change(server: RunningSimulator, path: str, **fields: Any) -> Json:
-    """Make a change."""
-    return await server.say("POST", path, {"operationId": server.operation(), **fields})
+    """Post a session operation with a new operation ID."""
+    return await server.call_json("POST", path, {"operationId": server.operation_id(), **fields})
 
 
-@pytest.mark.parametrize(("wanted", "status"), [("0", 400), ("-1s", 400), ("soon", 400), ("3s", 200), ("2", 200)])  # fmt: skip
-def test_the_caller_says_how_long_it_waits(wanted: str, status: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("timeout", "status"), [("0", 400), ("-1s", 400), ("soon", 400), ("3s", 200), ("2", 200)])  # fmt: skip
+def test_request_timeout_header_is_validated(timeout: str, status: int, tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
             estimate = {"templates": [{"node": node("t", A10)}], "pods": [{"pod": pod()}]}
-            extra = f"X-Request-Timeout: {wanted}\r\n"
-            answer = await server.ask("POST", "/v1/estimate", estimate, extra=extra)
+            extra = f"X-Request-Timeout: {timeout}\r\n"
+            response = await server.request("POST", "/v1/estimate", estimate, extra=extra)
 
-            assert answer.status == status
+            assert response.status == status
 
     run(work())
 
 
-class Held:
-    """Keeps a lane busy until it is let go."""
+class Blocker:
+    """Keeps a work queue busy until it is released."""
 
-    def __init__(self, lane: WorkQueue) -> None:
+    def __init__(self, queue: WorkQueue) -> None:
         self._event = threading.Event()
-        self.task = asyncio.create_task(lane.run(self._event.wait))
+        self.task = asyncio.create_task(queue.run(self._event.wait))
 
-    def let_go(self) -> None:
-        """Unblock other requests."""
+    def release(self) -> None:
         self._event.set()
 
 
-def test_what_takes_too_long_is_told_and_never_begun(tmp_path: Path) -> None:
+def test_timed_out_queued_operation_returns_504_and_never_runs(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
-            name = await server.opened(node("t", A10))
-            held = Held(server.process.lanes.lane("sessions"))
+            name = await server.open_session(node("t", A10))
+            blocker = Blocker(server.server.queues.queue("sessions"))
             extra = "X-Request-Timeout: 50ms\r\n"
-            late = await server.ask(
+            late = await server.request(
                 "POST", f"/v1/sessions/{name}:fork", {"operationId": "late"}, extra=extra
             )
-            held.let_go()
-            await held.task
-            session = await server.say("GET", f"/v1/sessions/{name}")
+            blocker.release()
+            await blocker.task
+            session = await server.call_json("GET", f"/v1/sessions/{name}")
 
             assert late.status == 504
             assert read(late.body)["type"].endswith("/deadline-exceeded")
@@ -189,62 +198,62 @@ def test_what_takes_too_long_is_told_and_never_begun(tmp_path: Path) -> None:
     run(work())
 
 
-def test_a_filter_call_that_takes_too_long_is_told_in_its_body(tmp_path: Path) -> None:
+def test_timed_out_filter_call_reports_the_error_in_the_body(tmp_path: Path) -> None:
     async def work() -> None:
-        async with simulator(tmp_path, settings=limited(request_s=0.05)) as server:
-            held = Held(server.process.lanes.lane("filter"))
-            late = await server.say("POST", "/filter-simulation", CALL)
-            held.let_go()
-            await held.task
+        async with simulator(tmp_path, settings=settings_with(request_s=0.05)) as server:
+            blocker = Blocker(server.server.queues.queue("filter"))
+            late = await server.call_json("POST", "/filter-simulation", CALL)
+            blocker.release()
+            await blocker.task
 
             assert late["Error"].startswith("DeadlineExceeded: the request timed out after 0.05 s")
 
     run(work())
 
 
-def test_over_the_queue_callers_are_told_to_come_back_and_other_lanes_go_on(tmp_path: Path) -> None:
+def test_full_filter_queue_sets_retry_after_and_does_not_block_other_queues(tmp_path: Path) -> None:
     async def work() -> None:
-        async with simulator(tmp_path, settings=limited(waiting=1)) as server:
-            name = await server.opened(node("t", A10))
-            filtering = Held(server.process.lanes.lane("filter"))
-            waiting = asyncio.create_task(server.say("POST", "/filter-simulation", CALL))
-            await until(lambda: server.process.lanes.waiting()["filter"] == 2)
-            refused = await server.ask("POST", "/filter-simulation", CALL)
-            session = await server.ask("GET", f"/v1/sessions/{name}")
-            filtering.let_go()
+        async with simulator(tmp_path, settings=settings_with(waiting=1)) as server:
+            name = await server.open_session(node("t", A10))
+            blocker = Blocker(server.server.queues.queue("filter"))
+            queued = asyncio.create_task(server.call_json("POST", "/filter-simulation", CALL))
+            await until(lambda: server.server.queues.in_flight()["filter"] == 2)
+            rejected = await server.request("POST", "/filter-simulation", CALL)
+            session = await server.request("GET", f"/v1/sessions/{name}")
+            blocker.release()
 
-            assert read(refused.body)["Error"].startswith(
+            assert read(rejected.body)["Error"].startswith(
                 "Overloaded: The queue is full (1 requests)"
             )
-            assert refused.headers["retry-after"] == "1"
+            assert rejected.headers["retry-after"] == "1"
             assert session.status == 200
-            assert fitting(await waiting) == ["t"]
+            assert fitting_nodes(await queued) == ["t"]
 
     run(work())
 
 
 def test_native_calls_over_the_queue_get_429(tmp_path: Path) -> None:
     async def work() -> None:
-        async with simulator(tmp_path, settings=limited(waiting=1)) as server:
-            lane = server.process.lanes.lane("estimate")
-            held = [Held(lane), Held(lane)]
-            refused = await server.ask("POST", "/v1/estimate", b"{}")
-            for each in held:
-                each.let_go()
-            await asyncio.gather(*(each.task for each in held))
+        async with simulator(tmp_path, settings=settings_with(waiting=1)) as server:
+            queue = server.server.queues.queue("estimate")
+            blockers = [Blocker(queue), Blocker(queue)]
+            rejected = await server.request("POST", "/v1/estimate", b"{}")
+            for blocker in blockers:
+                blocker.release()
+            await asyncio.gather(*(blocker.task for blocker in blockers))
 
-            assert refused.status == 429
-            assert refused.headers["retry-after"] == "1"
-            assert read(refused.body)["type"].endswith("/overloaded")
+            assert rejected.status == 429
+            assert rejected.headers["retry-after"] == "1"
+            assert read(rejected.body)["type"].endswith("/overloaded")
 
     run(work())
 
 
-def test_a_body_that_is_too_large_is_refused_in_the_form_of_its_call(tmp_path: Path) -> None:
+def test_rejects_an_oversized_body_in_the_error_format_of_the_endpoint(tmp_path: Path) -> None:
     async def work() -> None:
-        async with simulator(tmp_path, settings=limited(body_bytes=100)) as server:
-            filtered = await server.say("POST", "/filter-simulation", b" " * 101)
-            native = await server.ask("POST", "/v1/estimate", b" " * 101)
+        async with simulator(tmp_path, settings=settings_with(body_bytes=100)) as server:
+            filtered = await server.call_json("POST", "/filter-simulation", b" " * 101)
+            native = await server.request("POST", "/v1/estimate", b" " * 101)
 
             assert filtered["Error"].startswith("TooLarge: the body is larger than 100 bytes")
             assert native.status == 413
@@ -253,12 +262,12 @@ def test_a_body_that_is_too_large_is_refused_in_the_form_of_its_call(tmp_path: P
     run(work())
 
 
-def test_bodies_that_are_too_large_together_are_refused(tmp_path: Path) -> None:
+def test_rejects_bodies_over_the_total_size_limit(tmp_path: Path) -> None:
     async def work() -> None:
-        settings = limited(body_bytes=1000, bodies_bytes=10)
+        settings = settings_with(body_bytes=1000, bodies_bytes=10)
         async with simulator(tmp_path, settings=settings) as server:
-            filtered = await server.ask("POST", "/filter-simulation", CALL)
-            native = await server.ask("POST", "/v1/estimate", b" " * 11)
+            filtered = await server.request("POST", "/filter-simulation", CALL)
+            native = await server.request("POST", "/v1/estimate", b" " * 11)
 
             assert read(filtered.body)["Error"].startswith("Overloaded: ")
             assert native.status == 429
@@ -267,20 +276,20 @@ def test_bodies_that_are_too_large_together_are_refused(tmp_path: Path) -> None:
     run(work())
 
 
-def test_work_of_a_lane_that_is_cancelled_while_it_waits_is_never_begun() -> None:
+def test_cancelled_queued_work_never_runs() -> None:
     async def work() -> None:
-        lane = WorkQueue("test", waiting_max=1)
-        held, done = Held(lane), []
-        waiting = asyncio.create_task(lane.run(lambda: done.append(1)))
-        await until(lambda: lane.under_way == 2)
+        queue = WorkQueue("test", queued_max=1)
+        blocker, done = Blocker(queue), []
+        queued = asyncio.create_task(queue.run(lambda: done.append(1)))
+        await until(lambda: queue.in_flight == 2)
         with pytest.raises(QueueFullError):
-            await lane.run(lambda: done.append(2))
-        waiting.cancel()
-        await asyncio.wait([waiting])
-        held.let_go()
-        await held.task
-        await until(lambda: not lane.under_way)
-        lane.end()
+            await queue.run(lambda: done.append(2))
+        queued.cancel()
+        await asyncio.wait([queued])
+        blocker.release()
+        await blocker.task
+        await until(lambda: not queue.in_flight)
+        queue.shutdown()
 
         assert not done
 
@@ -294,13 +303,13 @@ class Profiles:
         self.changes: asyncio.Queue[InformerEvent[StoredProfile]] = asyncio.Queue()
 
     async def follow(self, _kind: TypedResource[StoredProfile], deliver: Any) -> None:
-        """Deliver what there is, for ever."""
+        """Deliver queued events forever."""
         while True:
             await deliver(await self.changes.get())
 
-    def tell(self, *changes: InformerEvent[StoredProfile]) -> None:
-        for each in changes:
-            self.changes.put_nowait(each)
+    def emit(self, *changes: InformerEvent[StoredProfile]) -> None:
+        for change in changes:
+            self.changes.put_nowait(change)
 
 
 def added(stored: StoredProfile) -> Added[StoredProfile]:
@@ -310,66 +319,66 @@ def added(stored: StoredProfile) -> Added[StoredProfile]:
 STORED = StoredProfile(name="p", uid="u", generation=1, version="1", profile=PROFILE)
 
 
-def test_it_is_ready_and_answers_once_the_profiles_are_known(tmp_path: Path) -> None:
+def test_becomes_ready_and_responds_once_profiles_have_synced(tmp_path: Path) -> None:
     async def work() -> None:
-        told = Profiles()
-        async with simulator(tmp_path, follow=told.follow) as server:
-            before = await server.ask("GET", "/readyz")
-            waiting = asyncio.create_task(
-                server.say("POST", "/filter-simulation", body(pod(), COLD))
+        informer = Profiles()
+        async with simulator(tmp_path, follow=informer.follow) as server:
+            before = await server.request("GET", "/readyz")
+            in_flight = asyncio.create_task(
+                server.call_json("POST", "/filter-simulation", body(pod(), COLD))
             )
-            told.tell(added(STORED), Synced("1"))
-            answer = await waiting
-            after = await server.ask("GET", "/readyz")
+            informer.emit(added(STORED), Synced("1"))
+            result = await in_flight
+            after = await server.request("GET", "/readyz")
 
             assert before.status == 503
             assert b"profiles failed: the device profiles have not been read yet" in before.body
-            assert fitting(answer) == ["cold"]
+            assert fitting_nodes(result) == ["cold"]
             assert after.body == b"ok"
 
     run(work())
 
 
-def test_profiles_that_change_count_from_the_next_call_on(tmp_path: Path) -> None:
+def test_profile_changes_apply_to_the_next_call(tmp_path: Path) -> None:
     async def work() -> None:
-        told = Profiles()
-        async with simulator(tmp_path, follow=told.follow) as server:
-            told.tell(added(STORED), Synced("1"))
-            await until(server.process.ready.is_set)
-            with_profile = await server.say("POST", "/filter-simulation", body(pod(), COLD))
-            broken = msgspec.structs.replace(STORED, profile=None, fault="spec.devices: empty.")
-            told.tell(added(broken))
-            await until(lambda: not server.process.lanes.profiles)
-            without = await server.say("POST", "/filter-simulation", body(pod(), COLD))
-            told.tell(Deleted("p", "u"))
+        informer = Profiles()
+        async with simulator(tmp_path, follow=informer.follow) as server:
+            informer.emit(added(STORED), Synced("1"))
+            await until(server.server.ready.is_set)
+            with_profile = await server.call_json("POST", "/filter-simulation", body(pod(), COLD))
+            broken = msgspec.structs.replace(STORED, profile=None, error="spec.devices: empty.")
+            informer.emit(added(broken))
+            await until(lambda: not server.server.queues.profiles)
+            without = await server.call_json("POST", "/filter-simulation", body(pod(), COLD))
+            informer.emit(Deleted("p", "u"))
 
-            assert fitting(with_profile) == ["cold"]
+            assert fitting_nodes(with_profile) == ["cold"]
             assert reasons(without) == {"cold": "node unregistered"}
             assert server.log.of("skipped")[0]["message"] == "spec.devices: empty."
 
     run(work())
 
 
-def test_a_cluster_without_the_kind_has_no_profiles(tmp_path: Path) -> None:
+def test_becomes_ready_without_the_device_profile_crd(tmp_path: Path) -> None:
     async def work() -> None:
-        told = Profiles()
-        async with simulator(tmp_path, follow=told.follow) as server:
-            fault = NotServedError("The API server does not serve deviceprofiles.")
-            told.tell(Interrupted(fault=fault, failures=1))
-            await until(server.process.ready.is_set)
+        informer = Profiles()
+        async with simulator(tmp_path, follow=informer.follow) as server:
+            error = NotServedError("The API server does not serve deviceprofiles.")
+            informer.emit(Interrupted(fault=error, failures=1))
+            await until(server.server.ready.is_set)
 
-            assert (await server.ask("GET", "/readyz")).status == 200
+            assert (await server.request("GET", "/readyz")).status == 200
 
     run(work())
 
 
-def test_every_call_is_told_once_without_what_pods_and_nodes_say_of_themselves(
+def test_every_call_is_logged_once_without_pod_or_node_contents(
     tmp_path: Path,
 ) -> None:
     async def work() -> None:
         async with simulator(tmp_path) as server:
             secret = pod(annotations={"password": "hunter2"})
-            await server.say("POST", "/filter-simulation", body(secret, node("t", A10)))
+            await server.call_json("POST", "/filter-simulation", body(secret, node("t", A10)))
 
             (line,) = server.log.of("simulated")
             took_ms = line["took_ms"]
@@ -379,25 +388,27 @@ def test_every_call_is_told_once_without_what_pods_and_nodes_say_of_themselves(
                 "endpoint": "/filter-simulation", "session": "", "pod": "team/p", "pods": 1,
                 "nodes": 1, "outcome": "answered", "took_ms": 0,
             }  # fmt: skip
-            assert not any("hunter2" in str(facts) for _, facts in server.log.events)
+            assert not any("hunter2" in str(fields) for _, fields in server.log.events)
 
     run(work())
 
 
-def test_metrics_tell_of_calls_reasons_memory_and_sessions(tmp_path: Path) -> None:
+def test_metrics_report_requests_rejections_cache_lookups_and_sessions(tmp_path: Path) -> None:
     async def work() -> None:
-        settings = limited(bounds=SimulationBounds(sessions_per_client_max=1))
+        settings = settings_with(bounds=SimulationBounds(sessions_per_client_max=1))
         async with simulator(tmp_path, settings=settings) as server:
-            standing = node("s", A10, standing=[])
+            with_pod_list = node("s", A10, pods=[])
             for _ in range(2):
-                await server.say(
-                    "POST", "/filter-simulation", body(pod(), node("t", A10), node("u"), standing)
+                await server.call_json(
+                    "POST",
+                    "/filter-simulation",
+                    body(pod(), node("t", A10), node("u"), with_pod_list),
                 )
-            await server.opened(node("t", A10))
-            refused = await server.ask("POST", "/v1/sessions", {"operationId": "more"})
+            await server.open_session(node("t", A10))
+            rejected = await server.request("POST", "/v1/sessions", {"operationId": "more"})
             metrics = await server.metrics()
 
-            assert refused.status == 429
+            assert rejected.status == 429
             for line in (
                 'springtide_simulation_requests_total{endpoint="/filter-simulation",outcome="answered"} 2.0',
                 'springtide_simulation_requests_total{endpoint="/v1/sessions",outcome="too-many"} 1.0',
@@ -417,14 +428,14 @@ def test_metrics_tell_of_calls_reasons_memory_and_sessions(tmp_path: Path) -> No
     run(work())
 
 
-def test_probes_and_metrics_have_a_listener_of_their_own_for_those_who_cannot_show_a_certificate(
+def test_probe_listener_needs_no_certificate_and_serves_no_simulation(
     tmp_path: Path,
 ) -> None:
     async def work() -> None:
         async with simulator(tmp_path, pages=True) as server:
-            assert server.where.pages is not None
-            ready = await call(server.where.pages, "GET", "/readyz")
-            simulated = await call(server.where.pages, "POST", "/filter-simulation", CALL)
+            assert server.listeners.pages is not None
+            ready = await call(server.listeners.pages, "GET", "/readyz")
+            simulated = await call(server.listeners.pages, "POST", "/filter-simulation", CALL)
 
             assert ready.status == 200
             assert simulated.status == 404

@@ -9,7 +9,15 @@ from msgspec.structs import replace
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.harness.extender import NODE, NODES, PODS, FakeCluster, run, until
 from tests.support.harness.simulation_server import RunningSimulator, simulator
-from tests.support.harness.simulation_service import A10, Json, body, fitting, node, pod, reasons
+from tests.support.harness.simulation_service import (
+    A10,
+    Json,
+    body,
+    fitting_nodes,
+    node,
+    pod,
+    reasons,
+)
 
 ALLOCATED = "hami.io/vgpu-devices-allocated"
 LARGE = pod(gpu=1, gpumem=20_000)
@@ -24,7 +32,7 @@ def occupy(world: FakeCluster, name: str, allocation: str = "GPU-a,NVIDIA,20000,
 
 async def evaluate(server: RunningSimulator, requested: Json, *names: str) -> Json:
     nodes = [node(name, A10) for name in names]
-    return await server.say("POST", "/filter-simulation", body(requested, *nodes))
+    return await server.call_json("POST", "/filter-simulation", body(requested, *nodes))
 
 
 def test_existing_nodes_have_their_usage_and_templates_are_empty(tmp_path: Path) -> None:
@@ -38,14 +46,16 @@ def test_existing_nodes_have_their_usage_and_templates_are_empty(tmp_path: Path)
     async def work() -> None:
         async with simulator(tmp_path, cluster=MemoryCluster(world.store)) as server:
             first = await evaluate(server, LARGE, *names)
-            assert fitting(first) == ["free", "template"]
+            assert fitting_nodes(first) == ["free", "template"]
             assert first["FailedNodes"]["full"] == "1/1 CardInsufficientMemory"
             assert "unreadable" in reasons(first)["garbled"]
             assert first["allocations"]["free"][ALLOCATED] == "GPU-a,NVIDIA,20000,0:;"
 
-            assert fitting(await evaluate(server, holder, "full")) == ["full"]
-            emptied = body(LARGE, node("full", A10, standing=[]))
-            assert fitting(await server.say("POST", "/filter-simulation", emptied)) == ["full"]
+            assert fitting_nodes(await evaluate(server, holder, "full")) == ["full"]
+            emptied = body(LARGE, node("full", A10, pods=[]))
+            assert fitting_nodes(await server.call_json("POST", "/filter-simulation", emptied)) == [
+                "full"
+            ]
             assert await evaluate(server, LARGE, *names) == first
 
             world.store.delete(PODS, "team", "full", {})
@@ -55,7 +65,7 @@ def test_existing_nodes_have_their_usage_and_templates_are_empty(tmp_path: Path)
     run(work())
 
 
-def test_nothing_is_answered_before_the_pods_are_listed(tmp_path: Path) -> None:
+def test_is_not_ready_before_the_pods_have_synced(tmp_path: Path) -> None:
     class WithoutPods(MemoryCluster):
         async def follow(self, kind: Any, deliver: Any, **options: Any) -> Never:
             if kind.resource.plural == "pods":
@@ -65,9 +75,9 @@ def test_nothing_is_answered_before_the_pods_are_listed(tmp_path: Path) -> None:
     async def work() -> None:
         async with simulator(tmp_path, cluster=WithoutPods(FakeCluster().store)) as server:
             await until(lambda: server.log.of("profiles"))
-            probe = await server.ask("GET", "/readyz")
+            probe = await server.request("GET", "/readyz")
 
             assert b"[-]pods-synced" in probe.body
-            assert not server.process.ready.is_set()
+            assert not server.server.ready.is_set()
 
     run(work())

@@ -21,8 +21,8 @@ from tests.support.harness.sweep import PATH, dask_cluster
 
 LISTS: Final = ["--nodes", str(EXAMPLE / "nodes.csv"), "--pods", str(EXAMPLE / "pods.csv")]
 ROOT: Final = Path(__file__).resolve().parents[4]
-# A shell starts background jobs deaf to interrupts, and this may run in one.
-LISTENING: Final = """
+# A shell starts background jobs with SIGINT ignored, and the tests may run in one.
+INTERRUPTIBLE_MAIN: Final = """
 import signal, sys
 from springtide.cli.main import main
 if __name__ == "__main__":
@@ -40,67 +40,69 @@ def bench(*arguments: str) -> int:
 
 
 def report(capsys: Captured) -> dict[str, Any]:
-    found = json.loads(capsys.readouterr().out)
-    assert isinstance(found, dict)
-    return found
+    document = json.loads(capsys.readouterr().out)
+    assert isinstance(document, dict)
+    return document
 
 
-def test_the_answer_tells_every_run_and_their_means(capsys: Captured) -> None:
+def test_report_lists_every_run_and_their_aggregates(capsys: Captured) -> None:
     code = bench("--policy", "fgd,random", "--seeds", "3-5", "-o", "json")
 
-    found = report(capsys)
+    document = report(capsys)
     assert code == 0
-    assert (found["apiVersion"], found["kind"]) == ("springtide.io/v1alpha1", "Bench")
-    assert [(each["policy"], each["seed"]) for each in found["runs"]] == [
+    assert (document["apiVersion"], document["kind"]) == ("springtide.io/v1alpha1", "Bench")
+    assert [(row["policy"], row["seed"]) for row in document["runs"]] == [
         (policy, seed) for policy in ("fgd", "random") for seed in (3, 4, 5)
     ]
-    assert [(each["policy"], each["runs"]) for each in found["spreads"]] == [
+    assert [(row["policy"], row["runs"]) for row in document["spreads"]] == [
         ("fgd", 3),
         ("random", 3),
     ]
-    assert found["checks"] == []
+    assert document["checks"] == []
 
 
-def test_all_stands_for_every_policy(capsys: Captured) -> None:
+def test_policy_all_selects_every_policy(capsys: Captured) -> None:
     bench("--policy", "fgd,all", "--seeds", "1", "-o", "json")
 
     runs = report(capsys)["runs"]
-    assert tuple(each["policy"] for each in runs) == POLICIES
-    assert {each["policy"] for each in runs if each["engine"] == "live"} == {"prod"}
+    assert tuple(row["policy"] for row in runs) == POLICIES
+    assert {row["policy"] for row in runs if row["engine"] == "live"} == {"prod"}
 
 
-def test_processes_give_the_answer_of_one(capsys: Captured) -> None:
-    asked = ["--policy", "fgd,random", "--seeds", "1-2", "--check", "-o", "json"]
-    bench(*asked)
-    alone = report(capsys)
+def test_two_workers_give_the_same_results_as_one(capsys: Captured) -> None:
+    options = ["--policy", "fgd,random", "--seeds", "1-2", "--check", "-o", "json"]
+    bench(*options)
+    serial = report(capsys)
 
-    run(["bench", "openb", *LISTS, "--workers", "2", *asked])
+    run(["bench", "openb", *LISTS, "--workers", "2", *options])
 
-    together = report(capsys)
-    assert together["done_by"] == "2 processes"
+    parallel = report(capsys)
+    assert parallel["done_by"] == "2 processes"
     untimed = ("trace", "policy", "seed", "placed", "failed", "alloc_pct", "frag_milli")
     for name in untimed:
-        assert [each[name] for each in together["runs"]] == [each[name] for each in alone["runs"]]
-    assert together["checks"] == alone["checks"]
+        assert [row[name] for row in parallel["runs"]] == [row[name] for row in serial["runs"]]
+    assert parallel["checks"] == serial["checks"]
 
 
 @pytest.mark.e2e
-def test_a_dask_cluster_gives_the_answer_of_one_process(tmp_path: Path, capsys: Captured) -> None:
-    asked = ["--policy", "fgd,random", "--seeds", "1-2", "-o", "json"]
-    bench(*asked)
-    alone = report(capsys)
+def test_dask_cluster_gives_the_same_results_as_one_process(
+    tmp_path: Path, capsys: Captured
+) -> None:
+    options = ["--policy", "fgd,random", "--seeds", "1-2", "-o", "json"]
+    bench(*options)
+    serial = report(capsys)
 
     with dask_cluster(tmp_path) as address:
-        code = run(["bench", "openb", *LISTS, "--dask", address, *asked])
+        code = run(["bench", "openb", *LISTS, "--dask", address, *options])
 
-    together = report(capsys)
+    parallel = report(capsys)
     assert code == 0
-    assert together["done_by"] == f"the Dask cluster at {address}"
+    assert parallel["done_by"] == f"the Dask cluster at {address}"
     for name in ("policy", "seed", "placed", "failed_by_class", "alloc_pct", "frag_labels"):
-        assert [each[name] for each in together["runs"]] == [each[name] for each in alone["runs"]]
+        assert [row[name] for row in parallel["runs"]] == [row[name] for row in serial["runs"]]
 
 
-def test_the_report_is_written_beside_the_table(tmp_path: Path, capsys: Captured) -> None:
+def test_json_file_is_written_in_addition_to_the_table(tmp_path: Path, capsys: Captured) -> None:
     path = tmp_path / "report.json"
 
     bench("--policy", "fgd", "--seeds", "1", "--json", str(path))
@@ -109,7 +111,9 @@ def test_the_report_is_written_beside_the_table(tmp_path: Path, capsys: Captured
     assert json.loads(path.read_text("utf-8"))["kind"] == "Bench"
 
 
-def test_curves_and_placements_have_a_line_an_arrival(tmp_path: Path, capsys: Captured) -> None:
+def test_curve_and_placement_files_have_one_row_per_arrival(
+    tmp_path: Path, capsys: Captured
+) -> None:
     curve, placements = tmp_path / "curve.csv", tmp_path / "placements.csv"
 
     bench(
@@ -127,17 +131,17 @@ def test_curves_and_placements_have_a_line_an_arrival(tmp_path: Path, capsys: Ca
 
 
 @pytest.mark.parametrize(
-    ("name", "begins"), [("a.svg", b"<?xml"), ("a.SVG", b"<?xml"), ("a.png", b"\x89PNG")]
+    ("name", "magic"), [("a.svg", b"<?xml"), ("a.SVG", b"<?xml"), ("a.png", b"\x89PNG")]
 )
-def test_a_drawing_has_the_format_of_its_name(name: str, begins: bytes, tmp_path: Path) -> None:
+def test_plot_format_follows_the_file_suffix(name: str, magic: bytes, tmp_path: Path) -> None:
     path = tmp_path / name
 
     bench("--policy", "fgd,random", "--seeds", "1-2", "--plot", str(path))
 
-    assert path.read_bytes().startswith(begins)
+    assert path.read_bytes().startswith(magic)
 
 
-def test_a_drawing_names_axes_units_and_policies(tmp_path: Path) -> None:
+def test_plot_labels_axes_units_and_policies(tmp_path: Path) -> None:
     path, again = tmp_path / "a.svg", tmp_path / "b.svg"
 
     bench(
@@ -146,22 +150,22 @@ def test_a_drawing_names_axes_units_and_policies(tmp_path: Path) -> None:
     )
 
     text = path.read_text("utf-8")
-    words = ("allocated, % of all GPUs", "cumulative demand", "fgd", "random", "pods: ")
-    assert all(word in text for word in words)
+    labels = ("allocated, % of all GPUs", "cumulative demand", "fgd", "random", "pods: ")
+    assert all(label in text for label in labels)
     assert path.read_bytes() == again.read_bytes()
 
 
-def test_a_recorded_order_meets_its_placements(capsys: Captured) -> None:
+def test_replayed_order_matches_its_recorded_placements(capsys: Captured) -> None:
     code = bench("--replay", "default_t13_s42", "--policy", "bestfit", "--check", "-o", "json")
 
-    checks = {each["name"]: each["state"] for each in report(capsys)["checks"]}
+    checks = {check["name"]: check["state"] for check in report(capsys)["checks"]}
     assert code == 0
     assert checks["placements of bestfit on default"] == "passed"
     assert checks["numbers of bestfit on default"] == "passed"
     assert checks["invariants on default"] == "passed"
 
 
-def test_a_check_that_fails_ends_with_one(tmp_path: Path, capsys: Captured) -> None:
+def test_failed_check_exits_with_1(tmp_path: Path, capsys: Captured) -> None:
     for name in ("arrivals", "noderank", "placements"):
         golden = OPENB / "golden" / f"default_t13_s42_{name}.csv"
         text = golden.read_text("utf-8")
@@ -171,14 +175,14 @@ def test_a_check_that_fails_ends_with_one(tmp_path: Path, capsys: Captured) -> N
 
     code = bench("--replay", str(tmp_path / "default_t13_s42"), "--policy", "fgd", "--check")
 
-    shown = capsys.readouterr().out
+    stdout = capsys.readouterr().out
     assert code == 1
-    assert "failed   placements of fgd on default" in shown
-    assert "1 of 10,866 differ, first arrival 0: " in shown
+    assert "failed   placements of fgd on default" in stdout
+    assert "1 of 10,866 differ, first arrival 0: " in stdout
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "message"),
     [
         (["--policy", "fgdd"], "Did you mean fgd?"),
         (["--trace", "multigpu"], "Did you mean multigpu50?"),
@@ -202,18 +206,18 @@ def test_a_check_that_fails_ends_with_one(tmp_path: Path, capsys: Captured) -> N
         (["--json", "none/a"], "none/a: the directory does not exist. Create it"),
     ],
 )
-def test_what_makes_no_sense_is_told_with_what_to_do(
-    arguments: list[str], told: str, capsys: Captured
+def test_invalid_arguments_get_an_actionable_error(
+    arguments: list[str], message: str, capsys: Captured
 ) -> None:
     code = bench(*arguments)
 
     printed = capsys.readouterr()
     assert code == 2
-    assert told in printed.err
+    assert message in printed.err
     assert printed.out == ""
 
 
-def test_a_file_in_another_format_is_told_with_its_line(capsys: Captured) -> None:
+def test_file_in_another_format_is_reported_with_its_line(capsys: Captured) -> None:
     code = bench("--pods", str(EXAMPLE / "nodes.csv"))
 
     assert code == 2
@@ -221,18 +225,18 @@ def test_a_file_in_another_format_is_told_with_its_line(capsys: Captured) -> Non
 
 
 @pytest.mark.e2e
-def test_a_scheduler_that_does_not_answer_ends_with_three(capsys: Captured) -> None:
+def test_unreachable_dask_scheduler_exits_with_3(capsys: Captured) -> None:
     code = run(["bench", "openb", *LISTS, "--seeds", "1", "--dask", "tcp://127.0.0.1:1"])
 
     assert code == 3
     assert "the Dask scheduler at tcp://127.0.0.1:1 is not responding" in capsys.readouterr().err
 
 
-def begun() -> subprocess.Popen[str]:
-    """A long benchmark on two processes, of which at least one run is over and others are not."""
+def start_long_benchmark() -> subprocess.Popen[str]:
+    """Start a benchmark on two workers and wait for its first run to finish."""
     arguments = [*LISTS, "--policy", "fgd", "--seeds", "1-9000", "--workers", "2", "-v2"]
     process = subprocess.Popen(
-        [sys.executable, "-c", LISTENING, "bench", "openb", *arguments],
+        [sys.executable, "-c", INTERRUPTIBLE_MAIN, "bench", "openb", *arguments],
         env={**os.environ, "PYTHONPATH": PATH},
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
@@ -244,8 +248,8 @@ def begun() -> subprocess.Popen[str]:
     return process
 
 
-def test_an_interrupt_ends_it_without_a_trace(tmp_path: Path) -> None:
-    with begun() as process:
+def test_interrupt_exits_without_a_traceback(tmp_path: Path) -> None:
+    with start_long_benchmark() as process:
         # Signal the whole process group, as a terminal does.
         os.killpg(process.pid, signal.SIGINT)
         # Ends when the last worker does, which has the same standard error.
@@ -257,7 +261,7 @@ def test_an_interrupt_ends_it_without_a_trace(tmp_path: Path) -> None:
 
 
 def worker_of(pid: int) -> int:
-    """One of the processes that do a process's runs."""
+    """Return the PID of one of the process's workers."""
     children = Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split()
     return next(
         int(child)
@@ -267,8 +271,8 @@ def worker_of(pid: int) -> int:
 
 
 @pytest.mark.skipif(not Path("/proc").is_dir(), reason="Only Linux tells whose process is whose.")
-def test_a_worker_that_dies_is_told_with_its_run() -> None:
-    with begun() as process:
+def test_dead_worker_is_reported_with_its_run() -> None:
+    with start_long_benchmark() as process:
         os.kill(worker_of(process.pid), signal.SIGKILL)
         _, err = process.communicate()
 
@@ -277,7 +281,7 @@ def test_a_worker_that_dies_is_told_with_its_run() -> None:
     assert "Use fewer --workers" in err
 
 
-def test_an_installed_package_asks_for_the_lists_that_it_lacks(tmp_path: Path) -> None:
+def test_installed_package_reports_the_missing_public_trace(tmp_path: Path) -> None:
     ignored = shutil.ignore_patterns("__pycache__")
     shutil.copytree(ROOT / "src" / "springtide", tmp_path / "lib" / "springtide", ignore=ignored)
 
@@ -298,7 +302,7 @@ def test_an_installed_package_asks_for_the_lists_that_it_lacks(tmp_path: Path) -
     )
 
 
-def test_what_draws_is_asked_for_before_anything_is_run(tmp_path: Path) -> None:
+def test_missing_matplotlib_is_reported_before_any_run(tmp_path: Path) -> None:
     path = tmp_path / "a.svg"
     # A name that is None in the table of modules cannot be imported.
     program = (

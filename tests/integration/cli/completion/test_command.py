@@ -19,35 +19,35 @@ from springtide.cli.plan.command import EXPANDERS, FORMATS
 from tests.support.harness.entry_points import install_entry_points
 from tools.pages.commands import leaves
 
-PATIENCE_S = 20
+TIMEOUT_S = 20
 HAMI = ("binpack", "default", "spread")
 
 
-def values(*words: str) -> list[str]:
-    """What the last word may become."""
+def completions(*words: str) -> list[str]:
+    """Return the completions of the last word."""
     shell = ShellComplete(springtide, {}, "springtide", completing.VARIABLE)
     return [item.value for item in shell.get_completions(list(words[:-1]), words[-1])]
 
 
 def test_every_command_is_offered() -> None:
-    assert values("") == springtide.list_commands(
+    assert completions("") == springtide.list_commands(
         click.Context(springtide, **springtide.context_settings)
     )
-    assert values("pl") == ["plan"]
+    assert completions("pl") == ["plan"]
 
 
 @pytest.mark.parametrize("name", leaves())
 def test_every_option_of_every_command_is_offered(name: str) -> None:
     command = leaves()[name]
-    shown = [part for part in command.params if not getattr(part, "hidden", False)]
+    visible = [param for param in command.params if not getattr(param, "hidden", False)]
     long = {
-        each
-        for part in shown
-        for each in (*part.opts, *part.secondary_opts)
-        if each.startswith("--")
+        flag
+        for param in visible
+        for flag in (*param.opts, *param.secondary_opts)
+        if flag.startswith("--")
     }
 
-    assert set(values(*name.split(), "--")) == {*long, "--help"}
+    assert set(completions(*name.split(), "--")) == {*long, "--help"}
 
 
 @pytest.mark.parametrize(
@@ -64,14 +64,14 @@ def test_every_option_of_every_command_is_offered(name: str) -> None:
         (["replay", "--against", "rec"], ["recorded"]),
         (["completion", "z"], ["zsh"]),
         (["bench", ""], ["openb"]),
-        (["bench", "openb", "--policy", "hami-"], [f"hami-{way}" for way in HAMI]),
+        (["bench", "openb", "--policy", "hami-"], [f"hami-{variant}" for variant in HAMI]),
         (["bench", "openb", "--policy", "fgd,best"], ["fgd,bestfit"]),
         (["bench", "openb", "--trace", ""], [*TRACES, "all"]),
         (["pln", "--out"], []),
     ],
 )
 def test_words_are_offered_where_there_is_a_choice(words: list[str], offered: list[str]) -> None:
-    assert values(*words) == offered
+    assert completions(*words) == offered
 
 
 @pytest.mark.parametrize(
@@ -87,30 +87,32 @@ def test_words_are_offered_where_there_is_a_choice(words: list[str], offered: li
 def test_files_are_left_to_the_shell(words: list[str]) -> None:
     shell = ShellComplete(springtide, {}, "springtide", completing.VARIABLE)
 
-    found = shell.get_completions(words[:-1], words[-1])
+    items = shell.get_completions(words[:-1], words[-1])
 
-    assert [item.type for item in found] == ["file"]
-
-
-def test_kubectl_is_answered_in_its_protocol() -> None:
-    answer = completing.candidates(springtide, ["plan", "--output", "ya"])
-
-    assert answer == "yaml\n:4\n"
+    assert [item.type for item in items] == ["file"]
 
 
-def test_kubectl_is_told_what_candidates_mean() -> None:
+def test_candidates_follow_the_kubectl_protocol() -> None:
+    output = completing.candidates(springtide, ["plan", "--output", "ya"])
+
+    assert output == "yaml\n:4\n"
+
+
+def test_kubectl_candidates_have_descriptions() -> None:
     lines = completing.candidates(springtide, [""]).splitlines()
 
     assert "version\tPrint the version." in lines
     assert lines[-1] == ":4"
 
 
-def test_kubectl_is_told_to_complete_files() -> None:
+def test_kubectl_gets_the_file_completion_directive() -> None:
     assert completing.candidates(springtide, ["plan", "--groups", ""]) == ":0\n"
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_the_script_asks_the_program(shell: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_script_calls_the_program_for_completions(
+    shell: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     code = run(["completion", shell], prog_name="springtide")
 
     printed = capsys.readouterr()
@@ -119,7 +121,7 @@ def test_the_script_asks_the_program(shell: str, capsys: pytest.CaptureFixture[s
     assert printed.err == ""
 
 
-def test_an_unknown_shell_is_answered_with_the_nearest(capsys: pytest.CaptureFixture[str]) -> None:
+def test_unknown_shell_gets_a_suggestion(capsys: pytest.CaptureFixture[str]) -> None:
     code = run(["completion", "bsh"])
 
     assert code == 2
@@ -131,14 +133,14 @@ def test_an_unknown_shell_is_answered_with_the_nearest(capsys: pytest.CaptureFix
     [
         (["springtide", "pl"], ["plan"]),
         (["springtide", "plan", "--expander", "price,least-n"], ["price,least-nodes"]),
-        # So bash takes --output=j apart.
+        # This is how bash splits --output=j.
         (["springtide", "plan", "--output", "=", "j"], ["json"]),
         (["springtide", "plan", "--output", "="], list(FORMATS)),
     ],
 )
-def test_bash_offers_it(words: list[str], offered: list[str], tmp_path: Path) -> None:
+def test_bash_completion(words: list[str], offered: list[str], tmp_path: Path) -> None:
     bash = shell("bash")
-    asking = (
+    script = (
         "source <(springtide completion bash)\n"
         f"COMP_WORDS=({shlex.join(words)}) COMP_CWORD={len(words) - 1}\n"
         "_springtide_completion springtide\n"
@@ -146,7 +148,7 @@ def test_bash_offers_it(words: list[str], offered: list[str], tmp_path: Path) ->
     )
 
     done = subprocess.run(
-        [bash, "--norc", "-c", asking],
+        [bash, "--norc", "-c", script],
         env=install_entry_points(tmp_path),
         capture_output=True,
         text=True,
@@ -165,12 +167,12 @@ def test_bash_offers_it(words: list[str], offered: list[str], tmp_path: Path) ->
     ],
 )
 @pytest.mark.e2e
-def test_fish_offers_it(line: str, offered: str, tmp_path: Path) -> None:
+def test_fish_completion(line: str, offered: str, tmp_path: Path) -> None:
     fish = shell("fish")
-    asking = f"springtide completion fish | source; complete --do-complete {shlex.quote(line)}"
+    script = f"springtide completion fish | source; complete --do-complete {shlex.quote(line)}"
 
     done = subprocess.run(
-        [fish, "--no-config", "-c", asking],
+        [fish, "--no-config", "-c", script],
         env={**install_entry_points(tmp_path), "HOME": str(tmp_path)},
         capture_output=True,
         text=True,
@@ -189,24 +191,24 @@ def test_fish_offers_it(line: str, offered: str, tmp_path: Path) -> None:
     ],
 )
 @pytest.mark.e2e
-def test_zsh_completes_it(line: str, completed: str, tmp_path: Path) -> None:
+def test_zsh_completion(line: str, completed: str, tmp_path: Path) -> None:
     zsh = shell("zsh")
     env = {**install_entry_points(tmp_path), "HOME": str(tmp_path), "TERM": "dumb", "PS1": "> "}
     master, slave = os.openpty()
 
     with subprocess.Popen(
         [zsh, "-f", "-i"], stdin=slave, stdout=slave, stderr=slave, env=env
-    ) as it:
+    ) as process:
         os.close(slave)
-        setting_up = "autoload -U compinit; compinit -u; source <(springtide completion zsh)"
-        os.write(master, f"{setting_up}; print re''ady\n".encode())
-        said = until("ready\r", master)
+        setup = "autoload -U compinit; compinit -u; source <(springtide completion zsh)"
+        os.write(master, f"{setup}; print re''ady\n".encode())
+        output = read_until("ready\r", master)
         os.write(master, f"{line}\t".encode())
-        said = until(completed, master)
-        it.kill()
+        output = read_until(completed, master)
+        process.kill()
     os.close(master)
 
-    assert completed in said
+    assert completed in output
 
 
 def shell(name: str) -> str:
@@ -217,9 +219,9 @@ def shell(name: str) -> str:
     return path
 
 
-def until(wanted: str, master: int) -> str:
-    """What a terminal shows until that is there, or patience ends."""
-    said = ""
-    while wanted not in said and select.select([master], [], [], PATIENCE_S)[0]:
-        said += os.read(master, 4096).decode(errors="replace")
-    return said
+def read_until(text: str, master: int) -> str:
+    """Read from the terminal until `text` appears or the read times out."""
+    output = ""
+    while text not in output and select.select([master], [], [], TIMEOUT_S)[0]:
+        output += os.read(master, 4096).decode(errors="replace")
+    return output

@@ -22,7 +22,7 @@ Captured = pytest.CaptureFixture[str]
 DEVICES = "nvidia: {resourceCountName: nvidia.com/gpu}\n"
 
 
-def written(folder: Path, text: str, *, name: str = "extender.yaml") -> str:
+def write_file(folder: Path, text: str, *, name: str = "extender.yaml") -> str:
     """Write a file and return its path."""
     path = folder / name
     path.write_text(text)
@@ -36,7 +36,7 @@ def document(**fields: Any) -> str:
 
 
 @pytest.mark.parametrize(
-    ("fields", "words"),
+    ("fields", "message"),
     [
         ({"kind": "Extender"}, "kind: expected ExtenderConfiguration"),
         (
@@ -73,17 +73,17 @@ def document(**fields: Any) -> str:
         ({"forceOverwriteDefaultScheduler": "yes"}, "forceOverwriteDefaultScheduler: "),
     ],
 )
-def test_a_configuration_that_makes_no_sense_is_told(
-    tmp_path: Path, capsys: Captured, fields: dict[str, Any], words: str
+def test_rejects_an_invalid_configuration(
+    tmp_path: Path, capsys: Captured, fields: dict[str, Any], message: str
 ) -> None:
-    code = run(["extender", "--config", written(tmp_path, document(**fields))])
+    code = run(["extender", "--config", write_file(tmp_path, document(**fields))])
 
-    assert words in capsys.readouterr().err
+    assert message in capsys.readouterr().err
     assert code == 2
 
 
 @pytest.mark.parametrize(
-    ("arguments", "words"),
+    ("arguments", "message"),
     [
         (["--node-lock-timeout", "soon"], "the command line: nodeLockTimeout: "),
         (["--leader-elect=perhaps"], "expected true or false"),
@@ -93,20 +93,18 @@ def test_a_configuration_that_makes_no_sense_is_told(
         (["--config", "/nowhere"], "/nowhere"),
     ],
 )
-def test_options_that_make_no_sense_are_told(
-    capsys: Captured, arguments: list[str], words: str
-) -> None:
+def test_rejects_invalid_options(capsys: Captured, arguments: list[str], message: str) -> None:
     code = run(["extender", *arguments])
 
-    assert words in capsys.readouterr().err
+    assert message in capsys.readouterr().err
     assert code == 2
 
 
 @pytest.mark.parametrize("text", ["", "{}", "[]", "nvidia: [", "- a"])
-def test_a_device_configuration_that_says_nothing_is_told(
+def test_rejects_an_empty_or_malformed_device_configuration(
     tmp_path: Path, capsys: Captured, text: str
 ) -> None:
-    path = written(tmp_path, text, name="devices.yaml")
+    path = write_file(tmp_path, text, name="devices.yaml")
 
     code = run(["extender", "--device-config-file", path])
 
@@ -114,37 +112,37 @@ def test_a_device_configuration_that_says_nothing_is_told(
     assert code == 2
 
 
-class Running:
+class RunningProcess:
     """A process and its log."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self.process = process
 
-    async def told(self, event: str) -> dict[str, Any]:
+    async def wait_for_log(self, event: str) -> dict[str, Any]:
         """Wait for a log event."""
         assert self.process.stderr is not None
         while line := await self.process.stderr.readline():
-            facts: dict[str, Any] = msgspec.json.decode(line)
-            if facts["event"] == event:
-                return facts
+            record: dict[str, Any] = msgspec.json.decode(line)
+            if record["event"] == event:
+                return record
         raise AssertionError(f"it ended without {event}")
 
 
 @asynccontextmanager
-async def started(*arguments: str) -> AsyncIterator[Running]:
+async def started(*arguments: str) -> AsyncIterator[RunningProcess]:
     """Run the command in a process of its own."""
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "springtide", "extender", *arguments, stderr=asyncio.subprocess.PIPE
     )
     try:
-        yield Running(process)
+        yield RunningProcess(process)
     finally:
         if process.returncode is None:
             process.kill()
         await process.wait()
 
 
-HAMIS = (
+HAMI_FLAGS = (
     "--scheduler-name=hami-scheduler", "--force-overwrite-default-scheduler=true", "-v=4",
     "--kube-qps=0.001", "--kube-burst=1", "--kube-timeout=30", "--legacy-metrics=false",
     "--enable-ascend", "--node-scheduler-policy=binpack", "--gpu-scheduler-policy=spread",
@@ -154,34 +152,34 @@ HAMIS = (
 """What HAMi's chart passes, and more that its scheduler takes."""
 
 
-@pytest.mark.parametrize("where", ["bind", "filter"])
-def test_a_pod_is_scheduled_by_a_process_that_was_started_as_hamis_chart_does(
-    tmp_path: Path, where: str
+@pytest.mark.parametrize("written_at", ["bind", "filter"])
+def test_process_started_with_the_flags_of_the_hami_chart_schedules_a_pod(
+    tmp_path: Path, written_at: str
 ) -> None:
     world = FakeCluster()
     world.add_node("a")
-    devices = written(tmp_path, DEVICES, name="devices.yaml")
-    fields = {"shutdownDelay": "0s", "reservationWrittenAt": where}
+    devices = write_file(tmp_path, DEVICES, name="devices.yaml")
+    fields = {"shutdownDelay": "0s", "reservationWrittenAt": written_at}
 
     async def work() -> None:
         async with serve_api(KubeApi(world.store)) as url:
             arguments = (
                 "--http_bind=127.0.0.1:0",
                 "--metrics-bind-address=127.0.0.1:0",
-                f"--config={written(tmp_path, document(**fields))}",
+                f"--config={write_file(tmp_path, document(**fields))}",
                 f"--device-config-file={devices}",
                 f"--kubeconfig={kubeconfig(tmp_path / 'config', url)}",
-                *HAMIS,
+                *HAMI_FLAGS,
             )
             async with started(*arguments) as running:
-                serving = await running.told("serving")
-                await running.told("rebuilt")
+                serving = await running.wait_for_log("serving")
+                await running.wait_for_log("rebuilt")
                 listener = open_listener("127.0.0.1:0")
                 listener.socket.close()
-                there = msgspec.structs.replace(listener, port=serving["port"])
+                target = msgspec.structs.replace(listener, port=serving["port"])
                 pod = world.add_pod("train", gpu=1)
-                asked = {"Pod": pod, "NodeNames": ["a"]}
-                filtered = await call(there, "POST", "/filter", msgspec.json.encode(asked))
+                filter_args = {"Pod": pod, "NodeNames": ["a"]}
+                filtered = await call(target, "POST", "/filter", msgspec.json.encode(filter_args))
                 is_written_at_once = NODE in world.annotations("train")
                 binding = {
                     "PodName": "train",
@@ -189,13 +187,13 @@ def test_a_pod_is_scheduled_by_a_process_that_was_started_as_hamis_chart_does(
                     "PodUID": pod["metadata"]["uid"],
                     "Node": "a",
                 }
-                bound = await call(there, "POST", "/bind", msgspec.json.encode(binding))
+                bound = await call(target, "POST", "/bind", msgspec.json.encode(binding))
                 running.process.send_signal(signal.SIGTERM)
-                await running.told("stopped")
+                await running.wait_for_log("stopped")
 
                 assert msgspec.json.decode(filtered.body)["NodeNames"] == ["a"]
                 assert msgspec.json.decode(bound.body) == {"Error": ""}
-                assert is_written_at_once is (where == "filter")
+                assert is_written_at_once is (written_at == "filter")
                 assert world.annotations("train")[NODE] == "a"
                 assert world.pod("train")["spec"]["nodeName"] == "a"
                 assert await running.process.wait() == 0
@@ -203,7 +201,7 @@ def test_a_pod_is_scheduled_by_a_process_that_was_started_as_hamis_chart_does(
     asyncio.run(asyncio.wait_for(work(), 50))
 
 
-def test_a_cluster_that_cannot_be_named_ends_the_command(tmp_path: Path, capsys: Captured) -> None:
+def test_missing_kubeconfig_exits_with_2(tmp_path: Path, capsys: Captured) -> None:
     code = run(
         [
             "extender",
@@ -240,11 +238,13 @@ def test_options_for_access_ascend_and_legacy_metrics_take_effect(tmp_path: Path
         ):
             listener = open_listener("127.0.0.1:0")
             listener.socket.close()
-            there = msgspec.structs.replace(listener, port=(await running.told("serving"))["port"])
+            target = msgspec.structs.replace(
+                listener, port=(await running.wait_for_log("serving"))["port"]
+            )
 
-            remote = await call(there, "POST", "/filter", request, source="127.0.0.2")
-            local = await call(there, "POST", "/filter", request)
-            metrics = await call(there, "GET", "/metrics")
+            remote = await call(target, "POST", "/filter", request, source="127.0.0.2")
+            local = await call(target, "POST", "/filter", request)
+            metrics = await call(target, "GET", "/metrics")
 
             assert remote.status == 403
             assert msgspec.json.decode(local.body)["NodeNames"] == ["a"]
@@ -258,7 +258,7 @@ def test_options_for_access_ascend_and_legacy_metrics_take_effect(tmp_path: Path
                 container = {"name": "c", "resources": {"limits": {resource: "1"}}}
                 pod = {"metadata": {"name": "q", "uid": "q"}, "spec": {"containers": [container]}}
                 body = msgspec.json.encode({"Pod": pod, "NodeNames": ["a"]})
-                response = await call(there, "POST", "/filter", body)
+                response = await call(target, "POST", "/filter", body)
                 assert bool(msgspec.json.decode(response.body)["NodeNames"]) == passes
 
     asyncio.run(asyncio.wait_for(work(), 50))

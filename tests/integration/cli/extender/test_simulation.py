@@ -23,7 +23,7 @@ from tests.support.harness.simulation_service import (
     A10,
     Json,
     body,
-    fitting,
+    fitting_nodes,
     node,
     pod,
     read,
@@ -49,7 +49,7 @@ def document(**fields: Any) -> str:
     return msgspec.json.encode({**header, **fields}).decode()
 
 
-def written(folder: Path, text: str, *, name: str = "extender.yaml") -> str:
+def write_file(folder: Path, text: str, *, name: str = "extender.yaml") -> str:
     """Write a file and return its path."""
     path = folder / name
     path.write_text(text)
@@ -57,7 +57,7 @@ def written(folder: Path, text: str, *, name: str = "extender.yaml") -> str:
 
 
 @pytest.mark.parametrize(
-    ("fields", "words"),
+    ("fields", "message"),
     [
         ({}, "simulation.tls.certFile: client authentication requires TLS"),
         ({"tls": {"certFile": "x"}}, "simulation.tls.keyFile: client authentication requires TLS"),
@@ -75,39 +75,39 @@ def written(folder: Path, text: str, *, name: str = "extender.yaml") -> str:
         ({"tls": TLS, "identities": ["a"], "profileFiles": ["/nowhere"]}, "/nowhere"),
     ],
 )  # fmt: skip
-def test_a_section_that_makes_no_sense_is_told(
-    tmp_path: Path, capsys: Captured, fields: Json, words: str
+def test_rejects_an_invalid_simulation_section(
+    tmp_path: Path, capsys: Captured, fields: Json, message: str
 ) -> None:
-    path = written(tmp_path, document(simulation=fields))
+    path = write_file(tmp_path, document(simulation=fields))
 
     for arguments in (["--simulation-only"], []):
         code = run(["extender", "--config", path, *arguments])
 
-        assert words in capsys.readouterr().err
+        assert message in capsys.readouterr().err
         assert code == 2
 
 
-def test_alone_it_says_what_it_lacks(capsys: Captured) -> None:
+def test_simulation_only_reports_the_missing_tls_settings(capsys: Captured) -> None:
     code = run(["extender", "--simulation-only"])
 
     assert "the command line: simulation.tls.certFile: " in capsys.readouterr().err
     assert code == 2
 
 
-def test_files_without_profiles_are_told(tmp_path: Path, capsys: Captured) -> None:
-    papers = SimulationPki(tmp_path)
-    empty = written(tmp_path, "kind: Other\n", name="empty.yaml")
-    config = written(tmp_path, document(deviceConfig=DEVICES))
+def test_rejects_profile_files_without_profiles(tmp_path: Path, capsys: Captured) -> None:
+    pki = SimulationPki(tmp_path)
+    empty = write_file(tmp_path, "kind: Other\n", name="empty.yaml")
+    config = write_file(tmp_path, document(deviceConfig=DEVICES))
 
-    code = run(["extender", "--config", config, *options(papers), "--profile-file", empty])
+    code = run(["extender", "--config", config, *options(pki), "--profile-file", empty])
 
     assert "no DeviceProfile was found" in capsys.readouterr().err
     assert code == 2
 
 
-def options(papers: SimulationPki) -> list[str]:
+def options(pki: SimulationPki) -> list[str]:
     """Return the options of a server with these certificates."""
-    files = papers.files
+    files = pki.files
     return [
         "--simulation-bind-address=127.0.0.1:0",
         f"--simulation-cert-file={files.certificate}",
@@ -117,31 +117,31 @@ def options(papers: SimulationPki) -> list[str]:
     ]
 
 
-class Running:
+class RunningProcess:
     """A process and its log."""
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self.process = process
 
-    async def told(self, event: str) -> Json:
+    async def wait_for_log(self, event: str) -> Json:
         """Wait for a log event."""
         assert self.process.stderr is not None
         while line := await self.process.stderr.readline():
-            facts: Json = msgspec.json.decode(line)
-            if facts["event"] == event:
-                return facts
+            record: Json = msgspec.json.decode(line)
+            if record["event"] == event:
+                return record
         raise AssertionError(f"it ended without {event}")
 
     async def listener(self) -> Listener:
-        """Return where it simulates, once it does."""
-        facts = await self.told("simulating")
+        """Wait for the simulation server to start and return its listener."""
+        record = await self.wait_for_log("simulating")
         closed = open_listener("127.0.0.1:0")
         closed.socket.close()
-        return msgspec.structs.replace(closed, port=facts["port"])
+        return msgspec.structs.replace(closed, port=record["port"])
 
 
 @asynccontextmanager
-async def started(*arguments: str) -> AsyncIterator[Running]:
+async def started(*arguments: str) -> AsyncIterator[RunningProcess]:
     """Run the command in a process of its own, without a cluster that the environment names."""
     environment = {key: value for key, value in os.environ.items() if key != "KUBECONFIG"}
     process = await asyncio.create_subprocess_exec(
@@ -149,45 +149,45 @@ async def started(*arguments: str) -> AsyncIterator[Running]:
         stderr=asyncio.subprocess.PIPE, env=environment,
     )  # fmt: skip
     try:
-        yield Running(process)
+        yield RunningProcess(process)
     finally:
         with suppress(ProcessLookupError):
             process.kill()
         await process.wait()
 
 
-def test_alone_it_simulates_without_any_cluster_by_profiles_from_files(tmp_path: Path) -> None:
-    papers = SimulationPki(tmp_path)
-    profile = written(tmp_path, PROFILE, name="profile.yaml")
+def test_simulation_only_uses_profile_files_and_needs_no_cluster(tmp_path: Path) -> None:
+    pki = SimulationPki(tmp_path)
+    profile = write_file(tmp_path, PROFILE, name="profile.yaml")
     cold = node("cold", labels={"pool": "cold"})
 
     async def work() -> None:
-        config = written(tmp_path, document(shutdownDelay="0s"))
-        said = [f"--config={config}", f"--profile-file={profile}"]
-        arguments = ["--simulation-only", *options(papers), *said]
+        config = write_file(tmp_path, document(shutdownDelay="0s"))
+        file_options = [f"--config={config}", f"--profile-file={profile}"]
+        arguments = ["--simulation-only", *options(pki), *file_options]
         async with started(*arguments) as running:
             listener = await running.listener()
-            asked = body(pod(), cold, node("bare"))
-            answer = await call(
-                listener, "POST", "/filter-simulation", asked, tls=papers.of(CLIENT)
+            request = body(pod(), cold, node("bare"))
+            response = await call(
+                listener, "POST", "/filter-simulation", request, tls=pki.client_context(CLIENT)
             )
             running.process.send_signal(signal.SIGTERM)
-            await running.told("stopped")
+            await running.wait_for_log("stopped")
 
-            assert fitting(read(answer.body)) == ["cold"]
-            assert reasons(read(answer.body)) == {"bare": "node unregistered"}
+            assert fitting_nodes(read(response.body)) == ["cold"]
+            assert reasons(read(response.body)) == {"bare": "node unregistered"}
             assert await running.process.wait() == 0
 
     asyncio.run(asyncio.wait_for(work(), 50))
 
 
 @pytest.mark.e2e
-def test_beside_a_live_scheduler_it_runs_in_a_process_that_is_started_again_and_ends_with_it(
+def test_simulation_subprocess_is_restarted_and_exits_with_the_extender(
     tmp_path: Path,
 ) -> None:
-    papers, world = SimulationPki(tmp_path), FakeCluster()
+    pki, world = SimulationPki(tmp_path), FakeCluster()
     world.add_node("a")
-    config = written(tmp_path, document(shutdownDelay="0s", deviceConfig=DEVICES))
+    config = write_file(tmp_path, document(shutdownDelay="0s", deviceConfig=DEVICES))
 
     async def work() -> None:
         async with serve_api(KubeApi(world.store)) as url:
@@ -196,17 +196,17 @@ def test_beside_a_live_scheduler_it_runs_in_a_process_that_is_started_again_and_
                 "--metrics-bind-address=",
                 f"--config={config}",
                 f"--kubeconfig={kubeconfig(tmp_path / 'config', url)}",
-                *options(papers),
+                *options(pki),
             )
             async with started(*arguments) as running:
                 first = await running.listener()
-                before = await call(first, "GET", "/healthz", tls=papers.anonymous())
+                before = await call(first, "GET", "/healthz", tls=pki.anonymous())
                 os.kill(child(running.process.pid), signal.SIGKILL)
-                ended = await running.told("simulation_ended")
+                ended = await running.wait_for_log("simulation_ended")
                 second = await running.listener()
                 simulated = await call(
                     second, "POST", "/filter-simulation", body(pod(), node("t", A10)),
-                    tls=papers.of(CLIENT),
+                    tls=pki.client_context(CLIENT),
                 )  # fmt: skip
                 last = child(running.process.pid)
                 running.process.send_signal(signal.SIGTERM)
@@ -214,19 +214,18 @@ def test_beside_a_live_scheduler_it_runs_in_a_process_that_is_started_again_and_
 
             assert before.status == 200
             assert ended["code"] == -signal.SIGKILL
-            assert fitting(read(simulated.body)) == ["t"]
-            assert not is_there(last)
+            assert fitting_nodes(read(simulated.body)) == ["t"]
+            assert not is_running(last)
 
     asyncio.run(asyncio.wait_for(work(), 50))
 
 
 def child(parent: int) -> int:
-    """Return the process that another one has started."""
-    told = Path(f"/proc/{parent}/task/{parent}/children").read_text(encoding="ascii")
-    (only,) = told.split()
+    """Return the PID of the only child process."""
+    children = Path(f"/proc/{parent}/task/{parent}/children").read_text(encoding="ascii")
+    (only,) = children.split()
     return int(only)
 
 
-def is_there(process: int) -> bool:
-    """Return whether there is such a process."""
-    return Path(f"/proc/{process}").exists()
+def is_running(pid: int) -> bool:
+    return Path(f"/proc/{pid}").exists()

@@ -17,39 +17,39 @@ EXAMPLE = ROOT / "examples" / "card-memory"
 COMMAND = [sys.executable, "-m", "springtide", "plan", "-", "-o", "name"]
 
 
-def test_a_note_says_what_is_done_and_how_far_it_is() -> None:
-    note = ProgressState()
-    note.begin("Planning: step 3")
-    note.placed(1204, 2000)
+def test_text_shows_the_phase_and_the_placed_count() -> None:
+    state = ProgressState()
+    state.begin("Planning: step 3")
+    state.placed(1204, 2000)
 
-    assert note.text(80) == "Planning: step 3, 1,204 of 2,000 pods placed…"
-
-
-def test_what_begins_has_placed_nothing_yet() -> None:
-    note = ProgressState()
-    note.placed(1204, 2000)
-    note.begin("Explaining unschedulable pods")
-
-    assert note.text(80) == "Explaining unschedulable pods…"
+    assert state.text(80) == "Planning: step 3, 1,204 of 2,000 pods placed…"
 
 
-def test_nothing_is_said_before_anything_begins() -> None:
+def test_new_phase_resets_the_placed_count() -> None:
+    state = ProgressState()
+    state.placed(1204, 2000)
+    state.begin("Explaining unschedulable pods")
+
+    assert state.text(80) == "Explaining unschedulable pods…"
+
+
+def test_text_is_empty_before_the_first_phase() -> None:
     assert ProgressState().text(80) == ""
 
 
 @pytest.mark.parametrize("width", [20, 40, 50])
-def test_a_note_stays_within_the_line(width: int) -> None:
-    note = ProgressState()
-    note.begin("Planning: existing nodes")
-    note.placed(100_000, 200_000)
+def test_text_fits_the_terminal_width(width: int) -> None:
+    state = ProgressState()
+    state.begin("Planning: existing nodes")
+    state.placed(100_000, 200_000)
 
-    assert len(note.text(width)) < width
+    assert len(state.text(width)) < width
 
 
 @pytest.mark.parametrize(
     ("size", "text"), [(66_400_000, "Reading 66 MB"), (999_999, "Reading the input")]
 )
-def test_reading_says_how_much(size: int, text: str) -> None:
+def test_reading_message_includes_the_size_of_large_inputs(size: int, text: str) -> None:
     assert (
         reading_message(
             [InputSource("a", b" " * (size // 2)), InputSource("b", b" " * (size - size // 2))]
@@ -67,14 +67,14 @@ def test_short_work_shows_nothing() -> None:
     assert terminal.getvalue() == ""
 
 
-def test_nobody_who_cannot_see_it_is_shown_anything() -> None:
+def test_hidden_progress_line_starts_no_thread() -> None:
     threads = threading.active_count()
 
     with ProgressLine(io.StringIO(), is_shown=False) as progress:
         progress.begin("Planning: step 1")
-        threads_then = threading.active_count()
+        threads_during = threading.active_count()
 
-    assert threads_then == threads
+    assert threads_during == threads
 
 
 def test_a_terminal_shows_long_work_in_a_line_that_is_erased() -> None:
@@ -88,18 +88,18 @@ def test_a_terminal_shows_long_work_in_a_line_that_is_erased() -> None:
     ) as process:
         os.close(slave)
         # It has nothing to read until the line is there.
-        shown = os.read(master, 4096)
-        answer, _ = process.communicate(piped)
-        shown += drained(master)
+        output = os.read(master, 4096)
+        stdout, _ = process.communicate(piped)
+        output += read_to_end(master)
     os.close(master)
 
-    assert answer == b"nodegroup.springtide.io/l40s\n"
-    assert shown.startswith(f"{ERASE}Reading the input…".encode())
-    assert shown.endswith(ERASE.encode())
-    assert b"\n" not in shown
+    assert stdout == b"nodegroup.springtide.io/l40s\n"
+    assert output.startswith(f"{ERASE}Reading the input…".encode())
+    assert output.endswith(ERASE.encode())
+    assert b"\n" not in output
 
 
-def test_events_take_the_place_of_the_line() -> None:
+def test_log_events_replace_the_progress_line() -> None:
     master, slave = os.openpty()
 
     with subprocess.Popen(
@@ -108,15 +108,15 @@ def test_events_take_the_place_of_the_line() -> None:
         stderr=slave,
     ):
         os.close(slave)
-        shown = drained(master)
+        output = read_to_end(master)
     os.close(master)
 
-    assert ERASE.encode() not in shown
-    assert shown.startswith(b"nodes_filled ")
+    assert ERASE.encode() not in output
+    assert output.startswith(b"nodes_filled ")
 
 
-def drained(master: int) -> bytes:
-    """What a terminal shows until its last writer is gone."""
+def read_to_end(master: int) -> bytes:
+    """Read from the terminal until its last writer has closed it."""
     parts = []
     try:
         while part := os.read(master, 4096):

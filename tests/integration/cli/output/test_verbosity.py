@@ -46,18 +46,18 @@ Captured = pytest.CaptureFixture[str]
 
 def events(text: str) -> list[str]:
     """The names of the events."""
-    return [each.split(" ", 1)[0] for each in text.splitlines()]
+    return [line.split(" ", 1)[0] for line in text.splitlines()]
 
 
 @pytest.mark.parametrize("level", [[], ["-v0"], ["-v", "1"]])
-def test_nothing_is_told_unless_asked_for(level: list[str], capsys: Captured) -> None:
+def test_logs_nothing_below_level_2(level: list[str], capsys: Captured) -> None:
     run(["plan", EXAMPLE, *level])
 
     assert capsys.readouterr().err == ""
 
 
 @pytest.mark.parametrize("level", [["-v2"], ["-v", "2"], ["-v=2"], ["--v=2"], ["-v", "3"]])
-def test_decisions_are_told_one_a_line(level: list[str], capsys: Captured) -> None:
+def test_level_2_logs_one_decision_per_line(level: list[str], capsys: Captured) -> None:
     plain = run(["plan", EXAMPLE, "-o", "json"]), capsys.readouterr().out
 
     code = run(["plan", EXAMPLE, "-o", "json", *level])
@@ -65,20 +65,22 @@ def test_decisions_are_told_one_a_line(level: list[str], capsys: Captured) -> No
     printed = capsys.readouterr()
     assert (code, printed.out) == plain
     assert events(printed.err) == ["nodes_filled", "group_grown", "pods_stuck"]
-    grown = printed.err.splitlines()[1]
-    assert grown.startswith("group_grown step=1 group=a100-80g nodes=2->3 pods=3 why=")
+    scale_up = printed.err.splitlines()[1]
+    assert scale_up.startswith("group_grown step=1 group=a100-80g nodes=2->3 pods=3 why=")
 
 
-def test_debugging_adds_what_led_to_them(capsys: Captured) -> None:
+def test_level_4_logs_the_reasons_for_decisions(capsys: Captured) -> None:
     run(["plan", EXAMPLE, "-v4"])
 
-    told = capsys.readouterr().err
-    assert told.startswith("input_read objects=37 problems=0 seconds=")
-    assert "group_rejected step=1 group=h100 why=" in told
-    assert "pod_placed step=1 pod=team-a/train-0 node=a100-80g-new-3" in told
+    stderr = capsys.readouterr().err
+    assert stderr.startswith("input_read objects=37 problems=0 seconds=")
+    assert "group_rejected step=1 group=h100 why=" in stderr
+    assert "pod_placed step=1 pod=team-a/train-0 node=a100-80g-new-3" in stderr
 
 
-def test_a_group_that_is_only_raised_is_told_apart(tmp_path: Path, capsys: Captured) -> None:
+def test_raising_a_group_to_its_minimum_logs_its_own_event(
+    tmp_path: Path, capsys: Captured
+) -> None:
     groups = tmp_path / "groups.yaml"
     groups.write_text(
         "apiVersion: springtide.io/v1alpha1\n"
@@ -89,8 +91,8 @@ def test_a_group_that_is_only_raised_is_told_apart(tmp_path: Path, capsys: Captu
 
     run(["plan", str(groups), "--enforce-node-group-min-size", "-v2"])
 
-    told = capsys.readouterr().err
-    assert "group_raised step=1 group=web nodes=0->2 pods=0 why=" in told
+    stderr = capsys.readouterr().err
+    assert "group_raised step=1 group=web nodes=0->2 pods=0 why=" in stderr
 
 
 @pytest.mark.parametrize(
@@ -101,14 +103,14 @@ def test_a_group_that_is_only_raised_is_told_apart(tmp_path: Path, capsys: Captu
         (["replay", EXAMPLE], "replayed policy="),
     ],
 )
-def test_other_commands_tell_their_decisions_too(
+def test_other_commands_log_their_decisions(
     arguments: list[str], first: str, capsys: Captured
 ) -> None:
     run([*arguments, "-v2"])
 
-    told = capsys.readouterr().err
-    assert told.startswith(first)
-    assert len(set(events(told))) == 1
+    stderr = capsys.readouterr().err
+    assert stderr.startswith(first)
+    assert len(set(events(stderr))) == 1
 
 
 @pytest.mark.parametrize("level", ["-1", "10", "much"])
@@ -127,32 +129,32 @@ def test_levels_are_those_of_kubectl(level: str, capsys: Captured) -> None:
         ("-v8", ["extender_called", "extender_request", "extender_answer"]),
     ],
 )
-def test_requests_are_told_and_then_their_bodies(
+def test_level_6_logs_requests_and_level_8_their_bodies(
     level: str, expected: list[str], tmp_path: Path, capsys: Captured
 ) -> None:
-    with scripted_server(agreeing) as server:
+    with scripted_server(accept_all) as server:
         run(["plan", folder(tmp_path, server.url), "--call-extenders", level])
-        asked = len(server.asked)
+        request_count = len(server.requests)
 
-    told = events(capsys.readouterr().err)
-    assert asked == 1
-    assert [each for each in told if each.startswith("extender_")] == expected
+    names = events(capsys.readouterr().err)
+    assert request_count == 1
+    assert [name for name in names if name.startswith("extender_")] == expected
 
 
-def test_no_secret_is_told(tmp_path: Path, capsys: Captured) -> None:
-    with scripted_server(agreeing) as server:
+def test_secrets_are_never_logged(tmp_path: Path, capsys: Captured) -> None:
+    with scripted_server(accept_all) as server:
         address = server.url.replace("://", "://me:tell-no-one-5@")
         run(["plan", folder(tmp_path, address), "--call-extenders", "-v9", "-o", "name"])
 
-    told = capsys.readouterr().err
-    assert "tell-no-one" not in told
-    assert "PASSWORD" in told
-    assert "fieldPath" in told
-    assert f"url={server.url}/filter" in told
+    stderr = capsys.readouterr().err
+    assert "tell-no-one" not in stderr
+    assert "PASSWORD" in stderr
+    assert "fieldPath" in stderr
+    assert f"url={server.url}/filter" in stderr
 
 
-def test_a_server_that_is_not_there_is_told(tmp_path: Path, capsys: Captured) -> None:
-    with scripted_server(agreeing) as server:
+def test_unreachable_extender_is_logged(tmp_path: Path, capsys: Captured) -> None:
+    with scripted_server(accept_all) as server:
         pass
 
     run(["plan", folder(tmp_path, server.url), "--call-extenders", "-v6"])
@@ -163,21 +165,21 @@ def test_a_server_that_is_not_there_is_told(tmp_path: Path, capsys: Captured) ->
 
 
 def test_values_are_quoted_where_they_have_to_be() -> None:
-    facts: dict[str, str | float] = {"plain": "a/b-1", "said": 'a "b"\nc', "count": 3, "empty": ""}
+    fields: dict[str, str | float] = {"plain": "a/b-1", "said": 'a "b"\nc', "count": 3, "empty": ""}
 
-    told = format_event("it_happened", facts)
+    line = format_event("it_happened", fields)
 
-    assert told == 'it_happened plain=a/b-1 said="a \\"b\\"\\nc" count=3 empty=""'
+    assert line == 'it_happened plain=a/b-1 said="a \\"b\\"\\nc" count=3 empty=""'
 
 
-def test_nothing_is_prepared_for_nobody() -> None:
+def test_verbose_logger_enables_only_the_requested_levels() -> None:
     assert isinstance(verbose_logger(1), NullLogger)
     assert not NullLogger().hears(LogLevel.DECISION)
     assert verbose_logger(2).hears(LogLevel.DECISION)
     assert not verbose_logger(2).hears(LogLevel.DEBUG)
 
 
-def agreeing(_path: str, request: Body) -> Body:
+def accept_all(_path: str, request: Body) -> Body:
     """Lets every node pass."""
     return {"Nodes": request["Nodes"]}
 

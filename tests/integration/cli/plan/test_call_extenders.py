@@ -66,12 +66,12 @@ def licences(_path: str, request: Body) -> Body:
     """Lets nodes pass that have a licence left."""
     items = request["Nodes"]["items"]
     failed = {
-        each["metadata"]["name"]: "no licence left"
-        for each in items
-        if each["metadata"]["annotations"]["example.com/licences"] == "0"
+        node["metadata"]["name"]: "no licence left"
+        for node in items
+        if node["metadata"]["annotations"]["example.com/licences"] == "0"
     }
     return {
-        "Nodes": {"items": [each for each in items if each["metadata"]["name"] not in failed]},
+        "Nodes": {"items": [node for node in items if node["metadata"]["name"] not in failed]},
         "FailedNodes": failed,
     }
 
@@ -98,13 +98,13 @@ def test_plan_is_incomplete_if_the_extender_is_not_called(tmp_path: Path, capsys
 
     printed = capsys.readouterr()
     assert code == 1
-    assert server.asked == []
+    assert server.requests == []
     assert "may reject nodes, but was not called" in printed.out
     assert "5 pods already fit existing nodes." in printed.out
     assert f"The scheduler extender {server.url} is assumed to accept every node" in printed.out
 
 
-def test_an_extender_that_is_not_there_ends_with_3_and_a_plan_for_the_others(
+def test_unreachable_extender_exits_with_3_and_still_prints_a_plan(
     tmp_path: Path, capsys: Captured
 ) -> None:
     with scripted_server(licences) as server:
@@ -113,15 +113,17 @@ def test_an_extender_that_is_not_there_ends_with_3_and_a_plan_for_the_others(
     code = run(["plan", folder(tmp_path, server.url), "--call-extenders", "-o", "json"])
 
     printed = capsys.readouterr()
-    answer = json.loads(printed.out)
+    report = json.loads(printed.out)
     assert code == 3
-    assert answer["stuck"][0]["message"] == f'Post "{server.url}/filter": Connection refused'
-    assert answer["extenders"][0]["treatment"] == "Called"
+    assert report["stuck"][0]["message"] == f'Post "{server.url}/filter": Connection refused'
+    assert report["extenders"][0]["treatment"] == "Called"
     assert f"Error: The scheduler extender {server.url} failed (" in printed.err
     assert "omit --call-extenders" in printed.err
 
 
-def test_an_error_in_an_answer_is_an_answer(tmp_path: Path, capsys: Captured) -> None:
+def test_error_in_an_extender_response_is_a_rejection_not_a_failure(
+    tmp_path: Path, capsys: Captured
+) -> None:
     with scripted_server(lambda *_: {"Error": "no such licence"}) as server:
         code = run(["plan", folder(tmp_path, server.url), "--call-extenders"])
 
@@ -132,39 +134,42 @@ def test_an_error_in_an_answer_is_an_answer(tmp_path: Path, capsys: Captured) ->
 
 
 @pytest.mark.parametrize(
-    ("options", "words"),
+    ("options", "message"),
     [
         (["--extender-max-calls", "1"], "extender budget exhausted: 1 calls were made"),
         (["--extender-budget", "0.05"], "extender budget exhausted: calls took 0.05 s"),
     ],
 )
-def test_budgets_are_kept(options: list[str], words: str, tmp_path: Path, capsys: Captured) -> None:
-    def answer(path: str, request: Body) -> ScriptedReply | Body:
+def test_extender_budgets_are_enforced(
+    options: list[str], message: str, tmp_path: Path, capsys: Captured
+) -> None:
+    def respond(path: str, request: Body) -> ScriptedReply | Body:
         return licences(path, request) if "calls" in options[0] else ScriptedReply(hangs=True)
 
-    with scripted_server(answer) as server:
+    with scripted_server(respond) as server:
         code = run(["plan", folder(tmp_path, server.url), "--call-extenders", *options])
 
     assert code == 3
-    assert words in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
-    "given", [["--extender-budget", "5"], ["--extender-max-calls", "5"], ["--extender-strict-tls"]]
+    "options",
+    [["--extender-budget", "5"], ["--extender-max-calls", "5"], ["--extender-strict-tls"]],
 )
-def test_what_is_only_about_calls_is_refused_without_them(
-    given: list[str], tmp_path: Path, capsys: Captured
+def test_extender_call_options_require_call_extenders(
+    options: list[str], tmp_path: Path, capsys: Captured
 ) -> None:
     (tmp_path / "cluster.yaml").write_text(CLUSTER)
 
-    code = run(["plan", str(tmp_path), *given])
+    code = run(["plan", str(tmp_path), *options])
 
     assert code == 2
-    said = capsys.readouterr().err
-    assert f"{given[0]} requires --call-extenders." in said
+    stderr = capsys.readouterr().err
+    assert f"{options[0]} requires --call-extenders." in stderr
 
 
-def test_strict_tls_refuses_the_configuration(tmp_path: Path, capsys: Captured) -> None:
+def test_strict_tls_rejects_an_insecure_configuration(tmp_path: Path, capsys: Captured) -> None:
     address = "https://extender.invalid\n  enableHTTPS: true"
 
     code = run(["plan", folder(tmp_path, address), "--call-extenders", "--extender-strict-tls"])
@@ -173,7 +178,7 @@ def test_strict_tls_refuses_the_configuration(tmp_path: Path, capsys: Captured) 
     assert "cluster.yaml, line 45: extenders[0].enableHTTPS" in capsys.readouterr().err
 
 
-def test_a_proxy_that_is_none_is_named(tmp_path: Path) -> None:
+def test_invalid_proxy_is_reported(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "springtide", "plan", folder(tmp_path, "http://a.invalid")]
 
     done = subprocess.run(

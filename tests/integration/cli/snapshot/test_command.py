@@ -34,23 +34,23 @@ def saved(path: Path) -> list[Any]:
     return items
 
 
-def test_a_cluster_is_saved_and_plans_like_itself(tmp_path: Path, capsys: Captured) -> None:
+def test_snapshot_gives_the_same_plan_as_the_live_cluster(tmp_path: Path, capsys: Captured) -> None:
     target = tmp_path / "cluster.json"
 
     with api_server(OBJECTS) as server:
         path = kubeconfig(tmp_path / "config", server.url)
         code = run(["snapshot", "--kubeconfig", path, "-o", str(target)])
-        told = capsys.readouterr().err
+        stderr = capsys.readouterr().err
         live = run(["plan", "--kubeconfig", path, "-o", "json"]), capsys.readouterr().out
     again = run(["plan", str(target), "-o", "json"]), capsys.readouterr().out
 
-    assert (code, told) == (0, f"Saved 2 objects to {target}.\n")
+    assert (code, stderr) == (0, f"Saved 2 objects to {target}.\n")
     assert again == live
     assert b"the secret" not in target.read_bytes()
     assert saved(target)[1]["spec"]["containers"][0]["env"] == [{"name": "TOKEN"}]
 
 
-def test_a_name_in_gz_is_packed_and_the_same_every_time(tmp_path: Path) -> None:
+def test_gz_output_is_compressed_and_reproducible(tmp_path: Path) -> None:
     first, second = tmp_path / "a.json.gz", tmp_path / "b.json.gz"
 
     codes = [run(["snapshot", str(EXAMPLE), "-o", str(path)]) for path in (first, second)]
@@ -60,7 +60,7 @@ def test_a_name_in_gz_is_packed_and_the_same_every_time(tmp_path: Path) -> None:
     assert json.loads(gzip.decompress(first.read_bytes()))["kind"] == "List"
 
 
-def test_without_a_file_it_goes_to_standard_output() -> None:
+def test_writes_to_stdout_by_default() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "springtide", "snapshot", str(EXAMPLE)],
         capture_output=True,
@@ -72,7 +72,7 @@ def test_without_a_file_it_goes_to_standard_output() -> None:
     assert done.stderr == b"Saved 37 objects.\n"
 
 
-def test_what_is_piped_in_is_read() -> None:
+def test_reads_piped_input() -> None:
     piped = b'{"apiVersion":"v1","kind":"Secret"}{"apiVersion":"v1","kind":"Node"}'
 
     done = subprocess.run(
@@ -82,11 +82,11 @@ def test_what_is_piped_in_is_read() -> None:
         check=False,
     )
 
-    assert [each["kind"] for each in json.loads(done.stdout)["items"]] == ["Node"]
+    assert [item["kind"] for item in json.loads(done.stdout)["items"]] == ["Node"]
     assert done.stderr == b"Saved 1 object. Omitted as irrelevant to scheduling: 1 Secret.\n"
 
 
-def test_the_key_of_the_environment_makes_the_same_names_again() -> None:
+def test_same_anonymise_key_gives_the_same_names() -> None:
     outputs = []
     for key in ("one", "one", "another", ""):
         environ = {**os.environ, "SPRINGTIDE_ANONYMISE_KEY": key}
@@ -100,7 +100,7 @@ def test_the_key_of_the_environment_makes_the_same_names_again() -> None:
     assert b"gpu-a100-1" not in first
 
 
-def test_what_may_not_be_read_is_told_and_nodes_are_needed(
+def test_forbidden_optional_kind_warns_and_forbidden_nodes_fail(
     tmp_path: Path, capsys: Captured
 ) -> None:
     target = tmp_path / "cluster.json"
@@ -108,16 +108,16 @@ def test_what_may_not_be_read_is_told_and_nodes_are_needed(
         path = kubeconfig(tmp_path / "config", server.url)
         server.scripted[PATHS["StorageClass"]] = [status(403)]
         code = run(["snapshot", "--kubeconfig", path, "-o", str(target)])
-        told = capsys.readouterr().err
+        stderr = capsys.readouterr().err
         server.scripted[PATHS["Node"]] = [status(403)]
         denied = run(["snapshot", "--kubeconfig", path])
 
     assert (code, denied) == (0, 4)
-    assert told.startswith("Warning: Not read, because listing them cluster-wide is forbidden")
+    assert stderr.startswith("Warning: Not read, because listing them cluster-wide is forbidden")
 
 
 @pytest.mark.parametrize(
-    ("arguments", "sentence"),
+    ("arguments", "message"),
     [
         (["--anonymise", "--keep-arguments", "x"], "are mutually exclusive"),
         ([str(EXAMPLE), "-o", "nowhere/at/all.json"], "nowhere/at/all.json: cannot be written"),
@@ -125,10 +125,10 @@ def test_what_may_not_be_read_is_told_and_nodes_are_needed(
         (["-n", "t"], "No such option"),
     ],
 )
-def test_wrong_usage_ends_with_2(arguments: list[str], sentence: str, capsys: Captured) -> None:
+def test_usage_error_exits_with_2(arguments: list[str], message: str, capsys: Captured) -> None:
     code = run(["snapshot", *arguments])
 
     printed = capsys.readouterr()
     assert code == 2
-    assert sentence in printed.err
+    assert message in printed.err
     assert printed.out == ""

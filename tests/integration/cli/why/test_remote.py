@@ -33,7 +33,7 @@ POD: Object = {
 }
 PROXIED = "/api/v1/namespaces/kube-system/services/https:ours:443/proxy/v1/why"
 METRICS = "/api/v1/namespaces/kube-system/services/http:ours:9395/proxy/v1/why"
-ANSWER: Object = {
+REPORT: Object = {
     "apiVersion": "springtide.io/v1alpha1",
     "kind": "Why",
     "fits": True,
@@ -53,68 +53,74 @@ ANSWER: Object = {
 
 
 def service(*ports: int) -> Object:
-    named = [{"name": {443: "https"}.get(port, "metrics"), "port": port} for port in ports]
+    named_ports = [{"name": {443: "https"}.get(port, "metrics"), "port": port} for port in ports]
     return {
         "kind": "Service",
         "metadata": {"namespace": "kube-system", "name": "ours"},
-        "spec": {"ports": named},
+        "spec": {"ports": named_ports},
     }
 
 
-def said(body: object, code: int = 200) -> ListReply:
+def json_reply(body: object, code: int = 200) -> ListReply:
     return ListReply(status=code, body=json.dumps(body).encode())
 
 
-def asked(
+def run_why(
     tmp_path: Path, *arguments: str, script: Callable[[ApiServer], None], ports: tuple[int, ...]
 ) -> tuple[int, ApiServer]:
     """Run `why` on a cluster; return the exit code and the API server."""
     objects = [NODE, POD, *([service(*ports)] if ports else [])]
     with api_server(objects) as server:
         script(server)
-        access = kubeconfig(tmp_path / "config", server.url)
-        code = run(["why", *arguments, "--kubeconfig", access])
+        path = kubeconfig(tmp_path / "config", server.url)
+        code = run(["why", *arguments, "--kubeconfig", path])
     return code, server
 
 
-def answers(reply: ListReply, *, at: str = PROXIED) -> Callable[[ApiServer], None]:
+def respond_with(reply: ListReply, *, at: str = PROXIED) -> Callable[[ApiServer], None]:
     return lambda server: server.scripted[at].append(reply)
 
 
-def test_the_extender_of_the_cluster_is_asked_and_nothing_else_is_read(
+def test_queries_the_extender_of_the_cluster_and_lists_no_pods_or_nodes(
     tmp_path: Path, capsys: Captured
 ) -> None:
-    code, server = asked(
-        tmp_path, "pod/train", "-n", "team", script=answers(said(ANSWER)), ports=(443, 9395)
+    code, server = run_why(
+        tmp_path,
+        "pod/train",
+        "-n",
+        "team",
+        script=respond_with(json_reply(REPORT)),
+        ports=(443, 9395),
     )
 
     assert code == 0
     assert "The extender says so." in capsys.readouterr().out
-    assert [each.path for each in server.asked] == ["/api/v1/services", PROXIED]
-    assert server.asked[0].query["labelSelector"] == "app.kubernetes.io/component=hami-scheduler"
-    assert server.asked[1].query == {"pod": "pod/train", "namespace": "team"}
+    assert [request.path for request in server.requests] == ["/api/v1/services", PROXIED]
+    assert server.requests[0].query["labelSelector"] == "app.kubernetes.io/component=hami-scheduler"
+    assert server.requests[1].query == {"pod": "pod/train", "namespace": "team"}
 
 
-def test_a_service_without_tls_is_asked_in_the_clear(tmp_path: Path, capsys: Captured) -> None:
-    script = answers(said(ANSWER), at=METRICS)
+def test_service_without_tls_is_queried_over_http(tmp_path: Path, capsys: Captured) -> None:
+    script = respond_with(json_reply(REPORT), at=METRICS)
 
-    code, _ = asked(tmp_path, "team/train", "--all-nodes", script=script, ports=(9395,))
+    code, _ = run_why(tmp_path, "team/train", "--all-nodes", script=script, ports=(9395,))
 
     assert code == 0
     assert "The extender says so." in capsys.readouterr().out
 
 
-def test_a_name_that_the_extender_does_not_know_is_wrong_usage(
-    tmp_path: Path, capsys: Captured
-) -> None:
-    sentence = "There is no pod team/tran in the input. Did you mean team/train?"
+def test_pod_unknown_to_the_extender_is_a_usage_error(tmp_path: Path, capsys: Captured) -> None:
+    message = "There is no pod team/tran in the input. Did you mean team/train?"
 
-    code, server = asked(
-        tmp_path, "team/tran", script=answers(said({"error": sentence}, 404)), ports=(443,)
+    code, server = run_why(
+        tmp_path,
+        "team/tran",
+        script=respond_with(json_reply({"error": message}, 404)),
+        ports=(443,),
     )
 
     assert code == 2
-    assert sentence in capsys.readouterr().err
+    assert message in capsys.readouterr().err
     assert server.count("/api/v1/pods") == 0
 
 
@@ -124,10 +130,10 @@ def test_a_name_that_the_extender_does_not_know_is_wrong_usage(
         ListReply(status=404, body=b"404 page not found\n"),
         status(404, 'services "ours" not found'),
         status(503, "no endpoints available for service"),
-        said({"error": "the scheduler's node and pod caches have not synced yet"}, 503),
-        said({"kind": "Other"}),
-        said(
-            ANSWER
+        json_reply({"error": "the scheduler's node and pod caches have not synced yet"}, 503),
+        json_reply({"kind": "Other"}),
+        json_reply(
+            REPORT
             | {
                 "problems": [
                     dict.fromkeys(("source", "object", "field", "message"), "")
@@ -138,22 +144,22 @@ def test_a_name_that_the_extender_does_not_know_is_wrong_usage(
         ListReply(body=b"\xff"),
     ],
 )
-def test_where_it_does_not_answer_the_cluster_is_read(
+def test_falls_back_to_the_cluster_without_a_usable_extender_response(
     reply: ListReply, tmp_path: Path, capsys: Captured
 ) -> None:
-    code, server = asked(tmp_path, "team/train", script=answers(reply), ports=(443,))
+    code, server = run_why(tmp_path, "team/train", script=respond_with(reply), ports=(443,))
 
     assert code == 1
     assert "Insufficient cpu" in capsys.readouterr().out
     assert server.count("/api/v1/pods") == 1
 
 
-def test_whoever_may_not_list_services_has_the_cluster_read(
+def test_falls_back_to_the_cluster_when_listing_services_is_forbidden(
     tmp_path: Path, capsys: Captured
 ) -> None:
-    script = answers(status(403, "forbidden"), at="/api/v1/services")
+    script = respond_with(status(403, "forbidden"), at="/api/v1/services")
 
-    code, _ = asked(tmp_path, "team/train", script=script, ports=(443,))
+    code, _ = run_why(tmp_path, "team/train", script=script, ports=(443,))
 
     assert code == 1
     assert "Insufficient cpu" in capsys.readouterr().out
@@ -162,19 +168,19 @@ def test_whoever_may_not_list_services_has_the_cluster_read(
 @pytest.mark.parametrize(
     "options", [["-A"], ["--node-policy", "binpack"], ["--strict-hami"], ["--device-policy=spread"]]
 )
-def test_options_about_the_view_have_the_cluster_read(
+def test_policy_and_scope_options_bypass_the_extender(
     options: list[str], tmp_path: Path, capsys: Captured
 ) -> None:
-    code, server = asked(
-        tmp_path, "team/train", *options, script=answers(said(ANSWER)), ports=(443,)
+    code, server = run_why(
+        tmp_path, "team/train", *options, script=respond_with(json_reply(REPORT)), ports=(443,)
     )
 
     assert code == 1
-    assert PROXIED not in [each.path for each in server.asked]
+    assert PROXIED not in [request.path for request in server.requests]
     assert capsys.readouterr().out
 
 
-def test_an_extender_by_its_address_is_asked_directly(capsys: Captured) -> None:
+def test_server_option_queries_the_extender_directly(capsys: Captured) -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("big", gpu=1, gpumem=90000)
@@ -187,14 +193,14 @@ def test_an_extender_by_its_address_is_asked_directly(capsys: Captured) -> None:
 
     code = run_work(work())
 
-    found = json.loads(capsys.readouterr().out)
+    report = json.loads(capsys.readouterr().out)
     assert code == 1
-    assert found["pods"][0]["verdicts"][0]["reason"] == "2/2 CardInsufficientMemory"
-    assert "running extender" in found["input"]["notes"][0]
+    assert report["pods"][0]["verdicts"][0]["reason"] == "2/2 CardInsufficientMemory"
+    assert "running extender" in report["input"]["notes"][0]
 
 
 @pytest.mark.parametrize(
-    ("arguments", "code", "sentence"),
+    ("arguments", "code", "message"),
     [
         (["--server", "http://127.0.0.1:9"], 2, "requires at least one pod name"),
         (["a/b", "-A", "--server", "http://127.0.0.1:9"], 2, "cannot be combined with -f"),
@@ -211,8 +217,8 @@ def test_an_extender_by_its_address_is_asked_directly(capsys: Captured) -> None:
         (["a/b", "--server", "127.0.0.1:9"], 2, "is not a valid URL"),
     ],
 )
-def test_an_address_that_cannot_be_asked_is_told(
-    arguments: list[str], code: int, sentence: str, capsys: Captured
+def test_reports_an_unusable_server_option(
+    arguments: list[str], code: int, message: str, capsys: Captured
 ) -> None:
     assert run(["why", *arguments]) == code
-    assert sentence in capsys.readouterr().err
+    assert message in capsys.readouterr().err

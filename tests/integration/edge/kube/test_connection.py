@@ -45,46 +45,46 @@ async def connected(
     api: KubeApi, tmp_path: Path, *, timeout_s: float = 10.0
 ) -> AsyncIterator[KubeConnection]:
     async with serve_api(api) as url:
-        access = ConnectionOptions(
+        options = ConnectionOptions(
             kubeconfig=kubeconfig(tmp_path / "config", url), timeout_s=timeout_s
         )
-        async with await connect(access) as connection:
+        async with await connect(options) as connection:
             yield connection
 
 
-def test_a_stream_comes_as_it_is_sent(tmp_path: Path) -> None:
-    async def play() -> bytes:
+def test_stream_delivers_chunks_as_they_are_sent(tmp_path: Path) -> None:
+    async def scenario() -> bytes:
         store = ObjectStore()
         api = KubeApi(store)
         async with connected(api, tmp_path) as connection, connection.stream(PATH, WATCH) as stream:
             assert stream.status == 200
-            await api.until_watched()
+            await api.wait_for_watch()
             store.create(("", "pods"), "t", {"metadata": {"name": "a"}})
             text = b""
             while not text.strip():
                 text = await stream.chunk()
-            api.order("end")
+            api.fail_watches("end")
             assert await stream.chunk() == b""
             return text
 
-    assert json.loads(asyncio.run(play()))["object"]["metadata"]["name"] == "a"
+    assert json.loads(asyncio.run(scenario()))["object"]["metadata"]["name"] == "a"
 
 
-def test_a_stream_that_is_cut_is_broken(tmp_path: Path) -> None:
-    async def play() -> None:
+def test_cut_stream_raises_connection_lost(tmp_path: Path) -> None:
+    async def scenario() -> None:
         api = KubeApi(ObjectStore())
         async with connected(api, tmp_path) as connection, connection.stream(PATH, WATCH) as stream:
-            await api.until_watched()
-            api.order("cut")
+            await api.wait_for_watch()
+            api.fail_watches("cut")
             while True:
                 await stream.chunk()
 
     with pytest.raises(ConnectionLostError, match="the connection was lost"):
-        asyncio.run(play())
+        asyncio.run(scenario())
 
 
-def test_a_stream_that_does_not_begin_is_not_waited_for(tmp_path: Path) -> None:
-    async def play() -> None:
+def test_stream_that_never_starts_times_out(tmp_path: Path) -> None:
+    async def scenario() -> None:
         api = KubeApi(ObjectStore())
         api.scripted.append((PATH, ApiReply(hangs=True)))
         async with (
@@ -94,72 +94,72 @@ def test_a_stream_that_does_not_begin_is_not_waited_for(tmp_path: Path) -> None:
             pass
 
     with pytest.raises(ClusterTimeoutError, match=r"within 0\.05 s"):
-        asyncio.run(play())
+        asyncio.run(scenario())
 
 
-def test_a_refused_stream_says_why_and_when_to_come_back(tmp_path: Path) -> None:
-    async def play() -> tuple[int, str, bytes]:
+def test_throttled_stream_exposes_status_retry_after_and_body(tmp_path: Path) -> None:
+    async def scenario() -> tuple[int, str, bytes]:
         api = KubeApi(ObjectStore())
         api.scripted.append((PATH, ApiReply(status=429, body=b"busy", retry_after="7")))
         async with connected(api, tmp_path) as connection, connection.stream(PATH, WATCH) as stream:
             return stream.status, stream.retry_after, await stream.chunk()
 
-    assert asyncio.run(play()) == (429, "7", b"busy")
+    assert asyncio.run(scenario()) == (429, "7", b"busy")
 
 
-def test_a_dead_connection_is_left_for_a_new_one(tmp_path: Path) -> None:
-    async def play() -> list[type[Any]]:
+def test_watch_reconnects_after_a_silent_connection(tmp_path: Path) -> None:
+    async def scenario() -> list[type[Any]]:
         api = KubeApi(ObjectStore())
         inbox: asyncio.Queue[InformerEvent[bytes]] = asyncio.Queue(1)
-        waiting = InformerTiming(
+        timing = InformerTiming(
             clock=MachineClock(),
             rng=FirstRng(),
             pause=lambda _: asyncio.sleep(0),
             silence_s_max=DEAD_S,
         )
         async with connected(api, tmp_path) as connection:
-            cluster = KubeCluster(connection, waiting=waiting)
+            cluster = KubeCluster(connection, waiting=timing)
             task = asyncio.create_task(cluster.follow(TypedResource(PODS, raw), inbox.put))
-            told = [type(await inbox.get()) for _ in range(3)]
+            event_types = [type(await inbox.get()) for _ in range(3)]
             task.cancel()
             await asyncio.wait([task])
             assert task.cancelled()
-        return told
+        return event_types
 
-    assert asyncio.run(play()) == [Synced, Interrupted, Resumed]
+    assert asyncio.run(scenario()) == [Synced, Interrupted, Resumed]
 
 
-def test_a_body_goes_as_the_kind_of_text_that_it_is(tmp_path: Path) -> None:
+def test_body_is_sent_with_its_content_type(tmp_path: Path) -> None:
     with api_server() as server:
 
-        async def play() -> int:
-            access = ConnectionOptions(kubeconfig=kubeconfig(tmp_path / "config", server.url))
+        async def scenario() -> int:
+            options = ConnectionOptions(kubeconfig=kubeconfig(tmp_path / "config", server.url))
             request = ApiRequest(
                 method="PATCH", path=PATH, body={"a": None, "b": "ü"}, content_type=MERGE_PATCH
             )
-            async with await connect(access) as connection:
+            async with await connect(options) as connection:
                 return (await connection.send(request)).status
 
-        code = asyncio.run(play())
+        code = asyncio.run(scenario())
 
-    (asked,) = server.asked
+    (received,) = server.requests
     assert code == 200
-    assert asked.headers["Content-Type"] == "application/merge-patch+json"
-    assert json.loads(asked.body) == {"a": None, "b": "ü"}
+    assert received.headers["Content-Type"] == "application/merge-patch+json"
+    assert json.loads(received.body) == {"a": None, "b": "ü"}
 
 
 def plugin(tmp_path: Path) -> dict[str, Any]:
     """Return a user whose plugin gives another token each time."""
     counter = tmp_path / "count"
     counter.write_text("0", encoding="utf-8")
-    answer = {
+    credential = {
         "apiVersion": "client.authentication.k8s.io/v1",
         "kind": "ExecCredential",
         "status": {"token": "token-%d"},
     }
     code = (
         f"import pathlib; path = pathlib.Path({str(counter)!r}); count = int(path.read_text()) + 1; "
-        f"path.write_text(str(count)); print({json.dumps(answer)!r} % count)"
+        f"path.write_text(str(count)); print({json.dumps(credential)!r} % count)"
     )
     return {
         "exec": {
@@ -170,36 +170,36 @@ def plugin(tmp_path: Path) -> dict[str, Any]:
     }
 
 
-def test_credentials_that_have_run_out_are_fetched_anew(tmp_path: Path) -> None:
+def test_expired_credentials_are_refreshed(tmp_path: Path) -> None:
     path = tmp_path / "config"
     with api_server() as server:
-        access = ConnectionOptions(kubeconfig=kubeconfig(path, server.url, user=plugin(tmp_path)))
+        options = ConnectionOptions(kubeconfig=kubeconfig(path, server.url, user=plugin(tmp_path)))
 
-        async def play() -> list[int]:
-            async with await connect(access) as connection:
+        async def scenario() -> list[int]:
+            async with await connect(options) as connection:
                 server.scripted[PATH] = [status(401, "expired"), status(401, "expired")]
                 both = await asyncio.gather(connection.get(PATH, ()), connection.get(PATH, ()))
                 server.scripted[PATH] = [status(401, "expired")]
                 again = await connection.get(PATH, ())
-                return [each.status for each in (*both, again)]
+                return [response.status for response in (*both, again)]
 
-        codes = asyncio.run(play())
+        codes = asyncio.run(scenario())
 
     assert codes == [200, 200, 401]
-    tokens = [each.headers["authorization"] for each in server.asked]
+    tokens = [request.headers["authorization"] for request in server.requests]
     assert tokens == ["Bearer token-1"] * 2 + ["Bearer token-2"] * 3
 
 
-def test_a_token_that_stays_the_same_is_not_tried_twice(tmp_path: Path) -> None:
+def test_unchanged_token_is_not_retried(tmp_path: Path) -> None:
     with api_server() as server:
         server.scripted[PATH] = [status(401, "expired")]
 
-        async def play() -> int:
-            access = ConnectionOptions(kubeconfig=kubeconfig(tmp_path / "config", server.url))
-            async with await connect(access) as connection:
+        async def scenario() -> int:
+            options = ConnectionOptions(kubeconfig=kubeconfig(tmp_path / "config", server.url))
+            async with await connect(options) as connection:
                 return (await connection.get(PATH, ())).status
 
-        code = asyncio.run(play())
+        code = asyncio.run(scenario())
 
     assert code == 401
     assert server.count(PATH) == 1

@@ -55,36 +55,36 @@ def read_from(server: ApiServer, tmp_path: Path, **settings: Any) -> ClusterDump
     return read(kubeconfig(tmp_path / "config", server.url, **settings))
 
 
-def test_pages_go_to_the_decoder_of_files(tmp_path: Path) -> None:
+def test_list_pages_are_decoded_like_files(tmp_path: Path) -> None:
     broken = {"kind": "Pod", "metadata": {"name": "broken", "labels": 7}}
-    with api_server([*OBJECTS, broken], page_objects=1) as server:
-        found = read_from(server, tmp_path)
+    with api_server([*OBJECTS, broken], page_size=1) as server:
+        dump = read_from(server, tmp_path)
 
-    said = decode(found.sources)
-    assert [node.name for node in said.nodes] == ["a"]
-    assert [pod.key for pod in said.pods] == ["t/p"]
-    (problem,) = said.problems
+    decoded = decode(dump.sources)
+    assert [node.name for node in decoded.nodes] == ["a"]
+    assert [pod.key for pod in decoded.pods] == ["t/p"]
+    (problem,) = decoded.problems
     assert problem.source == "cluster test, pods"
     assert problem.object == "Pod/default/broken"
 
 
-def test_nothing_but_reading_is_done_and_secrets_are_not_read(tmp_path: Path) -> None:
+def test_lists_every_kind_and_no_secrets(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         read_from(server, tmp_path)
 
-    assert {each.path for each in server.asked} >= set(server.lists)
-    assert not any("secret" in each.path for each in server.asked)
+    assert {request.path for request in server.requests} >= set(server.lists)
+    assert not any("secret" in request.path for request in server.requests)
 
 
-def test_a_token_is_shown(tmp_path: Path) -> None:
+def test_sends_the_bearer_token(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         read_from(server, tmp_path, user={"token": "abc"})
 
-    assert {each.headers["authorization"] for each in server.asked} == {"Bearer abc"}
+    assert {request.headers["authorization"] for request in server.requests} == {"Bearer abc"}
 
 
-def test_a_plugin_is_asked_for_the_token(tmp_path: Path) -> None:
-    answer = {
+def test_token_comes_from_the_exec_plugin(tmp_path: Path) -> None:
+    credential = {
         "apiVersion": "client.authentication.k8s.io/v1",
         "kind": "ExecCredential",
         "status": {"token": "from-plugin"},
@@ -92,15 +92,17 @@ def test_a_plugin_is_asked_for_the_token(tmp_path: Path) -> None:
     command = {
         "apiVersion": "client.authentication.k8s.io/v1",
         "command": sys.executable,
-        "args": ["-c", f"print({json.dumps(answer)!r})"],
+        "args": ["-c", f"print({json.dumps(credential)!r})"],
     }
     with api_server(OBJECTS) as server:
         read_from(server, tmp_path, user={"exec": command})
 
-    assert {each.headers["authorization"] for each in server.asked} == {"Bearer from-plugin"}
+    assert {request.headers["authorization"] for request in server.requests} == {
+        "Bearer from-plugin"
+    }
 
 
-def test_a_plugin_that_fails_ends_the_reading(tmp_path: Path) -> None:
+def test_failing_exec_plugin_aborts_the_dump(tmp_path: Path) -> None:
     command = {
         "apiVersion": "client.authentication.k8s.io/v1",
         "command": sys.executable,
@@ -109,23 +111,23 @@ def test_a_plugin_that_fails_ends_the_reading(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server, pytest.raises(KubeconfigError, match="log in first"):
         read_from(server, tmp_path, user={"exec": command})
 
-    assert server.asked == []
+    assert server.requests == []
 
 
-def test_what_is_missing_is_named_and_the_rest_is_there(tmp_path: Path) -> None:
+def test_forbidden_and_unserved_kinds_are_reported_and_the_rest_is_read(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         server.scripted[PATHS["StorageClass"]] = [status(403, "forbidden")]
         del server.lists[PATHS["CSIStorageCapacity"]]
 
-        found = read_from(server, tmp_path)
+        dump = read_from(server, tmp_path)
 
-    assert [each.name for each in found.denied] == ["storageclasses.storage.k8s.io"]
-    assert [each.name for each in found.unserved] == ["csistoragecapacities.storage.k8s.io"]
-    assert len(decode(found.sources).pods) == 1
+    assert [resource.name for resource in dump.denied] == ["storageclasses.storage.k8s.io"]
+    assert [resource.name for resource in dump.unserved] == ["csistoragecapacities.storage.k8s.io"]
+    assert len(decode(dump.sources).pods) == 1
 
 
 @pytest.mark.parametrize("kind", ["Node", "Pod"])
-def test_without_nodes_or_pods_there_is_no_answer(kind: str, tmp_path: Path) -> None:
+def test_forbidden_nodes_or_pods_abort_the_dump(kind: str, tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         server.scripted[PATHS[kind]] = [status(403, "forbidden: User x")]
 
@@ -135,7 +137,7 @@ def test_without_nodes_or_pods_there_is_no_answer(kind: str, tmp_path: Path) -> 
             read_from(server, tmp_path)
 
 
-def test_whoever_is_unknown_everywhere_is_told_so(tmp_path: Path) -> None:
+def test_unauthorized_response_aborts_the_dump(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         server.scripted[PATHS["StorageClass"]] = [status(401, "Unauthorized")]
 
@@ -143,7 +145,7 @@ def test_whoever_is_unknown_everywhere_is_told_so(tmp_path: Path) -> None:
             read_from(server, tmp_path)
 
 
-def test_a_server_that_keeps_failing_ends_everything(tmp_path: Path) -> None:
+def test_persistent_server_errors_abort_the_dump(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         server.scripted[PATHS["CSINode"]] = [status(500, "no leader")] * 9
 
@@ -151,16 +153,16 @@ def test_a_server_that_keeps_failing_ends_everything(tmp_path: Path) -> None:
             read_from(server, tmp_path)
 
 
-def test_a_connection_that_breaks_is_made_again(tmp_path: Path) -> None:
+def test_broken_connection_is_retried(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
-        server.scripted[PATHS["Node"]] = [ListReply(cuts=True)]
+        server.scripted[PATHS["Node"]] = [ListReply(aborts=True)]
 
-        found = read_from(server, tmp_path)
+        dump = read_from(server, tmp_path)
 
-    assert len(decode(found.sources).nodes) == 1
+    assert len(decode(dump.sources).nodes) == 1
 
 
-def test_an_answer_that_does_not_come_is_not_waited_for(tmp_path: Path) -> None:
+def test_hanging_request_times_out(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         server.scripted[PATHS["Node"]] = [ListReply(hangs=True)]
 
@@ -168,7 +170,7 @@ def test_an_answer_that_does_not_come_is_not_waited_for(tmp_path: Path) -> None:
             read(kubeconfig(tmp_path / "config", server.url), timeout_s=0.1)
 
 
-def test_a_server_that_is_not_there_is_named(tmp_path: Path) -> None:
+def test_unreachable_server_is_named_in_the_error(tmp_path: Path) -> None:
     with api_server() as server:
         path = kubeconfig(tmp_path / "config", server.url)
 
@@ -177,21 +179,21 @@ def test_a_server_that_is_not_there_is_named(tmp_path: Path) -> None:
 
 
 def test_certificates_are_checked(tmp_path: Path) -> None:
-    ours, theirs = trustme.CA(), trustme.CA()
+    other_ca, server_ca = trustme.CA(), trustme.CA()
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    theirs.issue_cert("127.0.0.1").configure_cert(tls)
-    theirs.cert_pem.write_to_path(str(tmp_path / "theirs.pem"))
-    ours.cert_pem.write_to_path(str(tmp_path / "ours.pem"))
+    server_ca.issue_cert("127.0.0.1").configure_cert(tls)
+    server_ca.cert_pem.write_to_path(str(tmp_path / "theirs.pem"))
+    other_ca.cert_pem.write_to_path(str(tmp_path / "ours.pem"))
 
     with api_server(OBJECTS, tls=tls) as server:
-        found = read_from(server, tmp_path, cluster={"certificate-authority": "theirs.pem"})
+        dump = read_from(server, tmp_path, cluster={"certificate-authority": "theirs.pem"})
         with pytest.raises(ClusterUnreachableError, match="certificate verify failed"):
             read_from(server, tmp_path, cluster={"certificate-authority": "ours.pem"})
 
-    assert len(decode(found.sources).nodes) == 1
+    assert len(decode(dump.sources).nodes) == 1
 
 
-def test_a_client_certificate_is_shown(tmp_path: Path) -> None:
+def test_presents_the_client_certificate(tmp_path: Path) -> None:
     authority = trustme.CA()
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.verify_mode = ssl.CERT_REQUIRED
@@ -204,12 +206,12 @@ def test_a_client_certificate_is_shown(tmp_path: Path) -> None:
     user = {"client-certificate": "me.pem", "client-key": "me.key"}
 
     with api_server(OBJECTS, tls=tls) as server:
-        found = read_from(server, tmp_path, user=user, cluster={"certificate-authority": "ca.pem"})
+        dump = read_from(server, tmp_path, user=user, cluster={"certificate-authority": "ca.pem"})
 
-    assert len(decode(found.sources).nodes) == 1
+    assert len(decode(dump.sources).nodes) == 1
 
 
-def test_certificates_that_are_none_are_told(tmp_path: Path) -> None:
+def test_invalid_certificates_raise_a_kubeconfig_error(tmp_path: Path) -> None:
     (tmp_path / "ca.pem").write_text("nothing", encoding="utf-8")
     path = kubeconfig(
         tmp_path / "config", "https://127.0.0.1:1", cluster={"certificate-authority": "ca.pem"}
@@ -219,7 +221,7 @@ def test_certificates_that_are_none_are_told(tmp_path: Path) -> None:
         read(path)
 
 
-def test_a_context_that_does_not_exist_is_told(tmp_path: Path) -> None:
+def test_unknown_context_gets_a_suggestion(tmp_path: Path) -> None:
     path = kubeconfig(tmp_path / "config", "https://127.0.0.1:1")
 
     with pytest.raises(KubeconfigError, match="Did you mean test"):

@@ -39,11 +39,11 @@ def plugin(script: str, **fields: Any) -> dict[str, Any]:
     return {"exec": {"apiVersion": VERSION, "command": "sh", "args": ["-c", script], **fields}}
 
 
-def server_tls(papers: SimulationPki) -> ssl.SSLContext:
+def server_tls(pki: SimulationPki) -> ssl.SSLContext:
     context = ssl.create_default_context(
-        ssl.Purpose.CLIENT_AUTH, cafile=papers.files.client_authorities
+        ssl.Purpose.CLIENT_AUTH, cafile=pki.files.client_authorities
     )
-    context.load_cert_chain(papers.files.certificate, papers.files.key)
+    context.load_cert_chain(pki.files.certificate, pki.files.key)
     context.verify_mode = ssl.CERT_OPTIONAL
     return context
 
@@ -53,7 +53,7 @@ def test_a_token_file_is_trimmed(tmp_path: Path) -> None:
     with api_server() as server:
         asyncio.run(get(kubeconfig(tmp_path / "config", server.url, user={"tokenFile": "token"})))
 
-    assert server.asked[0].headers["authorization"] == "Bearer secret"
+    assert server.requests[0].headers["authorization"] == "Bearer secret"
 
 
 @pytest.mark.parametrize(
@@ -95,13 +95,13 @@ def test_a_plugin_gets_the_cluster_and_its_stderr_is_shown(
 
 @pytest.mark.parametrize("source", ["plugin", "files"])
 def test_a_renewed_client_certificate_is_used(tmp_path: Path, source: str) -> None:
-    papers, accepted = SimulationPki(tmp_path), []
+    pki, accepted = SimulationPki(tmp_path), []
     files = {"client-certificate": "crt", "client-key": "key"}
     user = plugin(f"cat '{tmp_path}/output'") if source == "plugin" else files
 
     def issue(name: str) -> None:
         accepted.append(name)
-        crt, key, _ = (Path(each).read_text() for each in papers.written(name))
+        crt, key, _ = (Path(path).read_text() for path in pki.write_client_cert(name))
         output = credential(clientCertificateData=crt, clientKeyData=key)
         for file, text in (("crt", crt), ("key", key), ("output", output)):
             (tmp_path / file).write_text(text)
@@ -112,8 +112,8 @@ def test_a_renewed_client_certificate_is_used(tmp_path: Path, source: str) -> No
 
     async def work() -> None:
         server = RawTestServer(handle)
-        await server.start_server(ssl=server_tls(papers))
-        cluster = {"certificate-authority": papers.files.client_authorities}
+        await server.start_server(ssl=server_tls(pki))
+        cluster = {"certificate-authority": pki.files.client_authorities}
         config = kubeconfig(
             tmp_path / "config", str(server.make_url("")), user=user, cluster=cluster
         )
@@ -149,7 +149,7 @@ def test_no_proxy(host: str, no_proxy: str, expected: str | None) -> None:
 
 
 def test_socks5_carries_tls_and_its_failure_names_the_proxy(tmp_path: Path) -> None:
-    papers, targets = SimulationPki(tmp_path), []
+    pki, targets = SimulationPki(tmp_path), []
 
     async def work(port: int) -> None:
         async def socks(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -168,7 +168,7 @@ def test_socks5_carries_tls_and_its_failure_names_the_proxy(tmp_path: Path) -> N
         ):
             cluster = {
                 "proxy-url": f"socks5://127.0.0.1:{proxy.sockets[0].getsockname()[1]}",
-                "certificate-authority": papers.files.client_authorities,
+                "certificate-authority": pki.files.client_authorities,
             }
             config = kubeconfig(tmp_path / "config", f"https://localhost:{port}", cluster=cluster)
             assert await get(config) == 200
@@ -176,5 +176,5 @@ def test_socks5_carries_tls_and_its_failure_names_the_proxy(tmp_path: Path) -> N
             with pytest.raises(ClusterUnreachableError, match="SOCKS5 proxy"):
                 await get(config)
 
-    with api_server(tls=server_tls(papers)) as server:
+    with api_server(tls=server_tls(pki)) as server:
         asyncio.run(work(int(server.url.rpartition(":")[2])))

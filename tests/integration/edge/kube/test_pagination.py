@@ -38,136 +38,144 @@ def pods(count: int) -> list[Object]:
 
 
 def resource(kind: str) -> ApiResource:
-    return next(each for each in RESOURCES if each.kind == kind)
+    return next(candidate for candidate in RESOURCES if candidate.kind == kind)
 
 
-class Pauses:
-    """Takes no time, and keeps how long it should have taken."""
+class RecordedSleep:
+    """Records the delays instead of sleeping."""
 
     def __init__(self) -> None:
-        self.waited: list[float] = []
+        self.delays: list[float] = []
 
     async def __call__(self, seconds: float) -> None:
-        self.waited.append(seconds)
+        self.delays.append(seconds)
 
 
-def listed(server: ApiServer, kind: str = "Pod", pauses: Pauses | None = None) -> list[bytes]:
-    """Return the pages that the server gives without a connection in between."""
+def fetch_pages(
+    server: ApiServer, kind: str = "Pod", sleep: RecordedSleep | None = None
+) -> list[bytes]:
+    """List a kind by calling the server's handler directly, without a connection."""
 
     async def get(path: str, query: Query) -> ApiResponse:
         reply = server.reply(ListRequest(path=path, query=dict(query), headers={}))
-        if reply.cuts:
+        if reply.aborts:
             raise ConnectionLostError("cut")
         retry_after = dict(reply.headers).get("Retry-After", "")
         return ApiResponse(status=reply.status, body=reply.body, retry_after=retry_after)
 
-    patience = ApiBackoff(rng=FirstRng(), pause=pauses or Pauses())
-    return asyncio.run(list_pages(get, resource(kind), patience=patience))
+    backoff = ApiBackoff(rng=FirstRng(), pause=sleep or RecordedSleep())
+    return asyncio.run(list_pages(get, resource(kind), backoff=backoff))
 
 
-def names(found: Sequence[bytes]) -> list[str]:
+def names(pages: Sequence[bytes]) -> list[str]:
     return [
-        item["metadata"]["name"] for page in found for item in msgspec.json.decode(page)["items"]
+        item["metadata"]["name"] for page in pages for item in msgspec.json.decode(page)["items"]
     ]
 
 
-def test_a_long_list_comes_in_pages() -> None:
-    with api_server(pods(7), page_objects=3) as server:
-        found = listed(server)
+def test_long_list_is_paginated() -> None:
+    with api_server(pods(7), page_size=3) as server:
+        pages = fetch_pages(server)
 
-    assert names(found) == [f"pod-{number}" for number in range(7)]
-    assert [each.query.get("continue") for each in server.asked] == [None, "3", "6"]
-    assert {each.query["limit"] for each in server.asked} == {"500"}
+    assert names(pages) == [f"pod-{number}" for number in range(7)]
+    assert [request.query.get("continue") for request in server.requests] == [None, "3", "6"]
+    assert {request.query["limit"] for request in server.requests} == {"500"}
 
 
-def test_a_list_that_cannot_be_continued_is_started_again() -> None:
-    with api_server(pods(7), page_objects=3) as server:
+def test_expired_continue_token_restarts_the_list() -> None:
+    with api_server(pods(7), page_size=3) as server:
         first = server.reply(ListRequest(path=PODS, query={"limit": "500"}, headers={}))
-        server.asked.clear()
+        server.requests.clear()
         server.scripted[PODS] = [first, GONE]
 
-        found = listed(server)
+        pages = fetch_pages(server)
 
-    assert names(found) == [f"pod-{number}" for number in range(7)]
-    assert [each.query.get("continue") for each in server.asked] == [None, "3", None, "3", "6"]
+    assert names(pages) == [f"pod-{number}" for number in range(7)]
+    assert [request.query.get("continue") for request in server.requests] == [
+        None,
+        "3",
+        None,
+        "3",
+        "6",
+    ]
 
 
-def test_a_list_that_never_ends_in_pages_is_asked_for_in_one_piece() -> None:
-    with api_server(pods(7), page_objects=3) as server:
+def test_repeatedly_expired_list_falls_back_to_one_request() -> None:
+    with api_server(pods(7), page_size=3) as server:
         server.scripted[PODS] = [GONE] * (1 + RESTARTS_MAX)
 
-        found = listed(server)
+        pages = fetch_pages(server)
 
-    assert names(found) == [f"pod-{number}" for number in range(7)]
-    assert "limit" not in server.asked[-1].query
-    assert len(found) == 1
+    assert names(pages) == [f"pod-{number}" for number in range(7)]
+    assert "limit" not in server.requests[-1].query
+    assert len(pages) == 1
 
 
-def test_the_first_version_that_is_served_is_taken() -> None:
+def test_uses_the_first_served_api_version() -> None:
     claims = resource("ResourceClaim")
     with api_server() as server:
         kind, objects = server.lists.pop(claims.path("v1"))
         server.lists[claims.path("v1beta1")] = (kind, objects)
 
-        found = listed(server, "ResourceClaim")
+        pages = fetch_pages(server, "ResourceClaim")
 
-    assert len(found) == 1
-    assert [each.path for each in server.asked] == [claims.path(each) for each in CLAIM_VERSIONS]
+    assert len(pages) == 1
+    assert [item.path for item in server.requests] == [claims.path(item) for item in CLAIM_VERSIONS]
 
 
-def test_only_the_configurations_of_hami_are_asked_for() -> None:
+def test_config_maps_are_listed_with_the_hami_label_selector() -> None:
     with api_server() as server:
-        listed(server, "ConfigMap")
+        fetch_pages(server, "ConfigMap")
 
-    assert server.asked[0].query["labelSelector"] == "app.kubernetes.io/component=hami-scheduler"
+    assert server.requests[0].query["labelSelector"] == "app.kubernetes.io/component=hami-scheduler"
 
 
 @pytest.mark.parametrize(
-    ("reply", "waits"),
+    ("reply", "delay_s"),
     [
         (status(429, retry_after="7"), 7.0),
         (status(429), 0.25),
         (status(503, retry_after="1"), 1.0),
         (status(500, "etcdserver: request timed out"), 0.25),
-        (msgspec.structs.replace(GONE, cuts=True), 0.25),
+        (msgspec.structs.replace(GONE, aborts=True), 0.25),
     ],
 )
-def test_what_passes_is_waited_for(reply: object, waits: float) -> None:
-    pauses = Pauses()
+def test_transient_errors_are_retried_after_a_delay(reply: object, delay_s: float) -> None:
+    sleep = RecordedSleep()
     with api_server(pods(1)) as server:
         server.scripted[PODS] = [reply]  # type: ignore[list-item]  # parametrised
 
-        found = listed(server, pauses=pauses)
+        pages = fetch_pages(server, sleep=sleep)
 
-    assert names(found) == ["pod-0"]
-    assert pauses.waited == [waits]
+    assert names(pages) == ["pod-0"]
+    assert sleep.delays == [delay_s]
 
 
-def test_waiting_gets_longer_and_ends() -> None:
-    pauses = Pauses()
+def test_backoff_doubles_until_the_retry_limit() -> None:
+    sleep = RecordedSleep()
     with api_server(pods(1)) as server:
         server.scripted[PODS] = [status(500, "no leader")] * TRIES_MAX
 
         with pytest.raises(ApiServerError, match="code 500: no leader"):
-            listed(server, pauses=pauses)
+            fetch_pages(server, sleep=sleep)
 
     assert server.count(PODS) == TRIES_MAX
-    assert pauses.waited == [0.25, 0.5, 1.0, 2.0]
+    assert sleep.delays == [0.25, 0.5, 1.0, 2.0]
 
 
-def test_nobody_waits_longer_than_is_sensible() -> None:
-    pauses = Pauses()
+def test_excessive_retry_after_fails_without_waiting() -> None:
+    sleep = RecordedSleep()
     with api_server(pods(1)) as server:
         server.scripted[PODS] = [status(429, retry_after=str(int(WAIT_MAX_S) + 1))]
 
         with pytest.raises(ThrottledError):
-            listed(server, pauses=pauses)
+            fetch_pages(server, sleep=sleep)
 
-    assert pauses.waited == []
+    assert sleep.delays == []
 
 
 @pytest.mark.parametrize(
-    ("code", "fault"),
+    ("code", "error"),
     [
         (401, ForbiddenError),
         (403, ForbiddenError),
@@ -175,12 +183,12 @@ def test_nobody_waits_longer_than_is_sensible() -> None:
         (302, MalformedApiResponseError),
     ],
 )
-def test_what_does_not_pass_is_asked_once(code: int, fault: type[ClusterError]) -> None:
+def test_permanent_errors_are_not_retried(code: int, error: type[ClusterError]) -> None:
     with api_server() as server:
         server.scripted[PODS] = [status(code, "because")]
 
-        with pytest.raises(fault):
-            listed(server)
+        with pytest.raises(error):
+            fetch_pages(server)
 
     assert server.count(PODS) == 1
 
@@ -194,20 +202,20 @@ BODIES: list[Callable[[], bytes]] = [
 
 
 @pytest.mark.parametrize("body", BODIES)
-def test_what_is_no_list_is_told(body: Callable[[], bytes]) -> None:
+def test_rejects_a_response_that_is_not_a_list(body: Callable[[], bytes]) -> None:
     with api_server() as server:
         server.scripted[PODS] = [msgspec.structs.replace(status(200), body=body())]
 
         with pytest.raises(
             MalformedApiResponseError, match="Check that the kubeconfig points to an API server"
         ):
-            listed(server)
+            fetch_pages(server)
 
 
-def test_a_list_that_leads_back_to_itself_ends() -> None:
+def test_rejects_a_repeated_continue_token() -> None:
     page = b'{"kind":"PodList","metadata":{"continue":"3"},"items":[]}'
     with api_server() as server:
         server.scripted[PODS] = [msgspec.structs.replace(status(200), body=page)] * 3
 
         with pytest.raises(MalformedApiResponseError, match="repeated continue token"):
-            listed(server)
+            fetch_pages(server)

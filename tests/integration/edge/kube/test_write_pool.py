@@ -54,8 +54,8 @@ async def scripted(tmp_path, *replies, prefix="", timeout_s=10.0):
             ) as client:
                 yield client, received
         finally:
-            for each in writers:
-                each.close()
+            for writer in writers:
+                writer.close()
 
 
 @pytest.mark.parametrize(
@@ -82,12 +82,12 @@ async def scripted(tmp_path, *replies, prefix="", timeout_s=10.0):
 def test_responses_are_framed_and_connections_reused(
     run, tmp_path, reply, response, next_connection
 ):
-    async def play():
+    async def scenario():
         async with scripted(tmp_path, reply, OK) as (client, received):
             assert [await client.send(WRITE) for _ in range(2)] == [response, CREATED]
             assert [number for number, _ in received] == [0, next_connection]
 
-    run(play())
+    run(scenario())
 
 
 @pytest.mark.parametrize(
@@ -105,29 +105,29 @@ def test_a_failed_write_is_not_repeated_and_its_connection_is_dropped(
 ):
     monkeypatch.setattr(write_pool, "RESPONSE_BYTES_MAX", 1000)
 
-    async def play():
+    async def scenario():
         async with scripted(tmp_path, reply, OK, timeout_s=1) as (client, received):
             with pytest.raises(error, match=message):
                 await client.send(WRITE)
             assert await client.send(WRITE) == CREATED
             assert [number for number, _ in received] == [0, 1]
 
-    run(play())
+    run(scenario())
 
 
 def test_an_idle_connection_expires(run, tmp_path, monkeypatch):
     monkeypatch.setattr(write_pool, "IDLE_S_MAX", -1)
 
-    async def play():
+    async def scenario():
         async with scripted(tmp_path, OK, OK) as (client, received):
             assert [await client.send(WRITE) for _ in range(2)] == [CREATED, CREATED]
             assert [number for number, _ in received] == [0, 1]
 
-    run(play())
+    run(scenario())
 
 
 def test_reconnecting_fails_a_write_in_flight(run, tmp_path):
-    async def play():
+    async def scenario():
         async with scripted(tmp_path, b"", OK) as (client, received):
             stuck = asyncio.create_task(client.send(WRITE))
             while not received:  # noqa: ASYNC110
@@ -137,22 +137,22 @@ def test_reconnecting_fails_a_write_in_flight(run, tmp_path):
                 await stuck
             assert await client.send(WRITE) == CREATED
 
-    run(play())
+    run(scenario())
 
 
 def test_a_redirect_is_followed(run, tmp_path):
     moved = b"HTTP/1.1 307 Moved\r\nLocation: /there\r\nContent-Length: 0\r\n\r\n"
 
-    async def play():
+    async def scenario():
         async with scripted(tmp_path, moved, moved, OK) as (client, received):
             assert await client.send(WRITE) == CREATED
             assert received[-1][1].startswith(b"POST /there ")
 
-    run(play())
+    run(scenario())
 
 
 def test_the_target_keeps_the_servers_prefix_and_stays_on_one_line(run, tmp_path):
-    async def play():
+    async def scenario():
         async with scripted(tmp_path, OK, prefix="/k8s/clusters/c-1") as (client, received):
             await client.send(ApiRequest(method="POST", path="/a b\r\nX: y", query=[("q", "1 2")]))
             with pytest.raises(ValueError, match="control characters"):
@@ -160,15 +160,15 @@ def test_the_target_keeps_the_servers_prefix_and_stays_on_one_line(run, tmp_path
             ((_, text),) = received
             assert text.startswith(b"POST /k8s/clusters/c-1/a%20b%0D%0AX:%20y?q=1%202 HTTP/1.1\r\n")
 
-    run(play())
+    run(scenario())
 
 
 def test_a_closed_port_is_unreachable_rather_than_a_lost_write(run, tmp_path):
-    async def play():
+    async def scenario():
         path = kubeconfig(tmp_path / "config", f"http://127.0.0.1:{free_port()}")
         async with await connect(ConnectionOptions(kubeconfig=path)) as client:
             with pytest.raises(ClusterUnreachableError, match="Cannot connect") as caught:
                 await client.send(WRITE)
         assert not isinstance(caught.value, ConnectionLostError)
 
-    run(play())
+    run(scenario())

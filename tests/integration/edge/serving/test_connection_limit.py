@@ -19,7 +19,7 @@ from springtide.edge.serving import (
 from tests.support.harness.extender import run, until
 from tests.support.harness.loopback import call, connected, head, read_response, running_server
 
-ROOM = 4
+CONNECTIONS_MAX = 4
 HEAD = head("GET", "/")
 
 
@@ -28,12 +28,12 @@ async def ok(_scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable
     await send_response(send, HttpResponse(body=b"ok"), receive=receive)
 
 
-def test_who_is_connected_is_answered_while_there_is_no_room_for_others() -> None:
+def test_open_connection_is_served_while_the_limit_is_reached() -> None:
     async def work() -> None:
-        server = server_for(ok, drain_s=1, connections_max=ROOM)
+        server = server_for(ok, drain_s=1, connections_max=CONNECTIONS_MAX)
         async with running_server(server) as listener, AsyncExitStack() as stack:
             reader, writer = await stack.enter_async_context(connected(listener))
-            for _ in range(ROOM * 3):
+            for _ in range(CONNECTIONS_MAX * 3):
                 _, silent = await stack.enter_async_context(connected(listener))
                 silent.write(b"GET / HTTP/1.1\r\n")
 
@@ -41,16 +41,16 @@ def test_who_is_connected_is_answered_while_there_is_no_room_for_others() -> Non
                 writer.write(HEAD)
                 assert (await read_response(reader)).body == b"ok"
 
-            assert len(server.server_state.connections) == ROOM
+            assert len(server.server_state.connections) == CONNECTIONS_MAX
 
     run(work())
 
 
-def test_who_says_nothing_is_cut_off_and_those_outside_come_in() -> None:
+def test_silent_connections_time_out_and_admit_queued_ones() -> None:
     async def work() -> None:
-        server = server_for(ok, drain_s=1, connections_max=ROOM, head_s_max=0.2)
+        server = server_for(ok, drain_s=1, connections_max=CONNECTIONS_MAX, head_s_max=0.2)
         async with running_server(server) as listener, AsyncExitStack() as stack:
-            for _ in range(ROOM):
+            for _ in range(CONNECTIONS_MAX):
                 await stack.enter_async_context(connected(listener))
 
             assert (await call(listener, "GET", "/")).body == b"ok"
@@ -58,12 +58,12 @@ def test_who_says_nothing_is_cut_off_and_those_outside_come_in() -> None:
     run(work())
 
 
-def test_who_has_rested_longest_makes_room() -> None:
+def test_longest_idle_connection_is_evicted_at_the_limit() -> None:
     async def work() -> None:
-        server = server_for(ok, drain_s=1, connections_max=ROOM)
+        server = server_for(ok, drain_s=1, connections_max=CONNECTIONS_MAX)
         async with running_server(server) as listener, AsyncExitStack() as stack:
             readers = []
-            for _ in range(ROOM + 1):
+            for _ in range(CONNECTIONS_MAX + 1):
                 reader, writer = await stack.enter_async_context(connected(listener))
                 writer.write(HEAD)
                 assert (await read_response(reader)).body == b"ok"
@@ -75,58 +75,60 @@ def test_who_has_rested_longest_makes_room() -> None:
     run(work())
 
 
-def test_who_begins_to_rest_makes_room_for_who_waits_already() -> None:
+def test_newly_idle_connection_is_evicted_for_a_queued_one() -> None:
     async def work() -> None:
-        server = server_for(ok, drain_s=1, connections_max=ROOM)
+        server = server_for(ok, drain_s=1, connections_max=CONNECTIONS_MAX)
         async with running_server(server) as listener, AsyncExitStack() as stack:
             writers = []
-            for _ in range(ROOM):
+            for _ in range(CONNECTIONS_MAX):
                 _, writer = await stack.enter_async_context(connected(listener))
                 writer.write(HEAD[:-2])
                 writers.append(writer)
-            waiting = asyncio.create_task(call(listener, "GET", "/"))
-            await until(lambda: len(server.server_state.connections) == ROOM)
+            queued = asyncio.create_task(call(listener, "GET", "/"))
+            await until(lambda: len(server.server_state.connections) == CONNECTIONS_MAX)
 
             writers[1].write(HEAD[-2:])
 
-            assert (await waiting).body == b"ok"
+            assert (await queued).body == b"ok"
 
     run(work())
 
 
 def certificates(folder: Path, authority: trustme.CA) -> ServerCertificates:
     """Return a certificate that this authority has issued."""
-    made = authority.issue_cert("localhost")
-    made.private_key_pem.write_to_path(folder / "tls.key")
-    made.cert_chain_pems[0].write_to_path(folder / "tls.crt")
+    certificate = authority.issue_cert("localhost")
+    certificate.private_key_pem.write_to_path(folder / "tls.key")
+    certificate.cert_chain_pems[0].write_to_path(folder / "tls.crt")
     return ServerCertificates(
         CertificateFiles(certificate=str(folder / "tls.crt"), key=str(folder / "tls.key"))
     )
 
 
-@pytest.mark.parametrize("said", [b"", b"\x16\x03\x01\x02\x00\x01"], ids=["nothing", "half"])
-def test_a_handshake_that_is_never_finished_is_given_up(tmp_path: Path, said: bytes) -> None:
+@pytest.mark.parametrize("data", [b"", b"\x16\x03\x01\x02\x00\x01"], ids=["nothing", "half"])
+def test_unfinished_tls_handshake_times_out(tmp_path: Path, data: bytes) -> None:
     authority = trustme.CA()
-    shown = certificates(tmp_path, authority)
-    trusting = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    authority.configure_trust(trusting)
+    served = certificates(tmp_path, authority)
+    client_tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    authority.configure_trust(client_tls)
 
     async def work() -> None:
-        server = server_for(ok, drain_s=1, connections_max=ROOM, head_s_max=0.3, tls=shown.context)
+        server = server_for(
+            ok, drain_s=1, connections_max=CONNECTIONS_MAX, head_s_max=0.3, tls=served.context
+        )
         async with running_server(server) as listener, AsyncExitStack() as stack:
             readers = []
-            for _ in range(ROOM):
+            for _ in range(CONNECTIONS_MAX):
                 reader, writer = await stack.enter_async_context(connected(listener))
-                writer.write(said)
+                writer.write(data)
                 readers.append(reader)
 
-            assert (await call(listener, "GET", "/", tls=trusting)).body == b"ok"
-            assert [await each.read() for each in readers] == [b""] * ROOM
+            assert (await call(listener, "GET", "/", tls=client_tls)).body == b"ok"
+            assert [await reader.read() for reader in readers] == [b""] * CONNECTIONS_MAX
 
     run(work())
 
 
-async def drained(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def read_until_closed(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Read on and send spaces until the connection breaks."""
     while await reader.read(1000):
         writer.write(b" ")
@@ -134,30 +136,30 @@ async def drained(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) ->
 
 
 @pytest.mark.parametrize(
-    "between",
+    "filler",
     [b"\r\n", b"POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 900\r\n\r\n "],
     ids=["empty-lines", "body-that-is-not-waited-for"],
 )
-def test_an_answered_caller_that_goes_on_without_asking_is_cut_off(between: bytes) -> None:
+def test_closes_a_connection_that_sends_filler_after_its_response(filler: bytes) -> None:
     async def work() -> None:
         server = server_for(ok, drain_s=1, head_s_max=0.2)
         async with running_server(server) as listener, connected(listener) as (reader, writer):
             writer.write(HEAD)
             assert (await read_response(reader)).body == b"ok"
 
-            writer.write(between)
+            writer.write(filler)
 
             with pytest.raises(ConnectionError):
-                await drained(reader, writer)
+                await read_until_closed(reader, writer)
 
     run(work())
 
 
-def test_the_end_does_not_wait_for_those_who_shake_hands(tmp_path: Path) -> None:
-    shown = certificates(tmp_path, trustme.CA())
+def test_shutdown_does_not_wait_for_tls_handshakes(tmp_path: Path) -> None:
+    served = certificates(tmp_path, trustme.CA())
 
     async def work() -> None:
-        server = server_for(ok, drain_s=20, tls=shown.context)
+        server = server_for(ok, drain_s=20, tls=served.context)
         async with AsyncExitStack() as stack, running_server(server) as listener:
             await stack.enter_async_context(connected(listener))
             await asyncio.sleep(0)

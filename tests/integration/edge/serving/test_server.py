@@ -38,21 +38,23 @@ def run(work: Coroutine[Any, Any, None]) -> None:
 class Echo:
     """Responds with the body size or read error, and the client's identity."""
 
-    def __init__(self, *, size_max: int = 1 << 20, time_s_max: float = 10.0, room: int = 1 << 30):
+    def __init__(
+        self, *, size_max: int = 1 << 20, time_s_max: float = 10.0, budget_bytes: int = 1 << 30
+    ):
         self._limits = BodyLimits(size_max=size_max, time_s_max=time_s_max)
-        self._budget = BodyBudget(room)
+        self._budget = BodyBudget(budget_bytes)
 
     async def __call__(
         self, scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable
     ) -> None:
         """Answer."""
         assert scope["type"] == "http"
-        with self._budget.shared() as share:
+        with self._budget.reservation() as share:
             try:
                 body = await read(scope, receive, limits=self._limits, share=share)
                 reply = HttpResponse(body=str(len(body)).encode())
-            except (BodyTooLargeError, BodyTimeoutError, BodyBudgetError) as fault:
-                reply = HttpResponse(body=type(fault).__name__.encode(), closes=True)
+            except (BodyTooLargeError, BodyTimeoutError, BodyBudgetError) as error:
+                reply = HttpResponse(body=type(error).__name__.encode(), closes=True)
         peer = scope["state"].get(PEER)
         if peer is not None:
             reply = HttpResponse(body=reply.body + b" from " + str(peer["subject"]).encode())
@@ -68,7 +70,7 @@ def test_a_body_of_any_size_below_the_limit_is_read(size: int) -> None:
     run(work())
 
 
-def test_a_body_that_is_announced_as_too_large_is_not_waited_for() -> None:
+def test_oversized_content_length_is_rejected_without_reading_the_body() -> None:
     async def work() -> None:
         async with (
             running_server(server_for(Echo(), drain_s=1)) as listener,
@@ -82,7 +84,7 @@ def test_a_body_that_is_announced_as_too_large_is_not_waited_for() -> None:
     run(work())
 
 
-def test_a_body_that_turns_out_too_large_is_cut_off() -> None:
+def test_oversized_chunked_body_is_rejected() -> None:
     async def work() -> None:
         async with (
             running_server(server_for(Echo(size_max=10), drain_s=1)) as listener,
@@ -97,7 +99,7 @@ def test_a_body_that_turns_out_too_large_is_cut_off() -> None:
     run(work())
 
 
-def test_a_body_that_does_not_come_is_given_up() -> None:
+def test_incomplete_body_times_out() -> None:
     async def work() -> None:
         async with (
             running_server(server_for(Echo(time_s_max=0.05), drain_s=1)) as listener,
@@ -110,10 +112,10 @@ def test_a_body_that_does_not_come_is_given_up() -> None:
     run(work())
 
 
-def test_bodies_share_the_room_that_there_is_and_give_it_back() -> None:
+def test_bodies_share_one_memory_budget_and_release_it() -> None:
     async def work() -> None:
         async with (
-            running_server(server_for(Echo(room=15), drain_s=1)) as listener,
+            running_server(server_for(Echo(budget_bytes=15), drain_s=1)) as listener,
             connected(listener) as (reader, writer),
         ):
             writer.write(head("POST", "/", length=10) + b"0123456")
@@ -128,17 +130,17 @@ def test_bodies_share_the_room_that_there_is_and_give_it_back() -> None:
 
 
 @pytest.mark.parametrize(
-    "said",
+    "data",
     [b"", b"GET / HT", b"GET / HTTP/1.1\r\nHost: x\r\nX-Slow: "],
     ids=["none", "line", "field"],
 )
-def test_who_does_not_finish_a_head_is_cut_off(said: bytes) -> None:
+def test_incomplete_request_head_times_out(data: bytes) -> None:
     async def work() -> None:
         async with (
             running_server(server_for(Echo(), drain_s=1, head_s_max=0.05)) as listener,
             connected(listener) as (reader, writer),
         ):
-            writer.write(said)
+            writer.write(data)
 
             with pytest.raises((ConnectionResetError, asyncio.IncompleteReadError)):
                 await reader.readexactly(1)
@@ -146,7 +148,7 @@ def test_who_does_not_finish_a_head_is_cut_off(said: bytes) -> None:
     run(work())
 
 
-def test_a_head_without_end_is_cut_off() -> None:
+def test_endless_header_closes_the_connection() -> None:
     async def endless(writer: asyncio.StreamWriter) -> None:
         while True:
             writer.write(b"x" * 4096)
@@ -165,7 +167,7 @@ def test_a_head_without_end_is_cut_off() -> None:
     run(work())
 
 
-def test_what_is_no_http_harms_only_its_connection() -> None:
+def test_non_http_data_affects_only_its_connection() -> None:
     async def work() -> None:
         async with (
             running_server(server_for(Echo(), drain_s=1)) as listener,
@@ -179,7 +181,7 @@ def test_what_is_no_http_harms_only_its_connection() -> None:
     run(work())
 
 
-def test_a_connection_serves_one_call_after_the_other() -> None:
+def test_keep_alive_connection_serves_consecutive_requests() -> None:
     async def work() -> None:
         async with (
             running_server(server_for(Echo(), drain_s=1)) as listener,
@@ -194,19 +196,19 @@ def test_a_connection_serves_one_call_after_the_other() -> None:
 
 
 @pytest.mark.parametrize("address", ["8080", "host:", "1.2.3.4:70000", ":x"])
-def test_an_address_that_makes_no_sense_is_told(address: str) -> None:
+def test_rejects_an_invalid_listen_address(address: str) -> None:
     with pytest.raises(ListenError, match="not a valid listen address"):
         open_listener(address)
 
 
-def test_an_address_that_is_taken_is_told() -> None:
+def test_reports_an_address_in_use() -> None:
     taken = open_listener("127.0.0.1:0")
 
     with taken.socket, pytest.raises(ListenError, match="stop the process that uses it"):
         open_listener(f"127.0.0.1:{taken.port}")
 
 
-class Pair:
+class KeyPairFiles:
     """Files of a certificate on disk."""
 
     def __init__(self, folder: Path) -> None:
@@ -215,12 +217,11 @@ class Pair:
 
     def write(self, authority: trustme.CA) -> None:
         """Write a new certificate of this authority."""
-        made = authority.issue_cert("localhost")
-        self.key.write_bytes(made.private_key_pem.bytes())
-        self.certificate.write_bytes(b"".join(each.bytes() for each in made.cert_chain_pems))
+        issued = authority.issue_cert("localhost")
+        self.key.write_bytes(issued.private_key_pem.bytes())
+        self.certificate.write_bytes(b"".join(pem.bytes() for pem in issued.cert_chain_pems))
 
     def files(self, *, clients: str = "") -> CertificateFiles:
-        """Return where they are."""
         return CertificateFiles(
             certificate=str(self.certificate), key=str(self.key), client_authorities=clients
         )
@@ -233,9 +234,9 @@ def trusting(authority: trustme.CA) -> ssl.SSLContext:
     return context
 
 
-def test_a_renewed_certificate_is_shown_without_a_restart(tmp_path: Path) -> None:
+def test_renewed_certificate_is_served_without_a_restart(tmp_path: Path) -> None:
     before, after = trustme.CA(), trustme.CA()
-    pair = Pair(tmp_path)
+    pair = KeyPairFiles(tmp_path)
     pair.write(before)
     certificates = ServerCertificates(pair.files())
 
@@ -254,9 +255,9 @@ def test_a_renewed_certificate_is_shown_without_a_restart(tmp_path: Path) -> Non
     run(work())
 
 
-def test_a_pair_that_does_not_match_leaves_the_one_before_in_use(tmp_path: Path) -> None:
+def test_mismatched_key_pair_keeps_the_previous_certificate(tmp_path: Path) -> None:
     authority = trustme.CA()
-    pair = Pair(tmp_path)
+    pair = KeyPairFiles(tmp_path)
     pair.write(authority)
     certificates = ServerCertificates(pair.files())
     pair.key.write_bytes(authority.issue_cert("localhost").private_key_pem.bytes())
@@ -272,8 +273,8 @@ def test_a_pair_that_does_not_match_leaves_the_one_before_in_use(tmp_path: Path)
     run(work())
 
 
-def test_files_that_make_no_certificate_are_told(tmp_path: Path) -> None:
-    pair = Pair(tmp_path)
+def test_reports_missing_or_invalid_certificate_files(tmp_path: Path) -> None:
+    pair = KeyPairFiles(tmp_path)
 
     with pytest.raises(CertificateError, match="Check that it is mounted"):
         ServerCertificates(pair.files())
@@ -284,40 +285,42 @@ def test_files_that_make_no_certificate_are_told(tmp_path: Path) -> None:
         ServerCertificates(pair.files())
 
 
-def test_who_calls_is_known_by_a_certificate_and_strangers_are_not_let_in(tmp_path: Path) -> None:
-    authority, stranger = trustme.CA(), trustme.CA()
-    pair = Pair(tmp_path)
+def test_client_certificate_identifies_the_peer_and_untrusted_ones_are_rejected(
+    tmp_path: Path,
+) -> None:
+    authority, other_ca = trustme.CA(), trustme.CA()
+    pair = KeyPairFiles(tmp_path)
     pair.write(authority)
     authority.cert_pem.write_to_path(pair.authorities)
     certificates = ServerCertificates(pair.files(clients=str(pair.authorities)))
-    known, unknown, silent = trusting(authority), trusting(authority), trusting(authority)
-    authority.issue_cert("caller").configure_cert(known)
-    stranger.issue_cert("caller").configure_cert(unknown)
+    trusted, untrusted, anonymous = trusting(authority), trusting(authority), trusting(authority)
+    authority.issue_cert("caller").configure_cert(trusted)
+    other_ca.issue_cert("caller").configure_cert(untrusted)
 
     async def work() -> None:
         server = server_for(Echo(), drain_s=1, tls=certificates.context)
         async with running_server(server) as listener:
-            assert b"from" in (await call(listener, "POST", "/", b"x", tls=known)).body
-            assert (await call(listener, "POST", "/", b"x", tls=silent)).body == b"1"
+            assert b"from" in (await call(listener, "POST", "/", b"x", tls=trusted)).body
+            assert (await call(listener, "POST", "/", b"x", tls=anonymous)).body == b"1"
             with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)):
-                await call(listener, "POST", "/", b"x", tls=unknown)
+                await call(listener, "POST", "/", b"x", tls=untrusted)
 
     run(work())
 
 
-def test_a_server_ends_as_soon_as_it_is_told() -> None:
-    """It looks at the time once a second, and waits for no look."""
+def test_server_exits_promptly_when_should_exit_is_set() -> None:
+    """Shutdown does not wait for the server's once-a-second tick."""
 
     async def work() -> None:
         listener = open_listener("127.0.0.1:0")
         server = server_for(Echo(), drain_s=1.0)
         serving = asyncio.create_task(server.serve(sockets=[listener.socket]))
         await asyncio.sleep(0.1)
-        begun_s = asyncio.get_running_loop().time()
+        started_s = asyncio.get_running_loop().time()
 
         server.should_exit = True
         await serving
 
-        assert asyncio.get_running_loop().time() - begun_s < 0.5
+        assert asyncio.get_running_loop().time() - started_s < 0.5
 
     run(work())

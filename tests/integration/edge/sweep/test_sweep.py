@@ -20,18 +20,26 @@ from springtide.edge.sweep import (
     WorkerDiedError,
 )
 from tests.support.harness.ports import free_port
-from tests.support.harness.sweep import PATH, Sum, added, dask_cluster, fatal, place, refused
+from tests.support.harness.sweep import (
+    PATH,
+    Sum,
+    add,
+    add_or_exit,
+    dask_cluster,
+    raise_error,
+    worker_pid,
+)
 
-JOBS = [Sum(one=number, other=10 * number) for number in range(1, 6)]
-PATIENCE_S = 20
-# A shell starts background jobs deaf to interrupts, and this may run in one.
-WAITING = """
+JOBS = [Sum(left=number, right=10 * number) for number in range(1, 6)]
+TIMEOUT_S = 20
+# A shell starts background jobs with SIGINT ignored, and the tests may run in one.
+PARENT_SCRIPT = """
 import signal, sys
 from springtide.edge.sweep import ProcessSweep
-from tests.support.harness.sweep import Sum, endless
+from tests.support.harness.sweep import Sum, loop_forever
 signal.signal(signal.SIGINT, signal.default_int_handler)
 if __name__ == "__main__":
-    list(ProcessSweep(1).each(endless, [Sum(mark=sys.argv[1])]))
+    list(ProcessSweep(1).map_unordered(loop_forever, [Sum(fifo=sys.argv[1])]))
 """
 
 
@@ -50,92 +58,92 @@ def sweep(request: pytest.FixtureRequest) -> Sweep:
         case "processes":
             return ProcessSweep(2)
         case _:
-            return DaskSweep(request.getfixturevalue("scheduler"), patience_s=PATIENCE_S)
+            return DaskSweep(request.getfixturevalue("scheduler"), patience_s=TIMEOUT_S)
 
 
-def test_every_job_is_answered_under_its_number(sweep: Sweep) -> None:
-    answers = dict(sweep.each(added, JOBS))
+def test_results_carry_the_index_of_their_job(sweep: Sweep) -> None:
+    results = dict(sweep.map_unordered(add, JOBS))
 
-    assert answers == {number: 11 * (number + 1) for number in range(5)}
-
-
-def test_no_jobs_have_no_answers(sweep: Sweep) -> None:
-    assert list(sweep.each(added, [])) == []
+    assert results == {number: 11 * (number + 1) for number in range(5)}
 
 
-def test_equal_jobs_are_done_as_often_as_they_are_there(sweep: Sweep) -> None:
-    answers = list(sweep.each(added, [JOBS[0]] * 3))
-
-    assert sorted(answers) == [(0, 11), (1, 11), (2, 11)]
+def test_no_jobs_give_no_results(sweep: Sweep) -> None:
+    assert list(sweep.map_unordered(add, [])) == []
 
 
-def test_a_fault_of_the_job_arrives_as_it_is(sweep: Sweep) -> None:
+def test_duplicate_jobs_all_run(sweep: Sweep) -> None:
+    results = list(sweep.map_unordered(add, [JOBS[0]] * 3))
+
+    assert sorted(results) == [(0, 11), (1, 11), (2, 11)]
+
+
+def test_job_exception_is_raised_unchanged(sweep: Sweep) -> None:
     with pytest.raises(ValueError, match=r"1 \+ 10"):
-        list(sweep.each(refused, JOBS[:1]))
+        list(sweep.map_unordered(raise_error, JOBS[:1]))
 
 
-def test_processes_share_the_jobs_among_them() -> None:
-    places = {pid for _, pid in ProcessSweep(2).each(place, JOBS)}
+def test_jobs_run_in_worker_processes() -> None:
+    pids = {pid for _, pid in ProcessSweep(2).map_unordered(worker_pid, JOBS)}
 
-    assert 1 <= len(places) <= 2
-    assert os.getpid() not in places
+    assert 1 <= len(pids) <= 2
+    assert os.getpid() not in pids
 
 
 def test_a_process_that_dies_names_its_job() -> None:
-    jobs = [Sum(one=1), Sum(other=7)]
+    jobs = [Sum(left=1), Sum(right=7)]
 
     with pytest.raises(WorkerDiedError) as raised:
-        list(ProcessSweep(1).each(fatal, jobs))
+        list(ProcessSweep(1).map_unordered(add_or_exit, jobs))
 
     assert raised.value.job == "0 + 7"
     assert "Use fewer --workers" in str(raised.value)
 
 
-@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
-def test_no_worker_outlives_whoever_waits_for_it(ending: signal.Signals, tmp_path: Path) -> None:
+@pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
+def test_no_worker_outlives_its_parent(signum: signal.Signals, tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
 
     with (
         subprocess.Popen(
-            [sys.executable, "-c", WAITING, str(pipe)],
+            [sys.executable, "-c", PARENT_SCRIPT, str(pipe)],
             env={**os.environ, "PYTHONPATH": PATH},
             stderr=subprocess.PIPE,
             start_new_session=True,
-        ) as waiting,
+        ) as parent,
         pipe.open() as worker,
     ):
-        begun = worker.readline()
+        first_line = worker.readline()
         # Signal the whole process group, as a terminal does.
-        os.killpg(waiting.pid, ending) if ending == signal.SIGINT else waiting.send_signal(ending)
+        os.killpg(parent.pid, signum) if signum == signal.SIGINT else parent.send_signal(signum)
         rest = worker.read()
-        _, said = waiting.communicate()
+        _, stderr = parent.communicate()
 
-    assert (begun, rest) == ("begun\n", "")
-    assert said.count(b"Traceback") == (1 if ending == signal.SIGINT else 0)
+    assert (first_line, rest) == ("begun\n", "")
+    assert stderr.count(b"Traceback") == (1 if signum == signal.SIGINT else 0)
 
 
-def test_a_scheduler_that_does_not_answer_is_unreachable() -> None:
+def test_unresponsive_scheduler_raises_dask_unreachable() -> None:
     address = f"tcp://127.0.0.1:{free_port()}"
 
     with pytest.raises(DaskUnreachableError, match=r"is not responding\. Start it"):
-        list(DaskSweep(address, patience_s=0.5).each(added, JOBS))
+        list(DaskSweep(address, patience_s=0.5).map_unordered(add, JOBS))
 
 
 @pytest.mark.parametrize("address", ["nonsense", "tcp://a", "tcp://a:b", "nowhere://a:1"])
-def test_an_address_that_makes_no_sense_is_told(address: str) -> None:
+def test_rejects_an_invalid_dask_address(address: str) -> None:
     with pytest.raises(DaskConfigError, match=r"Example: tcp://host:8786"):
-        list(DaskSweep(address, patience_s=0.5).each(added, JOBS))
+        list(DaskSweep(address, patience_s=0.5).map_unordered(add, JOBS))
 
 
-def test_the_missing_package_is_told_with_what_to_do() -> None:
+def test_missing_dask_package_gets_an_install_hint() -> None:
     # A name that is None in the table of modules cannot be imported.
     program = (
         "import sys\n"
         "sys.modules['distributed'] = None\n"
         "from springtide.edge.sweep import DaskSweep, MissingPackageError\n"
         "try:\n"
-        "    list(DaskSweep('tcp://127.0.0.1:1').each(len, []))\n"
+        "    list(DaskSweep('tcp://127.0.0.1:1').map_unordered(len, []))\n"
         "except MissingPackageError as fault:\n"
         "    print(fault)\n"
     )
@@ -151,7 +159,7 @@ def test_the_missing_package_is_told_with_what_to_do() -> None:
     assert "pip install 'springtide[dask]'" in done.stdout
 
 
-def test_a_cluster_without_the_code_is_told_to_have_it_installed(
+def test_dask_cluster_without_the_job_module_gets_an_install_hint(
     scheduler: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "only_here.py").write_text("def length(job):\n    return len(job.name)\n", "utf-8")
@@ -161,4 +169,4 @@ def test_a_cluster_without_the_code_is_told_to_have_it_installed(
     with pytest.raises(
         DaskConfigError, match=r"1 \+ 10: the Dask cluster cannot run the job: .*Install"
     ):
-        list(DaskSweep(scheduler, patience_s=PATIENCE_S).each(module.length, JOBS[:1]))
+        list(DaskSweep(scheduler, patience_s=TIMEOUT_S).map_unordered(module.length, JOBS[:1]))

@@ -11,39 +11,39 @@ from springtide.replicas.executors import StateDirectoryError, lock_state_direct
 from springtide.replicas.executors.pid_files import ProcessIdentity
 
 
-def own_birth(path: Path) -> ProcessIdentity:
-    """Return the record of this very process."""
+def own_identity(path: Path) -> ProcessIdentity:
+    """Return the identity of this process."""
     path.write_text(f"{pid_files.boot_id()}\n{Path('/proc/self/stat').read_text()}")
-    found = pid_files.read_identity(path)
-    assert found is not None
-    return found
+    identity = pid_files.read_identity(path)
+    assert identity is not None
+    return identity
 
 
-def test_a_process_is_known_by_its_start_and_not_by_its_id_alone(tmp_path: Path) -> None:
-    birth = own_birth(tmp_path / "1.born")
+def test_process_identity_includes_start_time_and_boot_id(tmp_path: Path) -> None:
+    identity = own_identity(tmp_path / "1.born")
 
-    assert birth.pid == os.getpid()
-    assert pid_files.is_running(birth)
-    assert not pid_files.is_running(replace(birth, started=birth.started + 1))
-    assert not pid_files.is_running(replace(birth, boot="another"))
-    assert not pid_files.is_running(replace(birth, pid=2**22 + 1))
+    assert identity.pid == os.getpid()
+    assert pid_files.is_running(identity)
+    assert not pid_files.is_running(replace(identity, started=identity.started + 1))
+    assert not pid_files.is_running(replace(identity, boot="another"))
+    assert not pid_files.is_running(replace(identity, pid=2**22 + 1))
 
 
-def test_a_process_that_has_ended_and_was_not_waited_for_does_not_live(tmp_path: Path) -> None:
+def test_zombie_process_is_not_running(tmp_path: Path) -> None:
     child = subprocess.Popen(["true"])
     os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
     record = tmp_path / "1.born"
     record.write_text(f"{pid_files.boot_id()}\n{Path(f'/proc/{child.pid}/stat').read_text()}")
 
-    birth = pid_files.read_identity(record)
+    identity = pid_files.read_identity(record)
 
-    assert birth is not None
-    assert not pid_files.is_running(birth)
+    assert identity is not None
+    assert not pid_files.is_running(identity)
     child.wait()
 
 
 @pytest.mark.parametrize("text", ["", "boot", "boot\n", "boot\n12 (sh) R 1", "boot\nx (a) b) R 1"])
-def test_a_record_that_is_not_whole_is_none(tmp_path: Path, text: str) -> None:
+def test_incomplete_or_missing_record_reads_as_none(tmp_path: Path, text: str) -> None:
     record = tmp_path / "1.born"
     record.write_text(text)
 
@@ -51,7 +51,7 @@ def test_a_record_that_is_not_whole_is_none(tmp_path: Path, text: str) -> None:
     assert pid_files.read_identity(tmp_path / "2.born") is None
 
 
-def test_a_lock_is_held_by_who_inherited_it(tmp_path: Path) -> None:
+def test_lock_is_held_by_the_child_that_inherited_it(tmp_path: Path) -> None:
     path = tmp_path / "1.lock"
     with pid_files.try_lock(path) as lock:
         assert lock is not None
@@ -65,7 +65,7 @@ def test_a_lock_is_held_by_who_inherited_it(tmp_path: Path) -> None:
     assert not pid_files.is_locked(tmp_path / "2.lock")
 
 
-def test_one_has_a_folder_at_a_time(tmp_path: Path) -> None:
+def test_state_directory_lock_is_exclusive(tmp_path: Path) -> None:
     folder = tmp_path / "state"
 
     with (

@@ -11,31 +11,30 @@ from springtide.replicas.executors.subprocesses import OUTPUT_BYTES_MAX, Complet
 PYTHON = (sys.executable, "-S", "-c")
 
 
-def ran(*command: str, timeout_s: float = 10.0) -> CompletedCommand:
-    """Return how a command ended."""
+def run_command(*command: str, timeout_s: float = 10.0) -> CompletedCommand:
     return asyncio.run(run(command, timeout_s=timeout_s, environ={"WORD": "spoken"}))
 
 
-def test_a_command_is_told_with_its_code_and_its_words() -> None:
-    found = ran("sh", "-c", "echo $WORD; echo why >&2; exit 3")
+def test_result_has_the_exit_code_stdout_and_stderr() -> None:
+    result = run_command("sh", "-c", "echo $WORD; echo why >&2; exit 3")
 
-    assert (found.code, found.output, found.complaint) == (3, b"spoken\n", b"why\n")
-    assert found.words == ": why"
-    assert CompletedCommand(code=0).words == ""
+    assert (result.code, result.stdout, result.stderr) == (3, b"spoken\n", b"why\n")
+    assert result.excerpt == ": why"
+    assert CompletedCommand(code=0).excerpt == ""
 
 
-def test_a_command_that_is_not_there_was_not_run() -> None:
+def test_missing_command_raises_action_failed() -> None:
     with pytest.raises(ActionFailedError, match="No such file"):
-        ran("nothing-of-this-name")
+        run_command("nothing-of-this-name")
 
 
-def test_a_command_that_is_late_is_killed_with_what_it_started() -> None:
+def test_timed_out_command_is_killed_with_its_children() -> None:
     with pytest.raises(OutcomeUnknownError, match=r"timed out after 0\.2 s"):
-        ran("sh", "-c", "sleep 60 | sleep 60", timeout_s=0.2)
+        run_command("sh", "-c", "sleep 60 | sleep 60", timeout_s=0.2)
 
 
-def test_only_so_much_is_kept_of_what_a_command_prints() -> None:
-    found = ran(*PYTHON, f"print('x' * {3 * OUTPUT_BYTES_MAX})")
+def test_output_is_truncated_at_the_limit() -> None:
+    result = run_command(*PYTHON, f"print('x' * {3 * OUTPUT_BYTES_MAX})")
 
-    assert len(found.output) == OUTPUT_BYTES_MAX
-    assert found.code == 0
+    assert len(result.stdout) == OUTPUT_BYTES_MAX
+    assert result.code == 0

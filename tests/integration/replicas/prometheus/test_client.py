@@ -52,18 +52,18 @@ def test_clients_use_the_server_name_and_query_parameters(tmp_path):
         await server.start_server(ssl=context)
         url = f"https://127.0.0.1:{server.port}"
         entry = PrometheusEntry(url=f"{url}/p?deny_partial_response=1", tls=tls)
-        access = prometheus_config(entry, origin=ORIGIN)
-        shared = {"url": url, "tls": access.tls, "server_name": tls.server_name}
+        config = prometheus_config(entry, origin=ORIGIN)
+        shared = {"url": url, "tls": config.tls, "server_name": tls.server_name}
         async with (
             server,
-            PrometheusClient(access) as client,
+            PrometheusClient(config) as client,
             UpstreamClient(UpstreamConfig(**shared)) as upstream,
             WebhookExecutor(
                 WebhookExecutorConfig(workload="chat", observe_url=url, **shared)
             ) as webhook,
         ):
             assert (await client.query("up")).elements == []
-            assert (await upstream.ask("game", "queue", [])).status == 200
+            assert (await upstream.get_metric("game", "queue", [])).status == 200
             assert (await webhook.observe()).replicas == 3
 
     asyncio.run(work())
@@ -80,7 +80,7 @@ def test_a_token_with_a_line_break_is_not_logged(tmp_path):
             return await client.answer("up")
 
     with prometheus() as api:
-        answer = asyncio.run(work(api.url))
+        result = asyncio.run(work(api.url))
 
-    assert "line breaks" in answer.why
-    assert "s3cret" not in answer.why
+    assert "line breaks" in result.why
+    assert "s3cret" not in result.why

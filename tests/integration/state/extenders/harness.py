@@ -60,9 +60,9 @@ def pod(
 
 
 def group(name: str, *, size_max: int = 5, **annotations: str) -> dict[str, Any]:
-    described = {"capacity": AMOUNTS, "annotations": annotations}
-    found = {"nodeSelector": {"matchLabels": {"pool": name}}}
-    own: dict[str, Any] = found if not annotations else {"template": described}
+    template = {"capacity": AMOUNTS, "annotations": annotations}
+    selector = {"nodeSelector": {"matchLabels": {"pool": name}}}
+    own: dict[str, Any] = selector if not annotations else {"template": template}
     return {"name": name, "maxSize": size_max, **own}
 
 
@@ -73,7 +73,8 @@ def groups(*items: dict[str, Any]) -> dict[str, Any]:
 def read(extenders: Sequence[dict[str, Any]], *objects: dict[str, Any]) -> DecodedInput:
     documents = [{**HEADER, "extenders": extenders}, *objects]
     sources = [
-        InputSource(f"in-{n}", json.dumps(each).encode()) for n, each in enumerate(documents)
+        InputSource(f"in-{n}", json.dumps(document).encode())
+        for n, document in enumerate(documents)
     ]
     return decode(sources, keeps_raws=True)
 
@@ -83,14 +84,14 @@ def run_plan(
     *objects: dict[str, Any],
     calls: ExtenderCallOptions | None = CALLS,
 ) -> PlanReport:
-    found = read(extenders, *objects)
-    return run(found, PlanRequest(calls=calls), clock=FixedClock(), rng=FirstRng())
+    decoded = read(extenders, *objects)
+    return run(decoded, PlanRequest(calls=calls), clock=FixedClock(), rng=FirstRng())
 
 
 def requested_nodes(request: Body) -> list[str]:
     if request["NodeNames"] is not None:
         return list(request["NodeNames"])
-    return [each["metadata"]["name"] for each in request["Nodes"]["items"]]
+    return [item["metadata"]["name"] for item in request["Nodes"]["items"]]
 
 
 def accept_all(_path: str, request: Body) -> Body:
@@ -101,12 +102,12 @@ def licences(_path: str, request: Body) -> Body:
     """Accept nodes whose annotation lists a licence."""
     items = request["Nodes"]["items"]
     failed = {
-        each["metadata"]["name"]: "no licence left"
-        for each in items
-        if each["metadata"].get("annotations", {}).get("licences", "0") == "0"
+        item["metadata"]["name"]: "no licence left"
+        for item in items
+        if item["metadata"].get("annotations", {}).get("licences", "0") == "0"
     }
-    kept = [each for each in items if each["metadata"]["name"] not in failed]
-    return {"nodes": {"items": kept}, "failednodes": failed}
+    passed = [item for item in items if item["metadata"]["name"] not in failed]
+    return {"nodes": {"items": passed}, "failednodes": failed}
 
 
 def licence_extender(server: ScriptedServer, **settings: Any) -> dict[str, Any]:

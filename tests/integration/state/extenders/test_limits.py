@@ -23,7 +23,7 @@ from tests.integration.state.extenders.harness import (
 from tests.support.fakes.scripted_server import ScriptedReply, scripted_server
 
 
-def test_a_call_lasts_no_longer_than_the_extenders_time() -> None:
+def test_call_is_bounded_by_the_http_timeout() -> None:
     with scripted_server(lambda *_: ScriptedReply(hangs=True)) as server:
         report = run_plan(
             [licence_extender(server, httpTimeout="30ms")], node("a"), pod(amounts=LICENSED)
@@ -34,7 +34,7 @@ def test_a_call_lasts_no_longer_than_the_extenders_time() -> None:
     )
 
 
-def test_a_call_lasts_no_longer_than_the_budget() -> None:
+def test_call_is_bounded_by_the_budget() -> None:
     with scripted_server(lambda *_: ScriptedReply(hangs=True)) as server:
         report = run_plan(
             [licence_extender(server)],
@@ -57,9 +57,9 @@ def test_no_more_calls_are_made_than_allowed() -> None:
             [licence_extender(server)], node("a"), *pods, calls=ExtenderCallOptions(calls_max=6)
         )
 
-    assert len(server.asked) == 6
+    assert len(server.requests) == 6
     assert report.extenders[0].calls == 6
-    assert {each.message for each in report.stuck} == {
+    assert {entry.message for entry in report.stuck} == {
         (
             "0/1 nodes are available: 1 no licence left. preemption: "
             "0/1 nodes are available: 1 No preemption victims found for incoming pod."
@@ -68,7 +68,7 @@ def test_no_more_calls_are_made_than_allowed() -> None:
     }
 
 
-def test_an_extender_that_cannot_be_reached_is_not_asked_again_and_again() -> None:
+def test_unreachable_extender_is_not_called_for_every_pod() -> None:
     pods = [pod(f"p{n}", amounts=LICENSED, labels={"n": str(n)}) for n in range(20)]
     with scripted_server(licences) as server:
         pass
@@ -78,13 +78,13 @@ def test_an_extender_that_cannot_be_reached_is_not_asked_again_and_again() -> No
     (extender,) = report.extenders
     assert (extender.calls, extender.failures) == (4, 20)
     assert "Connection refused" in extender.error
-    assert server.asked == []
+    assert server.requests == []
 
 
 AUTHORITY = trustme.CA()
 
 
-def secure(change: Mapping[str, Any], *, calls: ExtenderCallOptions = CALLS) -> PlanReport:
+def plan_over_tls(change: Mapping[str, Any], *, calls: ExtenderCallOptions = CALLS) -> PlanReport:
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     AUTHORITY.issue_cert("127.0.0.1").configure_cert(context)
     with scripted_server(licences, tls=context) as server:
@@ -100,22 +100,22 @@ def ca_data() -> str:
     return base64.b64encode(AUTHORITY.cert_pem.bytes()).decode()
 
 
-def test_the_ca_of_the_configuration_is_the_one_that_counts() -> None:
-    report = secure({"enableHTTPS": True, "tlsConfig": {"caData": ca_data()}})
+def test_configured_ca_is_trusted() -> None:
+    report = plan_over_tls({"enableHTTPS": True, "tlsConfig": {"caData": ca_data()}})
 
     assert len(report.fitting) == 1
     assert report.problems == ()
 
 
-def test_a_server_that_the_system_does_not_trust_is_not_asked() -> None:
-    report = secure({})
+def test_untrusted_server_certificate_fails_the_call() -> None:
+    report = plan_over_tls({})
 
     assert "certificate is not valid" in report.stuck[0].message
     assert report.extenders[0].is_missing
 
 
-def test_without_a_ca_nothing_is_checked_and_that_is_a_problem() -> None:
-    report = secure({"enableHTTPS": True})
+def test_missing_ca_skips_verification_and_reports_a_problem() -> None:
+    report = plan_over_tls({"enableHTTPS": True})
 
     (problem,) = report.problems
     assert len(report.fitting) == 1
@@ -123,13 +123,13 @@ def test_without_a_ca_nothing_is_checked_and_that_is_a_problem() -> None:
     assert "certificate is not verified" in problem.message
 
 
-def test_without_a_ca_nobody_is_called_if_tls_is_strict() -> None:
+def test_strict_tls_rejects_a_missing_ca() -> None:
     with pytest.raises(InvalidDocumentError, match=r"extenders\[0\].enableHTTPS.*strict-tls"):
-        secure({"enableHTTPS": True}, calls=ExtenderCallOptions(is_strict_tls=True))
+        plan_over_tls({"enableHTTPS": True}, calls=ExtenderCallOptions(is_strict_tls=True))
 
 
-def test_certificates_that_are_not_there_are_a_fault_of_the_input() -> None:
-    fault = r"extenders\[0\].tlsConfig.caFile: The extender cannot be called: nowhere.pem"
+def test_missing_ca_file_is_an_input_error() -> None:
+    message = r"extenders\[0\].tlsConfig.caFile: The extender cannot be called: nowhere.pem"
 
-    with pytest.raises(InvalidDocumentError, match=fault):
-        secure({"tlsConfig": {"caFile": "nowhere.pem"}})
+    with pytest.raises(InvalidDocumentError, match=message):
+        plan_over_tls({"tlsConfig": {"caFile": "nowhere.pem"}})

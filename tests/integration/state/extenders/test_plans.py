@@ -29,7 +29,7 @@ from tests.support.fakes.scripted_server import ScriptedReply, scripted_server
 ERROR = ScriptedReply(status=500)
 
 
-def test_existing_and_new_nodes_are_asked_about() -> None:
+def test_existing_and_template_nodes_are_sent_to_the_extender() -> None:
     with scripted_server(licences) as server:
         report = run_plan(
             [licence_extender(server)],
@@ -40,27 +40,27 @@ def test_existing_and_new_nodes_are_asked_about() -> None:
             pod("plain"),
         )
 
-    assert [(each.pod, each.node) for each in report.fitting] == [
+    assert [(fit.pod, fit.node) for fit in report.fitting] == [
         ("n/p0", "b"),
         ("n/plain", "a"),
     ]
-    assert {each.name: each.size_after - each.size_before for each in report.groups} == {
+    assert {row.name: row.size_after - row.size_before for row in report.groups} == {
         "a": 0,
         "b": 2,
         "c": 0,
     }
-    (objection,) = report.groups[0].objections
-    assert (objection.rule, objection.reason) == ("ExtenderFilter", "no licence left")
-    assert objection.detail == f"from extender {server.url}/licences/"
+    (rejection,) = report.groups[0].objections
+    assert (rejection.rule, rejection.reason) == ("ExtenderFilter", "no licence left")
+    assert rejection.detail == f"from extender {server.url}/licences/"
     assert report.is_satisfied
-    assert [requested_nodes(request) for _, request in server.asked] == [
+    assert [requested_nodes(request) for _, request in server.requests] == [
         ["a", "b"],
         ["template-node-for-a", "template-node-for-b", "template-node-for-c"],
     ]
-    assert {path for path, _ in server.asked} == {"/licences/filter"}
+    assert {path for path, _ in server.requests} == {"/licences/filter"}
 
 
-def test_nodes_are_sent_whole_but_for_managed_fields_and_images() -> None:
+def test_nodes_are_sent_without_managed_fields_and_images() -> None:
     with scripted_server(licences) as server:
         run_plan(
             [licence_extender(server)],
@@ -68,7 +68,7 @@ def test_nodes_are_sent_whole_but_for_managed_fields_and_images() -> None:
             pod(amounts=LICENSED, labels={"l": "1"}, annotations={"x": "y"}),
         )
 
-    ((_, request),) = server.asked
+    ((_, request),) = server.requests
     sent = node("a", licences="1")
     del sent["apiVersion"], sent["kind"], sent["metadata"]["managedFields"]
     del sent["status"]["images"]
@@ -97,7 +97,7 @@ def test_the_reason_of_an_extender_reaches_the_message() -> None:
     assert stuck.closest.reason == "no licence left"
 
 
-def test_where_an_extender_says_that_evictions_do_not_help_none_are_tried() -> None:
+def test_unresolvable_nodes_are_not_tried_for_preemption() -> None:
     def strict(_path: str, request: Any) -> dict[str, Any]:
         return {
             "FailedAndUnresolvableNodes": dict.fromkeys(requested_nodes(request), "no licence left")
@@ -113,7 +113,7 @@ def test_where_an_extender_says_that_evictions_do_not_help_none_are_tried() -> N
     )
 
 
-def test_pods_that_differ_in_what_an_extender_sees_are_asked_about_apart() -> None:
+def test_pods_that_differ_for_the_extender_get_separate_calls() -> None:
     with scripted_server(licences) as server:
         run_plan(
             [licence_extender(server)],
@@ -125,11 +125,11 @@ def test_pods_that_differ_in_what_an_extender_sees_are_asked_about_apart() -> No
             pod("p5", amounts=LICENSED),
         )
 
-    asked = sorted(request["Pod"]["metadata"]["name"] for _, request in server.asked)
-    assert asked == ["p1", "p2", "p3", "p4"]
+    names = sorted(request["Pod"]["metadata"]["name"] for _, request in server.requests)
+    assert names == ["p1", "p2", "p3", "p4"]
 
 
-def test_replicas_of_a_manifest_are_asked_about_once() -> None:
+def test_replicas_of_a_manifest_share_one_call() -> None:
     template = {
         "metadata": {"labels": {"app": "a"}, "annotations": {"x": "y"}},
         "spec": {
@@ -147,20 +147,20 @@ def test_replicas_of_a_manifest_are_asked_about_once() -> None:
     with scripted_server(licences) as server:
         report = run_plan([licence_extender(server)], node("a", licences="1"), job)
 
-    ((_, request),) = server.asked
+    ((_, request),) = server.requests
     assert len(report.fitting) == 10
     assert request["Pod"]["metadata"]["annotations"] == {"x": "y"}
     assert request["Pod"]["metadata"]["ownerReferences"][0]["name"] == "j"
     assert request["Pod"]["spec"]["containers"][0]["resources"]["requests"] == {LICENCE: "1"}
 
 
-def test_pods_of_another_scheduler_are_not_asked_about() -> None:
+def test_pods_of_another_scheduler_cause_no_calls() -> None:
     with scripted_server(licences) as server:
         report = run_plan(
             [licence_extender(server)], node("a"), pod(amounts=LICENSED, scheduler="other")
         )
 
-    assert server.asked == []
+    assert server.requests == []
     assert len(report.fitting) == 1
 
 
@@ -172,13 +172,13 @@ def test_the_extender_of_the_device_families_is_never_called() -> None:
         settings = {"urlPrefix": server.url, "filterVerb": "filter", "managedResources": managed}
         report = run_plan([settings], node("a"), pod(amounts=gpu))
 
-    assert server.asked == []
+    assert server.requests == []
     assert report.stuck[0].message.startswith("0/1 nodes are available: 1 node unregistered. ")
-    assert [each.treatment for each in report.extenders] == ["Simulated"]
+    assert [extender.treatment for extender in report.extenders] == ["Simulated"]
     assert "which Springtide simulates itself" in report.input.notes[0]
 
 
-def test_without_calls_extenders_are_taken_to_agree_and_named() -> None:
+def test_uncalled_extenders_are_assumed_to_accept_and_noted() -> None:
     managed = [{"name": LICENCE}]
     extenders: list[dict[str, Any]] = [
         {"urlPrefix": "http://every", "filterVerb": "filter"},
@@ -189,7 +189,7 @@ def test_without_calls_extenders_are_taken_to_agree_and_named() -> None:
     report = run_plan(extenders, node("a"), pod("p"), pod("q"), calls=None)
 
     assert len(report.fitting) == 2
-    assert [(each.extender, each.treatment) for each in report.extenders] == [
+    assert [(extender.extender, extender.treatment) for extender in report.extenders] == [
         ("http://every", "Assumed")
     ]
     assert report.input.notes == (
@@ -201,17 +201,17 @@ def test_without_calls_extenders_are_taken_to_agree_and_named() -> None:
 
 
 @pytest.mark.parametrize(
-    ("documents", "words"),
+    ("documents", "message"),
     [([], "the input has no KubeSchedulerConfiguration"), ([HEADER], "has none to call")],
 )
-def test_calls_that_find_nobody_are_told(documents: list[Any], words: str) -> None:
-    sources = [InputSource("in", json.dumps(each).encode()) for each in [*documents, pod()]]
+def test_report_notes_that_there_is_no_extender_to_call(documents: list[Any], message: str) -> None:
+    sources = [InputSource("in", json.dumps(document).encode()) for document in [*documents, pod()]]
 
-    found = decode(sources, keeps_raws=True)
-    report = run(found, PlanRequest(calls=CALLS), clock=FixedClock(), rng=FirstRng())
+    decoded = decode(sources, keeps_raws=True)
+    report = run(decoded, PlanRequest(calls=CALLS), clock=FixedClock(), rng=FirstRng())
 
     (note,) = report.input.notes
-    assert words in note
+    assert message in note
 
 
 def test_an_extender_that_fails_stops_its_pods_and_no_others() -> None:
@@ -225,10 +225,10 @@ def test_an_extender_that_fails_stops_its_pods_and_no_others() -> None:
         )
 
     (stuck,) = report.stuck
-    assert [each.pod for each in report.fitting] == ["n/plain"]
+    assert [fit.pod for fit in report.fitting] == ["n/plain"]
     assert stuck.pods == ("n/p",)
     assert stuck.message == "boom"
-    assert [(each.reason, each.detail) for each in stuck.groups] == [
+    assert [(row.reason, row.detail) for row in stuck.groups] == [
         ("boom", f"from extender {server.url}/licences/")
     ]
     assert report.groups[0].size_after == 1
@@ -237,7 +237,7 @@ def test_an_extender_that_fails_stops_its_pods_and_no_others() -> None:
     assert not extender.is_missing
 
 
-def test_an_extender_that_gives_no_answer_is_missing() -> None:
+def test_extender_with_an_http_error_is_reported_as_missing() -> None:
     with scripted_server(lambda *_: ERROR) as server:
         report = run_plan([licence_extender(server)], node("a"), pod(amounts=LICENSED))
 
@@ -246,7 +246,7 @@ def test_an_extender_that_gives_no_answer_is_missing() -> None:
     assert extender.is_missing
 
 
-def test_one_that_may_be_ignored_is_passed_over_and_told() -> None:
+def test_failing_ignorable_extender_is_skipped_and_noted() -> None:
     with scripted_server(lambda *_: ERROR) as server:
         report = run_plan(
             [licence_extender(server, ignorable=True)], node("a"), pod(amounts=LICENSED)

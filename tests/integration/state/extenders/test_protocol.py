@@ -26,30 +26,30 @@ from tests.integration.state.extenders.harness import (
 from tests.support.fakes.scripted_server import Body, ScriptedReply, scripted_server
 
 
-def heard(
+def filter_nodes(
     extenders: Sequence[dict[str, Any]], nodes: Sequence[str], pending: dict[str, Any]
 ) -> list[Rejection | None]:
     """Filter these nodes through the extenders, as a plan does."""
-    found = read(extenders, *map(node, nodes), pending)
-    kinds = build_families(None, PlacementPolicies())
-    picture = assemble(found, kinds)
+    decoded = read(extenders, *map(node, nodes), pending)
+    families = build_families(None, PlacementPolicies())
+    snapshot = assemble(decoded, families)
     clock = MachineClock()
-    with open_extenders(found, picture, kinds, allowed=CALLS, clock=clock) as consulting:
-        classifier = PodClassifier(kinds, appearance=consulting.appearance)
-        assert consulting.extenders is not None
-        return consulting.extenders.answers(classifier.classify(picture.waiting[0]), nodes)
+    with open_extenders(decoded, snapshot, families, options=CALLS, clock=clock) as opened:
+        classifier = PodClassifier(families, extender_key=opened.pod_key)
+        assert opened.chain is not None
+        return opened.chain.filter(classifier.classify(snapshot.pending[0]), nodes)
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
     """One case: extenders by path, their responses and the result for three nodes.
 
-    `asked` lists the expected calls. `outcome` has a reason per node (empty if it passes), or a
+    `calls` lists the expected calls. `outcome` has a reason per node (empty if it passes), or a
     single error.
     """
 
     extenders: dict[str, dict[str, Any]]
-    answers: dict[str, Any]
-    asked: list[tuple[str, list[str]]]
+    responses: dict[str, Any]
+    calls: list[tuple[str, list[str]]]
     outcome: list[str] | str
     pending: dict[str, Any] | None = None
 
@@ -64,50 +64,50 @@ IN_LIMITS_OF_INIT = pod(part="initContainers", amounts={"limits": {LICENCE: "0"}
 ROWS = {
     "E1": Row(
         extenders={"a": BY_NAME, "b": BY_NAME},
-        answers={
+        responses={
             "a": {"NodeNames": ["n1", "n2"], "FailedNodes": {"n3": "first"}},
             "b": {"NodeNames": ["n2"], "FailedNodes": {"n1": "second"}},
         },
-        asked=[("a", ALL), ("b", ["n1", "n2"])],
+        calls=[("a", ALL), ("b", ["n1", "n2"])],
         outcome=["second", "", "first"],
     ),
     "E2": Row(
         extenders={"a": BY_NAME, "b": BY_NAME},
-        answers={"a": {"NodeNames": [], "FailedNodes": dict.fromkeys(ALL, "no")}},
-        asked=[("a", ALL)],
+        responses={"a": {"NodeNames": [], "FailedNodes": dict.fromkeys(ALL, "no")}},
+        calls=[("a", ALL)],
         outcome=["no", "no", "no"],
     ),
     "E3": Row(
         extenders={"a": BY_NAME, "b": BY_NAME},
-        answers={
+        responses={
             "a": {"NodeNames": ["n2"], "FailedNodes": {"n1": "no"}},
             "b": {"NodeNames": ["n2"], "FailedAndUnresolvableNodes": {"n1": "never sent"}},
         },
-        asked=[("a", ALL), ("b", ["n2"])],
+        calls=[("a", ALL), ("b", ["n2"])],
         outcome=["no", "", "node(s) filtered out by extender {a}"],
     ),
     "E4": Row(
         extenders={"a": BY_NAME},
-        answers={
+        responses={
             "a": {
                 "NodeNames": ["n2", "n3"],
                 "FailedNodes": {"n1": "quota"},
                 "FailedAndUnresolvableNodes": {"n1": "wrong rack"},
             }
         },
-        asked=[("a", ALL)],
+        calls=[("a", ALL)],
         outcome=["wrong rack (unresolvable)", "", ""],
     ),
     "E5": Row(
         extenders={"a": BY_NAME, "b": BY_NAME},
-        answers={"a": ERROR},
-        asked=[("a", ALL)],
+        responses={"a": ERROR},
+        calls=[("a", ALL)],
         outcome="failed filter with extender at URL {a}/filter, code 500",
     ),
     "E6": Row(
         extenders={"a": IGNORABLE, "b": IGNORABLE},
-        answers={"a": ERROR, "b": {"NodeNames": ["n1"]}},
-        asked=[("a", ALL), ("b", ALL)],
+        responses={"a": ERROR, "b": {"NodeNames": ["n1"]}},
+        calls=[("a", ALL), ("b", ALL)],
         outcome=[
             "",
             "node(s) filtered out by extender {b}",
@@ -116,68 +116,68 @@ ROWS = {
     ),
     "E7 not ignorable": Row(
         extenders={"a": BY_NAME},
-        answers={"a": {"NodeNames": ALL, "Error": "boom"}},
-        asked=[("a", ALL)],
+        responses={"a": {"NodeNames": ALL, "Error": "boom"}},
+        calls=[("a", ALL)],
         outcome="boom",
     ),
     "E7 ignorable": Row(
         extenders={"a": IGNORABLE},
-        answers={"a": {"NodeNames": [], "Error": "boom"}},
-        asked=[("a", ALL)],
+        responses={"a": {"NodeNames": [], "Error": "boom"}},
+        calls=[("a", ALL)],
         outcome=["", "", ""],
     ),
     "E8": Row(
         extenders={"a": IGNORABLE, "b": BY_NAME},
-        answers={},
-        asked=[("b", ALL), ("a", ALL)],
+        responses={},
+        calls=[("b", ALL), ("a", ALL)],
         outcome=["", "", ""],
     ),
     "E9": Row(
         extenders={"a": MANAGED},
-        answers={},
-        asked=[("a", ALL)],
+        responses={},
+        calls=[("a", ALL)],
         outcome=["", "", ""],
         pending=IN_LIMITS_OF_INIT,
     ),
     "E10": Row(
         extenders={"a": MANAGED, "b": BY_NAME},
-        answers={},
-        asked=[("b", ALL)],
+        responses={},
+        calls=[("b", ALL)],
         outcome=["", "", ""],
     ),
     "E11": Row(
         extenders={"a": BY_NAME},
-        answers={"a": {"NodeNames": ["n1", "n9"]}},
-        asked=[("a", ALL)],
+        responses={"a": {"NodeNames": ["n1", "n9"]}},
+        calls=[("a", ALL)],
         outcome='extender "{a}" claims a filtered node "n9" which is not found in the input node list',
     ),
     "E11 with whole nodes": Row(
         extenders={"a": {}},
-        answers={"a": {"Nodes": {"items": [{"metadata": {"name": "n9"}}]}}},
-        asked=[("a", ALL)],
+        responses={"a": {"Nodes": {"items": [{"metadata": {"name": "n9"}}]}}},
+        calls=[("a", ALL)],
         outcome='extender "{a}" claims a filtered node "n9" which is not found in the input node list',
     ),
     "E14": Row(
         extenders={"a": BY_NAME},
-        answers={"a": {"nodenames": ["n1"], "failednodes": {"n2": "x", "n3": "y"}}},
-        asked=[("a", ALL)],
+        responses={"a": {"nodenames": ["n1"], "failednodes": {"n2": "x", "n3": "y"}}},
+        calls=[("a", ALL)],
         outcome=["", "x", "y"],
     ),
     "E15": Row(
         extenders={"a": BY_NAME},
-        answers={"a": {}},
-        asked=[("a", ALL)],
+        responses={"a": {}},
+        calls=[("a", ALL)],
         outcome=["node(s) filtered out by extender {a}"] * 3,
     ),
     "FC-041": Row(
         extenders={"opt": {**IGNORABLE, "urlPrefix": "http://127.0.0.1:1"}, "gpu": BY_NAME},
-        answers={},
-        asked=[("gpu", ALL)],
+        responses={},
+        calls=[("gpu", ALL)],
         outcome=["", "", ""],
     ),
     "FC-044": Row(
         extenders={"a": BY_NAME, "b": BY_NAME},
-        answers={
+        responses={
             "a": {
                 "NodeNames": ["n2", "n3"],
                 "FailedNodes": {"n1": "1/1 CardInsufficientMemory"},
@@ -188,18 +188,18 @@ ROWS = {
                 "FailedAndUnresolvableNodes": {"n2": "wrong rack"},
             },
         },
-        asked=[("a", ALL), ("b", ["n2", "n3"])],
+        calls=[("a", ALL), ("b", ["n2", "n3"])],
         outcome=["1/1 CardInsufficientMemory", "wrong rack (unresolvable)", ""],
     ),
     "packed": Row(
         extenders={"a": BY_NAME},
-        answers={
+        responses={
             "a": ScriptedReply(
                 body=gzip.compress(b'{"NodeNames": ["n2"]}'),
                 headers=(("Content-Encoding", "gzip"),),
             )
         },
-        asked=[("a", ALL)],
+        calls=[("a", ALL)],
         outcome=[
             "node(s) filtered out by extender {a}",
             "",
@@ -209,8 +209,8 @@ ROWS = {
     **{
         f"code {status}": Row(
             extenders={"a": BY_NAME},
-            answers={"a": ScriptedReply(status=status, headers=(("Location", "/b/filter"),))},
-            asked=[("a", ALL)],
+            responses={"a": ScriptedReply(status=status, headers=(("Location", "/b/filter"),))},
+            calls=[("a", ALL)],
             outcome=f"failed filter with extender at URL {{a}}/filter, code {status}",
         )
         for status in (201, 204, 302, 307)
@@ -218,11 +218,11 @@ ROWS = {
     **{
         name: Row(
             extenders={"a": BY_NAME},
-            answers={"a": ScriptedReply(body=body)},
-            asked=[("a", ALL)],
-            outcome=f'Post "{{a}}/filter": {words}',
+            responses={"a": ScriptedReply(body=body)},
+            calls=[("a", ALL)],
+            outcome=f'Post "{{a}}/filter": {message}',
         )
-        for name, body, words in (
+        for name, body, message in (
             ("empty", b"", "the response is empty"),
             (
                 "no JSON",
@@ -240,35 +240,41 @@ ROWS = {
 
 
 @pytest.mark.parametrize("name", ROWS)
-def test_extenders_are_heard_as_kube_scheduler_hears_them(name: str) -> None:
+def test_responses_are_interpreted_as_by_kube_scheduler(name: str) -> None:
     row = ROWS[name]
 
-    def answer(path: str, request: Body) -> ScriptedReply | Body:
-        found: ScriptedReply | Body = row.answers.get(path.split("/")[1], accept_all(path, request))
-        return found
+    def respond(path: str, request: Body) -> ScriptedReply | Body:
+        response: ScriptedReply | Body = row.responses.get(
+            path.split("/")[1], accept_all(path, request)
+        )
+        return response
 
-    with scripted_server(answer) as server:
-        urls = {each: f"{server.url}/{each}" for each in row.extenders}
-        answers = heard(
+    with scripted_server(respond) as server:
+        urls = {path: f"{server.url}/{path}" for path in row.extenders}
+        rejections = filter_nodes(
             [
-                {"urlPrefix": urls[each], "filterVerb": "filter", **settings}
-                for each, settings in row.extenders.items()
+                {"urlPrefix": urls[path], "filterVerb": "filter", **settings}
+                for path, settings in row.extenders.items()
             ],
             ALL,
             row.pending or pod(),
         )
 
-    asked = [(path.split("/")[1], requested_nodes(request)) for path, request in server.asked]
-    assert asked == row.asked
+    calls = [(path.split("/")[1], requested_nodes(request)) for path, request in server.requests]
+    assert calls == row.calls
     if isinstance(row.outcome, str):
-        assert {each.rule for each in answers if each is not None} == {FAILURE}
-        assert told(answers) == [row.outcome.format(**urls)] * 3
+        assert {rejection.rule for rejection in rejections if rejection is not None} == {FAILURE}
+        assert reasons(rejections) == [row.outcome.format(**urls)] * 3
     else:
-        assert told(answers) == [each.format(**urls) for each in row.outcome]
+        assert reasons(rejections) == [text.format(**urls) for text in row.outcome]
 
 
-def told(answers: Sequence[Rejection | None]) -> list[str]:
+def reasons(rejections: Sequence[Rejection | None]) -> list[str]:
     return [
-        "" if each is None else f"{each.text} (unresolvable)" if each.is_unresolvable else each.text
-        for each in answers
+        ""
+        if rejection is None
+        else f"{rejection.text} (unresolvable)"
+        if rejection.is_unresolvable
+        else rejection.text
+        for rejection in rejections
     ]

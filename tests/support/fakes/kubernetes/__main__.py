@@ -21,16 +21,16 @@ def main() -> None:
     parser.add_argument("--cards", type=int, default=8, help="of each node (%(default)s)")
     parser.add_argument("--beat-s", type=float, default=10, help="between two beats (%(default)s)")
     try:
-        asyncio.run(keep(parser.parse_args()))
+        asyncio.run(run_nodes(parser.parse_args()))
     except KeyboardInterrupt:
         return
 
 
-async def keep(asked: argparse.Namespace) -> None:
+async def run_nodes(args: argparse.Namespace) -> None:
     """Keep the nodes alive."""
-    nodes = [gpu_node(f"node-{number:04}", cards=asked.cards) for number in range(asked.nodes)]
-    async with await connect(ConnectionOptions(kubeconfig=asked.kubeconfig)) as connection:
-        await live_fleet(connection, nodes, beat_s=asked.beat_s).run()
+    nodes = [gpu_node(f"node-{number:04}", cards=args.cards) for number in range(args.nodes)]
+    async with await connect(ConnectionOptions(kubeconfig=args.kubeconfig)) as connection:
+        await live_fleet(connection, nodes, beat_s=args.beat_s).run()
 
 
 if __name__ == "__main__":

@@ -19,11 +19,11 @@ CAPACITY: Final[Mapping[str, str]] = MappingProxyType(
 
 
 class FakeNode(msgspec.Struct, frozen=True, kw_only=True):
-    """A node that exists only in the API. `room` is its capacity."""
+    """A node that exists only in the API."""
 
     name: str
     labels: Mapping[str, str] = {}
-    room: Mapping[str, str] = CAPACITY
+    capacity: Mapping[str, str] = CAPACITY
     devices: tuple[Devices, ...] = ()
 
 
@@ -40,67 +40,74 @@ def node_object(node: FakeNode, *, when: datetime) -> Body:
 
 def node_status(node: FakeNode, *, when: datetime) -> Body:
     """Return the status of a healthy node."""
-    room = dict(node.room)
-    for each in node.devices:
+    capacity = dict(node.capacity)
+    for inventory in node.devices:
         # The plugin advertises each device once per slot.
-        shares = sum(device.slots for device in each.devices if device.is_healthy)
-        room[each.family.resource] = str(shares)
+        shares = sum(device.slots for device in inventory.devices if device.is_healthy)
+        capacity[inventory.family.resource] = str(shares)
     ready = {
         "type": "Ready",
         "status": "True",
         "reason": "KubeletReady",
         "message": "kubelet is posting ready status",
-        "lastHeartbeatTime": stamp(when),
-        "lastTransitionTime": stamp(when),
+        "lastHeartbeatTime": format_time(when),
+        "lastTransitionTime": format_time(when),
     }
-    return {"capacity": room, "allocatable": room, "conditions": [ready]}
+    return {"capacity": capacity, "allocatable": capacity, "conditions": [ready]}
 
 
 def pod_status(report: ReportPhase, *, when: datetime) -> Body:
     is_running = report.phase == "Running"
-    told = {"reason": report.reason, "message": report.why}
-    listed = {
+    explanation = {"reason": report.reason, "message": report.error}
+    statuses = {
         "conditions": _conditions(is_running=is_running, when=when),
         "containerStatuses": [
-            _container_status(each, report, when=when) for each in report.pod.spec.containers
+            _container_status(container, report, when=when)
+            for container in report.pod.spec.containers
         ],
     }
-    started = {"startTime": stamp(when)} if is_running else {}
-    return {"phase": report.phase, **started, **listed} | {k: v for k, v in told.items() if v}
+    started = {"startTime": format_time(when)} if is_running else {}
+    return {"phase": report.phase, **started, **statuses} | {
+        k: v for k, v in explanation.items() if v
+    }
 
 
-def stamp(when: datetime) -> str:
+def format_time(when: datetime) -> str:
     """Format a metav1.Time."""
     return when.strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def micro_stamp(when: datetime) -> str:
+def format_micro_time(when: datetime) -> str:
     """Format a metav1.MicroTime."""
     return when.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def _conditions(*, is_running: bool, when: datetime) -> list[Body]:
-    facts = {
+    statuses = {
         "PodScheduled": True,
         "Initialized": True,
         "ContainersReady": is_running,
         "Ready": is_running,
     }
     return [
-        {"type": name, "status": str(is_so), "lastTransitionTime": stamp(when)}
-        for name, is_so in facts.items()
+        {"type": name, "status": str(is_true), "lastTransitionTime": format_time(when)}
+        for name, is_true in statuses.items()
     ]
 
 
 def _container_status(container: Container, report: ReportPhase, *, when: datetime) -> Body:
     if report.phase == "Running":
-        state: Body = {"running": {"startedAt": stamp(when)}}
+        state: Body = {"running": {"startedAt": format_time(when)}}
     elif report.reason:
         state = {"waiting": {"reason": "ContainerCreating"}}
     else:
         reason = "Error" if report.exit_code else "Completed"
-        ended = {"exitCode": report.exit_code, "reason": reason, "finishedAt": stamp(when)}
-        state = {"terminated": ended}
+        terminated = {
+            "exitCode": report.exit_code,
+            "reason": reason,
+            "finishedAt": format_time(when),
+        }
+        state = {"terminated": terminated}
     return {
         "name": container.name,
         "image": container.image,

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-FOR_EVER: Final = float("inf")
+FOREVER: Final = float("inf")
 
 START_S: Final = "standin.springtide.io/start-s"
 RUN_S: Final = "standin.springtide.io/run-s"
@@ -40,7 +40,7 @@ class NodeBehavior(msgspec.Struct, frozen=True, kw_only=True):
     allocates: PluginBehavior = PluginBehavior.ANSWERS
     allocate_s: float = 0.0
     start_s: float = 0.0
-    run_s: float = FOR_EVER
+    run_s: float = FOREVER
     stop_s: float = 0.0
     exit_code: int = 0
 
@@ -48,13 +48,13 @@ class NodeBehavior(msgspec.Struct, frozen=True, kw_only=True):
 HEALTHY: Final = NodeBehavior()
 
 
-def behavior_for_pod(conduct: NodeBehavior, annotations: Mapping[str, str]) -> NodeBehavior:
+def behavior_for_pod(behavior: NodeBehavior, annotations: Mapping[str, str]) -> NodeBehavior:
     """Apply a pod's annotation overrides."""
     return msgspec.structs.replace(
-        conduct,
-        start_s=float(annotations.get(START_S, conduct.start_s)),
-        run_s=float(annotations.get(RUN_S, conduct.run_s)),
-        stop_s=float(annotations.get(STOP_S, conduct.stop_s)),
-        exit_code=int(annotations.get(EXIT_CODE, conduct.exit_code)),
-        allocates=PluginBehavior(annotations.get(ALLOCATES, conduct.allocates)),
+        behavior,
+        start_s=float(annotations.get(START_S, behavior.start_s)),
+        run_s=float(annotations.get(RUN_S, behavior.run_s)),
+        stop_s=float(annotations.get(STOP_S, behavior.stop_s)),
+        exit_code=int(annotations.get(EXIT_CODE, behavior.exit_code)),
+        allocates=PluginBehavior(annotations.get(ALLOCATES, behavior.allocates)),
     )

@@ -40,7 +40,7 @@ class Family(msgspec.Struct, frozen=True, kw_only=True):
 
     resource: str
     register: str
-    work: str
+    to_allocate: str
     handshake: str = ""
     reported: str = REPORTED
     encode: Callable[[Sequence[Device]], str] = encode_json
@@ -49,7 +49,7 @@ class Family(msgspec.Struct, frozen=True, kw_only=True):
 NVIDIA: Final = Family(
     resource="nvidia.com/gpu",
     register="hami.io/node-nvidia-register",
-    work="hami.io/vgpu-devices-to-allocate",
+    to_allocate="hami.io/vgpu-devices-to-allocate",
 )
 
 
@@ -76,60 +76,60 @@ def pending_annotations(
     devices: Sequence[Devices], annotations: Mapping[str, str], *, when: str
 ) -> dict[str, str]:
     """Return the node annotations that need updating."""
-    written: dict[str, str] = {}
-    for each in devices:
-        family, told = each.family, each.family.encode(each.devices)
-        if annotations.get(family.register) != told:
-            written[family.register] = told
-        asked = annotations.get(family.handshake, "")
-        if family.handshake and (family.register in written or REQUESTING in asked):
-            written[family.handshake] = f"{family.reported}{when}"
-    return written
+    updates: dict[str, str] = {}
+    for inventory in devices:
+        family, encoded = inventory.family, inventory.family.encode(inventory.devices)
+        if annotations.get(family.register) != encoded:
+            updates[family.register] = encoded
+        handshake = annotations.get(family.handshake, "")
+        if family.handshake and (family.register in updates or REQUESTING in handshake):
+            updates[family.handshake] = f"{family.reported}{when}"
+    return updates
 
 
 async def allocate(
-    cluster: Cluster, name: str, seeing: PluginCache, asked: Pod, *, family: Family
+    cluster: Cluster, name: str, cache: PluginCache, pod: Pod, *, family: Family
 ) -> None:
     """Allocate devices for all containers, or raise `AllocationError`."""
-    for container in asked.all_containers:
+    for container in pod.all_containers:
         count = container.count(family.resource)
         if count:
-            asked = await _allocate_next(cluster, name, seeing, asked, family=family, count=count)
+            pod = await _allocate_next(cluster, name, cache, pod, family=family, count=count)
 
 
-async def fail(cluster: Cluster, name: str, seeing: PluginCache, asked: Pod) -> None:
+async def fail(cluster: Cluster, name: str, cache: PluginCache, pod: Pod) -> None:
     """Mark the pod that is about to be bound as failed, and free the lock."""
-    owner = await _owner(cluster, name, seeing, asked)
+    owner = await _owner(cluster, name, cache, pod)
     if owner is not None:
-        await _close(cluster, name, seeing, owner, {keys.BIND_PHASE: keys.BIND_FAILED})
+        await _finish_allocation(cluster, name, cache, owner, {keys.BIND_PHASE: keys.BIND_FAILED})
 
 
 async def _allocate_next(
-    cluster: Cluster, name: str, seeing: PluginCache, asked: Pod, *, family: Family, count: int
+    cluster: Cluster, name: str, cache: PluginCache, pod: Pod, *, family: Family, count: int
 ) -> Pod:
     """Handle one Allocate call and return the updated pod, since the cache may lag."""
-    owner = await _owner(cluster, name, seeing, asked)
+    owner = await _owner(cluster, name, cache, pod)
     if owner is None:
         raise AllocationError(f"no binding pod found on node {name}")
-    left = owner.metadata.annotations.get(family.work, "")
+    pending = owner.metadata.annotations.get(family.to_allocate, "")
     try:
-        remaining = pop_container(left, count)
-    except (MalformedAnnotationError, AllocationError) as fault:
-        await _close(cluster, name, seeing, owner, {keys.BIND_PHASE: keys.BIND_FAILED})
-        raise AllocationError(str(fault)) from fault
-    written = {family.work: remaining}
+        remaining = pop_container(pending, count)
+    except (MalformedAnnotationError, AllocationError) as error:
+        await _finish_allocation(cluster, name, cache, owner, {keys.BIND_PHASE: keys.BIND_FAILED})
+        raise AllocationError(str(error)) from error
+    updates = {family.to_allocate: remaining}
     if "," in remaining:
-        await _write(cluster, owner, written)
+        await _write(cluster, owner, updates)
     else:
-        written |= {keys.BIND_PHASE: SUCCESS}
-        await _close(cluster, name, seeing, owner, written)
-    return _with(owner, written) if owner.metadata.uid == asked.metadata.uid else asked
+        updates |= {keys.BIND_PHASE: SUCCESS}
+        await _finish_allocation(cluster, name, cache, owner, updates)
+    return _with_annotations(owner, updates) if owner.metadata.uid == pod.metadata.uid else pod
 
 
-def pop_container(left: str, count: int) -> str:
+def pop_container(pending: str, count: int) -> str:
     """Remove the first container's entry; raise `AllocationError` if its count differs."""
-    segments: list[tuple[DeviceGrant, ...]] = list(containers.entries(left)) if left else []
-    position = next((at for at, each in enumerate(segments) if each), None)
+    segments: list[tuple[DeviceGrant, ...]] = list(containers.entries(pending)) if pending else []
+    position = next((index for index, grants in enumerate(segments) if grants), None)
     if position is None:
         raise AllocationError("device request not found")
     if len(segments[position]) != count:
@@ -138,22 +138,24 @@ def pop_container(left: str, count: int) -> str:
     return containers.encode(segments)
 
 
-async def _owner(cluster: Cluster, name: str, seeing: PluginCache, asked: Pod) -> Pod | None:
+async def _owner(cluster: Cluster, name: str, cache: PluginCache, pod: Pod) -> Pod | None:
     """Return the pod being allocated."""
-    holder = lock_owner(seeing.node)
-    if holder == asked.key:
+    holder = lock_owner(cache.node)
+    if holder == pod.key:
         # The lock was seen, so what the scheduler wrote before it was, too.
-        return asked
-    seeing.node = await cluster.read(NODE, name)
-    holder = lock_owner(seeing.node)
+        return pod
+    cache.node = await cluster.read(NODE, name)
+    holder = lock_owner(cache.node)
     if holder:
         namespace, _, pod_name = holder.partition("/")
         try:
             return await cluster.read(POD, pod_name, namespace=namespace)
-        except NotFoundError as fault:
-            raise AllocationError(str(fault)) from fault
-    known = {**seeing.pods, asked.metadata.uid: asked}
-    return next((each for each in known.values() if _is_about_to_be_bound(each, name)), None)
+        except NotFoundError as error:
+            raise AllocationError(str(error)) from error
+    pods = {**cache.pods, pod.metadata.uid: pod}
+    return next(
+        (candidate for candidate in pods.values() if _is_being_bound(candidate, name)), None
+    )
 
 
 def lock_owner(node: Node | None) -> str:
@@ -163,46 +165,46 @@ def lock_owner(node: Node | None) -> str:
     return f"{parts[1]}/{parts[2]}" if len(parts) == _LOCK_PARTS else ""
 
 
-def _is_about_to_be_bound(each: Pod, name: str) -> bool:
-    annotations = each.metadata.annotations
+def _is_being_bound(pod: Pod, name: str) -> bool:
+    annotations = pod.metadata.annotations
     return (
-        each.status.phase == "Pending"
+        pod.status.phase == "Pending"
         and BIND_TIME in annotations
         and annotations.get(keys.BIND_PHASE) in PENDING
         and annotations.get(keys.NODE) == name
     )
 
 
-async def _close(
-    cluster: Cluster, name: str, seeing: PluginCache, owner: Pod, written: dict[str, str]
+async def _finish_allocation(
+    cluster: Cluster, name: str, cache: PluginCache, owner: Pod, updates: dict[str, str]
 ) -> None:
     """Write the final bind phase, and release the lock if this pod holds it."""
-    await _write(cluster, owner, written)
+    await _write(cluster, owner, updates)
     for _ in range(RELEASES_MAX):
-        if lock_owner(seeing.node) != owner.key:
+        if lock_owner(cache.node) != owner.key:
             return
         try:
-            await _unlock(cluster, name, seeing)
+            await _unlock(cluster, name, cache)
         except ConflictError:
-            seeing.node = await cluster.read(NODE, name)
+            cache.node = await cluster.read(NODE, name)
         else:
             return
 
 
-async def _unlock(cluster: Cluster, name: str, seeing: PluginCache) -> None:
-    assert seeing.node is not None
-    version = seeing.node.metadata.resource_version
+async def _unlock(cluster: Cluster, name: str, cache: PluginCache) -> None:
+    assert cache.node is not None
+    version = cache.node.metadata.resource_version
     target = node_ref(name, version=version)
     await cluster.patch(target, MetadataPatch(annotations={LOCK: None}))
 
 
-async def _write(cluster: Cluster, owner: Pod, written: dict[str, str]) -> None:
+async def _write(cluster: Cluster, owner: Pod, updates: dict[str, str]) -> None:
     metadata = owner.metadata
     target: ObjectRef = pod_ref(metadata.namespace, metadata.name, uid=metadata.uid)
-    await cluster.patch(target, MetadataPatch(annotations=written))
+    await cluster.patch(target, MetadataPatch(annotations=updates))
 
 
-def _with(owner: Pod, written: dict[str, str]) -> Pod:
-    annotations = {**owner.metadata.annotations, **written}
+def _with_annotations(owner: Pod, updates: dict[str, str]) -> Pod:
+    annotations = {**owner.metadata.annotations, **updates}
     metadata = msgspec.structs.replace(owner.metadata, annotations=annotations)
     return msgspec.structs.replace(owner, metadata=metadata)

@@ -20,59 +20,64 @@ BOUND: Final = WatchScope(fields="spec.nodeName!=")
 
 class NodeFleet:
     def __init__(
-        self, cluster: Cluster, hands: KubeletClient, nodes: Iterable[FakeNode], *, pace: NodeTiming
+        self,
+        cluster: Cluster,
+        client: KubeletClient,
+        nodes: Iterable[FakeNode],
+        *,
+        timing: NodeTiming,
     ) -> None:
         self._cluster = cluster
-        self._workers = {each.name: NodeWorker(cluster, hands, pace, each) for each in nodes}
-        self._homes: dict[str, str] = {}
+        self._workers = {node.name: NodeWorker(cluster, client, timing, node) for node in nodes}
+        self._node_names: dict[str, str] = {}
 
     async def run(self) -> Never:
         """Keep all nodes alive until cancelled."""
         async with asyncio.TaskGroup() as group:
             for worker in self._workers.values():
                 group.create_task(worker.run())
-            group.create_task(self._cluster.follow(NODE, self._hear_node))
-            group.create_task(self._cluster.follow(POD, self._hear_pod, scope=BOUND))
+            group.create_task(self._cluster.follow(NODE, self._on_node_event))
+            group.create_task(self._cluster.follow(POD, self._on_pod_event, scope=BOUND))
         raise AssertionError("a fleet runs until it is cancelled")
 
-    async def order(self, name: str, conduct: NodeBehavior) -> None:
+    async def set_behavior(self, name: str, behavior: NodeBehavior) -> None:
         """Change a node's behavior."""
-        await self._workers[name].order(conduct)
+        await self._workers[name].set_behavior(behavior)
 
     async def join(self, name: str) -> None:
         """Register a deleted node again, as a kubelet restart would."""
         await self._workers[name].join()
 
-    async def _hear_node(self, change: InformerEvent[Node]) -> None:
+    async def _on_node_event(self, change: InformerEvent[Node]) -> None:
         match change:
             case Added(record=node) | Updated(record=node):
                 if node.metadata.name in self._workers:
-                    self._workers[node.metadata.name].see(node)
+                    self._workers[node.metadata.name].update_node(node)
             case Deleted(key=name):
                 if name in self._workers:
-                    self._workers[name].see(None)
+                    self._workers[name].update_node(None)
             case _:
                 pass
 
-    async def _hear_pod(self, change: InformerEvent[Pod]) -> None:
+    async def _on_pod_event(self, change: InformerEvent[Pod]) -> None:
         match change:
             case Added(record=pod) | Updated(record=pod):
-                await self._place(pod)
+                await self._upsert_pod(pod)
             case Deleted(uid=uid):
-                await self._drop(uid)
+                await self._delete_pod(uid)
             case _:
                 pass
 
-    async def _place(self, pod: Pod) -> None:
+    async def _upsert_pod(self, pod: Pod) -> None:
         name, uid = pod.spec.node_name, pod.metadata.uid
         if name in self._workers:
-            self._homes[uid] = name
+            self._node_names[uid] = name
             worker = self._workers[name]
-            worker.seeing.pods[uid] = pod
+            worker.cache.pods[uid] = pod
             await worker.inbox.put(PodUpdated(pod))
 
-    async def _drop(self, uid: str) -> None:
-        name = self._homes.pop(uid, None)
+    async def _delete_pod(self, uid: str) -> None:
+        name = self._node_names.pop(uid, None)
         if name is not None:
-            self._workers[name].seeing.pods.pop(uid, None)
+            self._workers[name].cache.pods.pop(uid, None)
             await self._workers[name].inbox.put(PodDeleted(uid))

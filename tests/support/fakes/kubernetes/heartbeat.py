@@ -7,7 +7,7 @@ import msgspec
 
 from springtide.edge.cluster import AlreadyExistsError, Cluster, ClusterError
 from springtide.model.lease import Lease
-from tests.support.fakes.kubernetes.api_objects import micro_stamp
+from tests.support.fakes.kubernetes.api_objects import format_micro_time
 
 NAMESPACE: Final = "kube-node-lease"
 LEASE_S: Final = 40
@@ -23,20 +23,20 @@ class Heartbeat:
 
     async def renew(self, when: datetime) -> None:
         try:
-            lease = self._lease or await self._first(when)
-            renewed = msgspec.structs.replace(lease, renewed=micro_stamp(when))
+            lease = self._lease or await self._create_or_read(when)
+            renewed = msgspec.structs.replace(lease, renewed=format_micro_time(when))
             self._lease = await self._cluster.replace_lease(renewed)
         except ClusterError:
             self._lease = None
             raise
 
-    async def _first(self, when: datetime) -> Lease:
+    async def _create_or_read(self, when: datetime) -> Lease:
         lease = Lease(
             namespace=NAMESPACE,
             name=self._name,
             holder=self._name,
             duration_s=LEASE_S,
-            renewed=micro_stamp(when),
+            renewed=format_micro_time(when),
         )
         try:
             return await self._cluster.create_lease(lease)

@@ -16,7 +16,7 @@ from tests.support.fakes.kubernetes.hpa_behavior import (
     LimitedReplicas,
     apply_default_limits,
     apply_policies,
-    highest,
+    highest_recommendation,
     record_recommendation,
     record_scale_event,
     stabilize,
@@ -26,7 +26,7 @@ from tests.support.fakes.kubernetes.hpa_calculator import (
     Metric,
     Scale,
     Tolerance,
-    combined,
+    combine_proposals,
     proposal,
 )
 
@@ -60,95 +60,99 @@ class ReconcileResult(msgspec.Struct, frozen=True, kw_only=True):
 
 def reconcile(
     autoscaler: Autoscaler,
-    memory: HpaHistory,
+    history: HpaHistory,
     *,
     scale: Scale,
-    answers: Sequence[Items | None],
+    metric_values: Sequence[Items | None],
     now_s: float,
 ) -> tuple[HpaHistory, ReconcileResult]:
-    """Run one sync and return its result and the new history. `answers` are per metric."""
-    wanted, bounds = scale.wanted, autoscaler.bounds
-    if not memory.proposed:
-        memory = record_recommendation(memory, wanted, now_s=now_s)
+    """Run one sync and return its result and the new history. `metric_values` are per metric."""
+    current, bounds = scale.desired, autoscaler.bounds
+    if not history.recommendations:
+        history = record_recommendation(history, current, now_s=now_s)
     if scale.autoscalers > 1:
-        return memory, ReconcileResult(
-            replicas=wanted, is_active=False, reason=AMBIGUOUS, is_failed=True
+        return history, ReconcileResult(
+            replicas=current, is_active=False, reason=AMBIGUOUS, is_failed=True
         )
-    if wanted == 0 and bounds.least != 0:
-        return memory, ReconcileResult(replicas=0, is_active=False, reason=DISABLED)
-    if not bounds.least <= wanted <= bounds.most:
+    if current == 0 and bounds.minimum != 0:
+        return history, ReconcileResult(replicas=0, is_active=False, reason=DISABLED)
+    if not bounds.minimum <= current <= bounds.maximum:
         # Bounds apply immediately, without reading metrics.
-        bound = bounds.most if wanted > bounds.most else bounds.least
-        return _changed(
-            autoscaler, memory, ReconcileResult(replicas=bound), wanted=wanted, now_s=now_s
+        bound = bounds.maximum if current > bounds.maximum else bounds.minimum
+        return _record_if_scaled(
+            autoscaler, history, ReconcileResult(replicas=bound), current=current, now_s=now_s
         )
     proposals = [
         proposal(metric, items, scale=scale, tolerance=autoscaler.tolerance)
-        for metric, items in zip(autoscaler.metrics, answers, strict=True)
+        for metric, items in zip(autoscaler.metrics, metric_values, strict=True)
     ]
-    found = combined(proposals, wanted=wanted)
-    if found.replicas is None:
-        return memory, ReconcileResult(
-            replicas=wanted, is_active=False, reason=found.reason, is_failed=True
+    proposed = combine_proposals(proposals, current=current)
+    if proposed.replicas is None:
+        return history, ReconcileResult(
+            replicas=current, is_active=False, reason=proposed.reason, is_failed=True
         )
-    memory, (replicas, limit) = _normalize(
-        autoscaler, memory, found.replicas, wanted=wanted, now_s=now_s
+    history, (replicas, limit) = _normalize(
+        autoscaler, history, proposed.replicas, current=current, now_s=now_s
     )
     outcome = ReconcileResult(
-        replicas=replicas, reason=VALID, limit=limit, is_failed=bool(found.reason)
+        replicas=replicas, reason=VALID, limit=limit, is_failed=bool(proposed.reason)
     )
-    return _changed(autoscaler, memory, outcome, wanted=wanted, now_s=now_s)
+    return _record_if_scaled(autoscaler, history, outcome, current=current, now_s=now_s)
 
 
 def _normalize(
-    autoscaler: Autoscaler, memory: HpaHistory, replicas: int, *, wanted: int, now_s: float
+    autoscaler: Autoscaler, history: HpaHistory, replicas: int, *, current: int, now_s: float
 ) -> tuple[HpaHistory, LimitedReplicas]:
     """Record a recommendation, then apply stabilization, policies and bounds."""
-    after, behavior = record_recommendation(memory, replicas, now_s=now_s), autoscaler.behavior
+    after, behavior = record_recommendation(history, replicas, now_s=now_s), autoscaler.behavior
     if behavior is None:
         window_s = autoscaler.down_window_s
-        steady = highest(memory, replicas, window_s=window_s, now_s=now_s)
-        return after, apply_default_limits(steady, wanted=wanted, bounds=autoscaler.bounds)
-    steady = stabilize(memory, replicas, wanted=wanted, behavior=behavior, now_s=now_s)
-    held = apply_policies(
-        memory,
-        steady,
-        wanted=wanted,
+        stabilized = highest_recommendation(history, replicas, window_s=window_s, now_s=now_s)
+        return after, apply_default_limits(stabilized, current=current, bounds=autoscaler.bounds)
+    stabilized = stabilize(history, replicas, current=current, behavior=behavior, now_s=now_s)
+    limited = apply_policies(
+        history,
+        stabilized,
+        current=current,
         behavior=behavior,
         bounds=autoscaler.bounds,
         now_s=now_s,
     )
-    return after, held
+    return after, limited
 
 
-def _changed(
+def _record_if_scaled(
     autoscaler: Autoscaler,
-    memory: HpaHistory,
+    history: HpaHistory,
     outcome: ReconcileResult,
     *,
-    wanted: int,
+    current: int,
     now_s: float,
 ) -> tuple[HpaHistory, ReconcileResult]:
     """Record a scale event if the count changed and a behavior is set."""
-    change = outcome.replicas - wanted
+    change = outcome.replicas - current
     if change and autoscaler.behavior is not None:
-        memory = record_scale_event(memory, change, now_s=now_s)
-    return memory, outcome
+        history = record_scale_event(history, change, now_s=now_s)
+    return history, outcome
 
 
 def reconcile_repeatedly(
     autoscaler: Autoscaler,
     scale: Scale,
-    answers: Sequence[Items | None],
+    metric_values: Sequence[Items | None],
     *,
     seconds: int = 120,
 ) -> list[int]:
     """Sync once per second with constant input, and return the counts written."""
-    memory, written = HpaHistory(), [scale.wanted]
+    history, written = HpaHistory(), [scale.desired]
     for now_s in range(seconds):
-        now = msgspec.structs.replace(scale, wanted=written[-1])
-        memory, outcome = reconcile(
-            autoscaler, memory, scale=now, answers=answers, now_s=float(now_s)
+        current_scale = msgspec.structs.replace(scale, desired=written[-1])
+        history, outcome = reconcile(
+            autoscaler,
+            history,
+            scale=current_scale,
+            metric_values=metric_values,
+            now_s=float(now_s),
         )
         if outcome.replicas != written[-1]:
             written.append(outcome.replicas)

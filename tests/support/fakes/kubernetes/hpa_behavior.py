@@ -50,7 +50,7 @@ class Behavior(msgspec.Struct, frozen=True, kw_only=True):
 class HpaHistory(msgspec.Struct, frozen=True, kw_only=True):
     """Past recommendations and scale events."""
 
-    proposed: tuple[Entry, ...] = ()
+    recommendations: tuple[Entry, ...] = ()
     added: tuple[Entry, ...] = ()
     removed: tuple[Entry, ...] = ()
 
@@ -58,101 +58,105 @@ class HpaHistory(msgspec.Struct, frozen=True, kw_only=True):
 class Bounds(msgspec.Struct, frozen=True, kw_only=True):
     """minReplicas and maxReplicas."""
 
-    least: int
-    most: int
+    minimum: int
+    maximum: int
 
 
 LimitedReplicas = tuple[int, str]
 """A replica count and the limiting reason, if any."""
 
 
-def record_recommendation(memory: HpaHistory, replicas: int, *, now_s: float) -> HpaHistory:
-    kept = (*memory.proposed, (now_s, replicas))[-ENTRIES_MAX:]
-    return msgspec.structs.replace(memory, proposed=kept)
+def record_recommendation(history: HpaHistory, replicas: int, *, now_s: float) -> HpaHistory:
+    entries = (*history.recommendations, (now_s, replicas))[-ENTRIES_MAX:]
+    return msgspec.structs.replace(history, recommendations=entries)
 
 
-def record_scale_event(memory: HpaHistory, change: int, *, now_s: float) -> HpaHistory:
+def record_scale_event(history: HpaHistory, change: int, *, now_s: float) -> HpaHistory:
     if change > 0:
-        kept = (*memory.added, (now_s, change))[-ENTRIES_MAX:]
-        return msgspec.structs.replace(memory, added=kept)
-    kept = (*memory.removed, (now_s, -change))[-ENTRIES_MAX:]
-    return msgspec.structs.replace(memory, removed=kept)
+        entries = (*history.added, (now_s, change))[-ENTRIES_MAX:]
+        return msgspec.structs.replace(history, added=entries)
+    entries = (*history.removed, (now_s, -change))[-ENTRIES_MAX:]
+    return msgspec.structs.replace(history, removed=entries)
 
 
 def stabilize(
-    memory: HpaHistory, replicas: int, *, wanted: int, behavior: Behavior, now_s: float
+    history: HpaHistory, replicas: int, *, current: int, behavior: Behavior, now_s: float
 ) -> int:
     """Use the window's minimum for scale-up and its maximum for scale-down."""
-    up = min([replicas, *_since(memory.proposed, now_s - behavior.up.window_s)])
-    down = highest(memory, replicas, window_s=behavior.down.window_s, now_s=now_s)
-    return min(max(wanted, up), down)
+    up = min([replicas, *_since(history.recommendations, now_s - behavior.up.window_s)])
+    down = highest_recommendation(history, replicas, window_s=behavior.down.window_s, now_s=now_s)
+    return min(max(current, up), down)
 
 
-def highest(memory: HpaHistory, replicas: int, *, window_s: float, now_s: float) -> int:
+def highest_recommendation(
+    history: HpaHistory, replicas: int, *, window_s: float, now_s: float
+) -> int:
     """Return the highest recommendation in the window, including this one."""
-    return max([replicas, *_since(memory.proposed, now_s - window_s)])
+    return max([replicas, *_since(history.recommendations, now_s - window_s)])
 
 
 def apply_policies(
-    memory: HpaHistory,
+    history: HpaHistory,
     replicas: int,
     *,
-    wanted: int,
+    current: int,
     behavior: Behavior,
     bounds: Bounds,
     now_s: float,
 ) -> LimitedReplicas:
-    if replicas > wanted:
-        limit = max(wanted, _up_limit(behavior.up, memory, wanted=wanted, now_s=now_s))
-        reason = "ScaleUpLimit" if limit < bounds.most else "TooManyReplicas"
-        most = min(limit, bounds.most)
-        return (most, reason) if replicas > most else (replicas, "")
-    if replicas < wanted:
-        limit = min(wanted, _down_limit(behavior.down, memory, wanted=wanted, now_s=now_s))
-        reason = "ScaleDownLimit" if limit > bounds.least else "TooFewReplicas"
-        least = max(limit, bounds.least)
-        return (least, reason) if replicas < least else (replicas, "")
+    if replicas > current:
+        limit = max(current, _up_limit(behavior.up, history, current=current, now_s=now_s))
+        reason = "ScaleUpLimit" if limit < bounds.maximum else "TooManyReplicas"
+        upper = min(limit, bounds.maximum)
+        return (upper, reason) if replicas > upper else (replicas, "")
+    if replicas < current:
+        limit = min(current, _down_limit(behavior.down, history, current=current, now_s=now_s))
+        reason = "ScaleDownLimit" if limit > bounds.minimum else "TooFewReplicas"
+        lower = max(limit, bounds.minimum)
+        return (lower, reason) if replicas < lower else (replicas, "")
     return replicas, ""
 
 
-def apply_default_limits(replicas: int, *, wanted: int, bounds: Bounds) -> LimitedReplicas:
+def apply_default_limits(replicas: int, *, current: int, bounds: Bounds) -> LimitedReplicas:
     """Without a behavior, scale up to at most twice the count or four replicas."""
-    growth = max(2 * wanted, 4)
-    if replicas > min(growth, bounds.most):
-        is_growth = growth < bounds.most
-        return min(growth, bounds.most), "ScaleUpLimit" if is_growth else "TooManyReplicas"
-    return (bounds.least, "TooFewReplicas") if replicas < bounds.least else (replicas, "")
+    limit = max(2 * current, 4)
+    if replicas > min(limit, bounds.maximum):
+        is_rate_limited = limit < bounds.maximum
+        return min(limit, bounds.maximum), "ScaleUpLimit" if is_rate_limited else "TooManyReplicas"
+    return (bounds.minimum, "TooFewReplicas") if replicas < bounds.minimum else (replicas, "")
 
 
-def _up_limit(rules: Rules, memory: HpaHistory, *, wanted: int, now_s: float) -> int:
+def _up_limit(rules: Rules, history: HpaHistory, *, current: int, now_s: float) -> int:
     if rules.select == "Disabled":
-        return wanted
+        return current
     limits = [
-        start + each.value if each.kind == "Pods" else math.ceil(start * (1 + each.value / 100))
-        for each, start in _starts(rules, memory, wanted, now_s)
+        start + policy.value
+        if policy.kind == "Pods"
+        else math.ceil(start * (1 + policy.value / 100))
+        for policy, start in _period_starts(rules, history, current, now_s)
     ]
     return min((max if rules.select == "Max" else min)(limits), INT32_MAX)
 
 
-def _down_limit(rules: Rules, memory: HpaHistory, *, wanted: int, now_s: float) -> int:
+def _down_limit(rules: Rules, history: HpaHistory, *, current: int, now_s: float) -> int:
     if rules.select == "Disabled":
-        return wanted
+        return current
     limits = [
-        start - each.value if each.kind == "Pods" else int(start * (1 - each.value / 100))
-        for each, start in _starts(rules, memory, wanted, now_s)
+        start - policy.value if policy.kind == "Pods" else int(start * (1 - policy.value / 100))
+        for policy, start in _period_starts(rules, history, current, now_s)
     ]
     return (min if rules.select == "Max" else max)(limits)
 
 
-def _starts(
-    rules: Rules, memory: HpaHistory, wanted: int, now_s: float
+def _period_starts(
+    rules: Rules, history: HpaHistory, current: int, now_s: float
 ) -> Iterable[tuple[Policy, int]]:
     """Return each policy with the replicas at the start of its period."""
-    for each in rules.policies:
-        since_s = now_s - each.period_s
-        added, removed = sum(_since(memory.added, since_s)), sum(_since(memory.removed, since_s))
-        yield each, wanted - added + removed
+    for policy in rules.policies:
+        since_s = now_s - policy.period_s
+        added, removed = sum(_since(history.added, since_s)), sum(_since(history.removed, since_s))
+        yield policy, current - added + removed
 
 
 def _since(entries: Sequence[Entry], since_s: float) -> list[int]:
-    return [number for when_s, number in entries if when_s > since_s]
+    return [count for when_s, count in entries if when_s > since_s]

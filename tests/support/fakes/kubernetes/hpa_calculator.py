@@ -21,8 +21,8 @@ Items = Sequence[int]
 class Scale(msgspec.Struct, frozen=True, kw_only=True):
     """Desired, current and ready replicas, and the number of HPAs that select the pods."""
 
-    wanted: int
-    there: int
+    desired: int
+    current: int
     ready: int = 0
     autoscalers: int = 1
 
@@ -67,28 +67,28 @@ def proposal(
     total = sum(items)
     if metric.kind == "Value":
         return _by_value(total / metric.target_milli, scale, tolerance)
-    if tolerance.covers(_share(total, metric.target_milli * scale.there)):
-        return scale.there
+    if tolerance.covers(_divide(total, metric.target_milli * scale.current)):
+        return scale.current
     return _capped(total / metric.target_milli)
 
 
-def combined(proposals: Sequence[int | None], *, wanted: int) -> Proposal:
+def combine_proposals(proposals: Sequence[int | None], *, current: int) -> Proposal:
     """Return the largest recommendation; a failed metric blocks scale-down."""
-    known = [each for each in proposals if each is not None]
-    reason = FAILED if len(known) < len(proposals) else ""
-    best = max(known, default=None)
-    if best is None or (reason and best < wanted):
+    valid = [replicas for replicas in proposals if replicas is not None]
+    reason = FAILED if len(valid) < len(proposals) else ""
+    best = max(valid, default=None)
+    if best is None or (reason and best < current):
         return Proposal(replicas=None, reason=reason)
     return Proposal(replicas=best, reason=reason)
 
 
 def _by_value(ratio: float, scale: Scale, tolerance: Tolerance) -> int:
-    if scale.wanted == 0:
+    if scale.desired == 0:
         return _capped(ratio)
-    return scale.wanted if tolerance.covers(ratio) else _capped(ratio * scale.ready)
+    return scale.desired if tolerance.covers(ratio) else _capped(ratio * scale.ready)
 
 
-def _share(total: int, divisor: int) -> float:
+def _divide(total: int, divisor: int) -> float:
     """Divide with IEEE semantics for a zero divisor."""
     if divisor:
         return total / divisor

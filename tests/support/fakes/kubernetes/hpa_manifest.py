@@ -14,8 +14,8 @@ def autoscaler_of(spec: Json) -> Autoscaler:
     behavior = spec.get("behavior", {})
     up, down = behavior.get("scaleUp", {}), behavior.get("scaleDown", {})
     return Autoscaler(
-        metrics=tuple(_metric(each["external"]) for each in spec["metrics"]),
-        bounds=Bounds(least=spec["minReplicas"], most=spec["maxReplicas"]),
+        metrics=tuple(_metric(metric["external"]) for metric in spec["metrics"]),
+        bounds=Bounds(minimum=spec["minReplicas"], maximum=spec["maxReplicas"]),
         behavior=Behavior(up=_rules(up, UP), down=_rules(down, DOWN)),
         tolerance=Tolerance(up=_tolerance(up), down=_tolerance(down)),
     )
@@ -23,18 +23,18 @@ def autoscaler_of(spec: Json) -> Autoscaler:
 
 def _metric(external: Json) -> Metric:
     target = external["target"]
-    written = target["averageValue" if target["type"] == "AverageValue" else "value"]
+    amount = target["averageValue" if target["type"] == "AverageValue" else "value"]
     return Metric(
         name=external["metric"]["name"],
         kind=target["type"],
-        target_milli=int(Decimal(written) * MILLI),
+        target_milli=int(Decimal(amount) * MILLI),
     )
 
 
 def _rules(direction: Json, default: Rules) -> Rules:
     policies = tuple(
-        Policy(kind=each["type"], value=each["value"], period_s=each["periodSeconds"])
-        for each in direction.get("policies", ())
+        Policy(kind=policy["type"], value=policy["value"], period_s=policy["periodSeconds"])
+        for policy in direction.get("policies", ())
     )
     return Rules(
         window_s=direction.get("stabilizationWindowSeconds", default.window_s),

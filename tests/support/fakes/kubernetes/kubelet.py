@@ -12,7 +12,7 @@ from typing import Final, TypeAlias, assert_never
 import msgspec
 
 from tests.support.fakes.kubernetes.behavior import (
-    FOR_EVER,
+    FOREVER,
     HEALTHY,
     NodeBehavior,
     behavior_for_pod,
@@ -38,16 +38,16 @@ class PodState(msgspec.Struct, frozen=True, kw_only=True):
 
     pod: Pod
     stage: PodStage
-    until_s: float = FOR_EVER
-    why: str = ""
+    until_s: float = FOREVER
+    error: str = ""
 
 
 class Kubelet(msgspec.Struct, frozen=True, kw_only=True):
-    """The kubelet's state; `work` is by UID, in arrival order."""
+    """The kubelet's state; `pods` is by UID, in arrival order."""
 
     node: str
-    conduct: NodeBehavior = HEALTHY
-    work: Mapping[str, PodState] = {}
+    behavior: NodeBehavior = HEALTHY
+    pods: Mapping[str, PodState] = {}
 
 
 class PodUpdated(msgspec.Struct, frozen=True):
@@ -59,14 +59,14 @@ class PodDeleted(msgspec.Struct, frozen=True):
 
 
 class AllocationFinished(msgspec.Struct, frozen=True):
-    """`why` is the error message, or empty on success."""
+    """`error` is the error message, or empty on success."""
 
     uid: str
-    why: str = ""
+    error: str = ""
 
 
 class BehaviorChanged(msgspec.Struct, frozen=True):
-    conduct: NodeBehavior
+    behavior: NodeBehavior
 
 
 class TimerFired(msgspec.Struct, frozen=True):
@@ -83,13 +83,13 @@ class Allocate(msgspec.Struct, frozen=True):
 
 
 class ReportPhase(msgspec.Struct, frozen=True, kw_only=True):
-    """Write a pod's phase; `reason` and `why` describe a failure."""
+    """Write a pod's phase; `reason` and `error` describe a failure."""
 
     pod: Pod
     phase: str
     exit_code: int = 0
     reason: str = ""
-    why: str = ""
+    error: str = ""
 
 
 class Remove(msgspec.Struct, frozen=True):
@@ -110,39 +110,39 @@ Command: TypeAlias = Allocate | ReportPhase | Remove | WakeAt
 def step(kubelet: Kubelet, event: Event, *, now_s: float) -> tuple[Kubelet, tuple[Command, ...]]:
     """Apply an event and return the new state and commands."""
     after = _apply_event(kubelet, event, now_s)
-    if after.conduct.is_silent:
+    if after.behavior.is_silent:
         return after, ()
-    moved, commands = _advance_all(after, now_s)
-    until_s = min((each.until_s for each in moved.work.values()), default=FOR_EVER)
-    wake = () if until_s == FOR_EVER else (WakeAt(until_s),)
-    return moved, (*commands, *wake)
+    advanced, commands = _advance_all(after, now_s)
+    until_s = min((state.until_s for state in advanced.pods.values()), default=FOREVER)
+    wake = () if until_s == FOREVER else (WakeAt(until_s),)
+    return advanced, (*commands, *wake)
 
 
 def _apply_event(kubelet: Kubelet, event: Event, now_s: float) -> Kubelet:
-    work = dict(kubelet.work)
+    pods = dict(kubelet.pods)
     match event:
         case PodUpdated(pod=pod):
-            known = work.get(pod.metadata.uid)
-            work[pod.metadata.uid] = (
-                _arrived(kubelet, pod, now_s)
-                if known is None
-                else msgspec.structs.replace(known, pod=pod)
+            existing = pods.get(pod.metadata.uid)
+            pods[pod.metadata.uid] = (
+                _adopt(kubelet, pod, now_s)
+                if existing is None
+                else msgspec.structs.replace(existing, pod=pod)
             )
         case PodDeleted(uid=uid):
-            work.pop(uid, None)
-        case AllocationFinished(uid=uid, why=why):
-            if uid in work and work[uid].stage is PodStage.ALLOCATING:
-                work[uid] = _answered(kubelet, work[uid].pod, why, now_s)
-        case BehaviorChanged(conduct=conduct):
-            return msgspec.structs.replace(kubelet, conduct=conduct)
+            pods.pop(uid, None)
+        case AllocationFinished(uid=uid, error=error):
+            if uid in pods and pods[uid].stage is PodStage.ALLOCATING:
+                pods[uid] = _after_allocation(kubelet, pods[uid].pod, error, now_s)
+        case BehaviorChanged(behavior=behavior):
+            return msgspec.structs.replace(kubelet, behavior=behavior)
         case TimerFired():
             pass
         case _:
             assert_never(event)
-    return msgspec.structs.replace(kubelet, work=work)
+    return msgspec.structs.replace(kubelet, pods=pods)
 
 
-def _arrived(kubelet: Kubelet, pod: Pod, now_s: float) -> PodState:
+def _adopt(kubelet: Kubelet, pod: Pod, now_s: float) -> PodState:
     """Adopt a pod, which may already be running after a kubelet restart."""
     if pod.has_ended:
         return PodState(pod=pod, stage=PodStage.ENDED)
@@ -151,65 +151,65 @@ def _arrived(kubelet: Kubelet, pod: Pod, now_s: float) -> PodState:
     return PodState(pod=pod, stage=PodStage.WAITING)
 
 
-def _answered(kubelet: Kubelet, pod: Pod, why: str, now_s: float) -> PodState:
-    if why:
-        return PodState(pod=pod, stage=PodStage.REFUSED, why=why)
-    conduct = behavior_for_pod(kubelet.conduct, pod.metadata.annotations)
-    return PodState(pod=pod, stage=PodStage.STARTING, until_s=now_s + conduct.start_s)
+def _after_allocation(kubelet: Kubelet, pod: Pod, error: str, now_s: float) -> PodState:
+    if error:
+        return PodState(pod=pod, stage=PodStage.REFUSED, error=error)
+    behavior = behavior_for_pod(kubelet.behavior, pod.metadata.annotations)
+    return PodState(pod=pod, stage=PodStage.STARTING, until_s=now_s + behavior.start_s)
 
 
 def _running(kubelet: Kubelet, pod: Pod, now_s: float) -> PodState:
-    conduct = behavior_for_pod(kubelet.conduct, pod.metadata.annotations)
-    return PodState(pod=pod, stage=PodStage.RUNNING, until_s=now_s + conduct.run_s)
+    behavior = behavior_for_pod(kubelet.behavior, pod.metadata.annotations)
+    return PodState(pod=pod, stage=PodStage.RUNNING, until_s=now_s + behavior.run_s)
 
 
 def _advance_all(kubelet: Kubelet, now_s: float) -> tuple[Kubelet, tuple[Command, ...]]:
-    work: dict[str, PodState] = {}
+    pods: dict[str, PodState] = {}
     commands: list[Command] = []
-    is_busy = any(each.stage is PodStage.ALLOCATING for each in kubelet.work.values())
-    for uid, each in kubelet.work.items():
-        moved = each
-        if not (is_busy and each.stage is PodStage.WAITING and not each.pod.is_going):
-            moved, done = _advance(kubelet, each, now_s)
-            commands += done
-        is_busy = is_busy or moved.stage is PodStage.ALLOCATING
-        work[uid] = moved
-    return msgspec.structs.replace(kubelet, work=work), tuple(commands)
+    is_busy = any(state.stage is PodStage.ALLOCATING for state in kubelet.pods.values())
+    for uid, state in kubelet.pods.items():
+        advanced = state
+        if not (is_busy and state.stage is PodStage.WAITING and not state.pod.is_terminating):
+            advanced, pod_commands = _advance(kubelet, state, now_s)
+            commands += pod_commands
+        is_busy = is_busy or advanced.stage is PodStage.ALLOCATING
+        pods[uid] = advanced
+    return msgspec.structs.replace(kubelet, pods=pods), tuple(commands)
 
 
 def _advance(
-    kubelet: Kubelet, work: PodState, now_s: float
+    kubelet: Kubelet, state: PodState, now_s: float
 ) -> tuple[PodState, tuple[Command, ...]]:
-    if work.pod.is_going:
-        return _stopped(kubelet, work, now_s)
-    match work.stage:
+    if state.pod.is_terminating:
+        return _stop(kubelet, state, now_s)
+    match state.stage:
         case PodStage.WAITING:
-            return PodState(pod=work.pod, stage=PodStage.ALLOCATING), (Allocate(work.pod),)
+            return PodState(pod=state.pod, stage=PodStage.ALLOCATING), (Allocate(state.pod),)
         case PodStage.REFUSED:
             report = ReportPhase(
-                pod=work.pod, phase="Failed", reason=NOT_ADMITTED, why=work.why, exit_code=1
+                pod=state.pod, phase="Failed", reason=NOT_ADMITTED, error=state.error, exit_code=1
             )
-            return PodState(pod=work.pod, stage=PodStage.ENDED), (report,)
-        case PodStage.STARTING if work.until_s <= now_s:
-            return _running(kubelet, work.pod, now_s), (ReportPhase(pod=work.pod, phase="Running"),)
-        case PodStage.RUNNING if work.until_s <= now_s:
-            code = behavior_for_pod(kubelet.conduct, work.pod.metadata.annotations).exit_code
+            return PodState(pod=state.pod, stage=PodStage.ENDED), (report,)
+        case PodStage.STARTING if state.until_s <= now_s:
+            return _running(kubelet, state.pod, now_s), (
+                ReportPhase(pod=state.pod, phase="Running"),
+            )
+        case PodStage.RUNNING if state.until_s <= now_s:
+            code = behavior_for_pod(kubelet.behavior, state.pod.metadata.annotations).exit_code
             phase = "Failed" if code else "Succeeded"
-            report = ReportPhase(pod=work.pod, phase=phase, exit_code=code)
-            return PodState(pod=work.pod, stage=PodStage.ENDED), (report,)
+            report = ReportPhase(pod=state.pod, phase=phase, exit_code=code)
+            return PodState(pod=state.pod, stage=PodStage.ENDED), (report,)
         case _:
-            return work, ()
+            return state, ()
 
 
-def _stopped(
-    kubelet: Kubelet, work: PodState, now_s: float
-) -> tuple[PodState, tuple[Command, ...]]:
+def _stop(kubelet: Kubelet, state: PodState, now_s: float) -> tuple[PodState, tuple[Command, ...]]:
     """Stop a terminating pod's containers, then remove it."""
-    if work.stage is PodStage.REMOVED:
-        return work, ()
-    if work.stage is not PodStage.STOPPING:
-        stop_s = behavior_for_pod(kubelet.conduct, work.pod.metadata.annotations).stop_s
-        work = PodState(pod=work.pod, stage=PodStage.STOPPING, until_s=now_s + stop_s)
-    if work.until_s > now_s:
-        return work, ()
-    return PodState(pod=work.pod, stage=PodStage.REMOVED), (Remove(work.pod),)
+    if state.stage is PodStage.REMOVED:
+        return state, ()
+    if state.stage is not PodStage.STOPPING:
+        stop_s = behavior_for_pod(kubelet.behavior, state.pod.metadata.annotations).stop_s
+        state = PodState(pod=state.pod, stage=PodStage.STOPPING, until_s=now_s + stop_s)
+    if state.until_s > now_s:
+        return state, ()
+    return PodState(pod=state.pod, stage=PodStage.REMOVED), (Remove(state.pod),)

@@ -9,7 +9,7 @@ from springtide.edge.kube.transport import MERGE_PATCH, ApiRequest, ApiTransport
 
 Body = Mapping[str, Any]
 
-_GOOD: Final = range(200, 300)
+_SUCCESS_CODES: Final = range(200, 300)
 
 
 class KubeletClient(Protocol):
@@ -43,7 +43,7 @@ class HttpKubeletClient:
         )
         await self._send(request, str(target))
 
-    async def _send(self, request: ApiRequest, what: str) -> None:
-        answer = await self._transport.send(request)
-        if answer.status not in _GOOD:
-            raise object_error(answer, what)
+    async def _send(self, request: ApiRequest, subject: str) -> None:
+        response = await self._transport.send(request)
+        if response.status not in _SUCCESS_CODES:
+            raise object_error(response, subject)

@@ -23,10 +23,10 @@ def live_fleet(
 ) -> NodeFleet:
     """Return a fleet that renews leases and reports devices every `beat_s` seconds."""
     clock = MachineClock()
-    waiting = InformerTiming(clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep)
-    pace = NodeTiming(clock=clock, now=now, beat_s=beat_s, report_s=beat_s)
-    cluster = KubeCluster(connection, waiting=waiting)
-    return NodeFleet(cluster, HttpKubeletClient(connection), nodes, pace=pace)
+    informer_timing = InformerTiming(clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep)
+    timing = NodeTiming(clock=clock, now=now, beat_s=beat_s, report_s=beat_s)
+    cluster = KubeCluster(connection, waiting=informer_timing)
+    return NodeFleet(cluster, HttpKubeletClient(connection), nodes, timing=timing)
 
 
 def gpu_node(name: str, *, cards: int = CARDS) -> FakeNode:

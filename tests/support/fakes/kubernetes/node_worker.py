@@ -65,51 +65,51 @@ class NodeTiming(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NodeWorker:
-    """One node. The fleet updates its cache (`seeing`) and feeds its `inbox`."""
+    """One node. The fleet updates its cache and feeds its inbox."""
 
     def __init__(
-        self, cluster: Cluster, hands: KubeletClient, pace: NodeTiming, fake: FakeNode
+        self, cluster: Cluster, client: KubeletClient, timing: NodeTiming, node: FakeNode
     ) -> None:
-        self.seeing = device_plugin.PluginCache()
+        self.cache = device_plugin.PluginCache()
         self.inbox: asyncio.Queue[Event] = asyncio.Queue(INBOX_EVENTS)
         self._cluster = cluster
-        self._hands = hands
-        self._pace = pace
-        self._fake = fake
-        self._conduct = HEALTHY
-        self._stirred = asyncio.Event()
-        self._heartbeat = Heartbeat(cluster, fake.name)
+        self._client = client
+        self._timing = timing
+        self._node = node
+        self._behavior = HEALTHY
+        self._wakeup = asyncio.Event()
+        self._heartbeat = Heartbeat(cluster, node.name)
 
-    async def order(self, conduct: NodeBehavior) -> None:
+    async def set_behavior(self, behavior: NodeBehavior) -> None:
         """Change the node's behavior."""
-        self._conduct = conduct
-        self._stir()
-        await self.inbox.put(BehaviorChanged(conduct))
+        self._behavior = behavior
+        self._wake()
+        await self.inbox.put(BehaviorChanged(behavior))
 
-    def see(self, seen: Node | None) -> None:
+    def update_node(self, node: Node | None) -> None:
         """Update the cached node; None means deleted."""
-        self.seeing.node = seen
-        if seen is not None and not seen.is_ready:
-            self._stir()
+        self.cache.node = node
+        if node is not None and not node.is_ready:
+            self._wake()
 
     async def join(self) -> None:
         """Register the node, as a kubelet does when it starts."""
-        await self._tried(self._register)
+        await self._retry(self._register)
 
     async def run(self) -> Never:
         await self.join()
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._repeat(self._beat, self._pace.beat_s))
-            group.create_task(self._repeat(self._report, self._pace.report_s))
+            group.create_task(self._repeat(self._send_heartbeat, self._timing.beat_s))
+            group.create_task(self._repeat(self._report, self._timing.report_s))
             await self._drive(group)
         raise AssertionError("a worker works until it is cancelled")
 
     async def _drive(self, group: asyncio.TaskGroup) -> Never:
         """Feed the kubelet one event at a time."""
-        kubelet, wake_s = Kubelet(node=self._fake.name), None
+        kubelet, wake_s = Kubelet(node=self._node.name), None
         while True:
-            event = await self._next(wake_s)
-            now_s = self._pace.clock.monotonic_s()
+            event = await self._next_event(wake_s)
+            now_s = self._timing.clock.monotonic_s()
             kubelet, commands = step(kubelet, event, now_s=now_s)
             wake_s = None
             for command in commands:
@@ -119,133 +119,137 @@ class NodeWorker:
                     case Allocate(pod=pod):
                         await self._admit(pod, group)
                     case ReportPhase() | Remove():
-                        await self._tried(partial(self._do, command))
+                        await self._retry(partial(self._execute, command))
                     case _:
                         assert_never(command)
 
-    async def _next(self, wake_s: float | None) -> Event:
+    async def _next_event(self, wake_s: float | None) -> Event:
         if wake_s is None:
             return await self.inbox.get()
-        left_s = wake_s - self._pace.clock.monotonic_s()
+        remaining_s = wake_s - self._timing.clock.monotonic_s()
         try:
-            async with asyncio.timeout(max(left_s, 0.0)):
+            async with asyncio.timeout(max(remaining_s, 0.0)):
                 return await self.inbox.get()
         except TimeoutError:
             return TimerFired()
 
-    async def _do(self, command: ReportPhase | Remove) -> None:
+    async def _execute(self, command: ReportPhase | Remove) -> None:
         metadata = command.pod.metadata
         target = pod_ref(metadata.namespace, metadata.name, uid=metadata.uid)
         match command:
             case ReportPhase():
-                status = api_objects.pod_status(command, when=self._pace.now())
-                await self._hands.write_status(target, status)
+                status = api_objects.pod_status(command, when=self._timing.now())
+                await self._client.write_status(target, status)
             case Remove():
                 await self._cluster.delete(target, grace_s=0)
             case _:
                 assert_never(command)
 
-    async def _admit(self, asked: Pod, group: asyncio.TaskGroup) -> None:
-        families = [each.family for each in self._fake.devices]
-        if any(each.count(family.resource) for each in asked.all_containers for family in families):
-            group.create_task(self._ask_plugin(asked))
+    async def _admit(self, pod: Pod, group: asyncio.TaskGroup) -> None:
+        families = [inventory.family for inventory in self._node.devices]
+        if any(
+            container.count(family.resource)
+            for container in pod.all_containers
+            for family in families
+        ):
+            group.create_task(self._call_plugin(pod))
         else:
-            await self.inbox.put(AllocationFinished(asked.metadata.uid))
+            await self.inbox.put(AllocationFinished(pod.metadata.uid))
 
-    async def _ask_plugin(self, asked: Pod) -> None:
-        conduct = await self._speaking(asked)
-        await asyncio.sleep(conduct.allocate_s)
+    async def _call_plugin(self, pod: Pod) -> None:
+        behavior = await self._wait_for_plugin(pod)
+        await asyncio.sleep(behavior.allocate_s)
         await self.inbox.put(
-            AllocationFinished(asked.metadata.uid, await self._given(asked, conduct))
+            AllocationFinished(pod.metadata.uid, await self._allocate(pod, behavior))
         )
 
-    async def _speaking(self, asked: Pod) -> NodeBehavior:
+    async def _wait_for_plugin(self, pod: Pod) -> NodeBehavior:
         """Wait until the plugin is responsive, and return its behavior."""
         while True:
-            conduct, stirred = self._conduct, self._stirred
-            meant = behavior_for_pod(conduct, asked.metadata.annotations)
-            if meant.allocates is not PluginBehavior.SILENT and not meant.is_silent:
-                return meant
-            await stirred.wait()
+            behavior, wakeup = self._behavior, self._wakeup
+            effective = behavior_for_pod(behavior, pod.metadata.annotations)
+            if effective.allocates is not PluginBehavior.SILENT and not effective.is_silent:
+                return effective
+            await wakeup.wait()
 
-    async def _given(self, asked: Pod, conduct: NodeBehavior) -> str:
+    async def _allocate(self, pod: Pod, behavior: NodeBehavior) -> str:
         """Allocate devices and return the error message, if any."""
-        name = self._fake.name
+        name = self._node.name
         try:
-            if conduct.allocates is PluginBehavior.FAILS:
-                await device_plugin.fail(self._cluster, name, self.seeing, asked)
+            if behavior.allocates is PluginBehavior.FAILS:
+                await device_plugin.fail(self._cluster, name, self.cache, pod)
                 return "the device plugin has failed as it was told to"
-            for each in self._fake.devices:
+            for inventory in self._node.devices:
                 await device_plugin.allocate(
-                    self._cluster, name, self.seeing, asked, family=each.family
+                    self._cluster, name, self.cache, pod, family=inventory.family
                 )
         except (
             device_plugin.AllocationError,
             NotFoundError,
             ConflictError,
             *TRANSIENT_ERRORS,
-        ) as fault:
+        ) as error:
             # As in the real plugin, there is no retry; the kubelet fails the pod.
-            return str(fault)
+            return str(error)
         return ""
 
-    async def _repeat(self, act: Callable[[], Awaitable[None]], every_s: float) -> Never:
-        """Run `act` periodically and on wake-ups, unless the node is silent."""
+    async def _repeat(self, action: Callable[[], Awaitable[None]], interval_s: float) -> Never:
+        """Run `action` periodically and on wake-ups, unless the node is silent."""
         while True:
-            stirred = self._stirred
-            if not self._conduct.is_silent:
-                await self._tried(act)
+            wakeup = self._wakeup
+            if not self._behavior.is_silent:
+                await self._retry(action)
             try:
-                async with asyncio.timeout(every_s):
-                    await stirred.wait()
+                async with asyncio.timeout(interval_s):
+                    await wakeup.wait()
             except TimeoutError:
                 pass
 
-    def _stir(self) -> None:
+    def _wake(self) -> None:
         """Wake the periodic tasks."""
-        self._stirred.set()
-        self._stirred = asyncio.Event()
+        self._wakeup.set()
+        self._wakeup = asyncio.Event()
 
     async def _register(self) -> None:
-        now = self._pace.now()
+        now = self._timing.now()
         try:
-            await self._hands.create_node(api_objects.node_object(self._fake, when=now))
+            await self._client.create_node(api_objects.node_object(self._node, when=now))
         except AlreadyExistsError:
             await self._write_status()
 
-    async def _beat(self) -> None:
+    async def _send_heartbeat(self) -> None:
         """Renew the Lease, and restore the Ready condition if needed."""
-        await self._heartbeat.renew(self._pace.now())
-        if self.seeing.node is not None and not self.seeing.node.is_ready:
+        await self._heartbeat.renew(self._timing.now())
+        if self.cache.node is not None and not self.cache.node.is_ready:
             await self._write_status()
 
     async def _report(self) -> None:
         """Register devices and respond to the handshake."""
-        if not (self._conduct.is_reporting and self._fake.devices):
+        if not (self._behavior.is_reporting and self._node.devices):
             return
-        seen = self.seeing.node
-        if seen is None:
-            seen = await self._cluster.read(NODE, self._fake.name)
-        when = api_objects.stamp(self._pace.now())
-        written = device_plugin.pending_annotations(
-            self._fake.devices, seen.metadata.annotations, when=when
+        node = self.cache.node
+        if node is None:
+            node = await self._cluster.read(NODE, self._node.name)
+        when = api_objects.format_time(self._timing.now())
+        updates = device_plugin.pending_annotations(
+            self._node.devices, node.metadata.annotations, when=when
         )
-        if written:
-            await self._cluster.patch(self._target, MetadataPatch(annotations=written))
+        if updates:
+            await self._cluster.patch(self._target, MetadataPatch(annotations=updates))
 
     async def _write_status(self) -> None:
-        status = api_objects.node_status(self._fake, when=self._pace.now())
-        await self._hands.write_status(self._target, status)
+        status = api_objects.node_status(self._node, when=self._timing.now())
+        await self._client.write_status(self._target, status)
 
     @property
     def _target(self) -> ObjectRef:
-        return node_ref(self._fake.name)
+        return node_ref(self._node.name)
 
-    async def _tried(self, act: Callable[[], Awaitable[None]]) -> None:
+    async def _retry(self, action: Callable[[], Awaitable[None]]) -> None:
         """Retry transient errors; ignore missing objects and conflicts."""
         while True:
             try:
-                return await act()
+                return await action()
             except TRANSIENT_ERRORS:
                 await asyncio.sleep(RETRY_S)
             except (NotFoundError, ConflictError):

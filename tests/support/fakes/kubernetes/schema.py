@@ -53,8 +53,7 @@ class Pod(msgspec.Struct, frozen=True):
         return f"{self.metadata.namespace}/{self.metadata.name}"
 
     @property
-    def is_going(self) -> bool:
-        """Whether the pod is terminating."""
+    def is_terminating(self) -> bool:
         return self.metadata.deletion_timestamp is not None
 
     @property
@@ -83,7 +82,8 @@ class Node(msgspec.Struct, frozen=True):
     @property
     def is_ready(self) -> bool:
         return any(
-            each.type == "Ready" and each.status == "True" for each in self.status.conditions
+            condition.type == "Ready" and condition.status == "True"
+            for condition in self.status.conditions
         )
 
 

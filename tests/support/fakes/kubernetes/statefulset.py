@@ -13,11 +13,11 @@ Order = Literal["OrderedReady", "Parallel"]
 class Pod(msgspec.Struct, frozen=True, kw_only=True):
     ordinal: int
     is_ready: bool = False
-    is_going: bool = False
+    is_terminating: bool = False
 
     @property
     def is_healthy(self) -> bool:
-        return self.is_ready and not self.is_going
+        return self.is_ready and not self.is_terminating
 
 
 class StatefulSet(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,7 +35,7 @@ class StatefulSet(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def ready_replicas(self) -> int:
-        return sum(each.is_ready for each in self.pods)
+        return sum(pod.is_ready for pod in self.pods)
 
     @property
     def ordinals(self) -> tuple[int, ...]:
@@ -44,9 +44,7 @@ class StatefulSet(msgspec.Struct, frozen=True, kw_only=True):
 
     def floor(self, indices: dict[int, int]) -> int:
         """Return the highest index of pods that hold state, by their ordinals."""
-        return max(
-            (indices[each.ordinal] for each in self.pods if each.ordinal in indices), default=0
-        )
+        return max((indices[pod.ordinal] for pod in self.pods if pod.ordinal in indices), default=0)
 
 
 class Scaled(msgspec.Struct, frozen=True):
@@ -55,20 +53,20 @@ class Scaled(msgspec.Struct, frozen=True):
     replicas: int
 
 
-class Readied(msgspec.Struct, frozen=True):
+class ReadinessChanged(msgspec.Struct, frozen=True):
     """A pod's readiness changed."""
 
     ordinal: int
     is_ready: bool = True
 
 
-class Gone(msgspec.Struct, frozen=True):
+class Terminated(msgspec.Struct, frozen=True):
     """A deleted pod has terminated."""
 
     ordinal: int
 
 
-Event: TypeAlias = Scaled | Readied | Gone
+Event: TypeAlias = Scaled | ReadinessChanged | Terminated
 
 
 class Create(msgspec.Struct, frozen=True):
@@ -84,81 +82,81 @@ Command: TypeAlias = Create | Delete
 
 def running(replicas: int, *, start: int = 0, order: Order = "OrderedReady") -> StatefulSet:
     """Return a StatefulSet whose pods are all ready."""
-    pods = tuple(Pod(ordinal=start + each, is_ready=True) for each in range(replicas))
+    pods = tuple(Pod(ordinal=start + index, is_ready=True) for index in range(replicas))
     return StatefulSet(replicas=replicas, start=start, order=order, pods=pods)
 
 
-def step(found: StatefulSet, event: Event) -> tuple[StatefulSet, tuple[Command, ...]]:
+def step(state: StatefulSet, event: Event) -> tuple[StatefulSet, tuple[Command, ...]]:
     """Apply an event; the returned state already reflects the commands."""
-    after = _folded(found, event)
+    after = _apply_event(state, event)
     commands = _creations(after)
     if after.order == "Parallel" or (not commands and _is_settled(after)):
         commands = (*commands, *_deletions(after))
-    return _done(after, commands), commands
+    return _apply_commands(after, commands), commands
 
 
-def _folded(found: StatefulSet, event: Event) -> StatefulSet:
+def _apply_event(state: StatefulSet, event: Event) -> StatefulSet:
     match event:
         case Scaled(replicas=replicas):
-            return msgspec.structs.replace(found, replicas=replicas)
-        case Readied(ordinal=ordinal, is_ready=is_ready):
-            return _with(
-                found,
+            return msgspec.structs.replace(state, replicas=replicas)
+        case ReadinessChanged(ordinal=ordinal, is_ready=is_ready):
+            return _with_pods(
+                state,
                 *(
-                    msgspec.structs.replace(each, is_ready=is_ready)
-                    if each.ordinal == ordinal
-                    else each
-                    for each in found.pods
+                    msgspec.structs.replace(pod, is_ready=is_ready)
+                    if pod.ordinal == ordinal
+                    else pod
+                    for pod in state.pods
                 ),
             )
-        case Gone(ordinal=ordinal):
-            return _with(found, *(each for each in found.pods if each.ordinal != ordinal))
+        case Terminated(ordinal=ordinal):
+            return _with_pods(state, *(pod for pod in state.pods if pod.ordinal != ordinal))
         case _:
             assert_never(event)
 
 
-def _creations(found: StatefulSet) -> tuple[Command, ...]:
+def _creations(state: StatefulSet) -> tuple[Command, ...]:
     """Create missing pods; OrderedReady waits for all lower ordinals to be healthy."""
-    there = {each.ordinal: each for each in found.pods}
+    existing = {pod.ordinal: pod for pod in state.pods}
     missing: list[Command] = []
-    for ordinal in found.ordinals:
-        if ordinal not in there:
+    for ordinal in state.ordinals:
+        if ordinal not in existing:
             missing.append(Create(ordinal))
-        if found.order == "OrderedReady" and (missing or not there[ordinal].is_healthy):
+        if state.order == "OrderedReady" and (missing or not existing[ordinal].is_healthy):
             break
     return tuple(missing)
 
 
-def _is_settled(found: StatefulSet) -> bool:
+def _is_settled(state: StatefulSet) -> bool:
     """Return whether all desired pods exist and are healthy."""
-    healthy = {each.ordinal for each in found.pods if each.is_healthy}
-    return healthy.issuperset(found.ordinals)
+    healthy = {pod.ordinal for pod in state.pods if pod.is_healthy}
+    return healthy.issuperset(state.ordinals)
 
 
-def _deletions(found: StatefulSet) -> tuple[Command, ...]:
+def _deletions(state: StatefulSet) -> tuple[Command, ...]:
     """Delete surplus pods; OrderedReady deletes one at a time."""
-    condemned = [each for each in found.pods if each.ordinal not in found.ordinals]
-    if found.order == "Parallel":
-        return tuple(Delete(each.ordinal) for each in condemned[::-1] if not each.is_going)
-    if not condemned or any(each.is_going for each in condemned):
+    condemned = [pod for pod in state.pods if pod.ordinal not in state.ordinals]
+    if state.order == "Parallel":
+        return tuple(Delete(pod.ordinal) for pod in condemned[::-1] if not pod.is_terminating)
+    if not condemned or any(pod.is_terminating for pod in condemned):
         return ()
-    unhealthy = [each for each in condemned if not each.is_healthy]
+    unhealthy = [pod for pod in condemned if not pod.is_healthy]
     # An unhealthy pod blocks scale-down unless it is the first unhealthy one.
     if not condemned[-1].is_healthy and condemned[-1] != unhealthy[0]:
         return ()
     return (Delete(condemned[-1].ordinal),)
 
 
-def _done(found: StatefulSet, commands: tuple[Command, ...]) -> StatefulSet:
-    deleted = {each.ordinal for each in commands if isinstance(each, Delete)}
-    kept = [
-        msgspec.structs.replace(each, is_going=each.is_going or each.ordinal in deleted)
-        for each in found.pods
+def _apply_commands(state: StatefulSet, commands: tuple[Command, ...]) -> StatefulSet:
+    deleted = {command.ordinal for command in commands if isinstance(command, Delete)}
+    existing = [
+        msgspec.structs.replace(pod, is_terminating=pod.is_terminating or pod.ordinal in deleted)
+        for pod in state.pods
     ]
-    made = [Pod(ordinal=each.ordinal) for each in commands if isinstance(each, Create)]
-    return _with(found, *kept, *made)
+    created = [Pod(ordinal=command.ordinal) for command in commands if isinstance(command, Create)]
+    return _with_pods(state, *existing, *created)
 
 
-def _with(found: StatefulSet, *pods: Pod) -> StatefulSet:
-    listed = tuple(sorted(pods, key=lambda each: each.ordinal))
-    return msgspec.structs.replace(found, pods=listed)
+def _with_pods(state: StatefulSet, *pods: Pod) -> StatefulSet:
+    ordered = tuple(sorted(pods, key=lambda pod: pod.ordinal))
+    return msgspec.structs.replace(state, pods=ordered)

@@ -14,7 +14,7 @@ from examples.rooms.member import RoomsMember
 from examples.rooms.scaler import Scaler, ScalingMetrics
 from examples.rooms.settings import down_window_s, name_of, settings
 from examples.rooms.users import Users
-from examples.rooms.weather import Cut
+from examples.rooms.weather import Link
 from examples.rooms.world import Dependencies
 from springtide.replicas import Identity, ReadyChanged
 from springtide.replicas.model.query_result import (
@@ -43,37 +43,37 @@ GRACE_S: Final = 600.0
 class Disk:
     """A member's journal entries, kept across restarts."""
 
-    def __init__(self, name: str, witness: OwnershipMonitor) -> None:
+    def __init__(self, name: str, monitor: OwnershipMonitor) -> None:
         self._name = name
-        self._witness = witness
-        self.kept: list[Written] = []
+        self._monitor = monitor
+        self.entries: list[Written] = []
 
-    def write(self, line: Written) -> None:
-        self._witness.see(self._name, line)
-        self.kept.append(line)
+    def write(self, entry: Written) -> None:
+        self._monitor.observe(self._name, entry)
+        self.entries.append(entry)
 
 
-class DiskOfRun:
+class JournalHandle:
     """One process's journal handle; writes fail after it is killed."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
         self.is_dead = False
 
-    def lines(self) -> list[Written]:
-        return list(self._disk.kept)
+    def entries(self) -> list[Written]:
+        return list(self._disk.entries)
 
-    def append(self, line: Written) -> None:
+    def append(self, entry: Written) -> None:
         if self.is_dead:
             raise OSError("this process has ended")
-        self._disk.write(line)
+        self._disk.write(entry)
 
 
 class Prometheus:
     """A fake Prometheus that can be down."""
 
-    def __init__(self, town: "VirtualDeployment") -> None:
-        self._town = town
+    def __init__(self, deployment: "VirtualDeployment") -> None:
+        self._deployment = deployment
         self.is_down = False
 
     def row(self, name: str, value: int) -> TimeSeries:
@@ -85,72 +85,72 @@ class Prometheus:
 class MetricsClient:
     """One member's Prometheus client."""
 
-    def __init__(self, town: "VirtualDeployment", name: str) -> None:
-        self._town = town
+    def __init__(self, deployment: "VirtualDeployment", name: str) -> None:
+        self._deployment = deployment
         self._name = name
 
     async def answer(self, text: str) -> QueryResult:
         """Return the total occupancy of the scraped members."""
         del text
         await asyncio.sleep(0.01)
-        town = self._town
-        if town.prometheus.is_down or self._name in town.without_prometheus:
-            town.note_input(self._name, is_known=False)
+        deployment = self._deployment
+        if deployment.prometheus.is_down or self._name in deployment.without_prometheus:
+            deployment.note_input(self._name, is_known=False)
             return Unreachable("the network is cut")
-        seen = [each for each in town.runs.values() if each.is_scraped]
-        people = sum(each.member.holding.book.people for each in seen)
-        town.note_input(self._name, is_known=True)
-        rows = (("v", people), ("n", len(seen)), ("age", 1))
-        return QuerySucceeded(series=tuple(town.prometheus.row(*each) for each in rows))
+        scraped = [run for run in deployment.runs.values() if run.is_scraped]
+        people = sum(run.member.storage.book.people for run in scraped)
+        deployment.note_input(self._name, is_known=True)
+        rows = (("v", people), ("n", len(scraped)), ("age", 1))
+        return QuerySucceeded(series=tuple(deployment.prometheus.row(*row) for row in rows))
 
 
 class MemberRun:
     """One process lifetime of a member."""
 
-    def __init__(self, town: "VirtualDeployment", index: int, *, offset_s: float) -> None:
+    def __init__(self, deployment: "VirtualDeployment", index: int, *, offset_s: float) -> None:
         self.index = index
         self.name = name_of(index)
-        town.boots += 1
-        self.owner = f"{self.name}#{town.boots}"
+        deployment.boots += 1
+        self.owner = f"{self.name}#{deployment.boots}"
         self.is_frozen = False
-        self._wrongs = town.wrongs
-        self._begun_s = LoopClock().monotonic_s()
-        self.disk = DiskOfRun(town.disk(self.name))
-        self.line = NetworkClient(town.network, self.name)
-        self.store = MemoryStore(town.site, replicas=lambda: town.scaler.replicas)
+        self._violations = deployment.violations
+        self._started_s = LoopClock().monotonic_s()
+        self.disk = JournalHandle(deployment.disk(self.name))
+        self.peers = NetworkClient(deployment.network, self.name)
+        self.store = MemoryStore(deployment.backend, replicas=lambda: deployment.scaler.replicas)
         self.context = contextvars.Context()
         self.context.run(OWNER.set, self.owner)
-        self.calendar = LoopWallClock(offset_s)
-        world = Dependencies(
+        self.wall_clock = LoopWallClock(offset_s)
+        dependencies = Dependencies(
             store=self.store,
             clock=LoopClock(),
-            calendar=self.calendar,
+            wall_clock=self.wall_clock,
             log=self._log,
             journal=self.disk,
-            peers=self.line,
-            metrics=MetricsClient(town, self.name),
-            drawn_permille=lambda: town.jitter.randrange(1001),
+            peers=self.peers,
+            metrics=MetricsClient(deployment, self.name),
+            drawn_permille=lambda: deployment.jitter.randrange(1001),
         )
         identity = Identity(name=self.name, index=index, service="rooms", address=self.name)
-        self.member = RoomsMember(identity, SETTINGS, world)
+        self.member = RoomsMember(identity, SETTINGS, dependencies)
         self.member.controller.subscribe("ready_changed", self._ready_changed)
 
     @property
     def is_scraped(self) -> bool:
         return not self.is_frozen
 
-    def _log(self, event: str, *, is_fault: bool = False, **facts: object) -> None:
+    def _log(self, event: str, *, is_fault: bool = False, **fields: object) -> None:
         """Record unexpected exceptions as violations."""
         del is_fault
         if event in {"bug", "listener_failed"}:
-            self._wrongs.tell(f"{self.name}: {event} {facts}")
+            self._violations.add(f"{self.name}: {event} {fields}")
 
-    def _ready_changed(self, told: ReadyChanged) -> None:
-        if not told.is_ready and self.member.holding.book.owned:
-            self._wrongs.tell(f"{self.name} left Ready with {self.member.draining.left()}.")
+    def _ready_changed(self, event: ReadyChanged) -> None:
+        if not event.is_ready and self.member.storage.book.owned:
+            self._violations.add(f"{self.name} left Ready with {self.member.draining.remaining()}.")
 
     def has_lived(self, seconds: float) -> bool:
-        return LoopClock().monotonic_s() - self._begun_s >= seconds
+        return LoopClock().monotonic_s() - self._started_s >= seconds
 
 
 class VirtualDeployment:
@@ -159,12 +159,12 @@ class VirtualDeployment:
     def __init__(self, seed: int, *, members: int) -> None:
         self.rng = Random(seed)
         self.jitter = Random(seed + 4)
-        self.wrongs = Violations()
-        self.witness = OwnershipMonitor(self.wrongs)
+        self.violations = Violations()
+        self.monitor = OwnershipMonitor(self.violations)
         self.network = Network(Random(seed + 1))
-        self.site = CheckedBackend(LoopClock())
-        self.site.inputs = InputHistory()
-        self.site.wrongs = self.wrongs
+        self.backend = CheckedBackend(LoopClock())
+        self.backend.inputs = InputHistory()
+        self.backend.violations = self.violations
         self.prometheus = Prometheus(self)
         self.without_prometheus: set[str] = set()
         self.runs: dict[int, MemberRun] = {}
@@ -174,90 +174,90 @@ class VirtualDeployment:
         self.scaler = Scaler(self, LoopClock(), replicas=members, down_window_s=down_window_s())
         self.users = Users(
             NetworkClient(self.network, "users"),
-            self.doors,
+            self.ready_members,
             clock=LoopClock(),
             rng=Random(seed + 2),
         )
 
     def disk(self, name: str) -> Disk:
-        return self._disks.setdefault(name, Disk(name, self.witness))
+        return self._disks.setdefault(name, Disk(name, self.monitor))
 
-    def doors(self) -> Sequence[str]:
+    def ready_members(self) -> Sequence[str]:
         """Return the Ready members that are not paused."""
         return [
-            each.name
-            for each in self.runs.values()
-            if each.member.controller.is_ready() and not each.is_frozen
+            run.name
+            for run in self.runs.values()
+            if run.member.controller.is_ready() and not run.is_frozen
         ]
 
     def note_input(self, name: str, *, is_known: bool) -> None:
         """Record whether a leader received valid metrics."""
-        known = self.site.inputs.known_since_s
+        known_since_s = self.backend.inputs.known_since_s
         if not is_known:
-            known.pop(name, None)
+            known_since_s.pop(name, None)
         else:
-            known.setdefault(name, LoopClock().monotonic_s())
+            known_since_s.setdefault(name, LoopClock().monotonic_s())
 
     # -- FaultTarget
 
     @property
-    def living(self) -> list[int]:
+    def active(self) -> list[int]:
         return sorted(index for index, run in self.runs.items() if not run.is_frozen)
 
-    async def start_again(self, index: int) -> None:
+    async def restart(self, index: int) -> None:
         if index <= self.scaler.replicas and index not in self.runs:
             await self.start(index)
 
-    async def cut(self, index: int, what: Cut, *, is_cut: bool) -> None:
+    async def cut(self, index: int, link: Link, *, is_cut: bool) -> None:
         """Partition or reconnect a member. A killed process stays disconnected."""
         name, run = name_of(index), self.runs.get(index)
-        if what == "store":
+        if link == "store":
             if run is not None:
-                run.store.is_cut = is_cut
+                run.store.is_partitioned = is_cut
             return
-        cut = self.network.cut if what == "peers" else self.without_prometheus
+        cut = self.network.cut if link == "peers" else self.without_prometheus
         (cut.add if is_cut else cut.discard)(name)
 
     async def set_clock(self, index: int, offset_s: float) -> None:
         """Skew a member's clock, also after restarts."""
         self.offsets_s[index] = offset_s
-        self.runs[index].calendar.offset_s = offset_s
+        self.runs[index].wall_clock.offset_s = offset_s
 
     async def wipe(self) -> None:
-        self.site.wipe()
+        self.backend.wipe()
 
-    def down(self, what: Literal["store", "prometheus"], *, is_down: bool) -> None:
-        if what == "store":
-            self.site.is_down = is_down
+    def down(self, service: Literal["store", "prometheus"], *, is_down: bool) -> None:
+        if service == "store":
+            self.backend.is_down = is_down
         else:
             self.prometheus.is_down = is_down
 
-    async def mend(self) -> None:
-        self.site.is_down = self.prometheus.is_down = False
+    async def clear_faults(self) -> None:
+        self.backend.is_down = self.prometheus.is_down = False
         self.network.cut.clear()
         self.without_prometheus.clear()
         self.offsets_s.clear()
         for index, run in list(self.runs.items()):
-            run.store.is_cut = False
-            run.calendar.offset_s = 0.0
+            run.store.is_partitioned = False
+            run.wall_clock.offset_s = 0.0
             self.thaw(index)
         for index in range(1, self.scaler.replicas + 1):
-            await self.start_again(index)
+            await self.restart(index)
 
-    def crowd(self, people: int) -> None:
-        self.users.crowd(people)
+    def set_occupancy(self, people: int) -> None:
+        self.users.set_occupancy(people)
 
     # -- Hosts
 
     def exported(self) -> list[ScalingMetrics]:
         if self.prometheus.is_down:
             return []
-        found = []
-        for each in self.runs.values():
-            if each.is_scraped:
-                shown = each.member.controller.snapshot()
-                found.append(ScalingMetrics(shown.expected, shown.stateful_index))
-        return found
+        metrics = []
+        for run in self.runs.values():
+            if run.is_scraped:
+                snapshot = run.member.controller.snapshot()
+                metrics.append(ScalingMetrics(snapshot.expected, snapshot.stateful_index))
+        return metrics
 
     async def start(self, index: int) -> None:
         run = MemberRun(self, index, offset_s=self.offsets_s.get(index, 0.0))
@@ -270,22 +270,22 @@ class VirtualDeployment:
         run = self.runs.get(index)
         name = name_of(index)
         if run is None:
-            if self.witness.held.get(name):
-                self.wrongs.tell(f"{name} was scaled away while it was down and held rooms.")
+            if self.monitor.rooms_on_disk.get(name):
+                self.violations.add(f"{name} was scaled away while it was down and held rooms.")
             return
         loop = asyncio.get_running_loop()
         leaving = loop.create_task(run.member.leave(timeout_s=GRACE_S), context=run.context)
         await asyncio.wait([leaving])
         if self.runs.get(index) is run:
-            if run.member.holding.book.owned:
-                self.wrongs.tell(f"{run.name} was ended with {run.member.draining.left()}.")
+            if run.member.storage.book.owned:
+                self.violations.add(f"{run.name} was ended with {run.member.draining.remaining()}.")
             self.network.unserve(run.name)
             del self.runs[index]
 
     async def kill(self, index: int) -> None:
         run = self.runs.pop(index)
-        run.disk.is_dead = run.line.is_dead = True
-        run.store.is_cut = True
+        run.disk.is_dead = run.peers.is_dead = True
+        run.store.is_partitioned = True
         self.network.unserve(run.name)
         await pausable_loop().kill(run.owner)
 

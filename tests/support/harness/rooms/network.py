@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from examples.rooms.messages import Answer, Message
+from examples.rooms.messages import Message, Response
 from examples.rooms.world import PeerUnreachableError
 
 HOP_S: Final = 0.002
@@ -20,37 +20,39 @@ LATE_IN_TEN: Final = 3
 class Receiver(msgspec.Struct, frozen=True):
     """A handler and the context in which it runs."""
 
-    answer: Callable[[Message], Awaitable[Answer]]
+    answer: Callable[[Message], Awaitable[Response]]
     context: contextvars.Context
 
 
 class Network:
     def __init__(self, rng: Random) -> None:
         self._rng = rng
-        self._served: dict[str, Receiver] = {}
-        self._late: set[asyncio.Task[Answer]] = set()
+        self._receivers: dict[str, Receiver] = {}
+        self._late: set[asyncio.Task[Response]] = set()
         self.cut: set[str] = set()
         """Partitioned addresses, unreachable for peers and users."""
 
-    def serve(self, address: str, served: Receiver) -> None:
-        self._served[address] = served
+    def serve(self, address: str, receiver: Receiver) -> None:
+        self._receivers[address] = receiver
 
     def unserve(self, address: str) -> None:
-        self._served.pop(address, None)
+        self._receivers.pop(address, None)
 
-    async def ask(self, origin: str, address: str, message: Message, *, timeout_s: float) -> Answer:
+    async def request(
+        self, origin: str, address: str, message: Message, *, timeout_s: float
+    ) -> Response:
         try:
             async with asyncio.timeout(timeout_s):
-                return await self._ask(origin, address, message)
+                return await self._round_trip(origin, address, message)
         except TimeoutError:
             raise PeerUnreachableError("no answer in time") from None
 
-    async def _ask(self, origin: str, address: str, message: Message) -> Answer:
+    async def _round_trip(self, origin: str, address: str, message: Message) -> Response:
         await asyncio.sleep(HOP_S)
         if self._is_cut(origin, address):
             self._deliver_late(address, message)
             await asyncio.Event().wait()
-        task = self._begin(address, message)
+        task = self._start_handler(address, message)
         if task is None:
             raise PeerUnreachableError("nobody listens there")
         await asyncio.wait([task])
@@ -64,12 +66,12 @@ class Network:
     def _is_cut(self, origin: str, address: str) -> bool:
         return origin != address and bool(self.cut & {origin, address})
 
-    def _begin(self, address: str, message: Message) -> asyncio.Task[Answer] | None:
-        served = self._served.get(address)
-        if served is None:
+    def _start_handler(self, address: str, message: Message) -> asyncio.Task[Response] | None:
+        receiver = self._receivers.get(address)
+        if receiver is None:
             return None
-        work = _answered(served, message)
-        return asyncio.get_running_loop().create_task(work, context=served.context)
+        work = _handle(receiver, message)
+        return asyncio.get_running_loop().create_task(work, context=receiver.context)
 
     def _deliver_late(self, address: str, message: Message) -> None:
         if self._rng.randrange(10) >= LATE_IN_TEN:
@@ -77,7 +79,7 @@ class Network:
         wait_s = self._rng.uniform(0.0, LATE_S_MAX)
 
         def deliver() -> None:
-            task = self._begin(address, message)
+            task = self._start_handler(address, message)
             if task is not None:
                 self._late.add(task)
                 task.add_done_callback(self._late.discard)
@@ -85,8 +87,8 @@ class Network:
         contextvars.Context().run(asyncio.get_running_loop().call_later, wait_s, deliver)
 
 
-async def _answered(served: Receiver, message: Message) -> Answer:
-    return await served.answer(message)
+async def _handle(receiver: Receiver, message: Message) -> Response:
+    return await receiver.answer(message)
 
 
 class NetworkClient(msgspec.Struct):
@@ -96,7 +98,7 @@ class NetworkClient(msgspec.Struct):
     origin: str
     is_dead: bool = False
 
-    async def ask(self, address: str, message: Message, *, timeout_s: float) -> Answer:
+    async def request(self, address: str, message: Message, *, timeout_s: float) -> Response:
         if self.is_dead:
             raise PeerUnreachableError("this process has ended")
-        return await self.network.ask(self.origin, address, message, timeout_s=timeout_s)
+        return await self.network.request(self.origin, address, message, timeout_s=timeout_s)

@@ -33,23 +33,23 @@ class PausableLoop(VirtualLoop):
         super().__init__()
         self._frozen: dict[str, list[DeferredCall]] = {}
         self._tasks: dict[str, weakref.WeakValueDictionary[int, asyncio.Task[Any]]] = {}
-        self._made = 0
+        self._task_count = 0
         self.set_task_factory(self._make_task)  # type: ignore[arg-type]
 
     def freeze(self, owner: str) -> None:
         self._frozen.setdefault(owner, [])
 
     def thaw(self, owner: str) -> None:
-        for held in self._frozen.pop(owner, []):
-            super().call_soon(self._gate, owner, held, context=held.context)
+        for call in self._frozen.pop(owner, []):
+            super().call_soon(self._gate, owner, call, context=call.context)
 
     async def kill(self, owner: str) -> None:
         """Cancel an owner's tasks. Disconnect its I/O first, so that cleanup has no effect."""
         self.thaw(owner)
-        made = self._tasks.pop(owner, weakref.WeakValueDictionary())
-        tasks = [task for _, task in sorted(made.items()) if not task.done()]
-        for each in tasks:
-            each.cancel()
+        owned = self._tasks.pop(owner, weakref.WeakValueDictionary())
+        tasks = [task for _, task in sorted(owned.items()) if not task.done()]
+        for task in tasks:
+            task.cancel()
         if tasks:
             await asyncio.wait(tasks)
 
@@ -59,13 +59,13 @@ class PausableLoop(VirtualLoop):
         *args: Any,
         context: contextvars.Context | None = None,
     ) -> asyncio.Handle:
-        found = contextvars.copy_context() if context is None else context
-        owner = found.get(OWNER, "")
+        resolved = contextvars.copy_context() if context is None else context
+        owner = resolved.get(OWNER, "")
         if not owner:
-            return super().call_soon(callback, *args, context=found)
-        held = DeferredCall(callback, args, found)
-        held.handle = super().call_soon(self._gate, owner, held, context=found)
-        return held.handle
+            return super().call_soon(callback, *args, context=resolved)
+        call = DeferredCall(callback, args, resolved)
+        call.handle = super().call_soon(self._gate, owner, call, context=resolved)
+        return call.handle
 
     def call_at(  # type: ignore[override]
         self,
@@ -74,21 +74,21 @@ class PausableLoop(VirtualLoop):
         *args: Any,
         context: contextvars.Context | None = None,
     ) -> asyncio.TimerHandle:
-        found = contextvars.copy_context() if context is None else context
-        owner = found.get(OWNER, "")
+        resolved = contextvars.copy_context() if context is None else context
+        owner = resolved.get(OWNER, "")
         if not owner:
-            return super().call_at(when, callback, *args, context=found)
-        held = DeferredCall(callback, args, found)
-        handle = super().call_at(when, self._gate, owner, held, context=found)
-        held.handle = handle
+            return super().call_at(when, callback, *args, context=resolved)
+        call = DeferredCall(callback, args, resolved)
+        handle = super().call_at(when, self._gate, owner, call, context=resolved)
+        call.handle = handle
         return handle
 
-    def _gate(self, owner: str, held: DeferredCall) -> None:
-        waiting = self._frozen.get(owner)
-        if waiting is not None:
-            waiting.append(held)
-        elif held.handle is None or not held.handle.cancelled():
-            held.callback(*held.arguments)
+    def _gate(self, owner: str, call: DeferredCall) -> None:
+        deferred = self._frozen.get(owner)
+        if deferred is not None:
+            deferred.append(call)
+        elif call.handle is None or not call.handle.cancelled():
+            call.callback(*call.arguments)
 
     def _make_task(
         self,
@@ -100,8 +100,8 @@ class PausableLoop(VirtualLoop):
         task = asyncio.Task(work, loop=self, context=context, **options)
         owner = OWNER.get() if context is None else context.get(OWNER, "")
         if owner:
-            self._made += 1
-            self._tasks.setdefault(owner, weakref.WeakValueDictionary())[self._made] = task
+            self._task_count += 1
+            self._tasks.setdefault(owner, weakref.WeakValueDictionary())[self._task_count] = task
         return task
 
 

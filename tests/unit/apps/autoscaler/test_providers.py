@@ -21,7 +21,7 @@ def check(name, *, group=None, **flags):
 
 
 @pytest.mark.parametrize(
-    ("name", "given", "message"),
+    ("name", "flags", "message"),
     [
         ("gce", {}, "use placeholder"),
         ("aws", {}, "--nodes=MIN:MAX:NAME"),
@@ -38,9 +38,9 @@ def check(name, *, group=None, **flags):
         ("placeholder", {"group": {"nodeSelector": None}}, "matchLabels"),
     ],
 )
-def test_bad_flags_and_groups_are_rejected_with_the_remedy(name, given, message):
+def test_bad_flags_and_groups_are_rejected_with_the_remedy(name, flags, message):
     with pytest.raises(SpringtideError, match=re.escape(message)):
-        check(name, **given)
+        check(name, **flags)
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from tests.support.builders.traces import openb_nodes, openb_pods
 FIRST_PODS = 800
 
 
-def test_shares_models_and_whole_gpus_are_given_as_the_trace_asks() -> None:
+def test_allocations_honor_requested_shares_models_and_whole_gpus() -> None:
     nodes = [
         TraceNode(name="a", cpu_milli=8000, memory_mib=64_000, gpus=2, model="A10"),
         TraceNode(name="b", cpu_milli=8000, memory_mib=64_000, gpus=1, model="A100"),
@@ -49,7 +49,7 @@ def test_shares_models_and_whole_gpus_are_given_as_the_trace_asks() -> None:
     replay.path.ledger.check()
 
 
-def test_pods_go_where_the_trace_has_room_and_nowhere_only_if_there_is_none() -> None:
+def test_pods_are_placed_on_a_feasible_node_whenever_one_exists() -> None:
     workload = seeded_workload(
         openb_nodes()[:80], openb_pods("default")[:FIRST_PODS], seed=3, tune=0
     )
@@ -59,9 +59,9 @@ def test_pods_go_where_the_trace_has_room_and_nowhere_only_if_there_is_none() ->
         row, devices = replay.place()
 
         shape = shape_of(workload.pods[index])
-        room = state.feasible(shape, range(len(workload.nodes)))
-        assert row in room if room else row == NOWHERE
-        if room:
+        feasible = state.feasible(shape, range(len(workload.nodes)))
+        assert row in feasible if feasible else row == NOWHERE
+        if feasible:
             state.take(row, shape, devices)
     assert replay.run().failed > 0
 

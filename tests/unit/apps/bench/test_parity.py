@@ -7,16 +7,16 @@ from springtide.apps.bench import parity
 from springtide.apps.bench.published import PRINTED, PRINTED_AT
 from springtide.apps.bench.report import RunReport
 from springtide.wire.trace import TracePlacement
-from tests.support.builders.bench_jobs import done, reported
+from tests.support.builders.bench_jobs import job_result, run_report
 
 PLACED = [TracePlacement("a", (0, 1)), None, TracePlacement("b")]
 
 
 def states(cells: tuple[str, ...], recorded: list[TracePlacement | None]) -> list[tuple[str, str]]:
-    """What is found for these cells."""
-    answer = msgspec.structs.replace(done(reported("gpu-packing")), cells=cells)
-    found = parity.check_placements([answer], {"default": {"gpu_packing": recorded}})
-    return [(each.state, each.text) for each in found]
+    """Return the state and text of each check of these cells."""
+    result = msgspec.structs.replace(job_result(run_report("gpu-packing")), cells=cells)
+    checks = parity.check_placements([result], {"default": {"gpu_packing": recorded}})
+    return [(check.state, check.text) for check in checks]
 
 
 def test_equal_placements_pass() -> None:
@@ -26,7 +26,7 @@ def test_equal_placements_pass() -> None:
 
 
 @pytest.mark.parametrize("cells", [("a:0-2", "-", "b"), ("a:0-1", "c", "b"), ("a:0-1", "-", "-")])
-def test_one_other_node_or_gpu_fails_and_is_shown(cells: tuple[str, ...]) -> None:
+def test_one_differing_node_or_gpu_fails_and_is_reported(cells: tuple[str, ...]) -> None:
     ((state, text),) = states(cells, PLACED)
 
     assert state == "failed"
@@ -39,16 +39,16 @@ def test_a_recording_of_another_length_fails() -> None:
     ]
 
 
-def test_nothing_is_said_where_nothing_is_recorded() -> None:
-    answer = done(reported("random"))
+def test_policy_without_a_recording_is_not_checked() -> None:
+    result = job_result(run_report("random"))
 
-    assert list(parity.check_placements([answer], {"default": {"fgd": PLACED}})) == []
+    assert list(parity.check_placements([result], {"default": {"fgd": PLACED}})) == []
 
 
 def printed(**changes: float) -> RunReport:
     """The report of FGD as it is printed."""
     expected = PRINTED["default", "fgd"]
-    report = reported("fgd")
+    report = run_report("fgd")
     alloc_pct = dict(zip(map(str, PRINTED_AT), expected.alloc_pct, strict=True))
     return msgspec.structs.replace(
         report,
@@ -62,19 +62,19 @@ def printed(**changes: float) -> RunReport:
 
 
 def test_numbers_as_printed_pass() -> None:
-    assert [each.state for each in parity.check_numbers([printed()])] == ["passed"]
+    assert [check.state for check in parity.check_numbers([printed()])] == ["passed"]
 
 
 @pytest.mark.parametrize(
-    ("changes", "told"),
+    ("changes", "message"),
     [
         ({"failed": 2533}, "2,533 failed, expected 2,532"),
         ({"frag_pct_of_capacity": 4.6951}, "fragmentation 4.6951%, expected 4.69%"),
         ({"alloc_pct": dict.fromkeys(map(str, PRINTED_AT))}, "None at 90%, expected 89.98"),
     ],
 )
-def test_numbers_that_are_not_as_printed_fail(changes: dict[str, float], told: str) -> None:
-    (found,) = parity.check_numbers([printed(**changes)])
+def test_numbers_that_are_not_as_printed_fail(changes: dict[str, float], message: str) -> None:
+    (check,) = parity.check_numbers([printed(**changes)])
 
-    assert found.state == "failed"
-    assert told in found.text
+    assert check.state == "failed"
+    assert message in check.text

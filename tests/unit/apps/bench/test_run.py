@@ -16,71 +16,76 @@ from springtide.wire.source import InputSource
 from tests.support.builders.bench_jobs import request
 
 
-class Backwards:
-    """A sweep that is ready with the last job first."""
+class ReversedSweep:
+    """A sweep that finishes the last job first."""
 
-    def each(
+    def map_unordered(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
         for number in reversed(range(len(jobs))):
             yield number, perform(jobs[number])
 
 
-class Idle:
+class UnusedSweep:
     """A sweep that must not be called."""
 
-    def each(
+    def map_unordered(
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
         raise AssertionError(jobs)
 
 
-class Listening(NullProgress):
+class RecordingProgress(NullProgress):
     """Records progress events."""
 
     def __init__(self) -> None:
-        self.begun: list[str] = []
-        self.facts: list[dict[str, str | float]] = []
+        self.phases: list[str] = []
+        self.fields: list[dict[str, str | float]] = []
 
-    def begin(self, doing: str) -> None:
-        self.begun.append(doing)
+    def begin(self, phase: str) -> None:
+        self.phases.append(phase)
 
-    def __call__(self, level: LogLevel, event: str, **facts: str | float) -> None:
-        self.facts.append(facts)
+    def __call__(self, level: LogLevel, event: str, **fields: str | float) -> None:
+        self.fields.append(fields)
 
     def hears(self, level: LogLevel) -> bool:
         return True
 
 
-def told(outcome: BenchResult) -> list[tuple[str, int | None]]:
-    return [(each.policy, each.seed) for each in outcome.report.runs]
+def run_keys(outcome: BenchResult) -> list[tuple[str, int | None]]:
+    return [(report.policy, report.seed) for report in outcome.report.runs]
 
 
 def test_every_policy_runs_in_every_order() -> None:
     outcome = run(request("fgd", "random"), InProcessSweep())
 
-    assert told(outcome) == [("fgd", 1), ("fgd", 2), ("random", 1), ("random", 2)]
-    assert [each.runs for each in outcome.report.spreads] == [2, 2]
+    assert run_keys(outcome) == [("fgd", 1), ("fgd", 2), ("random", 1), ("random", 2)]
+    assert [spread.runs for spread in outcome.report.spreads] == [2, 2]
 
 
-def test_answers_are_told_in_the_order_of_the_question() -> None:
-    one, two = (
+def test_results_are_reported_in_request_order() -> None:
+    forward, backward = (
         run(request("fgd", "random"), InProcessSweep()),
-        run(request("fgd", "random"), Backwards()),
+        run(request("fgd", "random"), ReversedSweep()),
     )
 
-    assert told(one) == told(two)
-    assert [each.cells for each in one.answers] == [each.cells for each in two.answers]
+    assert run_keys(forward) == run_keys(backward)
+    assert [result.cells for result in forward.results] == [
+        result.cells for result in backward.results
+    ]
 
 
-def test_whoever_looks_on_is_told_of_every_run() -> None:
-    listening = Listening()
+def test_reporter_receives_every_run() -> None:
+    recorder = RecordingProgress()
 
-    run(request("fgd"), InProcessSweep(), onlooker=Reporter(listening, listening))
+    run(request("fgd"), InProcessSweep(), reporter=Reporter(recorder, recorder))
 
-    assert listening.begun[0] == "Reading the traces"
-    assert listening.begun[-1] == "Replaying [####################] 2 of 2 runs"
-    assert [each["run"] for each in listening.facts] == ["fgd on own, seed 1", "fgd on own, seed 2"]
+    assert recorder.phases[0] == "Reading the traces"
+    assert recorder.phases[-1] == "Replaying [####################] 2 of 2 runs"
+    assert [entry["run"] for entry in recorder.fields] == [
+        "fgd on own, seed 1",
+        "fgd on own, seed 2",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -91,24 +96,24 @@ def test_a_bar_is_full_only_at_the_end(done: int, drawn: str) -> None:
     assert progress_bar(done, 90) == f"Replaying {drawn} runs"
 
 
-def test_what_is_wrong_with_a_trace_is_told_before_anybody_works() -> None:
-    asked = request("fgd")
+def test_unusable_trace_is_rejected_before_any_job_runs() -> None:
+    valid = request("fgd")
     pods = InputSource("cpu.csv", b"name,cpu_milli,memory_mib,num_gpu,gpu_milli\na,1000,1,0,0\n")
-    broken = msgspec.structs.replace(asked, traces=(*asked.traces, BenchTrace(name="b", pods=pods)))
+    broken = msgspec.structs.replace(valid, traces=(*valid.traces, BenchTrace(name="b", pods=pods)))
 
     with pytest.raises(UnusableTraceError, match="No pod requests a GPU"):
-        run(broken, Idle())
+        run(broken, UnusedSweep())
 
 
-def test_more_runs_than_a_sweep_may_have_are_refused() -> None:
+def test_rejects_more_runs_than_the_sweep_limit() -> None:
     with pytest.raises(TooManyRunsError, match="Use fewer seeds"):
-        run(request("fgd", "random", seeds=range(60_000)), Idle())
+        run(request("fgd", "random", seeds=range(60_000)), UnusedSweep())
 
 
-def test_the_invariants_of_an_own_trace_are_checked() -> None:
+def test_invariants_of_a_custom_trace_are_checked() -> None:
     report = run(request("fgd", "first-fit"), InProcessSweep()).report
 
-    assert [(each.name, each.state) for each in report.checks] == [
+    assert [(check.name, check.state) for check in report.checks] == [
         ("invariants on own", "passed"),
         ("prod against first-fit on own", "skipped"),
     ]

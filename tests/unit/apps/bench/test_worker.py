@@ -23,7 +23,7 @@ def test_a_run_accounts_for_every_pod() -> None:
     assert report.nodes == 5
 
 
-def test_what_is_idle_is_what_its_labels_say() -> None:
+def test_fragmentation_labels_sum_to_idle_capacity() -> None:
     report = run_job(job()).report
 
     idle_milli = 13_000 * (1 - report.gpu_pct / 100)
@@ -42,40 +42,40 @@ def test_times_are_those_of_this_run() -> None:
 
 
 @pytest.mark.parametrize("policy", POLICIES)
-def test_every_policy_keeps_what_must_hold(policy: str) -> None:
+def test_every_policy_keeps_the_invariants(policy: str) -> None:
     assert run_job(job(policy)).violation is None
 
 
-def test_people_can_type_every_policy() -> None:
+def test_cli_options_list_every_policy() -> None:
     assert tuple(POLICIES) == options.POLICIES
 
 
-def test_the_same_seed_places_the_same() -> None:
-    one, two = run_job(job("random")), run_job(job("random", repeat=3))
+def test_same_seed_gives_the_same_placements() -> None:
+    first, second = run_job(job("random")), run_job(job("random", repeat=3))
 
-    assert one.cells == two.cells
-
-
-def test_another_seed_orders_otherwise() -> None:
-    one, two = run_job(job()), run_job(job(order=ArrivalOrder(seed=2, tune=1.3)))
-
-    assert one.cells != two.cells
+    assert first.cells == second.cells
 
 
-def test_jobs_and_answers_travel_between_processes() -> None:
-    asked = job()
-    answer = run_job(pickle.loads(pickle.dumps(asked)))
+def test_another_seed_gives_other_placements() -> None:
+    first, second = run_job(job()), run_job(job(order=ArrivalOrder(seed=2, tune=1.3)))
 
-    arrived = pickle.loads(pickle.dumps(answer))
+    assert first.cells != second.cells
 
-    assert arrived.report == answer.report
-    assert arrived.cells == answer.cells
-    assert arrived.curve.alloc_pct.tolist() == pytest.approx(
-        answer.curve.alloc_pct.tolist(), nan_ok=True
+
+def test_jobs_and_results_survive_pickling() -> None:
+    spec = job()
+    result = run_job(pickle.loads(pickle.dumps(spec)))
+
+    unpickled = pickle.loads(pickle.dumps(result))
+
+    assert unpickled.report == result.report
+    assert unpickled.cells == result.cells
+    assert unpickled.curve.alloc_pct.tolist() == pytest.approx(
+        result.curve.alloc_pct.tolist(), nan_ok=True
     )
 
 
-def test_a_curve_has_values_as_far_as_pods_come() -> None:
+def test_curve_has_values_only_up_to_the_last_arrival() -> None:
     curve = run_job(job()).curve
 
     at_50 = curve.alloc_at(50)
@@ -84,7 +84,7 @@ def test_a_curve_has_values_as_far_as_pods_come() -> None:
     assert curve.alloc_at(1000) is None
 
 
-def test_a_list_of_which_nothing_is_left_still_has_a_report() -> None:
+def test_workload_tuned_down_to_nothing_still_has_a_report() -> None:
     report = run_job(job(order=ArrivalOrder(seed=1, tune=1e-9))).report
 
     assert (report.pods, report.placed, report.pods_per_s) == (report.failed, 0, 0.0)
@@ -99,20 +99,20 @@ def test_a_recorded_order_is_taken_as_it_is() -> None:
         )
     )
 
-    answer = run_job(job("first-fit", order=order))
+    result = run_job(job("first-fit", order=order))
 
-    assert answer.cells == ("serve-3:0", "serve-3:0")
-    assert (answer.report.replay, answer.report.seed, answer.report.tune) == ("own_t13", None, None)
+    assert result.cells == ("serve-3:0", "serve-3:0")
+    assert (result.report.replay, result.report.seed, result.report.tune) == ("own_t13", None, None)
 
 
-def test_a_recording_of_other_nodes_is_refused() -> None:
+def test_rejects_a_recording_of_other_nodes() -> None:
     order = ArrivalOrder(recording=recording("seq,pod,clone\n0,chat-0,0\n", "rank,sn\n0,other\n"))
 
     with pytest.raises(UnusableTraceError, match="use the recording's node list"):
         run_job(job(order=order))
 
 
-def test_what_cannot_be_read_names_file_and_line() -> None:
+def test_parse_error_names_file_and_line() -> None:
     broken = InputSource("mine.csv", b"sn,cpu_milli,memory_mib,gpu,model\na,many,1,1,T4\n")
 
     with pytest.raises(DocumentError, match=r"mine\.csv, line 2: cpu_milli"):

@@ -20,19 +20,19 @@ from springtide.engine.extender import (
     ReadPod,
 )
 from springtide.model.event import KubeEvent, RecordEvent
-from springtide.runtime.events import WAIT_S, WAITING_MAX
+from springtide.runtime.events import BACKLOG_MAX, WAIT_S
 from tests.support.fakes import virtual_time
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
 from tests.support.harness.extender import NODES, FakeCluster, run
 from tests.support.harness.loopback import CapturedLog
 
-PACE = WriterLimits(request_s=5.0, requests_max=4, commands_max=100)
-WIDE = WriterLimits(request_s=5.0, requests_max=4, commands_max=100_000)
+LIMITS = WriterLimits(request_s=5.0, requests_max=4, commands_max=100)
+LARGE_QUEUE = WriterLimits(request_s=5.0, requests_max=4, commands_max=100_000)
 
 
-class Silent(MemoryCluster):
-    """A cluster that never answers a patch."""
+class HangingCluster(MemoryCluster):
+    """A cluster that never responds to a patch."""
 
     async def patch(self, target: ObjectRef, change: MetadataPatch) -> str:
         """Wait for ever."""
@@ -40,18 +40,18 @@ class Silent(MemoryCluster):
         return await super().patch(target, change)
 
 
-class Heard:
-    """Outcomes and answers as they came."""
+class Recorder:
+    """Records a writer's outcomes and bind responses in order."""
 
-    def __init__(self, performer: ApiWriter) -> None:
+    def __init__(self, writer: ApiWriter) -> None:
         self.outcomes: list[tuple[str, CommandResult]] = []
-        self.answers: list[AnswerBind] = []
-        performer.tell = lambda bind, outcome: self.outcomes.append((bind, outcome))
-        performer.answer = self.answers.append
+        self.responses: list[AnswerBind] = []
+        writer.on_outcome = lambda bind, outcome: self.outcomes.append((bind, outcome))
+        writer.on_bind_result = self.responses.append
 
 
-def performer(cluster: MemoryCluster, *, pace: WriterLimits = PACE) -> ApiWriter:
-    return ApiWriter(cluster, MachineWallClock(), pace=pace, component="x", log=CapturedLog())
+def api_writer(cluster: MemoryCluster, *, limits: WriterLimits = LIMITS) -> ApiWriter:
+    return ApiWriter(cluster, MachineWallClock(), limits=limits, component="x", log=CapturedLog())
 
 
 def patch(value: str, *, version: str = "", bind: str = "b") -> PatchNode:
@@ -59,15 +59,15 @@ def patch(value: str, *, version: str = "", bind: str = "b") -> PatchNode:
     return PatchNode(name="a", annotations={"k": value}, version=version, bind=bind)
 
 
-def test_each_outcome_is_told_as_what_it_is() -> None:
+def test_reports_the_result_of_each_command() -> None:
     world = FakeCluster()
     world.add_node("a")
     pod = world.add_pod("train", gpu=1)
     uid = pod["metadata"]["uid"]
 
     async def work() -> None:
-        async with performer(MemoryCluster(world.store)) as found:
-            heard = Heard(found)
+        async with api_writer(MemoryCluster(world.store)) as writer:
+            recorder = Recorder(writer)
             for command in (
                 patch("1"),
                 patch("2", version="1"),
@@ -80,10 +80,10 @@ def test_each_outcome_is_told_as_what_it_is() -> None:
                 CreateBinding(uid=uid, namespace="team", name="train", node="a", bind="b"),
                 AnswerBind(uid=uid, error="why"),
             ):
-                found.ask((command,))
-                await found.idle()
+                writer.submit((command,))
+                await writer.wait_idle()
 
-        outcomes = [outcome for _, outcome in heard.outcomes]
+        outcomes = [outcome for _, outcome in recorder.outcomes]
         assert isinstance(outcomes[0], CommandSucceeded)
         assert isinstance(outcomes[2], NodeRead)
         assert outcomes[2].annotations["k"] == "1"
@@ -91,14 +91,14 @@ def test_each_outcome_is_told_as_what_it_is() -> None:
         assert outcomes[4] == PodRead(is_finished=False)
         assert outcomes[6] == CommandSucceeded()
         assert outcomes[7] == PodRead(is_finished=False, node="a")
-        faults = [each.fault for each in outcomes if isinstance(each, CommandFailed)]
-        assert faults == [
+        failures = [outcome.fault for outcome in outcomes if isinstance(outcome, CommandFailed)]
+        assert failures == [
             FailureKind.CONFLICT,
             FailureKind.NOT_FOUND,
             FailureKind.CONFLICT,
             FailureKind.CONFLICT,
         ]
-        assert heard.answers == [AnswerBind(uid=uid, error="why")]
+        assert recorder.responses == [AnswerBind(uid=uid, error="why")]
 
     run(work())
 
@@ -108,55 +108,59 @@ def test_commands_for_one_node_keep_their_order() -> None:
     world.add_node("a")
 
     async def work() -> None:
-        async with performer(MemoryCluster(world.store)) as found:
-            found.ask(tuple(patch(str(each), bind="") for each in range(50)))
-            await found.idle()
+        async with api_writer(MemoryCluster(world.store)) as writer:
+            writer.submit(tuple(patch(str(index), bind="") for index in range(50)))
+            await writer.wait_idle()
 
         node = world.store.read(NODES, "", "a")
         assert node["metadata"]["annotations"]["k"] == "49"
-        assert found.waiting == 0
+        assert writer.pending == 0
 
     run(work())
 
 
-def test_commands_for_one_pod_keep_their_order_whether_a_bind_asks_or_not() -> None:
+def test_commands_for_one_pod_keep_their_order_with_or_without_a_bind() -> None:
     world = FakeCluster()
     pod = world.add_pod("train", gpu=1)
     uid = pod["metadata"]["uid"]
 
     async def work() -> None:
-        async with performer(MemoryCluster(world.store)) as found:
-            Heard(found)
-            for each in range(50):
-                notes = {"k": str(each)}
-                bind = "b" if each % 2 else ""
-                found.ask(
+        async with api_writer(MemoryCluster(world.store)) as writer:
+            Recorder(writer)
+            for index in range(50):
+                annotations = {"k": str(index)}
+                bind = "b" if index % 2 else ""
+                writer.submit(
                     (
                         PatchPod(
-                            uid=uid, namespace="team", name="train", annotations=notes, bind=bind
+                            uid=uid,
+                            namespace="team",
+                            name="train",
+                            annotations=annotations,
+                            bind=bind,
                         ),
                     )
                 )
-            await found.idle()
+            await writer.wait_idle()
 
         assert world.annotations("train")["k"] == "49"
 
     run(work())
 
 
-def test_an_api_server_that_says_nothing_is_waited_for_only_so_long() -> None:
+def test_requests_to_a_hanging_api_server_time_out() -> None:
     world = FakeCluster()
     world.add_node("a")
-    pace = WriterLimits(request_s=0.01, requests_max=1, commands_max=100)
+    limits = WriterLimits(request_s=0.01, requests_max=1, commands_max=100)
 
     async def work() -> None:
-        async with performer(Silent(world.store), pace=pace) as found:
-            heard = Heard(found)
-            found.ask((patch("1"), patch("2", bind="c")))
-            await found.idle()
+        async with api_writer(HangingCluster(world.store), limits=limits) as writer:
+            recorder = Recorder(writer)
+            writer.submit((patch("1"), patch("2", bind="c")))
+            await writer.wait_idle()
 
-        assert [bind for bind, _ in heard.outcomes] == ["b", "c"]
-        for _, outcome in heard.outcomes:
+        assert [bind for bind, _ in recorder.outcomes] == ["b", "c"]
+        for _, outcome in recorder.outcomes:
             assert isinstance(outcome, CommandFailed)
             assert outcome.fault is FailureKind.OTHER
             assert "did not respond within" in outcome.message
@@ -164,24 +168,24 @@ def test_an_api_server_that_says_nothing_is_waited_for_only_so_long() -> None:
     run(work())
 
 
-def test_more_than_there_is_room_for_is_given_up_at_once() -> None:
+def test_commands_beyond_the_queue_limit_are_dropped_immediately() -> None:
     world = FakeCluster()
     world.add_node("a")
-    pace = WriterLimits(request_s=5.0, requests_max=1, commands_max=1)
+    limits = WriterLimits(request_s=5.0, requests_max=1, commands_max=1)
 
     async def work() -> None:
-        async with performer(Silent(world.store), pace=pace) as found:
-            heard = Heard(found)
-            found.ask((patch("1", bind=""), patch("2", bind="c"), patch("3", bind="")))
+        async with api_writer(HangingCluster(world.store), limits=limits) as writer:
+            recorder = Recorder(writer)
+            writer.submit((patch("1", bind=""), patch("2", bind="c"), patch("3", bind="")))
 
-            assert [bind for bind, _ in heard.outcomes] == ["c"]
-            assert found.dropped == 2
+            assert [bind for bind, _ in recorder.outcomes] == ["c"]
+            assert writer.dropped == 2
 
     run(work())
 
 
-class Slow(MemoryCluster):
-    """A cluster whose patches take a while, and that notes when what was done."""
+class SlowCluster(MemoryCluster):
+    """A cluster with slow patches that records the order of writes."""
 
     def __init__(self, store: ObjectStore) -> None:
         super().__init__(store)
@@ -204,46 +208,46 @@ def event(message: str = "m") -> RecordEvent:
     return RecordEvent(uid="u", namespace="team", name="train", reason="R", message=message)
 
 
-def test_an_event_waits_until_nothing_else_is_to_be_done() -> None:
+def test_events_are_written_after_pending_commands() -> None:
     world = FakeCluster()
     world.add_node("a")
-    cluster = Slow(world.store)
+    cluster = SlowCluster(world.store)
 
     async def work() -> None:
-        async with performer(cluster) as found:
-            Heard(found)
-            found.ask((event(), patch("1"), patch("2")))
-            await found.idle()
+        async with api_writer(cluster) as writer:
+            Recorder(writer)
+            writer.submit((event(), patch("1"), patch("2")))
+            await writer.wait_idle()
 
     virtual_time.run(work())
 
     assert cluster.done == ["patch", "patch", "event"]
 
 
-def test_an_event_waits_only_so_long() -> None:
+def test_event_delay_is_bounded() -> None:
     world = FakeCluster()
     world.add_node("a")
-    cluster = Slow(world.store)
+    cluster = SlowCluster(world.store)
 
     async def work() -> None:
-        async with performer(cluster) as found:
-            Heard(found)
-            found.ask((event(), *(patch(str(each)) for each in range(10))))
-            await found.idle()
+        async with api_writer(cluster) as writer:
+            Recorder(writer)
+            writer.submit((event(), *(patch(str(index)) for index in range(10))))
+            await writer.wait_idle()
 
     virtual_time.run(work())
 
     assert cluster.done.index("event") == int(WAIT_S / 2.0)
 
 
-def test_events_beyond_those_that_may_wait_are_not_told() -> None:
+def test_events_beyond_the_backlog_limit_are_dropped() -> None:
     world = FakeCluster()
     world.add_node("a")
 
     async def work() -> int:
-        async with performer(Slow(world.store), pace=WIDE) as found:
-            Heard(found)
-            found.ask((patch("1"), *(event(str(each)) for each in range(WAITING_MAX + 3))))
-            return found.dropped
+        async with api_writer(SlowCluster(world.store), limits=LARGE_QUEUE) as writer:
+            Recorder(writer)
+            writer.submit((patch("1"), *(event(str(index)) for index in range(BACKLOG_MAX + 3))))
+            return writer.dropped
 
     assert virtual_time.run(work()) == 3

@@ -23,23 +23,23 @@ def bind_and_filter(registration, first, second):
     world = FakeCluster()
     world.add_node("n1")
     world.store.merge(NODES, "", "n1", {"metadata": {"annotations": {REGISTER: registration}}})
-    first, second = (world.store.create(PODS, "team", each) for each in (first, second))
+    first, second = (world.store.create(PODS, "team", manifest) for manifest in (first, second))
 
-    def started():
+    def start_extender():
         live = DeviceScheduler(
             build_families(MIG_CONFIG, PlacementPolicies()),
             DeviceSchedulerSettings(scheduler_name=SCHEDULER),
         )
-        return running_extender(MemoryCluster(world.store), live=live)
+        return running_extender(MemoryCluster(world.store), scheduler=live)
 
     async def scenario():
-        async with started() as extender:
+        async with start_extender() as extender:
             assert (await extender.filter(first, "n1"))["NodeNames"] == ["n1"]
             assert await extender.bind(first, "n1") == ""
         world.allocate("n1")
-        async with started() as extender:
+        async with start_extender() as extender:
             metrics = (await extender.get("/metrics")).body.decode().splitlines()
-            used = next(each for each in metrics if each.startswith("hami_gpu_memory_allocated"))
+            used = next(line for line in metrics if line.startswith("hami_gpu_memory_allocated"))
             return float(used.split()[-1]) / 2**20, (await extender.filter(second, "n1"))[
                 "FailedNodes"
             ]
@@ -49,19 +49,19 @@ def bind_and_filter(registration, first, second):
 
 
 def test_a_text_registration_is_scheduled_on():
-    found = bind_and_filter(T4, pod_object("a", gpu=1, gpumem=9000), pod_object("b", gpu=1))
+    result = bind_and_filter(T4, pod_object("a", gpu=1, gpumem=9000), pod_object("b", gpu=1))
 
-    assert found == ("GPU-a,NVIDIA,9000,0:;", 9000, {"n1": "1/1 CardInsufficientMemory"})
+    assert result == ("GPU-a,NVIDIA,9000,0:;", 9000, {"n1": "1/1 CardInsufficientMemory"})
 
 
 def test_a_mig_instance_is_named_by_a_suffix_and_counts_against_its_card():
     card = "GPU-m,10,40960,100,NVIDIA-NVIDIA A100-PCIE-40GB,0,true,0,mig:"
 
-    found = bind_and_filter(
+    result = bind_and_filter(
         card, pod_object("a", gpu=1, gpumem=4000), pod_object("b", gpu=1, gpumem=8000)
     )
 
-    assert found == ("GPU-m[0-0],NVIDIA,5120,14:;", 5120, {"n1": "1/1 CardMigTopologyInfeasible"})
+    assert result == ("GPU-m[0-0],NVIDIA,5120,14:;", 5120, {"n1": "1/1 CardMigTopologyInfeasible"})
 
 
 def test_a_native_sidecar_does_not_overcommit_a_card():
@@ -69,6 +69,6 @@ def test_a_native_sidecar_does_not_overcommit_a_card():
     (main,) = first["spec"]["containers"]
     first["spec"]["initContainers"] = [main | {"name": "sidecar", "restartPolicy": "Always"}]
 
-    found = bind_and_filter(T4, first, pod_object("b", gpu=1, gpumem=6000))
+    result = bind_and_filter(T4, first, pod_object("b", gpu=1, gpumem=6000))
 
-    assert found == ("GPU-a,NVIDIA,6000,0:;" * 2, 12000, {"n1": "1/1 CardInsufficientMemory"})
+    assert result == ("GPU-a,NVIDIA,6000,0:;" * 2, 12000, {"n1": "1/1 CardInsufficientMemory"})

@@ -21,13 +21,13 @@ CLAIM = dra.claim(allocation=dra.claim_allocation("gpu-0"), users=["user"])
 USER = replace(dra.pod_with_claims("mine", name="user"), node_name="a")
 
 
-def headroom(only: Node, *pods: Pod, **objects) -> HeadroomReport:
-    decoded = DecodedInput(nodes=(only,), pods=pods, **objects)
+def headroom(single_node: Node, *pods: Pod, **objects) -> HeadroomReport:
+    decoded = DecodedInput(nodes=(single_node,), pods=pods, **objects)
     return run(decoded, HeadroomRequest(), clock=FixedClock())
 
 
 def counts(report: HeadroomReport) -> list[tuple[int, int, int]]:
-    return [(each.devices, each.unused, each.unhealthy) for each in report.pools[0].devices]
+    return [(usage.devices, usage.unused, usage.unhealthy) for usage in report.pools[0].devices]
 
 
 def blocking(report: HeadroomReport) -> str:

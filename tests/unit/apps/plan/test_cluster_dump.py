@@ -48,21 +48,23 @@ def read(moment: str, *extra: str, configuration: str = "") -> DecodedInput:
 def last_events(moment: str) -> dict[str, str]:
     """Return the text of the latest FailedScheduling event of each pod."""
     recorded = json.loads(gzip.decompress((DUMP / f"{moment}-events.json.gz").read_bytes()))
-    failed = [each for each in recorded["items"] if each["reason"] == "FailedScheduling"]
-    failed.sort(key=lambda each: each["eventTime"] or each["lastTimestamp"])
+    failed = [event for event in recorded["items"] if event["reason"] == "FailedScheduling"]
+    failed.sort(key=lambda event: event["eventTime"] or event["lastTimestamp"])
     return {
-        f"{each['involvedObject']['namespace']}/{each['involvedObject']['name']}": each["message"]
-        for each in failed
+        f"{event['involvedObject']['namespace']}/{event['involvedObject']['name']}": event[
+            "message"
+        ]
+        for event in failed
     }
 
 
-def picture(moment: str) -> ClusterSnapshot:
-    found = read(moment)
-    return assemble(found, build_families(found.device_config, PlacementPolicies()))
+def snapshot_of(moment: str) -> ClusterSnapshot:
+    decoded = read(moment)
+    return assemble(decoded, build_families(decoded.device_config, PlacementPolicies()))
 
 
-def plan(found: DecodedInput) -> PlanReport:
-    return run(found, PlanRequest(), clock=FixedClock(), rng=FirstRng())
+def plan(decoded: DecodedInput) -> PlanReport:
+    return run(decoded, PlanRequest(), clock=FixedClock(), rng=FirstRng())
 
 
 def metrics(moment: str) -> Iterator[tuple[str, str, float]]:
@@ -73,9 +75,9 @@ def metrics(moment: str) -> Iterator[tuple[str, str, float]]:
 
 
 def gauges(moment: str) -> dict[str, dict[str, float]]:
-    """Return what our ledger would show as HAMi's gauges, by metric and device."""
-    columns = picture(moment).ledger.devices["NVIDIA"]
-    shown: dict[str, dict[str, float]] = {}
+    """Return the ledger's values as HAMi's gauges, by metric and device."""
+    columns = snapshot_of(moment).ledger.devices["NVIDIA"]
+    by_metric: dict[str, dict[str, float]] = {}
     for row, code in enumerate(columns.inventory.tolist()):
         if code < 0:
             continue
@@ -92,8 +94,8 @@ def gauges(moment: str) -> dict[str, dict[str, float]]:
                 "hami_node_gpu_overview": memory * MIB,
             }
             for metric, value in values.items():
-                shown.setdefault(metric, {})[device.id] = value
-    return shown
+                by_metric.setdefault(metric, {})[device.id] = value
+    return by_metric
 
 
 @pytest.mark.parametrize("moment", ["before", "after"])
@@ -102,21 +104,21 @@ def test_the_ledger_rebuilt_from_annotations_equals_the_metrics_device_by_device
 ) -> None:
     recorded = list(metrics(moment))
 
-    ours = gauges(moment)
+    actual = gauges(moment)
 
     assert len(recorded) == 7 * 24 * 8
     for metric, device, value in recorded:
-        assert ours[metric][device] == pytest.approx(value, rel=1e-9), (metric, device)
+        assert actual[metric][device] == pytest.approx(value, rel=1e-9), (metric, device)
 
 
 @pytest.mark.parametrize("moment", ["before", "after"])
 def test_the_ledger_of_a_real_dump_holds_its_invariants(moment: str) -> None:
-    found = picture(moment)
+    snapshot = snapshot_of(moment)
 
-    found.ledger.check()
+    snapshot.ledger.check()
 
-    assert [cell for cell in found.ledger.overcommitted() if "/NVIDIA/" in cell] == []
-    assert found.problems == ()
+    assert [cell for cell in snapshot.ledger.overcommitted() if "/NVIDIA/" in cell] == []
+    assert snapshot.problems == ()
 
 
 def test_the_pending_pods_fit_nowhere_for_the_recorded_reason() -> None:
@@ -134,17 +136,17 @@ def test_the_pending_pods_fit_nowhere_for_the_recorded_reason() -> None:
 
 
 @pytest.mark.parametrize(("moment", "pending"), [("before", 49), ("after", 12)])
-def test_every_pending_pod_is_told_what_its_last_event_says(moment: str, pending: int) -> None:
-    found = read(moment)
-    conditions = {pod.key: pod.scheduled_message for pod in found.pods if not pod.node_name}
+def test_message_of_each_pending_pod_equals_its_last_event(moment: str, pending: int) -> None:
+    decoded = read(moment)
+    conditions = {pod.key: pod.scheduled_message for pod in decoded.pods if not pod.node_name}
     events = last_events(moment)
 
-    report = plan(found)
+    report = plan(decoded)
 
-    told = {pod: item.message for item in report.stuck for pod in item.pods}
-    assert len(told) == pending
-    assert told == conditions
-    assert told == {pod: events[pod] for pod in told}
+    messages = {pod: item.message for item in report.stuck for pod in item.pods}
+    assert len(messages) == pending
+    assert messages == conditions
+    assert messages == {pod: events[pod] for pod in messages}
 
 
 def test_a_group_with_larger_cards_would_help() -> None:
@@ -180,8 +182,8 @@ def test_a_group_with_larger_cards_would_help() -> None:
     report = plan(read("after", json.dumps(document), json.dumps(profile)))
 
     assert report.is_satisfied
-    grown = {group.name: group.size_after for group in report.groups if group.nodes}
-    assert grown.keys() == {"h200"}
+    scaled_up = {group.name: group.size_after for group in report.groups if group.nodes}
+    assert scaled_up.keys() == {"h200"}
     placed = Counter(pod for group in report.groups for node in group.nodes for pod in node.pods)
     assert len(placed) == 12
     assert set(placed.values()) == {1}
@@ -190,26 +192,26 @@ def test_a_group_with_larger_cards_would_help() -> None:
 def test_a_resource_left_out_of_the_configuration_is_blamed_and_no_node() -> None:
     report = plan(read("before"))
 
-    asked = [
+    misconfigured = [
         item for item in report.stuck if "Insufficient nvidia.com/gpumem-percentage" in item.message
     ]
-    assert sum(len(item.pods) for item in asked) == 37
-    assert {item.remedy for item in asked} == {
+    assert sum(len(item.pods) for item in misconfigured) == 37
+    assert {item.remedy for item in misconfigured} == {
         (
             "Blocked by the scheduler configuration, not by capacity: no node has "
             "nvidia.com/gpumem-percentage, and no extender manages it. Add it to managedResources "
             "of the extender, with ignoredByScheduler: true."
         )
     }
-    assert {item.closest for item in asked} == {None}
+    assert {item.closest for item in misconfigured} == {None}
     assert report.summary.endswith(
         "37 of them wait for a scheduler configuration change, not for a node."
     )
-    others = [item for item in report.stuck if item not in asked]
+    others = [item for item in report.stuck if item not in misconfigured]
     assert {item.remedy for item in others} == {""}
 
 
-def test_with_the_resource_added_the_pods_fit_the_nodes_that_are_there() -> None:
+def test_with_the_resource_added_the_pods_fit_existing_nodes() -> None:
     report = plan(read("before", configuration="after"))
 
     assert len(report.fitting) == 37

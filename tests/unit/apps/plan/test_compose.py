@@ -15,12 +15,12 @@ from tests.support.fakes.clock import FirstRng, FixedClock
 Json = dict[str, Any]
 
 
-def groups(*named: Json) -> Json:
-    made = [
-        {"maxSize": 5, "template": {"capacity": {"cpu": "4", "memory": "8Gi"}}, **each}
-        for each in named
+def groups(*overrides: Json) -> Json:
+    specs = [
+        {"maxSize": 5, "template": {"capacity": {"cpu": "4", "memory": "8Gi"}}, **override}
+        for override in overrides
     ]
-    return {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": made}
+    return {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": specs}
 
 
 def pods(count: int, *, cpu: str = "3") -> list[Json]:
@@ -34,7 +34,8 @@ def pods(count: int, *, cpu: str = "3") -> list[Json]:
 
 def planned(*documents: Json, cores_max: int = 0, raises: bool = False) -> PlanReport:
     sources = [
-        InputSource(f"in-{n}", json.dumps(each).encode()) for n, each in enumerate(documents)
+        InputSource(f"in-{n}", json.dumps(document).encode())
+        for n, document in enumerate(documents)
     ]
     quotas = (CapacityQuota(limits=(("cpu", cores_max),)),) if cores_max else ()
     request = PlanRequest(
@@ -66,7 +67,7 @@ def test_nodes_that_no_pod_needs_are_explained(group: Json, why: str) -> None:
     assert report.groups[0].why == why
 
 
-def test_a_group_is_raised_as_far_as_limits_allow_and_says_so() -> None:
+def test_reports_a_group_raised_only_partly_to_its_minimum() -> None:
     report = planned(groups({"name": "g", "minSize": 3}), cores_max=8, raises=True)
 
     assert report.summary == (
@@ -78,7 +79,7 @@ def test_a_group_is_raised_as_far_as_limits_allow_and_says_so() -> None:
     )
 
 
-def test_a_group_that_stays_below_its_minimum_says_why() -> None:
+def test_reports_why_a_group_stays_below_its_minimum() -> None:
     report = planned(groups({"name": "g", "minSize": 1}), cores_max=3, raises=True)
 
     assert report.summary == "No pending pod was evaluated."
@@ -88,10 +89,10 @@ def test_a_group_that_stays_below_its_minimum_says_why() -> None:
     )
 
 
-def test_several_groups_are_raised_beside_the_growth_for_pods() -> None:
-    named = [{"name": name, "minSize": 1} for name in "abc"]
+def test_groups_are_raised_to_their_minimum_alongside_a_scale_up_for_pods() -> None:
+    specs = [{"name": name, "minSize": 1} for name in "abc"]
 
-    report = planned(groups(*named), *pods(1), raises=True)
+    report = planned(groups(*specs), *pods(1), raises=True)
 
     assert report.summary == (
         "1 pod is pending. Adding 1 node to a lets it run. The plan adds 1 node to b and 1 node to "
@@ -99,14 +100,14 @@ def test_several_groups_are_raised_beside_the_growth_for_pods() -> None:
     )
 
 
-def test_pods_that_fit_nowhere_come_with_what_the_autoscaler_would_say() -> None:
+def test_unschedulable_pods_carry_the_cluster_autoscaler_message() -> None:
     report = planned(groups({"name": "g"}, {"name": "h", "maxSize": 0}), *pods(1, cpu="9"))
 
-    (left,) = report.stuck
-    assert left.autoscaler_message == "pod didn't trigger scale-up: 2 Insufficient cpu"
+    (stuck,) = report.stuck
+    assert stuck.autoscaler_message == "pod didn't trigger scale-up: 2 Insufficient cpu"
 
 
-def test_a_full_group_that_nobody_needs_says_so() -> None:
+def test_unneeded_group_at_max_size_reports_its_limit() -> None:
     report = planned(groups({"name": "g", "maxSize": 0}))
 
     assert report.groups[0].why == "max node group size reached: 0 of at most 0 nodes"

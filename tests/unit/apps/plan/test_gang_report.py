@@ -17,7 +17,7 @@ from tests.support.fakes.clock import FirstRng, FixedClock
 
 def members(count: int, name: str = "train", *, cpu: int = 1, task: str = "") -> list[Pod]:
     link = GangLink(api=GangApi.VOLCANO, name=name, task=task)
-    return [replace(each, gang_links=(link,)) for each in replicas(count, pod(name, cpu=cpu))]
+    return [replace(member, gang_links=(link,)) for member in replicas(count, pod(name, cpu=cpu))]
 
 
 def pod_group(minimum: int, name: str = "train", **tasks: int) -> PodGroup:
@@ -37,13 +37,13 @@ def reported(
     groups: Sequence[NodeGroup] = (),
 ) -> PlanReport:
     """Return the report of a cluster of one node."""
-    found = DecodedInput(
+    decoded = DecodedInput(
         nodes=(node("old", cpu=cores),),
         pods=tuple(pods),
         groups=tuple(groups),
         pod_groups=pod_groups,
     )
-    return run(found, PlanRequest(), clock=FixedClock(), rng=FirstRng())
+    return run(decoded, PlanRequest(), clock=FixedClock(), rng=FirstRng())
 
 
 def only(report: PlanReport) -> GangReport:
@@ -51,11 +51,11 @@ def only(report: PlanReport) -> GangReport:
     return gang
 
 
-def growing(name: str, *, cpu: int = 2, max_size: int = 1) -> NodeGroup:
+def scalable_group(name: str, *, cpu: int = 2, max_size: int = 1) -> NodeGroup:
     return group(name, template=node(f"template-{name}", cpu=cpu), max_size=max_size)
 
 
-def test_a_gang_that_is_short_is_told_in_the_summary() -> None:
+def test_summary_reports_a_gang_below_its_minimum() -> None:
     report = reported(members(4), pod_group(4))
 
     assert report.summary == (
@@ -66,9 +66,9 @@ def test_a_gang_that_is_short_is_told_in_the_summary() -> None:
     assert report.stuck == ()
 
 
-def test_several_gangs_are_told_together() -> None:
+def test_summary_combines_several_short_gangs() -> None:
     names = ["a", "b", "c", "d", "e"]
-    pods = [each for name in names for each in members(4, name)]
+    pods = [member for name in names for member in members(4, name)]
 
     report = reported(pods, *(pod_group(4, name) for name in names))
 
@@ -78,7 +78,7 @@ def test_several_gangs_are_told_together() -> None:
     )
 
 
-def test_a_gang_that_gets_its_places_needs_no_sentence() -> None:
+def test_summary_omits_a_gang_that_reaches_its_minimum() -> None:
     report = reported(members(2), pod_group(2))
 
     assert report.summary == "2 pods are pending. 2 pods already fit existing nodes."
@@ -94,16 +94,16 @@ def test_further_pods_that_fit_nowhere_are_counted() -> None:
 
 
 def test_members_that_run_are_counted() -> None:
-    running = [replace(each, node_name="old", phase="Running") for each in members(1)]
-    waiting = [replace(each, name=f"w{i}", uid=f"w{i}") for i, each in enumerate(members(3))]
+    running = [replace(member, node_name="old", phase="Running") for member in members(1)]
+    pending = [replace(member, name=f"w{i}", uid=f"w{i}") for i, member in enumerate(members(3))]
 
-    gang = only(reported([*running, *waiting], pod_group(4)))
+    gang = only(reported([*running, *pending], pod_group(4)))
 
     assert (gang.standing, gang.running, gang.short_by) == (1, 2, 2)
 
 
-def test_the_closest_group_is_told_with_the_nodes_it_would_take() -> None:
-    report = reported(members(8), pod_group(8), groups=[growing("g", max_size=2)])
+def test_reports_the_closest_group_and_the_nodes_it_would_need() -> None:
+    report = reported(members(8), pod_group(8), groups=[scalable_group("g", max_size=2)])
 
     gang = only(report)
     assert gang.why == (
@@ -118,10 +118,10 @@ def test_the_closest_group_is_told_with_the_nodes_it_would_take() -> None:
     )
 
 
-def test_a_group_that_is_not_the_closest_says_what_limits_it() -> None:
-    report = reported(members(9), pod_group(9), groups=[growing("g"), growing("h")])
+def test_reports_the_limit_of_a_group_that_is_not_the_closest() -> None:
+    report = reported(members(9), pod_group(9), groups=[scalable_group("g"), scalable_group("h")])
 
-    assert [each.why for each in report.groups] == [
+    assert [entry.why for entry in report.groups] == [
         (
             "would help the gang default/train, but 3 new nodes needed, 1 allowed: "
             "max node group size reached"
@@ -133,8 +133,8 @@ def test_a_group_that_is_not_the_closest_says_what_limits_it() -> None:
     ]
 
 
-def test_a_group_that_refuses_the_pods_says_so_itself() -> None:
-    report = reported(members(2, cpu=4), pod_group(2), groups=[growing("g", cpu=2)])
+def test_group_that_rejects_the_pods_reports_its_own_reason() -> None:
+    report = reported(members(2, cpu=4), pod_group(2), groups=[scalable_group("g", cpu=2)])
 
     assert only(report).why == (
         "short by 2; closest is g: Insufficient cpu: 4 cpu requested, 2 free"
@@ -142,7 +142,7 @@ def test_a_group_that_refuses_the_pods_says_so_itself() -> None:
     assert report.groups[0].why.startswith("Insufficient cpu")
 
 
-def test_without_groups_the_nodes_say_what_is_in_the_way() -> None:
+def test_without_groups_the_node_rejections_are_reported() -> None:
     assert only(reported(members(4), pod_group(4))).why.startswith(
         "short by 2; the next pod fits nowhere: 0/1 nodes are available: 1 Insufficient cpu."
     )
@@ -156,17 +156,17 @@ def test_without_groups_the_nodes_say_what_is_in_the_way() -> None:
         (2, "short by 3; only 0 pods can be planned for; 2 pods wait for something else"),
     ],
 )
-def test_a_gang_with_too_few_pods_says_so(gated: int, why: str) -> None:
+def test_reports_a_gang_with_too_few_pods(gated: int, why: str) -> None:
     pods = [
-        replace(each, spec=replace(each.spec, scheduling_gates=("wait",)))
+        replace(member, spec=replace(member.spec, scheduling_gates=("wait",)))
         if index < gated
-        else each
-        for index, each in enumerate(members(2))
+        else member
+        for index, member in enumerate(members(2))
     ]
 
     report = reported(pods, pod_group(3), cores=8)
 
-    assert [each.why for each in report.gangs] == ([why] if gated < len(pods) else [])
+    assert [gang.why for gang in report.gangs] == ([why] if gated < len(pods) else [])
 
 
 def test_tasks_below_their_minimum_are_named() -> None:
@@ -176,7 +176,7 @@ def test_tasks_below_their_minimum_are_named() -> None:
     gang = only(reported(pods, pod_group(2, worker=2, driver=1)))
 
     assert gang.why.startswith("short by 1; task driver has 0 of 1; ")
-    assert [(each.name, each.minimum, each.running) for each in gang.tasks] == [
+    assert [(task.name, task.minimum, task.running) for task in gang.tasks] == [
         ("worker", 2, 2),
         ("driver", 1, 0),
     ]

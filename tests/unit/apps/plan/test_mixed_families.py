@@ -29,7 +29,7 @@ NO_RULES = FrameworkConfig(filters=(), pre_filters=frozenset())
 NPU = {"huawei.com/Ascend910B4": 1, "huawei.com/Ascend910B4-memory": 8192}
 
 
-def both(name: str) -> Node:
+def mixed_node(name: str) -> Node:
     """Return a node with a card and a chip."""
     return Node(
         name=name,
@@ -42,71 +42,75 @@ def both(name: str) -> Node:
 
 
 def tables_of(*nodes: Node, is_strict: bool = False) -> ClassTables:
-    known = build_families(None, PlacementPolicies(is_strict=is_strict))
+    families = build_families(None, PlacementPolicies(is_strict=is_strict))
     ledger = Ledger()
     for node in nodes:
-        found = {name: family.inventory(node) for name, family in known.items()}
-        ledger.add_node(node, {k: v for k, v in found.items() if isinstance(v, Inventory)})
-    return ClassTables(ledger, Framework(NO_RULES), known, is_strict=is_strict)
+        inventories = {name: family.inventory(node) for name, family in families.items()}
+        ledger.add_node(node, {k: v for k, v in inventories.items() if isinstance(v, Inventory)})
+    return ClassTables(ledger, Framework(NO_RULES), families, is_strict=is_strict)
 
 
-def placed(tables: ClassTables, wanted: Pod) -> Placement:
-    """Return where the pod goes, and let it hold that."""
-    answer = admit_pod(wanted, tables.families)
-    assert not isinstance(answer, Rejection)
-    pod_class = PodClassifier(tables.families).classify(answer)
-    found = best_fit(pod_class, tables)
-    assert found is not None
-    tables.ledger.hold(holding_of(wanted.uid, pod_class, found))
-    return found
+def placed(tables: ClassTables, pending: Pod) -> Placement:
+    """Place the pod on the best node, record it in the ledger and return the placement."""
+    admitted = admit_pod(pending, tables.families)
+    assert not isinstance(admitted, Rejection)
+    pod_class = PodClassifier(tables.families).classify(admitted)
+    placement = best_fit(pod_class, tables)
+    assert placement is not None
+    tables.ledger.hold(holding_of(pending.uid, pod_class, placement))
+    return placement
 
 
 def test_t56_each_family_gives_a_container_its_own_device() -> None:
-    tables = tables_of(both("a"))
+    tables = tables_of(mixed_node("a"))
 
-    found = placed(tables, pod(container(gpu=1, mem=1000, **NPU)))
+    placement = placed(tables, pod(container(gpu=1, mem=1000, **NPU)))
 
     written = {
         key: text
-        for each in found.allocations
-        for key, text in tables.families[each.family].encode(each).items()
+        for allocation in placement.allocations
+        for key, text in tables.families[allocation.family].encode(allocation).items()
     }
     assert written["hami.io/vgpu-devices-allocated"] == "GPU-a,NVIDIA,1000,0:;"
     assert written["hami.io/Ascend910B4-devices-allocated"] == "NPU-a,Ascend910B4,8192,0:;"
 
 
-def test_a_family_that_refuses_refuses_the_pod() -> None:
-    tables = tables_of(both("a"))
+def test_rejection_by_one_family_rejects_the_pod() -> None:
+    tables = tables_of(mixed_node("a"))
     pod_class = PodClassifier(tables.families).classify(pod(container(gpu=2, mem=1, **NPU)))
 
-    answer = tables.place(pod_class, 0)
+    result = tables.place(pod_class, 0)
 
-    assert isinstance(answer, Rejection)
-    assert answer.text == "NodeInsufficientDevice"
+    assert isinstance(result, Rejection)
+    assert result.text == "NodeInsufficientDevice"
 
 
 @pytest.mark.parametrize(("is_strict", "row"), [(False, 0), (True, 1)])
-def test_hami_takes_the_devices_of_all_families_for_one_sum(*, is_strict: bool, row: int) -> None:
-    tables = tables_of(both("a"), both("b"), is_strict=is_strict)
+def test_strict_score_sums_the_devices_of_all_families_as_hami_does(
+    *, is_strict: bool, row: int
+) -> None:
+    tables = tables_of(mixed_node("a"), mixed_node("b"), is_strict=is_strict)
     busy_npu = pod(container(**NPU), name="npu")
-    answer = admit_pod(busy_npu, tables.families)
-    assert not isinstance(answer, Rejection)
-    npu_class = PodClassifier(tables.families).classify(answer)
+    admitted = admit_pod(busy_npu, tables.families)
+    assert not isinstance(admitted, Rejection)
+    npu_class = PodClassifier(tables.families).classify(admitted)
     on_b = tables.place(npu_class, 1)
     assert isinstance(on_b, Placement)
     tables.ledger.hold(holding_of("npu", npu_class, on_b))
 
-    found = placed(tables, pod(container(gpu=1, mem=1000)))
+    placement = placed(tables, pod(container(gpu=1, mem=1000)))
 
-    assert found.row == row
+    assert placement.row == row
 
 
 @pytest.mark.parametrize(("policy", "row"), [("binpack", 0), ("spread", 1)])
 def test_a_strict_score_follows_the_node_policy(policy: str, row: int) -> None:
-    tables = tables_of(both("a"), both("b"), is_strict=True)
+    tables = tables_of(mixed_node("a"), mixed_node("b"), is_strict=True)
     placed(tables, pod(container(gpu=1, mem=1000, **NPU), name="first"))
-    notes = {"hami.io/node-scheduler-policy": policy}
+    annotations = {"hami.io/node-scheduler-policy": policy}
 
-    found = placed(tables, pod(container(gpu=1, mem=1000, **NPU), annotations=notes, name="next"))
+    placement = placed(
+        tables, pod(container(gpu=1, mem=1000, **NPU), annotations=annotations, name="next")
+    )
 
-    assert found.row == row
+    assert placement.row == row

@@ -113,9 +113,9 @@ def test_pods_that_fit_existing_nodes_only_when_packed_get_a_spare_node() -> Non
 
 
 def test_bin_packing_is_not_promised_where_it_does_not_help() -> None:
-    picky = gpu_pod("picky", 4, nodeSelector={HOSTNAME: "b"})
+    pinned = gpu_pod("picky", 4, nodeSelector={HOSTNAME: "b"})
 
-    report = plan(gpu_node("a", 4), gpu_node("b", 4), gpu_pod("a-first", 4), picky)
+    report = plan(gpu_node("a", 4), gpu_node("b", 4), gpu_pod("a-first", 4), pinned)
 
     assert "even with MostAllocated" in scheduling(report).message
 
@@ -126,7 +126,7 @@ def test_pods_that_fit_are_shown_on_the_nodes_with_the_best_score() -> None:
 
     def chosen(*configuration: Json) -> list[str]:
         report = plan(*nodes, *running, gpu_pod("p", 1), *configuration)
-        return [each.node for each in report.fitting]
+        return [entry.node for entry in report.fitting]
 
     assert chosen() == ["c"]
     assert chosen(BIN_PACKING) == ["a"]
@@ -182,12 +182,12 @@ def test_the_cheapest_plan_is_compared_after_adding_spare_nodes() -> None:
 
 def test_pods_that_only_the_scheduler_finds_room_for_are_not_stuck() -> None:
     nodes = (gpu_node("a", 8), gpu_node("b", 4))
-    picky = gpu_pod("picky", 4, nodeSelector={HOSTNAME: "b"})
+    pinned = gpu_pod("picky", 4, nodeSelector={HOSTNAME: "b"})
 
-    report = plan(*nodes, gpu_pod("a-first", 2), picky)
+    report = plan(*nodes, gpu_pod("a-first", 2), pinned)
 
     assert report.is_satisfied
-    assert [each.node for each in report.fitting] == ["a", "b"]
+    assert [entry.node for entry in report.fitting] == ["a", "b"]
 
 
 def test_pods_without_room_are_stuck_and_not_incomplete() -> None:

@@ -39,7 +39,7 @@ def pod(name: str, claim: str, on: str = "") -> dict[str, Any]:
 
 
 def claim(name: str, volume: str = "", mode: str = "ReadWriteOnce") -> dict[str, Any]:
-    notes = {"pv.kubernetes.io/bind-completed": "yes"} if volume else {}
+    annotations = {"pv.kubernetes.io/bind-completed": "yes"} if volume else {}
     spec = {
         "accessModes": [mode],
         "storageClassName": "fast",
@@ -49,7 +49,7 @@ def claim(name: str, volume: str = "", mode: str = "ReadWriteOnce") -> dict[str,
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": name, "namespace": "default", "annotations": notes},
+        "metadata": {"name": name, "namespace": "default", "annotations": annotations},
         "spec": spec,
     }
 
@@ -67,35 +67,35 @@ def volume(name: str, zone: str) -> dict[str, Any]:
 
 
 def planned(*objects: dict[str, Any]) -> PlanReport:
-    listed = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    texts = [json.dumps(each).encode() for each in (listed, GROUPS)]
-    found = decode([InputSource(f"in-{index}.json", text) for index, text in enumerate(texts)])
-    return run(found, PlanRequest(), clock=FixedClock(), rng=FirstRng())
+    cluster = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
+    texts = [json.dumps(document).encode() for document in (cluster, GROUPS)]
+    decoded = decode([InputSource(f"in-{index}.json", text) for index, text in enumerate(texts)])
+    return run(decoded, PlanRequest(), clock=FixedClock(), rng=FirstRng())
 
 
-def test_without_any_claim_in_the_input_claims_are_not_looked_at() -> None:
+def test_claims_are_not_evaluated_when_the_input_has_none() -> None:
     report = planned(node("n", "a"), pod("p", "data"))
 
-    assert [(each.pod, each.node) for each in report.fitting] == [("default/p", "n")]
-    (told,) = report.not_evaluated
-    assert (told.field, told.pods) == ("volumes.persistentVolumeClaim", 1)
+    assert [(entry.pod, entry.node) for entry in report.fitting] == [("default/p", "n")]
+    (skipped,) = report.not_evaluated
+    assert (skipped.field, skipped.pods) == ("volumes.persistentVolumeClaim", 1)
 
 
 @pytest.mark.parametrize(
-    ("given", "missing"),
+    ("objects", "missing"),
     [
         ([claim("data", "pv"), CLASS], "no PersistentVolume object"),
         ([claim("data", "pv"), volume("pv", "a")], "no StorageClass object"),
         ([claim("data", "pv")], "no PersistentVolume and no StorageClass object"),
     ],
 )
-def test_claims_without_what_they_refer_to_are_not_looked_at(
-    given: list[dict[str, Any]], missing: str
+def test_claims_are_not_evaluated_without_their_volumes_or_classes(
+    objects: list[dict[str, Any]], missing: str
 ) -> None:
-    report = planned(node("n", "a"), pod("p", "data"), *given)
+    report = planned(node("n", "a"), pod("p", "data"), *objects)
 
     assert len(report.fitting) == 1
-    assert [each.field for each in report.not_evaluated] == ["volumes.persistentVolumeClaim"]
+    assert [entry.field for entry in report.not_evaluated] == ["volumes.persistentVolumeClaim"]
     problem, incomplete = report.problems
     assert incomplete.is_blocking
     assert missing in problem.message
@@ -112,49 +112,49 @@ def test_a_bound_volume_keeps_the_pod_in_its_zone() -> None:
         f"0/1 nodes are available: 1 {reason}. "
         "preemption: 0/1 nodes are available: 1 Preemption is not helpful for scheduling."
     )
-    assert [each.reason for each in stuck.groups] == [reason]
+    assert [entry.reason for entry in stuck.groups] == [reason]
     assert report.not_evaluated == ()
 
 
-def test_a_claim_that_waits_lets_a_new_node_help() -> None:
+def test_wait_for_first_consumer_claim_allows_a_scale_up() -> None:
     full = [node("n", "a", pods="1"), pod("old", "old", on="n"), claim("old", "pv")]
 
     report = planned(*full, volume("pv", "a"), pod("p", "data"), claim("data"), CLASS)
 
     assert report.is_satisfied
-    assert [len(each.nodes) for each in report.groups] == [1]
+    assert [len(entry.nodes) for entry in report.groups] == [1]
 
 
-def test_of_two_pods_one_gets_a_claim_that_only_one_may_use() -> None:
+def test_only_one_of_two_pods_gets_a_read_write_once_pod_claim() -> None:
     objects = [pod("first", "data"), pod("second", "data"), CLASS]
 
     report = planned(node("n", "a"), *objects, claim("data", mode="ReadWriteOncePod"))
 
-    assert [each.pod for each in report.fitting] == ["default/first"]
-    assert [each.pods for each in report.stuck] == [("default/second",)]
+    assert [entry.pod for entry in report.fitting] == ["default/first"]
+    assert [entry.pods for entry in report.stuck] == [("default/second",)]
     assert "already in-use by another pod" in report.stuck[0].message
 
 
-def test_new_nodes_do_not_get_a_claim_that_only_one_pod_may_use_twice() -> None:
+def test_read_write_once_pod_claim_is_not_used_twice_on_new_nodes() -> None:
     full = [node("n", "a", pods="1"), pod("old", "old", on="n"), claim("old")]
     objects = [pod("first", "data"), pod("second", "data"), CLASS]
 
     report = planned(*full, *objects, claim("data", mode="ReadWriteOncePod"))
 
-    assert [each.pods for each in report.stuck] == [("default/second",)]
-    assert [len(each.nodes) for each in report.groups] == [1]
+    assert [entry.pods for entry in report.stuck] == [("default/second",)]
+    assert [len(entry.nodes) for entry in report.groups] == [1]
 
 
 def test_pods_that_write_to_one_disk_get_a_new_node_each() -> None:
     disk = {"name": "data", "iscsi": {"iqn": "iqn.2001-04.com.example:a"}}
     pending = [pod(name, "unused") for name in ("first", "second")]
-    for each in pending:
-        each["spec"]["volumes"] = [disk]
-        each["spec"]["containers"] = [{"name": "main", "resources": {"requests": {"cpu": "1"}}}]
+    for manifest in pending:
+        manifest["spec"]["volumes"] = [disk]
+        manifest["spec"]["containers"] = [{"name": "main", "resources": {"requests": {"cpu": "1"}}}]
     full = pod("old", "unused", on="n")
     full["spec"]["containers"] = [{"name": "main", "resources": {"requests": {"cpu": "4"}}}]
 
     report = planned(node("n", "a"), full, *pending)
 
     assert report.is_satisfied
-    assert [len(each.nodes) for each in report.groups] == [2]
+    assert [len(entry.nodes) for entry in report.groups] == [2]

@@ -20,25 +20,25 @@ from tests.support.fakes.object_store import ObjectStore
 from tests.support.fakes.virtual_time import run
 from tests.support.harness.extender import NODES, node_object
 from tests.support.harness.loopback import CapturedLog
-from tests.support.harness.profile_verifier import NOW_S, a_node, cards
+from tests.support.harness.profile_verifier import NOW_S, cards, ready_node
 
 PROFILES = ("springtide.io", "deviceprofiles")
 
 
-class Calendar:
-    """The day of these tests, going on with the loop."""
+class LoopWallClock:
+    """A wall clock that advances with the event loop."""
 
     def unix_s(self) -> float:
         """Return what time it is."""
         return NOW_S + asyncio.get_running_loop().time()
 
 
-class Unwilling(MemoryCluster):
+class FailingCluster(MemoryCluster):
     """A cluster with injectable API failures."""
 
     def __init__(self) -> None:
         super().__init__(ObjectStore())
-        self.faults: list[ClusterError] = []
+        self.errors: list[ClusterError] = []
 
     async def taint(self, node: ObjectRef, taint: Taint) -> None:
         self._fail()
@@ -53,127 +53,129 @@ class Unwilling(MemoryCluster):
         await super().record(occurrence)
 
     def _fail(self) -> None:
-        if self.faults:
-            raise self.faults.pop(0)
+        if self.errors:
+            raise self.errors.pop(0)
 
 
-class Scene:
+class Harness:
     """A cluster with a profile and a node with one card too few, and a controller."""
 
     def __init__(self) -> None:
-        self.cluster = Unwilling()
+        self.cluster = FailingCluster()
         self.log = CapturedLog()
-        made = self.cluster.store.create(NODES, "", node_object("n1", cards(1)))
+        created = self.cluster.store.create(NODES, "", node_object("n1", cards(1)))
         metadata = {"labels": POOL}
         self.cluster.store.merge(NODES, "", "n1", {"metadata": metadata})
         self.cluster.store.create(PROFILES, "", document())
         self.controller = ProfileController(
             self.cluster,
             build_families(None, PlacementPolicies()),
-            calendar=Calendar(),
+            wall_clock=LoopWallClock(),
             component="tests",
-            request_s=1.0,
+            request_timeout_s=1.0,
             log=self.log,
         )
         self.controller.may_act = lambda: True
-        node = a_node("n1", cards(1))
-        self.controller.node_seen(replace(node, uid=made["metadata"]["uid"]))
+        node = ready_node("n1", cards(1))
+        self.controller.update_node(replace(node, uid=created["metadata"]["uid"]))
 
-    async def after(self, seconds: float) -> None:
+    async def run_for(self, seconds: float) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self.controller.run()
 
     def conditions(self) -> dict[str, str]:
         status = self.cluster.store.read(PROFILES, "", "a10").get("status", {})
-        return {each["type"]: each["status"] for each in status.get("conditions", [])}
+        return {
+            condition["type"]: condition["status"] for condition in status.get("conditions", [])
+        }
 
     def taints(self) -> list[str]:
-        found = self.cluster.store.read(NODES, "", "n1")["spec"].get("taints") or []
-        return [each["key"] for each in found]
+        taints = self.cluster.store.read(NODES, "", "n1")["spec"].get("taints") or []
+        return [taint["key"] for taint in taints]
 
     def reasons(self) -> list[tuple[str, int]]:
-        found = self.cluster.store.listed(EVENTS)
-        return [(each["reason"], each["count"]) for each in found]
+        events = self.cluster.store.list_objects(EVENTS)
+        return [(event["reason"], event["count"]) for event in events]
 
 
-def test_what_is_found_out_is_said_on_node_and_profile() -> None:
-    scene = Scene()
+def test_mismatch_is_reported_on_node_and_profile() -> None:
+    harness = Harness()
 
-    run(scene.after(3))
+    run(harness.run_for(3))
 
-    assert scene.conditions() == {"Valid": "True", "Verified": "False", "Degraded": "True"}
-    assert scene.taints() == ["springtide.io/device-mismatch"]
-    assert scene.reasons() == [("DeviceProfileMismatch", 1)]
-    assert [each["node"] for each in scene.log.of("quarantined")] == ["n1"]
-
-
-def test_who_may_not_act_says_nothing() -> None:
-    scene = Scene()
-    scene.controller.may_act = lambda: False
-
-    run(scene.after(5))
-
-    assert scene.conditions() == {}
-    assert scene.taints() == []
+    assert harness.conditions() == {"Valid": "True", "Verified": "False", "Degraded": "True"}
+    assert harness.taints() == ["springtide.io/device-mismatch"]
+    assert harness.reasons() == [("DeviceProfileMismatch", 1)]
+    assert [entry["node"] for entry in harness.log.of("quarantined")] == ["n1"]
 
 
-def test_faults_are_told_and_tried_again() -> None:
-    scene = Scene()
-    scene.cluster.faults = [ApiServerError("The server is busy.")] * 3
+def test_controller_that_may_not_act_writes_nothing() -> None:
+    harness = Harness()
+    harness.controller.may_act = lambda: False
 
-    run(scene.after(20))
+    run(harness.run_for(5))
 
-    assert scene.controller.performer.failed == 3
-    assert len(scene.log.of("command_failed")) == 3
-    assert scene.conditions()["Degraded"] == "True"
-    assert scene.taints() == ["springtide.io/device-mismatch"]
+    assert harness.conditions() == {}
+    assert harness.taints() == []
 
 
-def test_a_conflict_is_no_fault() -> None:
-    scene = Scene()
-    scene.cluster.faults = [ConflictError("It has changed.")] * 3
+def test_api_errors_are_logged_and_retried() -> None:
+    harness = Harness()
+    harness.cluster.errors = [ApiServerError("The server is busy.")] * 3
 
-    run(scene.after(20))
+    run(harness.run_for(20))
 
-    assert scene.controller.performer.failed == 0
-    assert scene.taints() == ["springtide.io/device-mismatch"]
+    assert harness.controller.writer.failed == 3
+    assert len(harness.log.of("command_failed")) == 3
+    assert harness.conditions()["Degraded"] == "True"
+    assert harness.taints() == ["springtide.io/device-mismatch"]
 
 
-def test_an_event_that_is_there_is_counted_on() -> None:
-    scene = Scene()
+def test_conflict_is_retried_and_not_counted_as_a_failure() -> None:
+    harness = Harness()
+    harness.cluster.errors = [ConflictError("It has changed.")] * 3
+
+    run(harness.run_for(20))
+
+    assert harness.controller.writer.failed == 0
+    assert harness.taints() == ["springtide.io/device-mismatch"]
+
+
+def test_repeated_event_increments_its_count() -> None:
+    harness = Harness()
 
     async def twice() -> None:
-        await scene.after(3)
-        scene.cluster.store.merge(PROFILES, "", "a10", {"status": {"mismatches": []}})
-        scene.controller.may_act = lambda: False
-        await scene.after(2)
-        scene.controller.may_act = lambda: True
-        await scene.after(3)
+        await harness.run_for(3)
+        harness.cluster.store.merge(PROFILES, "", "a10", {"status": {"mismatches": []}})
+        harness.controller.may_act = lambda: False
+        await harness.run_for(2)
+        harness.controller.may_act = lambda: True
+        await harness.run_for(3)
 
     run(twice())
 
-    assert scene.reasons() == [("DeviceProfileMismatch", 2)]
+    assert harness.reasons() == [("DeviceProfileMismatch", 2)]
 
 
-def test_a_profile_that_cannot_be_read_says_so_and_the_others_go_on() -> None:
-    scene = Scene()
-    scene.cluster.store.create(PROFILES, "", document("bad", devices=[]))
+def test_invalid_profile_gets_a_condition_and_does_not_affect_others() -> None:
+    harness = Harness()
+    harness.cluster.store.create(PROFILES, "", document("bad", devices=[]))
 
-    run(scene.after(3))
+    run(harness.run_for(3))
 
-    bad = scene.cluster.store.read(PROFILES, "", "bad")["status"]["conditions"][0]
+    bad = harness.cluster.store.read(PROFILES, "", "bad")["status"]["conditions"][0]
     assert (bad["type"], bad["status"], bad["reason"]) == ("Valid", "False", "Invalid")
     assert "spec.devices" in bad["message"]
-    assert scene.conditions()["Valid"] == "True"
+    assert harness.conditions()["Valid"] == "True"
 
 
-def test_how_nodes_stand_is_measured() -> None:
-    scene = Scene()
+def test_exports_node_status_metrics() -> None:
+    harness = Harness()
     registry = CollectorRegistry()
-    registry.register(ProfileCollector(scene.controller))
+    registry.register(ProfileCollector(harness.controller))
 
-    run(scene.after(3))
+    run(harness.run_for(3))
 
     text = generate_latest(registry).decode()
     assert 'springtide_profiles_nodes{profile="a10",standing="Mismatch"} 1.0' in text

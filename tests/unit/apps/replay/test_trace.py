@@ -7,7 +7,7 @@ from springtide.apps.replay.trace import PodLifetime, as_input, pod_lifetimes
 from springtide.model.trace import TraceNode, TracePod
 from springtide.state.inputs import InvalidInputError
 from tests.support.fakes.clock import FixedClock
-from tests.support.harness.replay import places, run_of
+from tests.support.harness.replay import outcomes, run_of
 
 T4 = TraceNode(name="t4", cpu_milli=8000, memory_mib=16384, gpus=2, model="T4")
 P100 = TraceNode(name="p100", cpu_milli=8000, memory_mib=16384, gpus=1, model="P100")
@@ -15,8 +15,8 @@ PACKED = ReplayRequest(policy="binpack/binpack", against="spread/spread")
 
 
 def pod(name: str, *, gpus: int = 1, milli: int = 500, **rest: object) -> TracePod:
-    given: dict[str, object] = {"cpu_milli": 1000, "memory_mib": 1024, **rest}
-    return TracePod(name=name, gpus=gpus, gpu_milli=milli, **given)  # type: ignore[arg-type]  # any fields
+    fields: dict[str, object] = {"cpu_milli": 1000, "memory_mib": 1024, **rest}
+    return TracePod(name=name, gpus=gpus, gpu_milli=milli, **fields)  # type: ignore[arg-type]  # any fields
 
 
 def replayed(
@@ -56,7 +56,7 @@ def test_many_small_parts_share_a_gpu() -> None:
     assert (packed.placed, packed.families[0].memory_used_mib) == (250, 2000)
 
 
-def test_pods_go_to_models_that_they_take() -> None:
+def test_pods_are_placed_only_on_models_they_accept() -> None:
     only = pod("a", milli=1000, models=("P100",))
     either = pod("b", milli=1000, models=("P100", "T4", "P100"))
     neither = pod("c", milli=1000, models=("V100",))
@@ -65,10 +65,10 @@ def test_pods_go_to_models_that_they_take() -> None:
 
     packed = run_of(report, "binpack/binpack")
     assert (packed.placed, packed.refused) == (2, 1)
-    assert [each.reason for each in packed.reasons] == ["CardTypeMismatch"]
+    assert [reason.reason for reason in packed.reasons] == ["CardTypeMismatch"]
 
 
-def test_a_model_does_not_stand_for_others_whose_names_contain_its_own() -> None:
+def test_model_names_do_not_match_by_substring() -> None:
     large = TraceNode(name="large", cpu_milli=8000, memory_mib=16384, gpus=1, model="T40")
 
     report = replayed(pod("a", models=("T4",), milli=1000), nodes=(large,))
@@ -76,7 +76,7 @@ def test_a_model_does_not_stand_for_others_whose_names_contain_its_own() -> None
     assert run_of(report, "binpack/binpack").refused == 1
 
 
-def test_pods_without_gpus_and_nodes_without_them_come_too() -> None:
+def test_pods_and_nodes_without_gpus_are_replayed() -> None:
     plain = TraceNode(name="plain", cpu_milli=2000, memory_mib=1024, gpus=0, model="")
 
     report = replayed(pod("a", gpus=0, milli=0, cpu_milli=2000), nodes=(plain,))
@@ -85,29 +85,29 @@ def test_pods_without_gpus_and_nodes_without_them_come_too() -> None:
     assert run_of(report, "spread/spread").families == ()
 
 
-def test_pods_come_by_their_times_and_not_by_their_place_in_the_file() -> None:
+def test_pods_arrive_in_time_order_not_file_order() -> None:
     late, early = pod("a", created_s=100), pod("b", created_s=99)
     first = pod("c", created_s=9)
 
     report = replayed(late, early, first, nodes=(P100, T4))
 
-    (other, *_) = report.differences
-    assert (other.pod, other.order, other.created) == ("trace/b", 2, "0000000099")
-    assert places(other) == ("p100", "t4")
+    (difference, *_) = report.differences
+    assert (difference.pod, difference.order, difference.created) == ("trace/b", 2, "0000000099")
+    assert outcomes(difference) == ("p100", "t4")
 
 
-def test_pods_go_when_they_were_deleted_if_wanted() -> None:
+def test_with_lifetimes_pods_depart_at_their_deletion_time() -> None:
     pods = (
         pod("a", gpus=2, milli=1000, created_s=0, deleted_s=10),
         pod("b", gpus=2, milli=1000, created_s=10, deleted_s=50),
     )
 
     staying = replayed(*pods)
-    going = replayed(*pods, times=pod_lifetimes(pods, source="pods.csv"))
+    departing = replayed(*pods, times=pod_lifetimes(pods, source="pods.csv"))
 
     assert run_of(staying, "spread/spread").placed == 1
-    assert run_of(going, "spread/spread").placed == 2
-    assert run_of(going, "spread/spread").families[0].in_use == 2
+    assert run_of(departing, "spread/spread").placed == 2
+    assert run_of(departing, "spread/spread").families[0].in_use == 2
 
 
 def test_departures_need_times() -> None:
@@ -115,7 +115,7 @@ def test_departures_need_times() -> None:
         pod_lifetimes((pod("a"),), source="pods.csv")
 
 
-def test_the_answer_says_what_a_gpu_is_taken_for() -> None:
+def test_report_notes_that_one_mib_is_one_milli_gpu() -> None:
     report = replayed(pod("a"))
 
     assert "1 MiB is one milli-GPU" in " ".join(report.input.notes)

@@ -32,8 +32,8 @@ def example(name):
     return decode(read((str(EXAMPLES / name),), None))
 
 
-def devices(builder, found):
-    nodes = msgspec.json.decode(builder.build(found)["nodes"], type=list[NodeCells])
+def devices(builder, decoded):
+    nodes = msgspec.json.decode(builder.build(decoded)["nodes"], type=list[NodeCells])
     return [device for node in nodes for device in node.devices]
 
 
@@ -76,10 +76,10 @@ def test_time_sliced_devices_fill_in_order_and_missing_ones_are_unhealthy(builde
     node["metadata"]["labels"]["nvidia.com/gpu.replicas"] = "4"
     pod = manifests.pod(requests={"nvidia.com/gpu": "5"}, nodeName="n1")
 
-    found = devices(builder, objects(node, pod))
+    cells = devices(builder, objects(node, pod))
 
-    assert [[share.slots for share in each.shares] for each in found] == [[4], [1], []]
-    assert [each.is_unhealthy for each in found] == [False, False, True]
+    assert [[share.slots for share in device.shares] for device in cells] == [[4], [1], []]
+    assert [device.is_unhealthy for device in cells] == [False, False, True]
 
 
 def test_claimed_devices_list_their_pods(builder):
@@ -96,14 +96,14 @@ def test_claimed_devices_list_their_pods(builder):
         "allocation": {"devices": {"results": [result]}},
         "reservedFor": [{"resource": "pods", "name": "p", "uid": "p"}],
     }
-    found = objects(
+    decoded = objects(
         manifests.node(),
         manifests.pod(nodeName="n1"),
         manifests.api_object("ResourceSlice", "s", version=version) | {"spec": spec},
         manifests.api_object("ResourceClaim", "c", version=version) | {"status": status},
     )
 
-    shares = {each.id: each.shares for each in devices(builder, found)}
+    shares = {device.id: device.shares for device in devices(builder, decoded)}
 
     assert shares == {"a": [], "b": [PodShare("shop/p")]}
 
@@ -112,13 +112,13 @@ def test_stored_pending_pods_are_explained_along_with_manifests(builder):
     sections = builder.build(example("super-pod"))
 
     why, plan = (msgspec.json.decode(sections[name]) for name in ("why", "plan"))
-    assert sum(len(each["pods"]) for each in why["pods"]) == plan["pending"] == 12
+    assert sum(len(entry["pods"]) for entry in why["pods"]) == plan["pending"] == 12
 
 
 def test_npu_chips_have_their_reported_health(builder):
     chips = devices(builder, example("super-pod"))
 
-    assert (len(chips), sum(each.is_unhealthy for each in chips)) == (12 * 16, 1)
+    assert (len(chips), sum(chip.is_unhealthy for chip in chips)) == (12 * 16, 1)
 
 
 @pytest.mark.parametrize("name", ["eks-gpu", "cold-zero"])
@@ -131,7 +131,7 @@ def test_what_if_scales_up_tainted_and_empty_groups(builder, name):
     assert any("what-if/pod-2" in node.pods for group in plan.groups for node in group.nodes)
 
 
-def test_a_rank_is_remembered_across_a_restart(builder):
+def test_previous_node_of_a_rank_survives_a_pod_restart(builder):
     version = "scheduling.volcano.sh/v1beta1"
     group = manifests.api_object("PodGroup", "job", version=version, namespace="shop")
     cluster = manifests.node(**{"nvidia.com/gpu": "8"}), group | {"spec": {"minMember": 1}}

@@ -143,7 +143,7 @@ def test_the_failing_plugin_of_an_unregistered_hami_node_is_named():
     assert "on gpu-1, pod default/hami-device-plugin-a is not ready (Error)" in sentences(result)
 
 
-def test_a_dra_node_is_not_said_to_lack_a_plugin():
+def test_dra_node_is_not_reported_as_lacking_a_plugin():
     objects = dra.objects(dra.resource_slice(dra.dra_device("gpu-0"), node="gpu-1"))
 
     result = explained([node("gpu-1", labels=PRESENT)], pod(gpu=1), device_objects=objects)
@@ -170,7 +170,9 @@ def test_free_devices_under_another_name_are_named_and_advised(requested, offere
     )
 
     assert sentences(result) == f"no node has {requested}; offered instead: {offered} (3 free)"
-    assert [each.text for each in result.changes] == [f"request {offered} instead of {requested}"]
+    assert [change.text for change in result.changes] == [
+        f"request {offered} instead of {requested}"
+    ]
 
 
 def test_an_accelerator_that_nothing_offers_points_to_pools_without_nodes():
@@ -196,19 +198,19 @@ UNBOUND = storage.unbound_claim("data")
             f"is bound to volume pv, which needs {ZONE} In (b); the node's label is a",
         ),
         (
-            [UNBOUND, storage.late_class(zones=["b"])],
+            [UNBOUND, storage.delayed_binding_class(zones=["b"])],
             "has StorageClass fast, which needs zone In (b); the node's label is a",
         ),
         (
-            [UNBOUND, storage.late_class(provisioner="kubernetes.io/no-provisioner")],
+            [UNBOUND, storage.delayed_binding_class(provisioner="kubernetes.io/no-provisioner")],
             "is unbound, and StorageClass fast has no matching volume there",
         ),
         (
-            [UNBOUND, replace(storage.late_class(), binding_mode="Immediate")],
+            [UNBOUND, replace(storage.delayed_binding_class(), binding_mode="Immediate")],
             "is unbound: StorageClass fast has not provisioned its volume",
         ),
         (
-            [replace(UNBOUND, selected_node="other"), storage.late_class()],
+            [replace(UNBOUND, selected_node="other"), storage.delayed_binding_class()],
             "is being provisioned for node other",
         ),
         ([UNBOUND], "is unbound, and StorageClass fast is not in the input"),

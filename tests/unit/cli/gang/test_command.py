@@ -19,16 +19,18 @@ def gang(capsys, tmp_path):
 
     def invoke(*arguments):
         path = tmp_path / "cluster.json"
-        for each in arguments:
-            if isinstance(each, GangCluster):
-                path.write_text(each.dump())
-        words = [str(path if isinstance(each, GangCluster) else each) for each in arguments]
-        return run(["gang", *words]), *capsys.readouterr()
+        for argument in arguments:
+            if isinstance(argument, GangCluster):
+                path.write_text(argument.dump())
+        argv = [
+            str(path if isinstance(argument, GangCluster) else argument) for argument in arguments
+        ]
+        return run(["gang", *argv]), *capsys.readouterr()
 
     return invoke
 
 
-def tide(profile="0,2,0", size=2):
+def tidal_cluster(profile="0,2,0", size=2):
     cluster = TopologyCluster(2, resource="nvidia.com/gpu")
     cluster.add_job("train", size)
     annotations = {"springtide.io/daily-replicas": profile}
@@ -36,7 +38,7 @@ def tide(profile="0,2,0", size=2):
     return cluster
 
 
-def vnpu_tide():
+def vnpu_tidal_cluster():
     """Eight chips of two vNPUs each, under the demand of the tidal example."""
     cluster = GangCluster(resource="huawei.com/npu-core")
     for index in range(8):
@@ -51,7 +53,7 @@ def vnpu_tide():
 
 def test_plan_reads_previous_nodes_from_an_earlier_dump(gang, tmp_path):
     cluster = TopologyCluster(3)
-    cluster.remember("a02 a01")
+    cluster.restore_ranks("a02 a01")
     cluster.place(2, super_pods(2))
     (tmp_path / "old.json").write_text(cluster.dump())
     cluster.delete_pods("job")
@@ -61,11 +63,11 @@ def test_plan_reads_previous_nodes_from_an_earlier_dump(gang, tmp_path):
     code, out, _ = gang("plan", cluster, "--previous", tmp_path / "old.json", "-o", "json")
 
     ranks = json.loads(out)["jobs"][0]["ranks"]
-    assert [(each["node"], each["miss"]) for each in ranks] == [("a02", None), ("a00", "NodeGone")]
+    assert [(rank["node"], rank["miss"]) for rank in ranks] == [("a02", None), ("a00", "NodeGone")]
     assert code == 0
 
 
-def test_plan_shows_victims_and_the_places_that_they_free(gang):
+def test_plan_shows_victims_and_the_nodes_they_free(gang):
     cluster = TopologyCluster(2)
     cluster.place(2, super_pods(2))
     cluster.add_job("urgent", 2, annotations=super_pods(2), spec={"priority": 9})
@@ -89,37 +91,39 @@ def test_plan_reports_an_invalid_job_as_text_and_places_the_others(gang):
     assert "\x1b" not in out
 
 
-@pytest.mark.parametrize(("churn", "least"), [(0, 1), (0.2, 0.8)])
-def test_every_policy_reaches_the_hit_rate_on_the_tidal_example(gang, churn, least):
+@pytest.mark.parametrize(("churn", "min_hit_rate"), [(0, 1), (0.2, 0.8)])
+def test_every_policy_reaches_the_hit_rate_on_the_tidal_example(gang, churn, min_hit_rate):
     code, out, err = gang("simulate", EXAMPLES / "tidal", "--churn", churn, "-o", "json")
 
     report = json.loads(out)
     assert (code, err, len(report["policies"])) == (0, "", 5)
     assert report["hitRate"] > report["baselineHitRate"]
-    for each in report["policies"].values():
-        assert each["preferred"]["rescheduled"] > 20
-        assert each["preferred"]["hitRate"] >= least
+    for runs in report["policies"].values():
+        assert runs["preferred"]["rescheduled"] > 20
+        assert runs["preferred"]["hitRate"] >= min_hit_rate
 
 
-@pytest.mark.parametrize(("churn", "least"), [(0, 1), (0.2, 0.8)])
-def test_vnpus_reach_the_hit_rate(gang, churn, least):
-    _, out, _ = gang("simulate", vnpu_tide(), "--churn", churn, "-o", "json")
+@pytest.mark.parametrize(("churn", "min_hit_rate"), [(0, 1), (0.2, 0.8)])
+def test_vnpus_reach_the_hit_rate(gang, churn, min_hit_rate):
+    _, out, _ = gang("simulate", vnpu_tidal_cluster(), "--churn", churn, "-o", "json")
 
     runs = json.loads(out)["policies"]["vnpu-dynamic"]
     assert runs["preferred"]["rescheduled"] > 20
-    assert runs["preferred"]["hitRate"] >= least
-    assert not churn or runs["baseline"]["hitRate"] < least
+    assert runs["preferred"]["hitRate"] >= min_hit_rate
+    assert not churn or runs["baseline"]["hitRate"] < min_hit_rate
 
 
 @pytest.mark.parametrize(
-    ("setting", "churn", "days", "least"),
+    ("setting", "churn", "days", "min_hit_rate"),
     [
         ("return-hold: 0s", 0, 3, 0.84),
         ("starvation-timeout: 1h", 0.2, 3, 0.8),
         ("return-hold: 24h", 0.2, 2, 1),
     ],
 )
-def test_unequal_gangs_and_staggered_services(gang, tmp_path, *, setting, churn, days, least):
+def test_unequal_gangs_and_staggered_services(
+    gang, tmp_path, *, setting, churn, days, min_hit_rate
+):
     config = tmp_path / "scheduler.yaml"
     text = (EXAMPLES / "tidal/scheduler.yaml").read_text()
     config.write_text(text.replace("return-hold: 0s", setting))
@@ -129,16 +133,18 @@ def test_unequal_gangs_and_staggered_services(gang, tmp_path, *, setting, churn,
 
     policies = json.loads(out)["policies"]
     assert (code, err, len(policies)) == (0, "", 5)
-    for each in policies.values():
-        totals = each["preferred"]
+    for runs in policies.values():
+        totals = runs["preferred"]
         assert totals["rescheduled"] > 20
-        assert totals["hitRate"] >= least
+        assert totals["hitRate"] >= min_hit_rate
         assert churn or totals["returned"] + totals["occupied"] == totals["rescheduled"]
 
 
 @pytest.mark.parametrize(("cached", "pulls"), [(2, 0), (1, 6)])
 def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pulls):
-    _, out, _ = gang("simulate", tide(), "--days=2", "--cached-images", cached, "-o", "json")
+    _, out, _ = gang(
+        "simulate", tidal_cluster(), "--days=2", "--cached-images", cached, "-o", "json"
+    )
 
     assert json.loads(out)["total"]["preferred"] == {
         "hitRate": 1,
@@ -157,7 +163,7 @@ def test_the_seed_decides_the_simulation_and_its_plot(gang, tmp_path):
     for seed in (1, 1, 2):
         gang(
             "simulate",
-            tide("0,1,0,1,0,1,0,1"),
+            tidal_cluster("0,1,0,1,0,1,0,1"),
             "--churn=0.9",
             "--days=1",
             "--seed",
@@ -174,12 +180,12 @@ def test_the_seed_decides_the_simulation_and_its_plot(gang, tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [
-        ((tide("1,3"),), 2, "counts from 0 to 2"),
-        ((tide("many"),), 2, "default/serve: springtide.io/daily-replicas"),
-        ((tide(), "--churn=nan"), 2, "--churn"),
-        ((tide(size=500), "--days=90"), 2, "Lower --days"),
+        ((tidal_cluster("1,3"),), 2, "counts from 0 to 2"),
+        ((tidal_cluster("many"),), 2, "default/serve: springtide.io/daily-replicas"),
+        ((tidal_cluster(), "--churn=nan"), 2, "--churn"),
+        ((tidal_cluster(size=500), "--days=90"), 2, "Lower --days"),
         ((EXAMPLES / "super-pod",), 2, "Demand never changes"),
-        ((tide(size=3),), 1, "default/train: never started"),
+        ((tidal_cluster(size=3),), 1, "default/train: never started"),
     ],
 )
 def test_simulate_explains_unusable_input(gang, arguments, code, message):

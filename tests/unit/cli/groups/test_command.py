@@ -47,7 +47,7 @@ CASES = Path(__file__).resolve().parents[3] / "cases"
 def test_cases(cli, case, code, phrases):
     actual, text = cli("plan", CASES / case)
     assert actual == code
-    assert [each for each in phrases if each not in text] == []
+    assert [phrase for phrase in phrases if phrase not in text] == []
 
 
 def test_eksctl_file_sets_the_sizes(report):
@@ -61,7 +61,7 @@ def test_eksctl_file_sets_the_sizes(report):
 @pytest.mark.parametrize("sizes", [[{"zeroOrMax": True}], [{"minSize": 9000}, {"minSize": 9000}]])
 def test_other_ways_to_force_too_many_nodes_are_rejected(cli, sizes):
     common = {"maxSize": 10**9, "instanceType": "g5.xlarge"}
-    groups = [{"name": f"g{index}", **common, **each} for index, each in enumerate(sizes)]
+    groups = [{"name": f"g{index}", **common, **size} for index, size in enumerate(sizes)]
     assert cli("plan", [node_groups(*groups), *pods(1)])[0] == 2
 
 
@@ -177,10 +177,10 @@ def test_empty_eksctl_group_has_its_labels_taints_and_daemons(plan, taints):
     tolerations = [{"key": "ml", "value": "true"}]
     agent = daemon_pod("a", "4")
     agent["spec"]["tolerations"] = tolerations
-    wanted = pods(4, {GPU: "1", "cpu": "11"}, nodeSelector={"tier": "1"}, tolerations=tolerations)
+    pending = pods(4, {GPU: "1", "cpu": "11"}, nodeSelector={"tier": "1"}, tolerations=tolerations)
     assert added(plan([config, *pods(1)])) == {}
-    assert added(plan([config, *wanted])) == {"gpu": 1}
-    assert added(plan([config, node("a", {}, gpus=0), agent, *wanted])) == {"gpu": 2}
+    assert added(plan([config, *pending])) == {"gpu": 1}
+    assert added(plan([config, node("a", {}, gpus=0), agent, *pending])) == {"gpu": 2}
 
 
 def test_definitions_without_a_usable_group_are_named(report):
@@ -225,19 +225,19 @@ def test_type_that_a_node_pool_no_longer_allows_does_not_scale(plan):
 
 
 def test_cluster_api_membership(plan):
-    owned = [machine_node("a", "gpu-x7k2p"), *pods(5)]
-    assert added(plan(owned)) == {"gpu": 4}
-    assert added(plan([machines(), *owned])) == {"gpu": 1}
+    objects = [machine_node("a", "gpu-x7k2p"), *pods(5)]
+    assert added(plan(objects)) == {"gpu": 4}
+    assert added(plan([machines(), *objects])) == {"gpu": 1}
     pool = machines("MachinePool", providerIDList=["azure:///vm/0"])
     assert added(plan([pool, node("a", {}, providerID="azure:///vm/0"), *pods(5)])) == {"gpu": 1}
 
 
 def test_cluster_api_scales_from_zero_in_its_own_cluster_only(plan):
     hints = {"cpu": "8", "memory": "32G", "gpu-type": GPU, "gpu-count": "2", "labels": "a=b,c=d"}
-    rest = [machine_node("a", "gpu-small-x7k2p"), *pods(1, {GPU: "2"}, nodeSelector={"c": "d"})]
-    assert added(plan([machines(hints=hints), *rest])) == {"gpu": 1}
-    assert added(plan([machines(hints=hints | {"taints": "ml:NoSchedule"}), *rest])) == {}
-    assert added(plan([machines(hints=hints, clusterName="other"), *rest])) == {}
+    objects = [machine_node("a", "gpu-small-x7k2p"), *pods(1, {GPU: "2"}, nodeSelector={"c": "d"})]
+    assert added(plan([machines(hints=hints), *objects])) == {"gpu": 1}
+    assert added(plan([machines(hints=hints | {"taints": "ml:NoSchedule"}), *objects])) == {}
+    assert added(plan([machines(hints=hints, clusterName="other"), *objects])) == {}
 
 
 def test_cluster_api_reads_the_machine_template(plan):
@@ -290,7 +290,7 @@ def test_gke_has_a_maximum_for_each_zone(plan):
         (status_map("{"), "data.status"),
     ],
 )
-def test_invalid_definition_is_never_an_all_clear(cli, broken, phrase):
+def test_invalid_definition_is_reported_and_fails(cli, broken, phrase):
     code, text = cli("plan", [*ZONAL, broken, *pods(4)])
     assert code == 1
     assert phrase in text
@@ -364,6 +364,6 @@ def test_snapshot_omits_bootstrap_scripts(cli, report):
 
 def test_anonymized_snapshot_keeps_the_instance_type(cli, report):
     groups = node_groups({"name": "a10", "maxSize": 9, "instanceType": "g5.12xlarge"})
-    wanted = pods(5, nodeSelector={INSTANCE_TYPE: "g5.12xlarge"})
-    _, text = cli("snapshot", [groups, *wanted], "--anonymise")
+    pending = pods(5, nodeSelector={INSTANCE_TYPE: "g5.12xlarge"})
+    _, text = cli("snapshot", [groups, *pending], "--anonymise")
     assert [*added(report("plan", json.loads(text)["items"])).values()] == [2]

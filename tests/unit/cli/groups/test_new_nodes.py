@@ -1,4 +1,4 @@
-"""What a plan assumes about new nodes, and when it says that it does not know."""
+"""What a plan assumes about new nodes, and when it reports missing information."""
 
 import json
 
@@ -41,7 +41,7 @@ NOT_READY = {"type": "Ready", "status": "False", "reason": "Broken", "message": 
 
 
 def problems(report):
-    return " ".join(each["message"] for each in report["problems"])
+    return " ".join(problem["message"] for problem in report["problems"])
 
 
 def with_conditions(item, *conditions, **metadata):
@@ -229,10 +229,10 @@ def test_machine_set_limits_its_nodes(plan, name):
 def test_empty_machine_set_has_its_resources_labels_and_taints(plan):
     taint = {"key": "ml", "effect": "NoSchedule"}
     empty = machine_set("gpu", 3, metadata={"labels": {"a": "b"}}, taints=[taint])
-    wanted = {"amounts": {GPU: "1", "memory": "32Gi"}, "nodeSelector": {"a": "b"}}
+    pod_args = {"amounts": {GPU: "1", "memory": "32Gi"}, "nodeSelector": {"a": "b"}}
     cluster = [empty, openshift_node("other-x7k2p")]
-    assert added(plan([*cluster, *pods(2, **wanted, tolerations=[taint])])) == {"gpu": 2}
-    assert added(plan([*cluster, *pods(2, **wanted)])) == {}
+    assert added(plan([*cluster, *pods(2, **pod_args, tolerations=[taint])])) == {"gpu": 2}
+    assert added(plan([*cluster, *pods(2, **pod_args)])) == {}
 
 
 @pytest.mark.parametrize(
@@ -297,7 +297,7 @@ def test_catalog_counts_neuron_devices_and_efa_interfaces(report, definition, am
 
 def test_neuron_types_are_not_offered_to_other_pods(plan):
     result = plan([SYSTEM, node_pool((FAMILY, "In", "inf2", "m5")), *pods(1, {"cpu": "9"})])
-    assert [each["name"] for each in result["groups"] if "inf2" in each["name"]] == []
+    assert [group["name"] for group in result["groups"] if "inf2" in group["name"]] == []
 
 
 def typed_group(instance_type):

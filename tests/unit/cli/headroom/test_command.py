@@ -24,7 +24,7 @@ from springtide.cli.main import run
 from springtide.state.report import InputReport, ProblemReport
 
 EXAMPLE = str(Path(__file__).resolve().parents[4] / "examples" / "warm-group")
-TIMES = HeadroomTimings(reading_s=0.084, answering_s=0.021)
+TIMES = HeadroomTimings(reading_s=0.084, evaluating_s=0.021)
 
 Captured = pytest.CaptureFixture[str]
 
@@ -47,85 +47,87 @@ def devices(*, used: int = 500, free: tuple[int, ...] = (0, 0, 1, 0, 0, 1)) -> D
     )
 
 
-def report(*asks: AskReport, pools: tuple[PoolReport, ...] | None = None) -> HeadroomReport:
+def report(*requests: AskReport, pools: tuple[PoolReport, ...] | None = None) -> HeadroomReport:
     """Return a report of one pool with two cards."""
-    own = (PoolReport(name="a&b", nodes=1, devices=(devices(),)),)
+    default_pools = (PoolReport(name="a&b", nodes=1, devices=(devices(),)),)
     return HeadroomReport(
         summary="1 of 2 devices is unused.",
         pools_by="group",
-        asks=asks,
-        pools=own if pools is None else pools,
+        asks=requests,
+        pools=default_pools if pools is None else pools,
         input=InputReport(objects=3, kinds={"Node": 1}, nodes=1, pods=2, skipped=0),
     )
 
 
-def ask(name: str = "t/web", **fields: object) -> AskReport:
-    given = {"source": "Pods", "text": "cpu=1", "requests": {"cpu": "1"}, "workloads": (name,)}
-    return AskReport(name=name, **{**given, **fields})  # type: ignore[arg-type]  # any fields
+def request_report(name: str = "t/web", **fields: object) -> AskReport:
+    defaults = {"source": "Pods", "text": "cpu=1", "requests": {"cpu": "1"}, "workloads": (name,)}
+    return AskReport(name=name, **{**defaults, **fields})  # type: ignore[arg-type]  # any fields
 
 
-def lines(answer: HeadroomReport, style: HeadroomStyle | None = None) -> list[str]:
+def lines(result: HeadroomReport, style: HeadroomStyle | None = None) -> list[str]:
     """Return the lines of the text without colour."""
-    return click.unstyle(render(answer, TIMES, style or HeadroomStyle())).splitlines()
+    return click.unstyle(render(result, TIMES, style or HeadroomStyle())).splitlines()
 
 
 # Text
 
 
-def test_the_answer_comes_first_and_the_timing_last() -> None:
-    text = lines(report(ask()))
+def test_summary_comes_first_and_timing_last() -> None:
+    text = lines(report(request_report()))
 
     assert text[0] == "1 of 2 devices is unused."
     assert text[-1] == "Read 3 objects in 0.08 s. Evaluated in 0.02 s."
 
 
-def test_nodes_that_could_never_take_a_pod_end_nothing() -> None:
+def test_permanent_limits_are_shown_only_in_wide_output() -> None:
     limits = (
         LimitReport(reason="Insufficient cpu", nodes=2),
         LimitReport(reason="node unregistered", nodes=9, is_lasting=True),
     )
 
-    short = "\n".join(lines(report(ask(limits=limits))))
-    wide = "\n".join(lines(report(ask(limits=limits)), HeadroomStyle(is_wide=True)))
+    short = "\n".join(lines(report(request_report(limits=limits))))
+    wide = "\n".join(lines(report(request_report(limits=limits)), HeadroomStyle(is_wide=True)))
 
     assert "Insufficient cpu on 2 nodes" in short
     assert "unregistered" not in short
     assert "Insufficient cpu on 2 nodes; never: node unregistered on 9 nodes" in wide
 
 
-def test_where_nothing_fits_anywhere_the_lasting_reasons_are_told() -> None:
+def test_permanent_limits_are_shown_when_nothing_fits() -> None:
     limits = (LimitReport(reason="node unregistered", nodes=1, is_lasting=True),)
 
-    assert "node unregistered on 1 node" in "\n".join(lines(report(ask(limits=limits))))
+    assert "node unregistered on 1 node" in "\n".join(lines(report(request_report(limits=limits))))
 
 
-def test_pools_are_named_by_room_and_many_are_counted() -> None:
+def test_pools_are_sorted_by_headroom_and_truncated() -> None:
     pools = tuple(PoolReport(name=name, nodes=1) for name in "abcde")
-    rooms = tuple(
+    headrooms = tuple(
         PoolRoom(pool=pool.name, more=more, nodes=1, on_one_node=1)
         for more, pool in enumerate(pools)
     )
 
-    short = "\n".join(lines(report(ask(pools=rooms), pools=pools)))
-    wide = "\n".join(lines(report(ask(pools=rooms), pools=pools), HeadroomStyle(is_wide=True)))
+    short = "\n".join(lines(report(request_report(pools=headrooms), pools=pools)))
+    wide = "\n".join(
+        lines(report(request_report(pools=headrooms), pools=pools), HeadroomStyle(is_wide=True))
+    )
 
     assert "e 4, d 3, c 2, and 1 more" in short
     assert "e 4, d 3, c 2, b 1" in wide
 
 
-def test_a_search_that_was_cut_short_says_so() -> None:
-    assert "1000 or more" in "\n".join(lines(report(ask(more=1000, is_at_least=True))))
+def test_truncated_search_is_shown_as_lower_bound() -> None:
+    assert "1000 or more" in "\n".join(lines(report(request_report(more=1000, is_at_least=True))))
 
 
 def test_long_tables_end_in_a_count() -> None:
-    asks = [ask(f"t/{number}") for number in range(ROWS_MAX + 5)]
+    requests = [request_report(f"t/{number}") for number in range(ROWS_MAX + 5)]
 
-    assert "... and 5 more; -o wide lists them." in lines(report(*asks))
+    assert "... and 5 more; -o wide lists them." in lines(report(*requests))
 
 
-def test_the_ladder_is_a_row_a_device_type() -> None:
+def test_ladder_has_one_row_per_device_type() -> None:
     steps = [
-        ask(portion, source="Ladder", device=device, portion=portion, more=more)
+        request_report(portion, source="Ladder", device=device, portion=portion, more=more)
         for device, portion, more in (("A10", "1/2", 8), ("A10", "1", 4), ("H100", "1", 2))
     ]
 
@@ -137,7 +139,7 @@ def test_the_ladder_is_a_row_a_device_type() -> None:
 
 def test_problems_are_counted() -> None:
     problem = ProblemReport(source="a.json", object="Node n", field="spec", message="Mend it.")
-    answer = HeadroomReport(
+    result = HeadroomReport(
         summary="",
         pools_by="group",
         asks=(),
@@ -146,17 +148,17 @@ def test_problems_are_counted() -> None:
         input=InputReport(objects=1, kinds={}, nodes=0, pods=0, skipped=1),
     )
 
-    assert "(1 problem: Node n; see --warnings)" in lines(answer)[-1]
+    assert "(1 problem: Node n; see --warnings)" in lines(result)[-1]
 
 
 @pytest.mark.parametrize("width", [60, 80, 160])
 def test_no_line_is_wider_than_the_terminal(width: int) -> None:
     limits = tuple(LimitReport(reason=f"Reason{n}", nodes=n) for n in range(9))
-    answer = report(ask("team-with-a-name/training", text="gpu=1 " * 9, limits=limits))
-    chart = headroom_chart.render(answer, width=width)
+    result = report(request_report("team-with-a-name/training", text="gpu=1 " * 9, limits=limits))
+    chart = headroom_chart.render(result, width=width)
 
     text = click.unstyle(
-        render(answer, TIMES, HeadroomStyle(width=width), chart=chart)
+        render(result, TIMES, HeadroomStyle(width=width), chart=chart)
     ).splitlines()
 
     assert max(map(len, text)) <= width
@@ -165,7 +167,7 @@ def test_no_line_is_wider_than_the_terminal(width: int) -> None:
 # Charts
 
 
-def test_bars_are_as_long_as_what_is_in_use() -> None:
+def test_bar_length_is_proportional_to_usage() -> None:
     text = headroom_chart.render(report(), width=60)
 
     assert text[0] == "a&b: 2 × A<10 on 1 node"
@@ -174,7 +176,7 @@ def test_bars_are_as_long_as_what_is_in_use() -> None:
     assert text[5] == f"  up to 1/2   {'█' * 20} 1"
 
 
-def test_what_is_overcommitted_stays_within_the_bar() -> None:
+def test_overcommitted_usage_stays_within_the_bar() -> None:
     pools = (PoolReport(name="a", nodes=1, devices=(devices(used=5000),)),)
 
     text = headroom_chart.render(report(pools=pools), width=60)
@@ -182,34 +184,36 @@ def test_what_is_overcommitted_stays_within_the_bar() -> None:
     assert text[1] == f"  memory      {'█' * 20}  250% in use of 2.0 GiB"
 
 
-def test_the_drawing_is_well_formed_and_says_what_it_shows() -> None:
+def test_svg_is_well_formed_and_labelled() -> None:
     root = ET.fromstring(svg.render(report()))
 
-    texts = ["".join(each.itertext()) for each in root.iter("{http://www.w3.org/2000/svg}text")]
+    texts = [
+        "".join(element.itertext()) for element in root.iter("{http://www.w3.org/2000/svg}text")
+    ]
     assert root.tag == "{http://www.w3.org/2000/svg}svg"
     assert root.findtext("{http://www.w3.org/2000/svg}title") == "Device usage"
     assert "a&b: 2 × A<10 on 1 node" in texts
     assert {"in use", "devices by free memory", "0%", "100%", "25%"} <= set(texts)
 
 
-def test_the_drawing_has_colours_for_dark_ground_and_takes_nothing_from_outside() -> None:
+def test_svg_supports_dark_mode_and_has_no_external_references() -> None:
     text = svg.render(report())
 
     assert "prefers-color-scheme: dark" in text
     assert text.count("://") == 1
 
 
-def test_without_devices_there_is_little_to_draw() -> None:
-    answer = report(pools=(PoolReport(name="a", nodes=1),))
+def test_chart_is_empty_without_devices() -> None:
+    result = report(pools=(PoolReport(name="a", nodes=1),))
 
-    assert headroom_chart.render(answer, width=None) == []
-    assert "There are no devices." in svg.render(answer)
+    assert headroom_chart.render(result, width=None) == []
+    assert "There are no devices." in svg.render(result)
 
 
 # The command
 
 
-def test_csv_has_a_line_an_ask_and_pool(capsys: Captured) -> None:
+def test_csv_has_one_row_per_request_and_pool(capsys: Captured) -> None:
     code = run(["headroom", EXAMPLE, "-o", "csv", "--ask", "cpu=2,memory=4Gi"])
 
     rows = list(csv.DictReader(io.StringIO(capsys.readouterr().out)))
@@ -228,7 +232,7 @@ def test_headings_can_be_left_out(capsys: Captured) -> None:
     assert "POOL " not in table
 
 
-def test_names_are_those_of_which_more_fit(capsys: Captured) -> None:
+def test_name_output_lists_requests_with_headroom(capsys: Captured) -> None:
     run(["headroom", EXAMPLE, "-o", "name", "--about", "pods"])
 
     assert capsys.readouterr().out.splitlines() == [
@@ -240,11 +244,11 @@ def test_names_are_those_of_which_more_fit(capsys: Captured) -> None:
 def test_json_is_versioned(capsys: Captured) -> None:
     run(["headroom", EXAMPLE, "-o", "json"])
 
-    answer = json.loads(capsys.readouterr().out)
-    assert (answer["apiVersion"], answer["kind"]) == ("springtide.io/v1alpha1", "Headroom")
+    result = json.loads(capsys.readouterr().out)
+    assert (result["apiVersion"], result["kind"]) == ("springtide.io/v1alpha1", "Headroom")
 
 
-def test_a_manifest_is_answered_for(capsys: Captured, tmp_path: Path) -> None:
+def test_manifest_flag_reports_headroom_for_its_pods(capsys: Captured, tmp_path: Path) -> None:
     manifest = tmp_path / "pod.yaml"
     manifest.write_text(
         "apiVersion: v1\nkind: Pod\nmetadata: {name: new}\nspec:\n  containers:\n"
@@ -253,12 +257,14 @@ def test_a_manifest_is_answered_for(capsys: Captured, tmp_path: Path) -> None:
 
     run(["headroom", EXAMPLE, "--manifest", str(manifest), "-o", "json"])
 
-    answer = json.loads(capsys.readouterr().out)
-    assert [(each["name"], each["source"]) for each in answer["asks"]] == [("default/new", "Given")]
-    assert answer["input"]["pods"] == 30
+    result = json.loads(capsys.readouterr().out)
+    assert [(request["name"], request["source"]) for request in result["asks"]] == [
+        ("default/new", "Given")
+    ]
+    assert result["input"]["pods"] == 30
 
 
-def test_the_drawing_is_written_beside_the_answer(capsys: Captured, tmp_path: Path) -> None:
+def test_svg_flag_writes_the_chart_to_a_file(capsys: Captured, tmp_path: Path) -> None:
     path = tmp_path / "chart.svg"
 
     code = run(["headroom", EXAMPLE, "--svg", str(path)])
@@ -269,7 +275,7 @@ def test_the_drawing_is_written_beside_the_answer(capsys: Captured, tmp_path: Pa
 
 
 @pytest.mark.parametrize(
-    ("arguments", "sentence"),
+    ("arguments", "message"),
     [
         (["--ask", "gpumm=1"], "Did you mean gpumem?"),
         (["--chart", "-o", "json"], "cannot be combined with -o json"),
@@ -280,11 +286,11 @@ def test_the_drawing_is_written_beside_the_answer(capsys: Captured, tmp_path: Pa
     ],
 )
 def test_wrong_usage_ends_with_one_message(
-    arguments: list[str], sentence: str, capsys: Captured
+    arguments: list[str], message: str, capsys: Captured
 ) -> None:
     code = run(["headroom", EXAMPLE, *arguments])
 
     printed = capsys.readouterr()
     assert code == 2
-    assert sentence in printed.err
+    assert message in printed.err
     assert printed.out == ""

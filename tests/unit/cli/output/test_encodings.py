@@ -31,22 +31,24 @@ def output(tmp_path, monkeypatch):
     path = tmp_path / "cluster.json"
     path.write_text(json.dumps([NODE, POD]))
 
-    def capture(command, form, encoding):
+    def capture(command, output_format, encoding):
         stream = io.TextIOWrapper(io.BytesIO(), encoding=encoding)
         monkeypatch.setattr(sys, "stdout", stream)
-        run([*command.split(), "-f", str(path), "-o", form])
+        run([*command.split(), "-f", str(path), "-o", output_format])
         return stream.buffer.getvalue()
 
     return capture
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "latin-1"])
-@pytest.mark.parametrize(("form", "parse"), [("json", json.loads), ("yaml", yaml.safe_load)])
+@pytest.mark.parametrize(
+    ("output_format", "parse"), [("json", json.loads), ("yaml", yaml.safe_load)]
+)
 @pytest.mark.parametrize("command", ["plan", "why", "headroom", "gang plan", "groups"])
-def test_reports_have_the_same_values_as_in_utf8(command, form, parse, encoding, output):
-    report = parse(output(command, form, encoding).decode("ascii"))
+def test_reports_have_the_same_values_as_in_utf8(command, output_format, parse, encoding, output):
+    report = parse(output(command, output_format, encoding).decode("ascii"))
 
-    assert report == parse(output(command, form, "utf-8"))
+    assert report == parse(output(command, output_format, "utf-8"))
     assert TEXT in str(report)
 
 

@@ -22,11 +22,11 @@ from springtide.cli.output.names import abbreviate, workload, workloads
         (["a/train-0", "b/train-1", "c/train-2"], "a/train-0 b/train-1 c/train-2"),
     ],
 )
-def test_replicas_are_told_by_their_numbers(names: list[str], text: str) -> None:
+def test_replica_names_are_abbreviated_to_ranges(names: list[str], text: str) -> None:
     assert abbreviate(names) == text
 
 
-def test_numbers_that_would_not_be_read_are_left_out() -> None:
+def test_long_number_lists_become_a_wildcard() -> None:
     names = [f"a/job-{number}" for number in range(0, 40, 2)]
 
     assert abbreviate(names) == "a/job-* (20)"
@@ -54,7 +54,7 @@ def test_one_term_too_many_is_shown_instead_of_counted() -> None:
         ("a/train-012", "a/train"),
     ],
 )
-def test_a_workload_is_named_without_what_tells_replicas_apart(name: str, stem: str) -> None:
+def test_workload_name_drops_the_replica_suffix(name: str, stem: str) -> None:
     assert workload(name) == stem
 
 

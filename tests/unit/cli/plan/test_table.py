@@ -25,7 +25,7 @@ def report(
     groups: tuple[GroupReport, ...] = (),
     gangs: tuple[GangReport, ...] = (),
     stuck: tuple[StuckReport, ...] = (),
-    apart: tuple[ApartPod, ...] = (),
+    blocked: tuple[ApartPod, ...] = (),
     not_evaluated: tuple[NotEvaluated, ...] = (),
     problems: tuple[ProblemReport, ...] = (),
     nodes: int = 2,
@@ -40,7 +40,7 @@ def report(
         groups=groups,
         gangs=gangs,
         stuck=stuck,
-        apart=apart,
+        apart=blocked,
         not_evaluated=not_evaluated,
         problems=problems,
         input=InputReport(objects=3, kinds={"Pod": 3}, nodes=nodes, pods=3, skipped=0, notes=notes),
@@ -50,7 +50,7 @@ def report(
 def group(
     name: str, *, before: int = 0, nodes: tuple[NodeReport, ...] = (), why: str = ""
 ) -> GroupReport:
-    """Return a group that grows by these nodes."""
+    """Return a group that scales up by these nodes."""
     return GroupReport(
         name=name,
         size_before=before,
@@ -74,22 +74,22 @@ def stuck(*pods: str, closest: GroupVerdict | None = None) -> StuckReport:
     return StuckReport(pods=pods, message=message, closest=closest, groups=verdicts)
 
 
-def lines(answer: PlanReport, style: TableStyle | None = None) -> list[str]:
+def lines(result: PlanReport, style: TableStyle | None = None) -> list[str]:
     """Return the lines of the text without colour."""
-    return click.unstyle(render(answer, TIMES, style or TableStyle())).splitlines()
+    return click.unstyle(render(result, TIMES, style or TableStyle())).splitlines()
 
 
-def test_the_answer_comes_first_and_the_timing_last() -> None:
+def test_summary_comes_first_and_timing_last() -> None:
     text = lines(report(groups=(group("a"),)))
 
     assert text[0] == "1 pod is pending."
     assert text[-1] == "Read 3 objects in 0.08 s. Planned in 0.02 s."
 
 
-def test_a_group_that_grows_shows_its_sizes_and_pods() -> None:
-    growing = group("a", before=2, nodes=(node("a-new-3", "t/x-0", "t/x-1"),), why="least waste")
+def test_scaled_up_group_shows_its_sizes_and_pods() -> None:
+    scaled_up = group("a", before=2, nodes=(node("a-new-3", "t/x-0", "t/x-1"),), why="least waste")
 
-    text = lines(report(groups=(growing,)))
+    text = lines(report(groups=(scaled_up,)))
 
     assert text[2:4] == [
         "GROUP  NODES  PODS         WHY",
@@ -97,11 +97,11 @@ def test_a_group_that_grows_shows_its_sizes_and_pods() -> None:
     ]
 
 
-def test_nodes_that_run_alike_are_told_together() -> None:
-    alike = tuple(node(f"a-new-{n}", f"t/x-{2 * n}", f"t/x-{2 * n + 1}") for n in range(1, 4))
+def test_nodes_with_equivalent_pods_share_a_row() -> None:
+    similar = tuple(node(f"a-new-{n}", f"t/x-{2 * n}", f"t/x-{2 * n + 1}") for n in range(1, 4))
     last = node("a-new-4", "t/x-8")
 
-    text = lines(report(groups=(group("a", nodes=(*alike, last)),)))
+    text = lines(report(groups=(group("a", nodes=(*similar, last)),)))
 
     start = text.index("NEW NODES    PODS ON EACH")
     assert text[start + 1 : start + 3] == ["a-new-[1-3]  2 of t/x", "a-new-4      t/x-8"]
@@ -109,49 +109,49 @@ def test_nodes_that_run_alike_are_told_together() -> None:
 
 def test_wide_names_every_node_and_pod() -> None:
     pods = [f"t/x-{number}" for number in range(40)]
-    growing = group("a", nodes=(node("a-new-1", *pods[:20]), node("a-new-2", *pods[20:])))
+    scaled_up = group("a", nodes=(node("a-new-1", *pods[:20]), node("a-new-2", *pods[20:])))
 
-    text = " ".join(lines(report(groups=(growing,)), TableStyle(is_wide=True)))
+    text = " ".join(lines(report(groups=(scaled_up,)), TableStyle(is_wide=True)))
 
     assert all(f" {pod} " in text for pod in pods)
     assert "a-new-1" in text
     assert "a-new-2" in text
 
 
-def test_a_group_that_does_not_grow_says_why_not() -> None:
+def test_group_that_is_not_chosen_shows_the_reason() -> None:
     text = lines(report(groups=(group("t4", why="8/8 CardInsufficientMemory"),)))
 
     assert text[2:4] == ["NOT CHOSEN  WHY NOT", "t4          8/8 CardInsufficientMemory"]
 
 
-def test_stuck_pods_name_the_closest_group_and_the_nodes_there_are() -> None:
+def test_stuck_pods_show_closest_group_and_existing_nodes() -> None:
     closest = GroupVerdict(
         group="a", reason="8/8 CardInsufficientMemory", detail="90000 MiB requested"
     )
 
     text = lines(report(groups=(group("a"),), stuck=(stuck("t/big-0", closest=closest),)))
 
-    at = text.index(
+    index = text.index(
         "t/big-0 fits nowhere. Closest is a: 8/8 CardInsufficientMemory, 90000 MiB requested."
     )
-    assert text[at + 1] == (
+    assert text[index + 1] == (
         "  Existing nodes: 0/2 nodes are available: 2 8/8 CardInsufficientMemory."
     )
 
 
-def test_without_nodes_nothing_is_said_about_them() -> None:
+def test_existing_nodes_line_is_omitted_without_nodes() -> None:
     text = lines(report(groups=(group("a"),), stuck=(stuck("t/big-0"),), nodes=0))
 
     assert not any("nodes are available" in line for line in text)
 
 
-def test_many_kinds_of_stuck_pods_are_counted_beyond_the_first() -> None:
-    kinds = tuple(stuck(f"t/kind{number}") for number in range(ROWS_MAX + 2))
+def test_stuck_pod_classes_beyond_the_row_limit_are_counted() -> None:
+    classes = tuple(stuck(f"t/kind{number}") for number in range(ROWS_MAX + 2))
 
-    text = lines(report(stuck=kinds))
+    text = lines(report(stuck=classes))
 
     assert "2 more pods in 2 classes fit nowhere; -o wide lists them." in text
-    assert len(lines(report(stuck=kinds), TableStyle(is_wide=True))) > len(text)
+    assert len(lines(report(stuck=classes), TableStyle(is_wide=True))) > len(text)
 
 
 def test_long_tables_end_in_a_count() -> None:
@@ -162,10 +162,10 @@ def test_long_tables_end_in_a_count() -> None:
     assert "... and 5 more; -o wide lists them." in text
 
 
-def test_pods_that_wait_for_something_else_are_told_apart() -> None:
-    apart = (ApartPod(pod="t/gated", reason="is blocked by scheduling gates: quota"),)
+def test_blocked_pods_are_listed_as_skipped() -> None:
+    blocked = (ApartPod(pod="t/gated", reason="is blocked by scheduling gates: quota"),)
 
-    text = lines(report(apart=apart))
+    text = lines(report(blocked=blocked))
 
     assert text[2:4] == [
         "SKIPPED  REASON",
@@ -173,16 +173,16 @@ def test_pods_that_wait_for_something_else_are_told_apart() -> None:
     ]
 
 
-def test_fields_that_no_rule_reads_are_told_with_their_rule() -> None:
+def test_unevaluated_fields_are_reported_with_their_rule() -> None:
     required = NotEvaluated(
         field="topologySpreadConstraints", rule="PodTopologySpread", is_required=True, pods=3
     )
     preferred = NotEvaluated(
         field="affinity.preferred", rule="InterPodAffinity", is_required=False, pods=1
     )
-    answer = report(groups=(group("a"),), not_evaluated=(required, preferred))
+    result = report(groups=(group("a"),), not_evaluated=(required, preferred))
 
-    short, wide = lines(answer), lines(answer, TableStyle(is_wide=True))
+    short, wide = lines(result), lines(result, TableStyle(is_wide=True))
 
     sentence = (
         "Not evaluated: topologySpreadConstraints of 3 pods. This version does not apply "
@@ -193,7 +193,7 @@ def test_fields_that_no_rule_reads_are_told_with_their_rule() -> None:
     assert any("InterPodAffinity" in line for line in wide)
 
 
-def test_claims_that_are_not_looked_at_are_missing_in_the_input() -> None:
+def test_unevaluated_claims_are_reported_as_missing_input() -> None:
     claims = NotEvaluated(
         field="volumes.persistentVolumeClaim", rule="VolumeBinding", is_required=True, pods=1
     )
@@ -209,13 +209,13 @@ def test_claims_that_are_not_looked_at_are_missing_in_the_input() -> None:
 def test_one_problem_is_named_and_many_are_counted() -> None:
     problem = ProblemReport(source="a.json", object="Node n", field="spec", message="Mend it.")
 
-    one = lines(report(problems=(problem,)))[-1]
-    two = lines(report(problems=(problem, problem)))[-1]
-    told = lines(report(problems=(problem, problem)), TableStyle(has_warnings=True))[-1]
+    single = lines(report(problems=(problem,)))[-1]
+    multiple = lines(report(problems=(problem, problem)))[-1]
+    with_warnings = lines(report(problems=(problem, problem)), TableStyle(has_warnings=True))[-1]
 
-    assert "(1 problem: Node n; see --warnings)" in one
-    assert "(2 problems; see --warnings)" in two
-    assert "(2 problems)" in told
+    assert "(1 problem: Node n; see --warnings)" in single
+    assert "(2 problems; see --warnings)" in multiple
+    assert "(2 problems)" in with_warnings
 
 
 @pytest.mark.parametrize(
@@ -235,12 +235,12 @@ def test_a_problem_is_one_line(source: str, field: str, text: str) -> None:
 @pytest.mark.parametrize("width", [60, 80, 120])
 def test_on_a_terminal_no_line_is_wider_than_it(width: int) -> None:
     pods = tuple(f"team-with-a-name/training-run-{number}" for number in range(3))
-    growing = group("a100-80g", nodes=(node("a100-80g-new-1", *pods),), why="least waste " * 9)
+    scaled_up = group("a100-80g", nodes=(node("a100-80g-new-1", *pods),), why="least waste " * 9)
     other = group("h100", why="would help, but is dearer " * 6)
     closest = GroupVerdict(group="h100", reason="4/4 CardInsufficientMemory", detail="asked " * 20)
-    answer = report(groups=(growing, other), stuck=(stuck("t/big-0", closest=closest),))
+    result = report(groups=(scaled_up, other), stuck=(stuck("t/big-0", closest=closest),))
 
-    text = lines(answer, TableStyle(width=width))
+    text = lines(result, TableStyle(width=width))
 
     assert max(map(len, text)) <= width
 
@@ -260,14 +260,14 @@ def gang(name: str, *, running: int, minimum: int, why: str) -> GangReport:
 
 
 def test_gangs_that_are_short_come_first() -> None:
-    answer = report(
+    result = report(
         gangs=(
             gang("team/met", running=3, minimum=2, why="reaches its minimum"),
             gang("team/short", running=6, minimum=8, why="short by 2"),
         )
     )
 
-    assert section(lines(answer), "GANG") == [
+    assert section(lines(result), "GANG") == [
         "GANG        WOULD RUN  MINIMUM  WHY",
         "team/short  6          8        short by 2",
         "team/met    3          2        reaches its minimum",

@@ -1,4 +1,4 @@
-"""Plans for workloads that have no pods yet: growth, quotas, queue order and live discovery."""
+"""Plans for workloads that have no pods yet: scale-up, quotas, queue order, live discovery."""
 
 import json
 from pathlib import Path
@@ -35,8 +35,8 @@ def fitting(plan, tmp_path):
             (tmp_path / "in.json").write_text(as_list(order))
             results.append(
                 [
-                    each["pod"].removeprefix("ml/")
-                    for each in plan(tmp_path / "in.json")[1]["fitting"]
+                    entry["pod"].removeprefix("ml/")
+                    for entry in plan(tmp_path / "in.json")[1]["fitting"]
                 ]
             )
         assert results[0] == results[1]
@@ -46,7 +46,9 @@ def fitting(plan, tmp_path):
 
 
 def sizes(report):
-    return [(each["sizeBefore"], each["sizeAfter"]) for each in report["groups"] if each["nodes"]]
+    return [
+        (group["sizeBefore"], group["sizeAfter"]) for group in report["groups"] if group["nodes"]
+    ]
 
 
 def job(name, pods=1, gpus=1, **spec):
@@ -78,7 +80,7 @@ def test_workloads_are_planned(plan, case, pods, size, gangs):
     incomplete = int(case == "queued-job-generate-name")
     assert (code, len(report["problems"])) == (incomplete, incomplete)
     assert (report["pending"], sizes(report)) == (pods, [size])
-    assert [each["minimum"] for each in report["gangs"]] == gangs
+    assert [gang["minimum"] for gang in report["gangs"]] == gangs
     assert ("as if resumed" in str(report["input"]["notes"])) == (
         case in {"job-suspended", "queued-job-generate-name"}
     )
@@ -117,7 +119,7 @@ def test_no_nodes_are_planned_for_pods_beyond_the_quota(plan):
     code, report = plan(CASES / "gpu-count-quota")
 
     assert (code, sizes(report)) == (1, [(0, 1)])
-    assert ["exceeded quota ml/gpus" in str(each) for each in report["apart"]] == [True] * 4
+    assert ["exceeded quota ml/gpus" in str(entry) for entry in report["apart"]] == [True] * 4
     assert "4 pods would be denied" in report["summary"]
 
 
@@ -167,7 +169,7 @@ def test_a_gang_beyond_its_quota_does_not_start(fitting):
 def test_older_pods_go_first(fitting):
     documents = yaml.load_documents((CASES / "older-pod-goes-first/cluster.yaml").read_bytes(), "")
 
-    assert fitting(*(each.value for each in documents)) == ["train-2", "train-3"]
+    assert fitting(*(document.value for document in documents)) == ["train-2", "train-3"]
 
 
 def test_workloads_go_by_priority_then_age_then_size_then_name(fitting):
@@ -195,6 +197,10 @@ def test_live_reads_use_the_discovered_version(plan, tmp_path, is_forbidden):
             server.scripted[path] = [status(403)]
         code, report = plan("-A", "--kubeconfig", kubeconfig(tmp_path / "config", server.url))
 
-    assert [each.path for each in server.asked if each.path.startswith("/apis")] == list(documents)
+    assert [
+        request.path for request in server.requests if request.path.startswith("/apis")
+    ] == list(documents)
     assert (code, report["pending"]) == ((1, 0) if is_forbidden else (0, 3))
-    assert [each["object"] for each in report["problems"]] == ["rayclusters.ray.io"] * is_forbidden
+    assert [problem["object"] for problem in report["problems"]] == [
+        "rayclusters.ray.io"
+    ] * is_forbidden

@@ -24,33 +24,38 @@ def node(
     name: str, count: int = 2, *, labels: dict[str, str] | None = None, **fields: Any
 ) -> Object:
     """Return a node of the pool of the tests' profiles, as the API has it."""
-    notes = {REGISTRATION: register.encode(cards(count, **fields))} if count else {}
-    metadata = {"name": name, "uid": name, "labels": labels or {"pool": "a"}, "annotations": notes}
+    annotations = {REGISTRATION: register.encode(cards(count, **fields))} if count else {}
+    metadata = {
+        "name": name,
+        "uid": name,
+        "labels": labels or {"pool": "a"},
+        "annotations": annotations,
+    }
     ready = {"type": "Ready", "status": "True"}
-    room = {"cpu": "4", "memory": "8Gi", "pods": "10"}
+    allocatable = {"cpu": "4", "memory": "8Gi", "pods": "10"}
     return {
         "apiVersion": "v1",
         "kind": "Node",
         "metadata": metadata,
-        "status": {"allocatable": room, "conditions": [ready]},
+        "status": {"allocatable": allocatable, "conditions": [ready]},
     }
 
 
-def written(folder: Path, *objects: Document) -> str:
+def write_objects(folder: Path, *objects: Document) -> str:
     """Write objects to a file, and return its name."""
     path = folder / "input.json"
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
     return str(path)
 
 
-def captured(capsys: Captured, *arguments: str) -> list[Document]:
+def capture_profiles(capsys: Captured, *arguments: str) -> list[Document]:
     """Return the profiles that are captured."""
     assert run(["profile", "capture", *arguments]) == 0
-    return [each["spec"] for each in yaml.safe_load_all(capsys.readouterr().out)]
+    return [profile["spec"] for profile in yaml.safe_load_all(capsys.readouterr().out)]
 
 
-def test_what_was_captured_is_verified_by_the_same_nodes(tmp_path: Path, capsys: Captured) -> None:
-    source = written(tmp_path, node("n1"), node("n2"))
+def test_captured_profile_is_verified_by_the_same_nodes(tmp_path: Path, capsys: Captured) -> None:
+    source = write_objects(tmp_path, node("n1"), node("n2"))
 
     run(["profile", "capture", source, "-l", "pool=a", "--name", "a10"])
     (tmp_path / "profile.yaml").write_text(capsys.readouterr().out)
@@ -59,13 +64,11 @@ def test_what_was_captured_is_verified_by_the_same_nodes(tmp_path: Path, capsys:
     (profile,) = json.loads(capsys.readouterr().out)["profiles"]
     assert code == 0
     assert profile["name"] == "a10"
-    assert [each["verdict"] for each in profile["nodes"]] == ["Verified", "Verified"]
+    assert [entry["verdict"] for entry in profile["nodes"]] == ["Verified", "Verified"]
 
 
-def test_nodes_that_do_not_agree_give_the_difference_instead(
-    tmp_path: Path, capsys: Captured
-) -> None:
-    source = written(tmp_path, node("n1"), node("n2", memory_mib=8192))
+def test_capture_reports_the_difference_between_nodes(tmp_path: Path, capsys: Captured) -> None:
+    source = write_objects(tmp_path, node("n1"), node("n2", memory_mib=8192))
 
     code = run(["profile", "capture", source, "-l", "pool=a"])
 
@@ -76,15 +79,15 @@ def test_nodes_that_do_not_agree_give_the_difference_instead(
     assert "--homogeneity" in printed.err
 
 
-def test_one_kind_that_does_not_agree_keeps_no_other_from_being_captured(
+def test_inconsistent_instance_type_does_not_block_capture_of_others(
     tmp_path: Path, capsys: Captured
 ) -> None:
-    one, other = {TYPE: "one"}, {TYPE: "other"}
-    source = written(
+    first, second = {TYPE: "one"}, {TYPE: "other"}
+    source = write_objects(
         tmp_path,
-        node("a", labels=one),
-        node("b", labels=other),
-        node("c", 1, labels=other),
+        node("a", labels=first),
+        node("b", labels=second),
+        node("c", 1, labels=second),
         node("d", labels={"pool": "a"}),
     )
 
@@ -97,8 +100,12 @@ def test_one_kind_that_does_not_agree_keeps_no_other_from_being_captured(
     assert "d has no label" in printed.err
 
 
-def test_two_kinds_that_would_have_one_name_are_told(tmp_path: Path, capsys: Captured) -> None:
-    source = written(tmp_path, node("a", labels={TYPE: "GPU_x"}), node("b", labels={TYPE: "gpu-x"}))
+def test_capture_reports_instance_types_with_colliding_names(
+    tmp_path: Path, capsys: Captured
+) -> None:
+    source = write_objects(
+        tmp_path, node("a", labels={TYPE: "GPU_x"}), node("b", labels={TYPE: "gpu-x"})
+    )
 
     code = run(["profile", "capture", source])
 
@@ -108,19 +115,19 @@ def test_two_kinds_that_would_have_one_name_are_told(tmp_path: Path, capsys: Cap
     assert "would have the same name" in printed.err
 
 
-def test_the_weakest_is_promised_on_request(tmp_path: Path, capsys: Captured) -> None:
-    source = written(tmp_path, node("n1"), node("n2", memory_mib=8192))
+def test_minimum_homogeneity_captures_the_smallest_device(tmp_path: Path, capsys: Captured) -> None:
+    source = write_objects(tmp_path, node("n1"), node("n2", memory_mib=8192))
 
-    (spec,) = captured(capsys, source, "-l", "pool=a", "--homogeneity", "Minimum")
+    (spec,) = capture_profiles(capsys, source, "-l", "pool=a", "--homogeneity", "Minimum")
 
     assert spec["devices"][0]["memoryMiB"] == 8192
     assert spec["homogeneity"] == "Minimum"
 
 
 def test_numa_nodes_that_differ_are_written_as_unknown(tmp_path: Path, capsys: Captured) -> None:
-    source = written(tmp_path, node("n1"), node("n2", numa=1))
+    source = write_objects(tmp_path, node("n1"), node("n2", numa=1))
 
-    (spec,) = captured(capsys, source, "-l", "pool=a")
+    (spec,) = capture_profiles(capsys, source, "-l", "pool=a")
 
     assert spec["devices"][0]["numa"] == [-1]
 
@@ -128,11 +135,11 @@ def test_numa_nodes_that_differ_are_written_as_unknown(tmp_path: Path, capsys: C
 def test_unhealthy_cards_count_and_nodes_that_are_not_ready_do_not(
     tmp_path: Path, capsys: Captured
 ) -> None:
-    away = node("away", 1)
-    away["status"]["conditions"][0]["status"] = "False"
-    source = written(tmp_path, node("n1", is_healthy=False), away)
+    not_ready = node("away", 1)
+    not_ready["status"]["conditions"][0]["status"] = "False"
+    source = write_objects(tmp_path, node("n1", is_healthy=False), not_ready)
 
-    (spec,) = captured(capsys, source, "-l", "pool in (a,b),!gone")
+    (spec,) = capture_profiles(capsys, source, "-l", "pool in (a,b),!gone")
 
     assert spec["devices"][0]["count"] == 2
     assert spec["nodeSelector"]["matchExpressions"] == [
@@ -144,15 +151,15 @@ def test_unhealthy_cards_count_and_nodes_that_are_not_ready_do_not(
 def test_a_group_is_captured_by_its_own_selector(tmp_path: Path, capsys: Captured) -> None:
     group = {"name": "g", "maxSize": 3, "nodeSelector": {"matchLabels": {"pool": "a"}}}
     groups = {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": [group]}
-    source = written(tmp_path, node("n1"), groups)
+    source = write_objects(tmp_path, node("n1"), groups)
 
-    (spec,) = captured(capsys, source, "--group", "g")
+    (spec,) = capture_profiles(capsys, source, "--group", "g")
 
     assert spec["nodeSelector"] == {"matchLabels": {"pool": "a"}}
 
 
 @pytest.mark.parametrize(
-    ("arguments", "words"),
+    ("arguments", "message"),
     [
         (["-l", "pool=b"], "no node has the labels"),
         (["-l", "pool=="], "-l:"),
@@ -165,19 +172,19 @@ def test_a_group_is_captured_by_its_own_selector(tmp_path: Path, capsys: Capture
         (["-l", "pool=a", "--name", "Not A Name"], "metadata.name"),
     ],
 )
-def test_what_makes_no_sense_is_refused(
-    arguments: list[str], words: str, tmp_path: Path, capsys: Captured
+def test_capture_rejects_invalid_arguments(
+    arguments: list[str], message: str, tmp_path: Path, capsys: Captured
 ) -> None:
-    code = run(["profile", "capture", written(tmp_path, node("n1")), *arguments])
+    code = run(["profile", "capture", write_objects(tmp_path, node("n1")), *arguments])
 
     printed = capsys.readouterr()
     assert code == 2
-    assert words in printed.err
+    assert message in printed.err
     assert printed.out == ""
 
 
-def test_nodes_without_devices_are_told(tmp_path: Path, capsys: Captured) -> None:
-    code = run(["profile", "capture", written(tmp_path, node("n1", 0)), "-l", "pool=a"])
+def test_capture_reports_nodes_without_devices(tmp_path: Path, capsys: Captured) -> None:
+    code = run(["profile", "capture", write_objects(tmp_path, node("n1", 0)), "-l", "pool=a"])
 
     assert code == 1
     assert "no ready node with a valid device registration among 1 node" in capsys.readouterr().err
@@ -186,7 +193,7 @@ def test_nodes_without_devices_are_told(tmp_path: Path, capsys: Captured) -> Non
 def test_a_check_without_profiles_is_wrong_usage_and_a_list_is_empty(
     tmp_path: Path, capsys: Captured
 ) -> None:
-    source = written(tmp_path, node("n1"))
+    source = write_objects(tmp_path, node("n1"))
 
     assert run(["profile", "check", source]) == 2
     assert run(["profile", "list", source]) == 0
@@ -196,7 +203,7 @@ def test_a_check_without_profiles_is_wrong_usage_and_a_list_is_empty(
 def test_an_invalid_document_ends_the_check_with_its_field(
     tmp_path: Path, capsys: Captured
 ) -> None:
-    source = written(tmp_path, document(devices=[{**CARDS, "numa": [0, 0, 1]}]))
+    source = write_objects(tmp_path, document(devices=[{**CARDS, "numa": [0, 0, 1]}]))
 
     code = run(["profile", "check", source])
 
@@ -204,19 +211,19 @@ def test_an_invalid_document_ends_the_check_with_its_field(
     assert "spec.devices[0].numa: 3 values for 2 devices" in capsys.readouterr().err
 
 
-def test_profiles_of_no_use_are_listed_with_the_reason(tmp_path: Path, capsys: Captured) -> None:
+def test_invalid_profiles_are_listed_with_the_reason(tmp_path: Path, capsys: Captured) -> None:
     other = document("other", devices=[{**CARDS, "count": 4}])
     acme = document("acme", devices=[{**CARDS, "vendor": "Acme"}])
     stored = document("stored", devices=[])
     stored["metadata"]["uid"] = "u"
-    source = written(tmp_path, document(), other, acme, stored, node("n1"))
+    source = write_objects(tmp_path, document(), other, acme, stored, node("n1"))
 
     code = run(["profile", "check", source, "-o", "json"])
 
     report = json.loads(capsys.readouterr().out)
     assert code == 1
-    assert {each["verdict"] for each in report["profiles"]} == {"Invalid"}
-    assert {each["name"] for each in report["profiles"]} == {"a10", "other", "acme", "stored"}
+    assert {profile["verdict"] for profile in report["profiles"]} == {"Invalid"}
+    assert {profile["name"] for profile in report["profiles"]} == {"a10", "other", "acme", "stored"}
     assert report["summary"] == "4 device profiles: 4 invalid."
     assert report["problems"] == []
 
@@ -224,7 +231,7 @@ def test_profiles_of_no_use_are_listed_with_the_reason(tmp_path: Path, capsys: C
 def test_a_node_that_has_not_registered_yet_does_not_differ(
     tmp_path: Path, capsys: Captured
 ) -> None:
-    code = run(["profile", "check", written(tmp_path, document(), node("n1", 0))])
+    code = run(["profile", "check", write_objects(tmp_path, document(), node("n1", 0))])
 
     assert code == 0
     assert "Unregistered" in capsys.readouterr().out
@@ -233,15 +240,15 @@ def test_a_node_that_has_not_registered_yet_does_not_differ(
 def test_a_degraded_profile_stays_so_in_an_anonymised_snapshot(
     tmp_path: Path, capsys: Captured
 ) -> None:
-    made = document()
-    made["metadata"] |= {"uid": "u", "generation": 1}
+    profile = document()
+    profile["metadata"] |= {"uid": "u", "generation": 1}
     condition = {"type": "Degraded", "status": "True", "observedGeneration": 1}
-    said = {"reason": "DeviceProfileMismatch", "message": "On secret-node all differs."}
-    mismatch = {"node": "secret-node", **said}
-    made["status"] = {"conditions": [{**condition, **said}], "mismatches": [mismatch]}
+    details = {"reason": "DeviceProfileMismatch", "message": "On secret-node all differs."}
+    mismatch = {"node": "secret-node", **details}
+    profile["status"] = {"conditions": [{**condition, **details}], "mismatches": [mismatch]}
     saved = str(tmp_path / "snapshot.json")
 
-    run(["snapshot", written(tmp_path, made), "--anonymise", "-o", saved])
+    run(["snapshot", write_objects(tmp_path, profile), "--anonymise", "-o", saved])
     code = run(["profile", "list", saved])
 
     assert code == 0
@@ -269,7 +276,7 @@ def test_a_cluster_that_cannot_be_reached_or_read_has_its_exit_code(
         config = kubeconfig(tmp_path / "c", server.url)
         server.scripted[PATHS["Node"]] = [status(403, "Forbidden")] * 3
         denied = run(["profile", "check", "--kubeconfig", config])
-    gone = run(["profile", "capture", "--kubeconfig", config, "--request-timeout", "1s"])
+    unreachable = run(["profile", "capture", "--kubeconfig", config, "--request-timeout", "1s"])
 
-    assert (denied, gone) == (4, 3)
+    assert (denied, unreachable) == (4, 3)
     assert "nodes" in capsys.readouterr().err

@@ -50,8 +50,8 @@ def trace(folder: Path, *, nodes: str = NODES_CSV, pods: str = PODS_CSV) -> list
 
 def difference(name: str, **second: object) -> DifferenceReport:
     """Return a pod that goes to node a under the first policy."""
-    given: dict[str, object] = {"policy": "second", "node": "b", **second}
-    decisions = (DecisionReport(policy="first", node="a"), DecisionReport(**given))  # type: ignore[arg-type]  # any fields
+    fields: dict[str, object] = {"policy": "second", "node": "b", **second}
+    decisions = (DecisionReport(policy="first", node="a"), DecisionReport(**fields))  # type: ignore[arg-type]  # any fields
     return DifferenceReport(pod=name, order=1, created="", change="Node", decisions=decisions)
 
 
@@ -59,7 +59,7 @@ def report(
     *differences: DifferenceReport,
     reasons: tuple[ReasonPods, ...] = (),
     emptied: tuple[str, ...] = (),
-    apart: tuple[ApartPod, ...] = (),
+    blocked: tuple[ApartPod, ...] = (),
 ) -> ReplayReport:
     """Return a report of two policies."""
     runs = tuple(
@@ -67,12 +67,12 @@ def report(
             policy=name,
             placed=3,
             refused=0,
-            reasons=own,
+            reasons=run_reasons,
             nodes_in_use=2,
             emptied=nodes,
             families=(),
         )
-        for name, own, nodes in (("first", (), ()), ("second", reasons, emptied))
+        for name, run_reasons, nodes in (("first", (), ()), ("second", reasons, emptied))
     )
     return ReplayReport(
         summary="Some pods differ.",
@@ -83,20 +83,20 @@ def report(
         runs=runs,
         changes=ChangesReport(node=len(differences)),
         differences=differences,
-        apart=apart,
+        apart=blocked,
         input=InputReport(objects=3, kinds={"Node": 1}, nodes=1, pods=2, skipped=0),
     )
 
 
-def lines(answer: ReplayReport, style: ReplayStyle | None = None) -> list[str]:
+def lines(result: ReplayReport, style: ReplayStyle | None = None) -> list[str]:
     """Return the lines of the text without colour."""
-    return click.unstyle(render(answer, TIMES, style or ReplayStyle())).splitlines()
+    return click.unstyle(render(result, TIMES, style or ReplayStyle())).splitlines()
 
 
-# Endings
+# Exit codes
 
 
-def test_the_exit_code_says_whether_anything_differs(capsys: Captured) -> None:
+def test_exit_code_is_1_only_if_placements_differ(capsys: Captured) -> None:
     differs = run(["replay", EXAMPLE])
     same = run(["replay", EXAMPLE, "--against", "binpack/spread"])
 
@@ -105,7 +105,7 @@ def test_the_exit_code_says_whether_anything_differs(capsys: Captured) -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "message"),
     [
         (["--policy", "binpak/spread"], "Did you mean binpack/spread?"),
         (["--against", "recordet"], "Did you mean recorded?"),
@@ -127,18 +127,20 @@ def test_the_exit_code_says_whether_anything_differs(capsys: Captured) -> None:
         (["--polcy", "recorded"], "--policy"),
     ],
 )
-def test_wrong_options_end_with_a_sentence(
-    arguments: list[str], told: str, capsys: Captured
+def test_invalid_options_exit_with_2_and_a_message(
+    arguments: list[str], message: str, capsys: Captured
 ) -> None:
     code = run(["replay", EXAMPLE, *arguments])
 
     printed = capsys.readouterr()
     assert code == 2
-    assert told in printed.err
+    assert message in printed.err
     assert printed.out == ""
 
 
-def test_manifests_alone_have_no_record(tmp_path: Path, capsys: Captured) -> None:
+def test_manifests_without_recorded_placement_need_two_policies(
+    tmp_path: Path, capsys: Captured
+) -> None:
     path = tmp_path / "pod.json"
     path.write_text('{"apiVersion":"v1","kind":"Pod","metadata":{"name":"p"},"spec":{}}')
 
@@ -148,24 +150,24 @@ def test_manifests_alone_have_no_record(tmp_path: Path, capsys: Captured) -> Non
     assert "Pass two policies: --policy binpack/spread --against" in capsys.readouterr().err
 
 
-def test_there_are_as_many_policies_as_pairs_of_words_and_the_record() -> None:
+def test_policies_are_all_node_and_device_pairs_plus_recorded() -> None:
     assert len(set(POLICIES)) == len(NODE_POLICIES) * len(DEVICE_POLICIES) + 1
 
 
 # Formats
 
 
-def test_json_has_every_pod_that_differs_and_the_limit_is_for_people(capsys: Captured) -> None:
+def test_json_lists_every_differing_pod_regardless_of_limit(capsys: Captured) -> None:
     code = run(["replay", EXAMPLE, "-o", "json", "--limit", "1"])
 
-    found = json.loads(capsys.readouterr().out)
+    result = json.loads(capsys.readouterr().out)
     assert code == 1
-    assert found["kind"] == "Replay"
-    assert len(found["differences"]) == 8
-    assert [each["policy"] for each in found["runs"]] == ["binpack/spread", "recorded"]
+    assert result["kind"] == "Replay"
+    assert len(result["differences"]) == 8
+    assert [entry["policy"] for entry in result["runs"]] == ["binpack/spread", "recorded"]
 
 
-def test_csv_has_a_line_a_pod_and_policy(capsys: Captured) -> None:
+def test_csv_has_one_row_per_pod_and_policy(capsys: Captured) -> None:
     run(["replay", EXAMPLE, "-o", "csv"])
 
     rows = list(csv.DictReader(io.StringIO(capsys.readouterr().out)))
@@ -176,13 +178,13 @@ def test_csv_has_a_line_a_pod_and_policy(capsys: Captured) -> None:
     assert rows[-2]["devices"] == "0,1,2,3"
 
 
-def test_csv_without_headers_has_lines_of_pods_alone(capsys: Captured) -> None:
+def test_csv_without_headers_has_only_pod_rows(capsys: Captured) -> None:
     run(["replay", EXAMPLE, "-o", "csv", "--no-headers"])
 
     assert capsys.readouterr().out.startswith("3,team-chat/chat-0,")
 
 
-def test_names_are_those_that_why_takes(capsys: Captured) -> None:
+def test_name_output_is_accepted_by_why(capsys: Captured) -> None:
     run(["replay", EXAMPLE, "-o", "name"])
     first = capsys.readouterr().out.splitlines()[-1]
 
@@ -192,7 +194,7 @@ def test_names_are_those_that_why_takes(capsys: Captured) -> None:
     assert code == 1
 
 
-def test_nothing_is_printed_of_names_where_no_pod_differs(capsys: Captured) -> None:
+def test_name_output_is_empty_if_no_pod_differs(capsys: Captured) -> None:
     run(["replay", EXAMPLE, "--against", "binpack/spread", "-o", "name"])
 
     assert capsys.readouterr().out == ""
@@ -201,14 +203,14 @@ def test_nothing_is_printed_of_names_where_no_pod_differs(capsys: Captured) -> N
 # Text
 
 
-def test_the_answer_comes_first_and_the_timing_last() -> None:
+def test_summary_comes_first_and_timing_last() -> None:
     text = lines(report(difference("t/a")))
 
     assert text[0] == "Some pods differ."
     assert text[-1] == "Read 3 objects in 0.08 s. Replayed in 0.02 s."
 
 
-def test_a_long_list_of_pods_ends_in_how_many_more_there_are() -> None:
+def test_long_pod_list_is_truncated_with_a_count() -> None:
     many = report(*(difference(f"t/{number}") for number in range(LIMIT + 5)))
 
     assert "... and 5 more; --limit or -o wide lists them." in lines(many)
@@ -216,25 +218,25 @@ def test_a_long_list_of_pods_ends_in_how_many_more_there_are() -> None:
     assert not any("more;" in line for line in lines(many, ReplayStyle(is_wide=True)))
 
 
-def test_no_pods_are_listed_if_none_are_wanted() -> None:
+def test_limit_0_lists_no_pods() -> None:
     text = lines(report(difference("t/a")), ReplayStyle(limit=0))
 
     assert "... and 1 more; --limit or -o wide lists them." in text
     assert not any("DIFFERING POD" in line for line in text)
 
 
-def test_the_limit_holds_in_wide_too() -> None:
+def test_limit_applies_to_wide_output() -> None:
     many = report(*(difference(f"t/{number}") for number in range(3)))
 
     assert any("and 2 more" in line for line in lines(many, ReplayStyle(is_wide=True, limit=1)))
 
 
-def test_a_refused_pod_says_why_and_wide_says_all_of_it() -> None:
-    refusals = (LimitReport(reason="Insufficient cpu", nodes=2), LimitReport(reason="X", nodes=1))
-    answer = report(difference("t/a", node="", reason="Insufficient cpu", refusals=refusals))
+def test_rejected_pod_shows_first_reason_and_wide_shows_all() -> None:
+    rejections = (LimitReport(reason="Insufficient cpu", nodes=2), LimitReport(reason="X", nodes=1))
+    result = report(difference("t/a", node="", reason="Insufficient cpu", refusals=rejections))
 
-    assert any(line.endswith("rejected: Insufficient cpu on 2 nodes") for line in lines(answer))
-    wide = lines(answer, ReplayStyle(is_wide=True))
+    assert any(line.endswith("rejected: Insufficient cpu on 2 nodes") for line in lines(result))
+    wide = lines(result, ReplayStyle(is_wide=True))
     assert any(line.endswith("Insufficient cpu on 2 nodes, X on 1 node") for line in wide)
 
 
@@ -258,10 +260,10 @@ def test_emptied_nodes_are_named_up_to_a_bound() -> None:
     assert "second  n0 n1 n2 n3 n4 n5 n6" in wide
 
 
-def test_pods_that_could_not_come_are_told_by_reason() -> None:
-    apart = tuple(ApartPod(pod=f"t/{name}", reason="is being deleted") for name in "ab")
+def test_blocked_pods_are_grouped_by_reason() -> None:
+    blocked = tuple(ApartPod(pod=f"t/{name}", reason="is being deleted") for name in "ab")
 
-    assert "t/a t/b  is being deleted" in lines(report(apart=apart))
+    assert "t/a t/b  is being deleted" in lines(report(blocked=blocked))
 
 
 # Traces
@@ -276,22 +278,22 @@ def test_a_trace_is_replayed_from_its_two_files(tmp_path: Path, capsys: Captured
     assert "RECORDED" not in printed
 
 
-def test_pods_of_a_trace_go_if_wanted(tmp_path: Path, capsys: Captured) -> None:
+def test_trace_pods_are_deleted_only_with_departures(tmp_path: Path, capsys: Captured) -> None:
     pods = "name,cpu_milli,memory_mib,num_gpu,gpu_milli,creation_time,deletion_time\n"
     pods += "a,1,1,2,1000,0,5\nb,1,1,2,1000,1,6\nc,1,1,2,1000,7,\n"
     options = trace(tmp_path, pods=pods)
 
     run(["replay", *options, "-o", "json"])
-    staying = json.loads(capsys.readouterr().out)
+    without_departures = json.loads(capsys.readouterr().out)
     run(["replay", *options, "-o", "json", "--with-departures"])
-    going = json.loads(capsys.readouterr().out)
+    with_departures = json.loads(capsys.readouterr().out)
 
-    assert [each["placed"] for each in staying["runs"]] == [2, 2]
-    assert [each["placed"] for each in going["runs"]] == [3, 3]
+    assert [entry["placed"] for entry in without_departures["runs"]] == [2, 2]
+    assert [entry["placed"] for entry in with_departures["runs"]] == [3, 3]
 
 
 @pytest.mark.parametrize(
-    ("change", "told"),
+    ("change", "message"),
     [
         ({"pods": PODS_CSV.replace("500", "5oo", 1)}, "pods.csv, line 2: gpu_milli"),
         ({"nodes": "sn,cpu_milli\n"}, "nodes.csv"),
@@ -299,17 +301,17 @@ def test_pods_of_a_trace_go_if_wanted(tmp_path: Path, capsys: Captured) -> None:
         ({"pods": PODS_CSV.replace("b,1000", "a,1000")}, "already appears on line 2"),
     ],
 )
-def test_a_faulty_trace_ends_with_file_line_and_column(
-    change: dict[str, str], told: str, tmp_path: Path, capsys: Captured
+def test_invalid_trace_error_names_file_line_and_column(
+    change: dict[str, str], message: str, tmp_path: Path, capsys: Captured
 ) -> None:
     code = run(["replay", *trace(tmp_path, **change)])
 
     assert code == 2
-    assert told in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("option", [["-A"], ["--context", "c"], ["--kubeconfig", "k"]])
-def test_a_trace_is_not_read_beside_a_cluster(
+def test_trace_and_cluster_options_are_mutually_exclusive(
     option: list[str], tmp_path: Path, capsys: Captured
 ) -> None:
     code = run(["replay", *trace(tmp_path), *option])
@@ -325,7 +327,9 @@ def test_a_missing_file_of_a_trace_is_named(tmp_path: Path, capsys: Captured) ->
     assert "absent.csv" in capsys.readouterr().err
 
 
-def test_departures_of_a_trace_without_times_are_refused(tmp_path: Path, capsys: Captured) -> None:
+def test_departures_are_rejected_for_a_trace_without_times(
+    tmp_path: Path, capsys: Captured
+) -> None:
     pods = "name,cpu_milli,memory_mib,num_gpu,gpu_milli\na,1,1,1,1000\n"
 
     code = run(["replay", *trace(tmp_path, pods=pods), "--with-departures"])
@@ -334,7 +338,7 @@ def test_departures_of_a_trace_without_times_are_refused(tmp_path: Path, capsys:
     assert "pod a has no creation_time" in capsys.readouterr().err
 
 
-def test_a_trace_has_no_record(tmp_path: Path, capsys: Captured) -> None:
+def test_trace_has_no_recorded_placement(tmp_path: Path, capsys: Captured) -> None:
     code = run(["replay", *trace(tmp_path), "--against", "recorded"])
 
     assert code == 2

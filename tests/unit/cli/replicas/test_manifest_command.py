@@ -17,65 +17,67 @@ from tests.support.builders.replica_manifests import (
     Json,
     configuration,
     container,
-    scaler,
+    hpa,
     workload,
 )
 
 ROOT = Path(__file__).resolve().parents[4]
-PAGE = (ROOT / "docs" / "reference/replicas-manifest.md").read_text(encoding="utf-8")
-AUTHORITY = "-----BEGIN CERTIFICATE-----\nMII=\n-----END CERTIFICATE-----\n"
+REFERENCE_DOC = (ROOT / "docs" / "reference/replicas-manifest.md").read_text(encoding="utf-8")
+CA_BUNDLE = "-----BEGIN CERTIFICATE-----\nMII=\n-----END CERTIFICATE-----\n"
 Captured = pytest.CaptureFixture[str]
 
 
-def written(folder: Path, name: str, document: Json) -> str:
+def write_document(folder: Path, name: str, document: Json) -> str:
     """Write a document, and return its path."""
     path = folder / name
     path.write_bytes(msgspec.json.encode(document))
     return str(path)
 
 
-def ends(folder: Path, *arguments: str, **fields: Any) -> int:
+def run_manifest(folder: Path, *arguments: str, **fields: Any) -> int:
     """Run the command with a configuration of these fields, and return its code."""
-    path = written(folder, "chat.yaml", configuration(**fields))
+    path = write_document(folder, "chat.yaml", configuration(**fields))
     return run(["replicas", "manifest", "--config", path, *arguments])
 
 
 @pytest.fixture
-def named() -> list[str]:
-    """What must be known of a workload that is not named."""
+def workload_flags() -> list[str]:
+    """The options that are required without --workload."""
     return ["-n", "game", "-l", "app=chat"]
 
 
 def test_all_objects_are_printed_for_kubectl(
-    tmp_path: Path, capsys: Captured, named: list[str]
+    tmp_path: Path, capsys: Captured, workload_flags: list[str]
 ) -> None:
-    code = ends(tmp_path, *named)
+    code = run_manifest(tmp_path, *workload_flags)
 
     printed = capsys.readouterr()
-    kinds = [each["kind"] for each in yaml.safe_load_all(printed.out)]
+    kinds = [item["kind"] for item in yaml.safe_load_all(printed.out)]
     assert (code, printed.err) == (0, "")
-    assert kinds == [each for each in KINDS if each != "APIService"]
+    assert kinds == [kind for kind in KINDS if kind != "APIService"]
 
 
-def test_json_is_one_list(tmp_path: Path, capsys: Captured, named: list[str]) -> None:
-    authority = tmp_path / "ca.pem"
-    authority.write_text(AUTHORITY)
+def test_json_is_one_list(tmp_path: Path, capsys: Captured, workload_flags: list[str]) -> None:
+    ca_file = tmp_path / "ca.pem"
+    ca_file.write_text(CA_BUNDLE)
 
-    code = ends(tmp_path, *named, "-o", "json", "--ca-bundle", str(authority))
+    code = run_manifest(tmp_path, *workload_flags, "-o", "json", "--ca-bundle", str(ca_file))
 
-    found = msgspec.json.decode(capsys.readouterr().out)
-    assert (code, found["kind"]) == (0, "List")
-    assert [each["kind"] for each in found["items"]] == [*KINDS]
+    output = msgspec.json.decode(capsys.readouterr().out)
+    assert (code, output["kind"]) == (0, "List")
+    assert [item["kind"] for item in output["items"]] == [*KINDS]
 
 
-def test_a_folder_gets_a_file_for_each_and_the_patch_apart(
-    tmp_path: Path, capsys: Captured, named: list[str]
+def test_output_dir_gets_one_file_per_object_and_a_separate_patch(
+    tmp_path: Path, capsys: Captured, workload_flags: list[str]
 ) -> None:
     folder = tmp_path / "new" / "objects"
 
-    code = ends(tmp_path, *named, "--output-dir", str(folder), "--without", "PodMonitor")
+    code = run_manifest(
+        tmp_path, *workload_flags, "--output-dir", str(folder), "--without", "PodMonitor"
+    )
 
-    files = sorted(str(each.relative_to(folder)) for each in folder.rglob("*.yaml"))
+    files = sorted(str(path.relative_to(folder)) for path in folder.rglob("*.yaml"))
     printed = capsys.readouterr()
     assert (code, printed.out) == (0, "")
     assert printed.err == f"Wrote 6 objects and a patch to {folder}.\n"
@@ -90,10 +92,10 @@ def test_a_folder_gets_a_file_for_each_and_the_patch_apart(
     ]
 
 
-def test_a_workload_says_what_no_option_does(tmp_path: Path, capsys: Captured) -> None:
-    installed = written(tmp_path, "workload.yaml", workload())
+def test_workload_file_supplies_missing_options(tmp_path: Path, capsys: Captured) -> None:
+    installed = write_document(tmp_path, "workload.yaml", workload())
 
-    code = ends(tmp_path, "--workload", installed, "--patch")
+    code = run_manifest(tmp_path, "--workload", installed, "--patch")
 
     printed = capsys.readouterr()
     patch = yaml.safe_load(printed.out)
@@ -101,10 +103,12 @@ def test_a_workload_says_what_no_option_does(tmp_path: Path, capsys: Captured) -
     assert (patch["kind"], patch["metadata"]["namespace"]) == ("StatefulSet", "game")
 
 
-def test_a_fault_ends_it_before_anything_is_printed(tmp_path: Path, capsys: Captured) -> None:
-    short = written(tmp_path, "workload.yaml", workload(pod={"terminationGracePeriodSeconds": 60}))
+def test_validation_error_exits_before_any_output(tmp_path: Path, capsys: Captured) -> None:
+    short = write_document(
+        tmp_path, "workload.yaml", workload(pod={"terminationGracePeriodSeconds": 60})
+    )
 
-    code = ends(tmp_path, "--workload", short)
+    code = run_manifest(tmp_path, "--workload", short)
 
     printed = capsys.readouterr()
     assert (code, printed.out) == (2, "")
@@ -115,10 +119,14 @@ def test_a_fault_ends_it_before_anything_is_printed(tmp_path: Path, capsys: Capt
     assert printed.err.endswith("Error: Validation failed; fix the error above.\n")
 
 
-def test_what_the_patch_mends_is_only_warned_of_beside_it(tmp_path: Path, capsys: Captured) -> None:
-    short = written(tmp_path, "workload.yaml", workload(pod={"terminationGracePeriodSeconds": 60}))
+def test_error_that_the_patch_fixes_is_a_warning_with_patch(
+    tmp_path: Path, capsys: Captured
+) -> None:
+    short = write_document(
+        tmp_path, "workload.yaml", workload(pod={"terminationGracePeriodSeconds": 60})
+    )
 
-    code = ends(tmp_path, "--workload", short, "--patch")
+    code = run_manifest(tmp_path, "--workload", short, "--patch")
 
     printed = capsys.readouterr()
     assert code == 0
@@ -126,29 +134,30 @@ def test_what_the_patch_mends_is_only_warned_of_beside_it(tmp_path: Path, capsys
     assert "terminationGracePeriodSeconds: 185" in printed.out
 
 
-def test_a_check_prints_nothing_and_holds_to_what_is_installed(
+def test_check_validates_installed_objects_and_prints_nothing(
     tmp_path: Path, capsys: Captured
 ) -> None:
-    good = written(tmp_path, "workload.yaml", workload())
-    bad = written(tmp_path, "hpa.yaml", scaler(minReplicas=0))
+    good = write_document(tmp_path, "workload.yaml", workload())
+    bad = write_document(tmp_path, "hpa.yaml", hpa(minReplicas=0))
 
     codes = [
-        ends(tmp_path, "--workload", good, "--hpa", bad, each) for each in ("--check", "--patch")
+        run_manifest(tmp_path, "--workload", good, "--hpa", bad, flag)
+        for flag in ("--check", "--patch")
     ]
 
     printed = capsys.readouterr()
     assert codes == [2, 2]
-    assert ends(tmp_path, "--workload", good, "--check") == 0
+    assert run_manifest(tmp_path, "--workload", good, "--check") == 0
     assert printed.out == ""
     assert "hpa.yaml, line 1: spec.minReplicas: " in printed.err
 
 
-def test_what_applying_the_objects_mends_does_not_stop_them(
-    tmp_path: Path, capsys: Captured, named: list[str]
+def test_error_that_the_generated_objects_fix_is_a_warning(
+    tmp_path: Path, capsys: Captured, workload_flags: list[str]
 ) -> None:
-    bad = written(tmp_path, "hpa.yaml", scaler(minReplicas=0))
+    bad = write_document(tmp_path, "hpa.yaml", hpa(minReplicas=0))
 
-    code = ends(tmp_path, *named, "--hpa", bad)
+    code = run_manifest(tmp_path, *workload_flags, "--hpa", bad)
 
     printed = capsys.readouterr()
     assert code == 0
@@ -156,10 +165,12 @@ def test_what_applying_the_objects_mends_does_not_stop_them(
     assert "minReplicas: 2" in printed.out
 
 
-def test_what_the_configuration_rarely_means_is_told(
-    tmp_path: Path, capsys: Captured, named: list[str]
+def test_suspicious_configuration_gets_a_warning(
+    tmp_path: Path, capsys: Captured, workload_flags: list[str]
 ) -> None:
-    code = ends(tmp_path, *named, schedule={"period": "5s"}, controller={"enabled": True})
+    code = run_manifest(
+        tmp_path, *workload_flags, schedule={"period": "5s"}, controller={"enabled": True}
+    )
 
     assert code == 0
     assert "schedule.period: With clock skew" in capsys.readouterr().err
@@ -169,37 +180,37 @@ CLUSTER = {"kubernetes": {"selector": "app=chat"}}
 ETCD = {"etcd": {"endpoints": ["http://127.0.0.1:2379"]}}
 
 
-def test_members_that_meet_in_the_cluster_say_which_pods_they_are(
-    tmp_path: Path, capsys: Captured
-) -> None:
-    code = ends(tmp_path, "-n", "game", store=CLUSTER)
+def test_kubernetes_store_supplies_the_pod_selector(tmp_path: Path, capsys: Captured) -> None:
+    code = run_manifest(tmp_path, "-n", "game", store=CLUSTER)
 
     printed = capsys.readouterr()
-    objects = {each["kind"]: each for each in yaml.safe_load_all(printed.out)}
+    objects = {item["kind"]: item for item in yaml.safe_load_all(printed.out)}
     assert code == 0
     assert objects["PodMonitor"]["spec"]["selector"] == {"matchLabels": {"app": "chat"}}
     assert "process.prestopOnMetrics: the preStop hook" in printed.err
 
 
-def test_members_that_meet_in_etcd_get_no_rights(
-    tmp_path: Path, capsys: Captured, named: list[str]
+def test_etcd_store_gets_no_role(
+    tmp_path: Path, capsys: Captured, workload_flags: list[str]
 ) -> None:
-    code = ends(tmp_path, *named, store=ETCD, process={"prestopOnMetrics": True})
+    code = run_manifest(tmp_path, *workload_flags, store=ETCD, process={"prestopOnMetrics": True})
 
     printed = capsys.readouterr()
-    kinds = [each["kind"] for each in yaml.safe_load_all(printed.out)]
+    kinds = [item["kind"] for item in yaml.safe_load_all(printed.out)]
     assert (code, printed.err) == (0, "")
     assert "Role" not in kinds
 
 
-def test_the_patch_protects_etcd_members_from_node_scale_down(tmp_path, capsys, named):
-    ends(tmp_path, *named, "--patch", store=ETCD, process={"prestopOnMetrics": True})
+def test_the_patch_protects_etcd_members_from_node_scale_down(tmp_path, capsys, workload_flags):
+    run_manifest(
+        tmp_path, *workload_flags, "--patch", store=ETCD, process={"prestopOnMetrics": True}
+    )
 
     template = yaml.safe_load(capsys.readouterr().out)["spec"]["template"]
     assert template["metadata"] == {"annotations": {"springtide.io/replica": ""}}
 
 
-WRONG: dict[str, tuple[list[str], dict[str, Any], str]] = {
+INVALID_USAGE: dict[str, tuple[list[str], dict[str, Any], str]] = {
     "no namespace": ([], {}, "pass --namespace"),
     "no selector": (["-n", "game"], {}, "pass --selector"),
     "no coordination": (
@@ -229,29 +240,31 @@ WRONG: dict[str, tuple[list[str], dict[str, Any], str]] = {
 }
 
 
-@pytest.mark.parametrize(("arguments", "fields", "words"), WRONG.values(), ids=WRONG)
-def test_what_is_wrong_is_told_with_the_remedy(
+@pytest.mark.parametrize(
+    ("arguments", "fields", "message"), INVALID_USAGE.values(), ids=INVALID_USAGE
+)
+def test_invalid_usage_is_reported_with_a_remedy(
     arguments: list[str],
     fields: dict[str, Any],
-    words: str,
+    message: str,
     tmp_path: Path,
     capsys: Captured,
 ) -> None:
-    code = ends(tmp_path, *arguments, **fields)
+    code = run_manifest(tmp_path, *arguments, **fields)
 
     printed = capsys.readouterr()
     assert (code, printed.out) == (2, "")
-    assert words.lower() in printed.err.lower()
+    assert message.lower() in printed.err.lower()
 
 
-def test_a_file_without_a_certificate_is_no_authority(tmp_path: Path, capsys: Captured) -> None:
-    path = written(tmp_path, "ca.pem", {})
+def test_ca_bundle_without_a_certificate_is_rejected(tmp_path: Path, capsys: Captured) -> None:
+    path = write_document(tmp_path, "ca.pem", {})
 
-    assert ends(tmp_path, "--ca-bundle", path) == 2
+    assert run_manifest(tmp_path, "--ca-bundle", path) == 2
     assert "ca.pem contains no certificate" in capsys.readouterr().err
 
 
-def test_two_configurations_are_one_too_many(tmp_path: Path, capsys: Captured) -> None:
+def test_config_with_two_documents_is_rejected(tmp_path: Path, capsys: Captured) -> None:
     path = tmp_path / "two.yaml"
     path.write_text("kind: A\n---\nkind: B\n")
 
@@ -259,14 +272,16 @@ def test_two_configurations_are_one_too_many(tmp_path: Path, capsys: Captured) -
     assert "contains 2 documents; expected exactly one" in capsys.readouterr().err
 
 
-def test_the_words_of_options_are_those_that_are_known() -> None:
+def test_option_choices_match_the_known_kinds_and_fallbacks() -> None:
     assert manifest_command.KINDS == KINDS
     assert set(manifest_command.FALLBACKS) == {*ToleranceFallback}
 
 
-@pytest.mark.parametrize("word", [*LintRule, *(each.name for each in alerts(AlertScope())), *KINDS])
-def test_every_object_rule_and_alert_is_documented(word: str) -> None:
-    assert f"| `{word}` |" in PAGE
+@pytest.mark.parametrize(
+    "name", [*LintRule, *(alert.name for alert in alerts(AlertScope())), *KINDS]
+)
+def test_every_object_rule_and_alert_is_documented(name: str) -> None:
+    assert f"| `{name}` |" in REFERENCE_DOC
 
 
 SIDECAR = {"application": {"stateful": "http://127.0.0.1:8080/stateful"}}
@@ -283,8 +298,11 @@ def test_the_application_of_a_sidecar_gets_the_hook_by_port_number(tmp_path, cap
         }
 
     def output(option):
-        path = written(tmp_path, "workload.json", workload(pod=pod))
-        assert ends(tmp_path, f"--workload={path}", "--container=replicas", option, **SIDECAR) == 0
+        path = write_document(tmp_path, "workload.json", workload(pod=pod))
+        assert (
+            run_manifest(tmp_path, f"--workload={path}", "--container=replicas", option, **SIDECAR)
+            == 0
+        )
         return capsys.readouterr()
 
     assert "chat gets SIGTERM before" in output("--check").err
@@ -298,31 +316,44 @@ def test_the_application_of_a_sidecar_gets_the_hook_by_port_number(tmp_path, cap
     assert "use the number" in output("--check").err
 
 
-def test_without_a_workload_the_application_container_must_be_named(tmp_path, capsys, named):
-    ends(tmp_path, *named, "--patch", **SIDECAR)
+def test_without_a_workload_the_application_container_must_be_named(
+    tmp_path, capsys, workload_flags
+):
+    run_manifest(tmp_path, *workload_flags, "--patch", **SIDECAR)
     assert "--app-container" in capsys.readouterr().err
 
-    ends(tmp_path, *named, "--patch", "--container=replicas", "--app-container=chat", **SIDECAR)
+    run_manifest(
+        tmp_path,
+        *workload_flags,
+        "--patch",
+        "--container=replicas",
+        "--app-container=chat",
+        **SIDECAR,
+    )
     assert "port: 9399" in capsys.readouterr().out
 
-    assert ends(tmp_path, *named, "--patch", "--app-container=chat", **SIDECAR) == 2
+    assert (
+        run_manifest(tmp_path, *workload_flags, "--patch", "--app-container=chat", **SIDECAR) == 2
+    )
 
 
 def test_queries_that_span_namespaces_are_reported(tmp_path, capsys):
-    path = written(tmp_path, "workload.json", workload(pod={"containers": [container(env=[])]}))
+    path = write_document(
+        tmp_path, "workload.json", workload(pod={"containers": [container(env=[])]})
+    )
 
-    ends(tmp_path, f"--workload={path}", "--check", policies={"cpu": {"query": "sum(cpu)"}})
+    run_manifest(tmp_path, f"--workload={path}", "--check", policies={"cpu": {"query": "sum(cpu)"}})
 
     assert capsys.readouterr().err.count("(namespace)") == 2
 
 
-def test_the_custom_metrics_setup_leaves_external_metrics_alone(tmp_path, capsys, named):
-    authority, objects = tmp_path / "ca.pem", tmp_path / "objects.yaml"
-    authority.write_text(AUTHORITY)
-    ends(tmp_path, *named, "--metrics-api=custom", f"--ca-bundle={authority}")
+def test_the_custom_metrics_setup_leaves_external_metrics_alone(tmp_path, capsys, workload_flags):
+    ca_file, objects = tmp_path / "ca.pem", tmp_path / "objects.yaml"
+    ca_file.write_text(CA_BUNDLE)
+    run_manifest(tmp_path, *workload_flags, "--metrics-api=custom", f"--ca-bundle={ca_file}")
     printed = capsys.readouterr().out
     objects.write_text(printed)
 
     assert "v1beta2.custom.metrics.k8s.io" in printed
     assert "external" not in printed.lower()
-    assert ends(tmp_path, *named, f"--hpa={objects}", "--check") == 0
+    assert run_manifest(tmp_path, *workload_flags, f"--hpa={objects}", "--check") == 0

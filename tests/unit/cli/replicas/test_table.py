@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from springtide.cli.replicas.table import status_lines
 from springtide.replicas.wire.sidecar_api import StatusPage
 
-PAGE = StatusPage(
+STATUS = StatusPage(
     name="chat-0",
     at="2026-01-02T03:04:05Z",
     mode="active",
@@ -18,19 +18,19 @@ PAGE = StatusPage(
 )
 
 
-def lines(page: StatusPage, *, width: int | None = None) -> list[str]:
+def lines(status: StatusPage, *, width: int | None = None) -> list[str]:
     """Return what is shown, without colours."""
-    return [click.unstyle(each) for each in status_lines(page, now_s=0, width=width)]
+    return [click.unstyle(line) for line in status_lines(status, now_s=0, width=width)]
 
 
-def test_a_store_that_does_not_answer_is_shown_with_the_reason() -> None:
-    fault = "etcd cannot be reached at http://etcd-0:2379: connection refused."
+def test_unreachable_store_is_shown_with_the_error() -> None:
+    error = "etcd cannot be reached at http://etcd-0:2379: connection refused."
 
-    well = lines(PAGE)
-    away = lines(replace(PAGE, store_fault=fault))
-    narrow = lines(replace(PAGE, store_fault=fault), width=60)
+    healthy = lines(STATUS)
+    unreachable = lines(replace(STATUS, store_fault=error))
+    narrow = lines(replace(STATUS, store_fault=error), width=60)
 
-    assert not any(each.startswith("Store") for each in well)
-    assert f"Store     {fault}" in away
-    told = [each for each in narrow if each.startswith("Store     etcd")]
-    assert narrow[narrow.index(told[0]) + 1].startswith(" " * 10)
+    assert not any(line.startswith("Store") for line in healthy)
+    assert f"Store     {error}" in unreachable
+    store_lines = [line for line in narrow if line.startswith("Store     etcd")]
+    assert narrow[narrow.index(store_lines[0]) + 1].startswith(" " * 10)

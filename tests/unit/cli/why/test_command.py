@@ -16,7 +16,7 @@ WARM = str(EXAMPLES / "warm-group")
 Captured = pytest.CaptureFixture[str]
 
 
-def test_a_pod_that_does_not_fit_ends_with_1(capsys: Captured) -> None:
+def test_pod_that_does_not_fit_exits_with_1(capsys: Captured) -> None:
     code = run(["why", "team-b/big-0", "-f", WARM])
 
     printed = capsys.readouterr()
@@ -25,7 +25,7 @@ def test_a_pod_that_does_not_fit_ends_with_1(capsys: Captured) -> None:
     assert printed.err == ""
 
 
-def test_a_pod_that_runs_ends_with_0(capsys: Captured) -> None:
+def test_running_pod_exits_with_0(capsys: Captured) -> None:
     code = run(["why", "-n", "team-b", "embed-0", "-f", WARM])
 
     assert code == 0
@@ -33,7 +33,7 @@ def test_a_pod_that_runs_ends_with_0(capsys: Captured) -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "sentence"),
+    ("arguments", "message"),
     [
         (["why", "team-a/trian-0", "-f", WARM], "Did you mean team-a/train-0?"),
         (["why", "-l", "a==b==c", "-f", WARM], "-l a==b==c: "),
@@ -44,24 +44,24 @@ def test_a_pod_that_runs_ends_with_0(capsys: Captured) -> None:
         (["wy"], "Did you mean why?"),
     ],
 )
-def test_wrong_usage_ends_with_2_and_one_clear_message(
-    arguments: list[str], sentence: str, capsys: Captured
+def test_wrong_usage_exits_with_2_and_one_message(
+    arguments: list[str], message: str, capsys: Captured
 ) -> None:
     code = run(arguments)
 
     printed = capsys.readouterr()
     assert code == 2
-    assert sentence in printed.err
+    assert message in printed.err
     assert printed.out == ""
 
 
-def test_names_are_those_of_pods_that_do_not_fit(capsys: Captured) -> None:
+def test_name_output_lists_pods_that_do_not_fit(capsys: Captured) -> None:
     run(["why", "team-b/big-0", "team-b/embed-0", "-f", WARM, "-o", "name"])
 
     assert capsys.readouterr().out == "pod/team-b/big-0\n"
 
 
-def test_json_and_yaml_say_the_same(capsys: Captured) -> None:
+def test_json_and_yaml_outputs_are_equal(capsys: Captured) -> None:
     run(["why", "team-b/big-0", "-f", WARM, "-o", "json"])
     as_json = json.loads(capsys.readouterr().out)
     run(["why", "team-b/big-0", "-f", WARM, "-o", "yaml"])
@@ -71,18 +71,16 @@ def test_json_and_yaml_say_the_same(capsys: Captured) -> None:
     assert (as_json["apiVersion"], as_json["kind"]) == ("springtide.io/v1alpha1", "Why")
 
 
-def test_problems_of_the_input_are_told_where_they_are_asked_for(
-    tmp_path: Path, capsys: Captured
-) -> None:
+def test_warnings_flag_reports_input_problems(tmp_path: Path, capsys: Captured) -> None:
     broken = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n", "labels": 3}}
-    waits = {
+    pending = {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {"name": "p", "uid": "u"},
         "spec": {"containers": [{"name": "m"}]},
     }
     path = tmp_path / "dump.json"
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [broken, waits]}))
+    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [broken, pending]}))
 
     run(["why", "-f", str(path), "--warnings"])
 
@@ -94,17 +92,17 @@ def test_problems_of_the_input_are_told_where_they_are_asked_for(
     assert "\ndefault/p fits nowhere: there is no node." in printed.out
 
 
-def test_what_is_piped_in_is_read() -> None:
+def test_reads_piped_standard_input() -> None:
     piped = (EXAMPLES / "warm-group" / "cluster.json").read_bytes()
 
-    done = subprocess.run(
+    process = subprocess.run(
         [sys.executable, "-m", "springtide", "why", "team-b/big-0", "-o", "name"],
         input=piped,
         capture_output=True,
         check=False,
     )
 
-    assert (done.returncode, done.stdout, done.stderr) == (1, b"pod/team-b/big-0\n", b"")
+    assert (process.returncode, process.stdout, process.stderr) == (1, b"pod/team-b/big-0\n", b"")
 
 
 def test_help_loads_nothing_of_the_engine() -> None:
@@ -113,6 +111,8 @@ def test_help_loads_nothing_of_the_engine() -> None:
         "print([name for name in sys.modules if name.startswith(('springtide.engine', 'numpy'))])"
     )
 
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True, text=True)
+    process = subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, check=True, text=True
+    )
 
-    assert done.stdout.splitlines()[-1] == "[]"
+    assert process.stdout.splitlines()[-1] == "[]"

@@ -19,24 +19,24 @@ from springtide.engine.explain import ChangeKind
 from springtide.state.report import GroupVerdict, InputReport
 
 TIMES = CommandTimings(reading_s=0.084, planning_s=0.021)
-REFUSING = NodesVerdict(
+REJECTING = NodesVerdict(
     nodes=("n-1", "n-2"), fits=False, rule="NVIDIA", reason="2/2 Bad", sentence="both are bad"
 )
 FITTING = NodesVerdict(nodes=("n-3",), fits=True)
 
 
-def answer(
+def pod_why(
     *pods: str,
     text: str = "It fits on none of the 2 nodes.",
     fits: bool = False,
-    verdicts: Sequence[NodesVerdict] = (REFUSING,),
+    verdicts: Sequence[NodesVerdict] = (REJECTING,),
     changes: Sequence[ChangeReport] = (),
     groups: Sequence[GroupVerdict] = (),
     message: str = "",
     last_message: str = "",
     remedy: str = "",
 ) -> PodWhy:
-    """Return the answer about some pods."""
+    """Return the explanation for some pods."""
     return PodWhy(
         pods=pods or ("t/p",),
         state=State.RUNNING if fits and not verdicts else State.WAITING,
@@ -59,11 +59,11 @@ def change(
     return ChangeReport(kind=kind, text=text, subject=subject, node="n-1")
 
 
-def lines(*answers: PodWhy, style: TableStyle | None = None) -> list[str]:
+def lines(*explanations: PodWhy, style: TableStyle | None = None) -> list[str]:
     """Return the lines of the text without colour."""
     report = WhyReport(
         fits=False,
-        pods=answers,
+        pods=explanations,
         not_evaluated=(),
         problems=(),
         input=InputReport(objects=3, kinds={"Pod": 3}, nodes=2, pods=3, skipped=0),
@@ -71,21 +71,21 @@ def lines(*answers: PodWhy, style: TableStyle | None = None) -> list[str]:
     return click.unstyle(render(report, TIMES, style or TableStyle())).splitlines()
 
 
-def test_the_answer_comes_first_and_the_timing_last() -> None:
-    text = lines(answer())
+def test_summary_comes_first_and_timing_last() -> None:
+    text = lines(pod_why())
 
     assert text[0] == "t/p fits on none of the 2 nodes."
     assert text[-1] == "Read 3 objects in 0.08 s. Explained in 0.02 s."
 
 
-def test_pods_with_one_answer_are_told_together() -> None:
-    text = lines(answer("t/p-0", "t/p-1", "t/p-2"))
+def test_pods_with_the_same_explanation_are_grouped() -> None:
+    text = lines(pod_why("t/p-0", "t/p-1", "t/p-2"))
 
     assert text[0] == "t/p-[0-2]: each fits on none of the 2 nodes."
 
 
-def test_nodes_that_say_the_same_stand_in_one_row() -> None:
-    text = lines(answer(verdicts=(FITTING, REFUSING)))
+def test_nodes_with_the_same_verdict_share_a_row() -> None:
+    text = lines(pod_why(verdicts=(FITTING, REJECTING)))
 
     assert text[2:5] == [
         "NODES             REASON   WHY",
@@ -94,22 +94,22 @@ def test_nodes_that_say_the_same_stand_in_one_row() -> None:
     ]
 
 
-def test_where_all_nodes_say_the_same_they_are_not_named() -> None:
-    assert lines(answer())[3].startswith("all 2 nodes  ")
+def test_nodes_are_not_named_if_all_have_the_same_verdict() -> None:
+    assert lines(pod_why())[3].startswith("all 2 nodes  ")
 
 
 def test_wide_names_every_node() -> None:
-    assert lines(answer(), style=TableStyle(is_wide=True))[3].startswith("n-1 n-2  ")
+    assert lines(pod_why(), style=TableStyle(is_wide=True))[3].startswith("n-1 n-2  ")
 
 
 def test_a_pod_that_fits_everywhere_needs_no_table() -> None:
-    text = lines(answer(text="It fits on 1 of 1 nodes: n-3.", fits=True, verdicts=(FITTING,)))
+    text = lines(pod_why(text="It fits on 1 of 1 nodes: n-3.", fits=True, verdicts=(FITTING,)))
 
     assert text[:2] == ["t/p fits on 1 of 1 nodes: n-3.", ""]
     assert not any(line.startswith("NODES") for line in text)
 
 
-def test_devices_stand_below_their_node_with_what_is_free() -> None:
+def test_devices_are_listed_per_node_with_free_capacity() -> None:
     device = DeviceReport(
         family="NVIDIA",
         id="GPU-0",
@@ -122,7 +122,7 @@ def test_devices_stand_below_their_node_with_what_is_free() -> None:
         slots_free=1,
         slots=4,
     )
-    refused = DeviceReport(
+    rejected = DeviceReport(
         family="NVIDIA",
         id="GPU-1",
         type="T4",
@@ -134,10 +134,10 @@ def test_devices_stand_below_their_node_with_what_is_free() -> None:
         slots_free=0,
         slots=4,
     )
-    devices = (NodeDevices(node="n-3", devices=(device, refused)),)
+    devices = (NodeDevices(node="n-3", devices=(device, rejected)),)
     verdict = NodesVerdict(nodes=("n-3",), fits=True, devices=devices)
 
-    text = lines(answer(verdicts=(verdict,), fits=True))
+    text = lines(pod_why(verdicts=(verdict,), fits=True))
 
     assert text[2:5] == [
         "NODE  DEVICE  TYPE  FREE MIB  CORES   SLOTS  REASON",
@@ -146,7 +146,7 @@ def test_devices_stand_below_their_node_with_what_is_free() -> None:
     ]
 
 
-def test_where_every_node_was_asked_for_none_is_left_out() -> None:
+def test_node_rows_with_devices_are_not_truncated() -> None:
     device = DeviceReport(
         family="F", id="d", type="", reason="", memory_free=0, memory=0, cores_free=0, cores=0,
         slots_free=0, slots=0,
@@ -160,13 +160,13 @@ def test_where_every_node_was_asked_for_none_is_left_out() -> None:
         for index in range(ROWS_MAX + 5)
     ]
 
-    text = lines(answer(verdicts=verdicts, fits=True))
+    text = lines(pod_why(verdicts=verdicts, fits=True))
 
     assert sum(line.startswith(f"n-{ROWS_MAX + 4}") for line in text) == 2
 
 
 def test_the_smallest_change_comes_first() -> None:
-    text = lines(answer(changes=(change("ask x: 1 instead of 2"), change("tolerate y"))))
+    text = lines(pod_why(changes=(change("ask x: 1 instead of 2"), change("tolerate y"))))
 
     assert text[5:8] == [
         "CHANGE    WHAT WOULD HELP        THEN FITS ON",
@@ -175,32 +175,32 @@ def test_the_smallest_change_comes_first() -> None:
     ]
 
 
-def test_many_groups_that_help_are_told_in_one_line() -> None:
-    growing = [
+def test_many_scale_up_changes_share_one_line() -> None:
+    scale_ups = [
         change(
             f"add 1 more node to group g-{index}", kind=ChangeKind.ADD_NODE, subject=f"g-{index}"
         )
         for index in range(6)
     ]
 
-    text = lines(answer(changes=[change("ask less"), *growing]))
+    text = lines(pod_why(changes=[change("ask less"), *scale_ups]))
 
     assert [line.split("  ")[0] for line in text[6:9]] == ["smallest", "or", "or"]
     assert "add a node to g-[1-5]" in text[8]
 
 
-def test_where_nothing_helps_that_is_said() -> None:
-    assert "No single change was found that lets it fit." in lines(answer())
+def test_reports_that_no_change_helps() -> None:
+    assert "No single change was found that lets it fit." in lines(pod_why())
 
 
-def test_a_remedy_stands_for_changes() -> None:
-    text = lines(answer(remedy="Mend the configuration."))
+def test_remedy_replaces_the_no_change_message() -> None:
+    text = lines(pod_why(remedy="Mend the configuration."))
 
     assert "Mend the configuration." in text
     assert "No single change was found that lets it fit." not in text
 
 
-def test_groups_that_do_not_help_say_why() -> None:
+def test_groups_that_do_not_help_show_the_reason() -> None:
     groups = (
         GroupVerdict(group="g", reason="Bad", detail="worse"),
         GroupVerdict(group="h", reason="No"),
@@ -208,7 +208,8 @@ def test_groups_that_do_not_help_say_why() -> None:
     )
 
     short, wide = (
-        lines(answer(groups=groups), style=TableStyle(is_wide=each)) for each in (False, True)
+        lines(pod_why(groups=groups), style=TableStyle(is_wide=is_wide))
+        for is_wide in (False, True)
     )
 
     assert "g      Bad: worse" in short
@@ -216,31 +217,31 @@ def test_groups_that_do_not_help_say_why() -> None:
     assert "i      No" in wide
 
 
-def test_the_words_of_the_scheduler_follow() -> None:
-    text = lines(answer(message="0/2 nodes are available.", last_message="real"))
+def test_real_scheduler_message_replaces_the_simulated_one() -> None:
+    text = lines(pod_why(message="0/2 nodes are available.", last_message="real"))
 
     assert "  Scheduler message: real" in text
     assert not any("0/2 nodes" in line for line in text)
 
 
-def test_what_the_clusters_scheduler_said_is_told_where_nothing_is_in_the_way() -> None:
-    text = lines(answer(fits=True, verdicts=(FITTING,), last_message="0/2 nodes are available."))
+def test_last_scheduler_message_is_shown_for_a_pod_that_fits() -> None:
+    text = lines(pod_why(fits=True, verdicts=(FITTING,), last_message="0/2 nodes are available."))
 
     assert "  Last scheduler message: 0/2 nodes are available." in text
 
 
-def test_pods_that_need_no_node_stand_in_a_table_at_the_end() -> None:
-    runs = answer("t/r", text="It is on node n-1.", fits=True, verdicts=())
+def test_running_pods_are_listed_in_a_final_table() -> None:
+    running = pod_why("t/r", text="It is on node n-1.", fits=True, verdicts=())
 
-    alone, beside = lines(runs), lines(runs, answer())
+    alone, mixed = lines(running), lines(running, pod_why())
 
     assert alone[0] == "t/r is on node n-1."
-    assert beside[0] == "t/p fits on none of the 2 nodes."
-    assert "t/r  is on node n-1" in beside
+    assert mixed[0] == "t/p fits on none of the 2 nodes."
+    assert "t/r  is on node n-1" in mixed
 
 
-def test_more_answers_than_fit_are_counted() -> None:
-    many = [answer(f"t/{index}x") for index in range(ROWS_MAX + 2)]
+def test_explanations_beyond_the_row_limit_are_counted() -> None:
+    many = [pod_why(f"t/{index}x") for index in range(ROWS_MAX + 2)]
 
     short, wide = lines(*many), lines(*many, style=TableStyle(is_wide=True))
 

@@ -19,7 +19,7 @@ def names(folder: Path) -> list[str]:
     return sorted(path.name for path in folder.iterdir())
 
 
-def test_a_file_holds_what_was_written(tmp_path: Path) -> None:
+def test_write_replaces_the_file_content(tmp_path: Path) -> None:
     path = tmp_path / "a"
     path.write_bytes(b"before")
 
@@ -29,7 +29,7 @@ def test_a_file_holds_what_was_written(tmp_path: Path) -> None:
     assert names(tmp_path) == ["a"]
 
 
-def test_parts_stand_one_after_the_other(tmp_path: Path) -> None:
+def test_parts_are_concatenated(tmp_path: Path) -> None:
     path = tmp_path / "a"
 
     write_parts(str(path), (f"{number}\n".encode() for number in range(3)))
@@ -37,7 +37,7 @@ def test_parts_stand_one_after_the_other(tmp_path: Path) -> None:
     assert path.read_bytes() == b"0\n1\n2\n"
 
 
-def test_parts_that_cannot_be_made_leave_what_was_there(tmp_path: Path) -> None:
+def test_interrupted_write_keeps_the_old_content(tmp_path: Path) -> None:
     path = tmp_path / "a"
     path.write_bytes(b"before")
 
@@ -62,20 +62,20 @@ def test_a_file_without_its_folder_is_unwritable(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("name", "why"), [("none/a", "Create it, or choose another path"), ("", "Specify a file")]
+    ("name", "message"), [("none/a", "Create it, or choose another path"), ("", "Specify a file")]
 )
-def test_what_is_bound_to_fail_is_told_before(name: str, why: str, tmp_path: Path) -> None:
-    with pytest.raises(FileUnwritableError, match=why):
+def test_check_writable_rejects_unwritable_paths(name: str, message: str, tmp_path: Path) -> None:
+    with pytest.raises(FileUnwritableError, match=message):
         check_writable(os.path.join(tmp_path, name))  # noqa: PTH118 - a path as people type it
 
 
-def test_what_can_be_written_is_not_touched_by_finding_out(tmp_path: Path) -> None:
+def test_check_writable_creates_no_file(tmp_path: Path) -> None:
     check_writable(str(tmp_path / "a"))
 
     assert names(tmp_path) == []
 
 
-def test_a_folder_is_made_with_those_around_it_unless_it_is_there(tmp_path: Path) -> None:
+def test_make_folder_creates_parents_and_is_idempotent(tmp_path: Path) -> None:
     folder = tmp_path / "a" / "b"
 
     make_folder(str(folder))
@@ -84,7 +84,7 @@ def test_a_folder_is_made_with_those_around_it_unless_it_is_there(tmp_path: Path
     assert folder.is_dir()
 
 
-def test_a_folder_where_a_file_is_cannot_be_made(tmp_path: Path) -> None:
+def test_make_folder_fails_below_a_file(tmp_path: Path) -> None:
     (tmp_path / "a").write_bytes(b"")
 
     with pytest.raises(FileUnwritableError, match="Choose another path"):

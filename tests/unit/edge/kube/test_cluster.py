@@ -40,43 +40,43 @@ from tests.support.fakes.virtual_time import LoopClock, run
 POD = pod_ref("t", "p", uid="u", version="7")
 
 
-class Sending:
+class Harness:
     """A cluster, and what it was sent."""
 
     def __init__(self, *replies: ApiReply) -> None:
         self.api = KubeApi(ObjectStore())
         self.api.scripted = [("/", reply) for reply in replies]
-        waiting = InformerTiming(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
-        self.cluster = KubeCluster(DirectTransport(self.api), waiting=waiting)
+        timing = InformerTiming(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
+        self.cluster = KubeCluster(DirectTransport(self.api), waiting=timing)
 
-    def ask(self, act: Callable[[KubeCluster], Awaitable[Any]]) -> Any:
-        """Have something done, and return what came of it."""
+    def call(self, operation: Callable[[KubeCluster], Awaitable[Any]]) -> Any:
+        """Run an operation on the cluster and return its result."""
 
-        async def whole() -> Any:
-            return await act(self.cluster)
+        async def main() -> Any:
+            return await operation(self.cluster)
 
-        return run(whole())
+        return run(main())
 
     @property
     def sent(self) -> ReceivedRequest:
         """Return the one request."""
-        (asked,) = self.api.asked
-        return asked
+        (request,) = self.api.requests
+        return request
 
 
-def refusal(code: int, reason: str = "", *, cause: str = "", retry_after: str = "") -> ApiReply:
+def error_reply(code: int, reason: str = "", *, cause: str = "", retry_after: str = "") -> ApiReply:
     return status(ApiStatusError(code, reason, "so it is.", cause=cause), retry_after=retry_after)
 
 
-def test_a_patch_names_what_it_may_be_applied_to() -> None:
-    sending = Sending(ApiReply(body=b'{"metadata":{"name":"p","resourceVersion":"8"}}'))
+def test_patch_carries_uid_and_resource_version() -> None:
+    harness = Harness(ApiReply(body=b'{"metadata":{"name":"p","resourceVersion":"8"}}'))
     change = MetadataPatch(annotations={"a": "1", "b": None}, labels={"l": "2"})
 
-    version = sending.ask(lambda cluster: cluster.patch(POD, change))
+    version = harness.call(lambda cluster: cluster.patch(POD, change))
 
     assert version == "8"
-    assert (sending.sent.method, sending.sent.path) == ("PATCH", "/api/v1/namespaces/t/pods/p")
-    assert sending.sent.body == {
+    assert (harness.sent.method, harness.sent.path) == ("PATCH", "/api/v1/namespaces/t/pods/p")
+    assert harness.sent.body == {
         "metadata": {
             "annotations": {"a": "1", "b": None},
             "labels": {"l": "2"},
@@ -86,20 +86,22 @@ def test_a_patch_names_what_it_may_be_applied_to() -> None:
     }
 
 
-def test_what_is_not_said_is_not_patched() -> None:
-    sending = Sending(ApiReply(body=b"{}"))
+def test_patch_omits_unset_fields() -> None:
+    harness = Harness(ApiReply(body=b"{}"))
 
-    sending.ask(lambda cluster: cluster.patch(node_ref("n"), MetadataPatch(annotations={"a": "1"})))
+    harness.call(
+        lambda cluster: cluster.patch(node_ref("n"), MetadataPatch(annotations={"a": "1"}))
+    )
 
-    assert sending.sent.path == "/api/v1/nodes/n"
-    assert sending.sent.body == {"metadata": {"annotations": {"a": "1"}}}
+    assert harness.sent.path == "/api/v1/nodes/n"
+    assert harness.sent.body == {"metadata": {"annotations": {"a": "1"}}}
 
 
-def test_a_binding_and_an_eviction_are_for_one_pod() -> None:
-    binding, eviction = Sending(ApiReply(status=201)), Sending(ApiReply(status=201))
+def test_binding_and_eviction_carry_the_pod_uid() -> None:
+    binding, eviction = Harness(ApiReply(status=201)), Harness(ApiReply(status=201))
 
-    binding.ask(lambda cluster: cluster.bind(POD, "n"))
-    eviction.ask(lambda cluster: cluster.evict(POD))
+    binding.call(lambda cluster: cluster.bind(POD, "n"))
+    eviction.call(lambda cluster: cluster.evict(POD))
 
     assert (binding.sent.method, binding.sent.path) == (
         "POST",
@@ -114,100 +116,100 @@ def test_a_binding_and_an_eviction_are_for_one_pod() -> None:
     }
 
 
-def test_a_deletion_may_say_how_much_time_there_is() -> None:
-    gentle, hard = Sending(ApiReply()), Sending(ApiReply())
+def test_delete_sends_the_optional_grace_period() -> None:
+    graceful, forced = Harness(ApiReply()), Harness(ApiReply())
 
-    gentle.ask(lambda cluster: cluster.delete(POD))
-    hard.ask(lambda cluster: cluster.delete(POD, grace_s=0))
+    graceful.call(lambda cluster: cluster.delete(POD))
+    forced.call(lambda cluster: cluster.delete(POD, grace_s=0))
 
-    assert "gracePeriodSeconds" not in gentle.sent.body
-    assert hard.sent.body["gracePeriodSeconds"] == 0
-    assert hard.sent.body["preconditions"] == {"uid": "u", "resourceVersion": "7"}
+    assert "gracePeriodSeconds" not in graceful.sent.body
+    assert forced.sent.body["gracePeriodSeconds"] == 0
+    assert forced.sent.body["preconditions"] == {"uid": "u", "resourceVersion": "7"}
 
 
 @pytest.mark.parametrize(
-    ("reply", "fault", "words"),
+    ("reply", "error", "message"),
     [
-        (refusal(400, "BadRequest"), InvalidObjectError, "Pod t/p: so it is. Check its admission"),
-        (refusal(401, "Unauthorized"), UnauthorizedError, "Authentication to the API server failed: so it is. Log in again"),
-        (refusal(403, "Forbidden"), ForbiddenError, "denied access to Pod t/p: so it is"),
-        (refusal(404, "NotFound"), NotFoundError, "Cannot find Pod t/p: so it is. Check that"),
-        (refusal(409, "Conflict"), ConflictError, "Pod t/p was modified: so it is. Read it again"),
-        (refusal(409, "AlreadyExists"), AlreadyExistsError, "Pod t/p already exists: so it is"),
-        (refusal(410, "Gone"), GoneError, "Pod t/p no longer exists"),
-        (refusal(418), MalformedApiResponseError, "Unexpected status code 418 for Pod t/p: so it is"),
-        (refusal(422, "Invalid"), InvalidObjectError, "Pod t/p: so it is"),
-        (refusal(429, "TooManyRequests"), ThrottledError, "throttling requests: so it is"),
-        (refusal(429, "TooManyRequests", cause="DisruptionBudget"), EvictionBlockedError, "Pod t/p cannot be evicted"),
-        (refusal(500, "InternalError"), ApiServerError, "Pod t/p with code 500: so it is"),
-        (refusal(503), ApiServerError, "with code 503"),
-        (ApiReply(cuts=True), ClusterUnreachableError, "cut"),
+        (error_reply(400, "BadRequest"), InvalidObjectError, "Pod t/p: so it is. Check its admission"),
+        (error_reply(401, "Unauthorized"), UnauthorizedError, "Authentication to the API server failed: so it is. Log in again"),
+        (error_reply(403, "Forbidden"), ForbiddenError, "denied access to Pod t/p: so it is"),
+        (error_reply(404, "NotFound"), NotFoundError, "Cannot find Pod t/p: so it is. Check that"),
+        (error_reply(409, "Conflict"), ConflictError, "Pod t/p was modified: so it is. Read it again"),
+        (error_reply(409, "AlreadyExists"), AlreadyExistsError, "Pod t/p already exists: so it is"),
+        (error_reply(410, "Gone"), GoneError, "Pod t/p no longer exists"),
+        (error_reply(418), MalformedApiResponseError, "Unexpected status code 418 for Pod t/p: so it is"),
+        (error_reply(422, "Invalid"), InvalidObjectError, "Pod t/p: so it is"),
+        (error_reply(429, "TooManyRequests"), ThrottledError, "throttling requests: so it is"),
+        (error_reply(429, "TooManyRequests", cause="DisruptionBudget"), EvictionBlockedError, "Pod t/p cannot be evicted"),
+        (error_reply(500, "InternalError"), ApiServerError, "Pod t/p with code 500: so it is"),
+        (error_reply(503), ApiServerError, "with code 503"),
+        (ApiReply(aborts=True), ClusterUnreachableError, "cut"),
         (ApiReply(hangs=True), ClusterTimeoutError, "Nothing came"),
         (ApiReply(status=502, body=b"<html>"), ApiServerError, "with code 502. Check its health"),
     ],
 )  # fmt: skip
-def test_each_refusal_is_a_fault_that_names_object_and_remedy(
-    reply: ApiReply, fault: type[ClusterError], words: str
+def test_error_replies_raise_errors_that_name_object_and_remedy(
+    reply: ApiReply, error: type[ClusterError], message: str
 ) -> None:
-    sending = Sending(reply)
+    harness = Harness(reply)
 
-    with pytest.raises(fault, match=words.replace(".", r"\.")) as caught:
-        sending.ask(lambda cluster: cluster.evict(POD))
+    with pytest.raises(error, match=message.replace(".", r"\.")) as caught:
+        harness.call(lambda cluster: cluster.evict(POD))
 
-    assert type(caught.value) is fault or fault is ClusterUnreachableError
-    assert len(sending.api.asked) == 1
+    assert type(caught.value) is error or error is ClusterUnreachableError
+    assert len(harness.api.requests) == 1
 
 
 @pytest.mark.parametrize(("header", "seconds"), [("7", 7.0), ("", None), ("tomorrow", None)])
-def test_when_to_come_back_is_told(header: str, seconds: float | None) -> None:
-    sending = Sending(refusal(429, retry_after=header))
+def test_retry_after_is_read_from_the_header(header: str, seconds: float | None) -> None:
+    harness = Harness(error_reply(429, retry_after=header))
 
     with pytest.raises(ThrottledError) as caught:
-        sending.ask(lambda cluster: cluster.bind(POD, "n"))
+        harness.call(lambda cluster: cluster.bind(POD, "n"))
 
     assert caught.value.retry_after_s == seconds
 
 
-def test_when_to_come_back_may_be_told_in_the_body() -> None:
+def test_retry_after_is_read_from_the_body() -> None:
     body = b'{"message":"wait","details":{"retryAfterSeconds":3}}'
-    sending = Sending(ApiReply(status=429, body=body))
+    harness = Harness(ApiReply(status=429, body=body))
 
     with pytest.raises(ThrottledError) as caught:
-        sending.ask(lambda cluster: cluster.bind(POD, "n"))
+        harness.call(lambda cluster: cluster.bind(POD, "n"))
 
     assert caught.value.retry_after_s == 3.0
 
 
 @pytest.mark.parametrize("body", [b"", b"<html>", b"[]", b'{"metadata":7}'])
-def test_an_answer_that_is_no_object_is_malformed(body: bytes) -> None:
-    sending = Sending(ApiReply(body=body))
+def test_non_object_response_is_malformed(body: bytes) -> None:
+    harness = Harness(ApiReply(body=body))
 
     with pytest.raises(
         MalformedApiResponseError, match="The response for Pod t/p is not a Kubernetes object"
     ):
-        sending.ask(lambda cluster: cluster.patch(POD, MetadataPatch(labels={"a": "b"})))
+        harness.call(lambda cluster: cluster.patch(POD, MetadataPatch(labels={"a": "b"})))
 
 
-def test_one_object_is_decoded_or_left_as_it_is() -> None:
+def test_read_returns_a_decoded_or_raw_object() -> None:
     text = b'{"metadata":{"name":"p","namespace":"t","uid":"u"}}'
-    sending = Sending(ApiReply(body=text), ApiReply(body=text))
-    parts = DecodeCache()
+    harness = Harness(ApiReply(body=text), ApiReply(body=text))
+    cache = DecodeCache()
 
-    decoded = sending.ask(
+    decoded = harness.call(
         lambda cluster: cluster.read(
-            TypedResource(PODS, lambda data: decode_pod(data, parts)), "p", namespace="t"
+            TypedResource(PODS, lambda data: decode_pod(data, cache)), "p", namespace="t"
         )
     )
-    as_it_is = sending.ask(
+    undecoded = harness.call(
         lambda cluster: cluster.read(TypedResource(PODS, raw), "p", namespace="t")
     )
 
     assert decoded.key == "t/p"
-    assert as_it_is == text
+    assert undecoded == text
 
 
-def test_a_lease_without_version_replaces_nothing() -> None:
-    sending = Sending()
+def test_replace_lease_requires_a_resource_version() -> None:
+    harness = Harness()
 
     with pytest.raises(AssertionError, match="requires a resource version"):
-        sending.ask(lambda cluster: cluster.replace_lease(Lease(namespace="t", name="l")))
+        harness.call(lambda cluster: cluster.replace_lease(Lease(namespace="t", name="l")))

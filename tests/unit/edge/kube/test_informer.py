@@ -47,7 +47,7 @@ from tests.support.fakes.object_store import ApiStatusError, ObjectStore
 from tests.support.fakes.virtual_time import LoopClock, run
 
 PATH = "/api/v1/pods"
-PLACE = ("", "pods")
+POD_RESOURCE = ("", "pods")
 
 
 class _Metadata(msgspec.Struct, frozen=True):
@@ -65,18 +65,18 @@ def name_of(data: msgspec.Raw) -> str:
 NAMES = TypedResource(PODS, name_of)
 
 
-class Followed:
+class Harness:
     """A pod informer, its server and its timestamped events."""
 
     def __init__(self, *, bookmark_s: float = 60.0) -> None:
         self.store = ObjectStore()
-        self.api = KubeApi(self.store, page_objects=2, bookmark_s=bookmark_s)
+        self.api = KubeApi(self.store, page_size=2, bookmark_s=bookmark_s)
         self.inbox: asyncio.Queue[tuple[float, InformerEvent[str]]] = asyncio.Queue(100)
 
     def put(self, *names: str) -> None:
         """Create pods."""
         for name in names:
-            self.store.create(PLACE, "t", {"metadata": {"name": name}})
+            self.store.create(POD_RESOURCE, "t", {"metadata": {"name": name}})
 
     def fail(self, *replies: ApiReply) -> None:
         """Have the next requests fail."""
@@ -96,172 +96,181 @@ class Followed:
 
     async def until(self, kind: type[Any]) -> list[InformerEvent[str]]:
         """Return the changes up to one of this kind."""
-        told = [await self.next()]
-        while not isinstance(told[-1], kind):
-            told.append(await self.next())
-        return told
+        events = [await self.next()]
+        while not isinstance(events[-1], kind):
+            events.append(await self.next())
+        return events
 
     @property
     def watches(self) -> list[ReceivedRequest]:
-        return [each for each in self.api.asked if "watch" in each.query]
+        return [request for request in self.api.requests if "watch" in request.query]
 
     @property
     def lists(self) -> list[ReceivedRequest]:
-        return [each for each in self.api.asked if "watch" not in each.query]
+        return [request for request in self.api.requests if "watch" not in request.query]
 
 
-def played(
-    followed: Followed,
-    play: Callable[[], Coroutine[Any, Any, None]],
+def run_informer(
+    harness: Harness,
+    scenario: Callable[[], Coroutine[Any, Any, None]],
     *,
     kind: TypedResource[str] = NAMES,
     scope: WatchScope = ALL_OBJECTS,
 ) -> None:
-    """Follow pods while something happens."""
+    """Run an informer for the duration of a scenario."""
 
-    async def whole() -> None:
-        waiting = InformerTiming(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
-        cluster = KubeCluster(DirectTransport(followed.api), waiting=waiting)
-        task = asyncio.create_task(cluster.follow(kind, followed.deliver, scope=scope))
-        playing = asyncio.ensure_future(play())
-        await asyncio.wait([task, playing], return_when=asyncio.FIRST_COMPLETED)
+    async def main() -> None:
+        timing = InformerTiming(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
+        cluster = KubeCluster(DirectTransport(harness.api), waiting=timing)
+        task = asyncio.create_task(cluster.follow(kind, harness.deliver, scope=scope))
+        running = asyncio.ensure_future(scenario())
+        await asyncio.wait([task, running], return_when=asyncio.FIRST_COMPLETED)
         task.cancel()
         with pytest.raises(asyncio.CancelledError):
             await task
-        await playing
+        await running
 
-    run(whole())
+    run(main())
 
 
-def test_a_list_comes_in_pages_and_a_watch_begins_where_it_ends() -> None:
-    pods = Followed()
+def test_list_is_paginated_and_watch_starts_at_its_version() -> None:
+    pods = Harness()
     pods.put("a", "b", "c")
 
-    async def play() -> None:
-        told = await pods.until(Synced)
-        await pods.api.until_watched()
+    async def scenario() -> None:
+        events = await pods.until(Synced)
+        await pods.api.wait_for_watch()
 
-        assert [each.record for each in told if isinstance(each, Added)] == ["a", "b", "c"]
-        assert told[-1] == Synced("103")
-        assert [each.query.get("continue") for each in pods.lists] == [None, "1:2"]
+        assert [event.record for event in events if isinstance(event, Added)] == ["a", "b", "c"]
+        assert events[-1] == Synced("103")
+        assert [request.query.get("continue") for request in pods.lists] == [None, "1:2"]
         (watch,) = pods.watches
         assert watch.query["resourceVersion"] == "103"
         assert watch.query["allowWatchBookmarks"] == "true"
         assert WATCH_S_MIN <= int(watch.query["timeoutSeconds"]) < 2 * WATCH_S_MIN
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_selectors_and_a_namespace_are_asked_for() -> None:
-    pods = Followed()
+def test_requests_carry_selectors_and_namespace() -> None:
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
+        await pods.api.wait_for_watch()
 
-        for asked in pods.api.asked:
-            assert asked.path == "/api/v1/namespaces/t/pods"
-            assert asked.query["labelSelector"] == "a=b"
-            assert asked.query["fieldSelector"] == "spec.nodeName="
+        for request in pods.api.requests:
+            assert request.path == "/api/v1/namespaces/t/pods"
+            assert request.query["labelSelector"] == "a=b"
+            assert request.query["fieldSelector"] == "spec.nodeName="
 
-    played(pods, play, scope=WatchScope(namespace="t", labels="a=b", fields="spec.nodeName="))
+    run_informer(
+        pods, scenario, scope=WatchScope(namespace="t", labels="a=b", fields="spec.nodeName=")
+    )
 
 
-def test_a_list_that_expires_in_the_middle_begins_again_and_tells_nothing_twice() -> None:
-    pods = Followed()
+def test_expired_list_restarts_without_duplicate_events() -> None:
+    pods = Harness()
     pods.put("a", "b", "c")
 
-    async def play() -> None:
+    async def scenario() -> None:
         first = [await pods.next()]
         pods.api.expire_pages()
         rest = await pods.until(Synced)
 
-        told = [each.record for each in (*first, *rest) if isinstance(each, Added)]
-        assert told == ["a", "b", "c"]
-        assert [each.query.get("continue") for each in pods.lists] == [None, "1:2", None, "2:2"]
+        names = [event.record for event in (*first, *rest) if isinstance(event, Added)]
+        assert names == ["a", "b", "c"]
+        assert [request.query.get("continue") for request in pods.lists] == [
+            None,
+            "1:2",
+            None,
+            "2:2",
+        ]
 
     pods.inbox = asyncio.Queue(1)
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_a_list_that_keeps_expiring_is_asked_for_in_one_piece() -> None:
-    pods = Followed()
+def test_repeatedly_expiring_list_falls_back_to_no_pagination() -> None:
+    pods = Harness()
     pods.put("a", "b", "c")
     pods.fail(*[status(ApiStatusError(410, "Expired", "too old"))] * (1 + RESTARTS_MAX))
 
-    async def play() -> None:
-        told = await pods.until(Synced)
+    async def scenario() -> None:
+        events = await pods.until(Synced)
 
-        assert len(told) == 4
-        assert [each.query.get("limit") for each in pods.lists] == ["500", "500", "500", None]
+        assert len(events) == 4
+        assert [request.query.get("limit") for request in pods.lists] == ["500", "500", "500", None]
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_what_was_deleted_or_made_anew_while_nobody_heard_is_told_as_the_difference() -> None:
-    pods = Followed()
+def test_relist_emits_changes_missed_while_disconnected() -> None:
+    pods = Harness()
     pods.put("a", "b", "c")
 
-    async def play() -> None:
+    async def scenario() -> None:
         before = {
-            each.key: each.uid for each in await pods.until(Synced) if isinstance(each, Added)
+            event.key: event.uid for event in await pods.until(Synced) if isinstance(event, Added)
         }
-        await pods.api.until_watched()
+        await pods.api.wait_for_watch()
         pods.fail(status(ApiStatusError(410, "Expired", "too old")))
-        pods.api.order("cut")
+        pods.api.fail_watches("cut")
         await pods.until(Interrupted)
         for name in ("a", "b"):
-            pods.store.delete(PLACE, "t", name, {})
+            pods.store.delete(POD_RESOURCE, "t", name, {})
         pods.put("b", "d")
-        pods.store.merge(PLACE, "t", "c", {"metadata": {"labels": {"l": "1"}}})
-        pods.store.forget()
-        told = [
-            each for each in await pods.until(Synced) if isinstance(each, Added | Updated | Deleted)
+        pods.store.merge(POD_RESOURCE, "t", "c", {"metadata": {"labels": {"l": "1"}}})
+        pods.store.compact()
+        events = [
+            event
+            for event in await pods.until(Synced)
+            if isinstance(event, Added | Updated | Deleted)
         ]
 
-        assert [(type(each), each.key) for each in told] == [
+        assert [(type(event), event.key) for event in events] == [
             (Deleted, "t/b"),
             (Added, "t/b"),
             (Updated, "t/c"),
             (Added, "t/d"),
             (Deleted, "t/a"),
         ]
-        assert told[0].uid == before["t/b"] != told[1].uid
+        assert events[0].uid == before["t/b"] != events[1].uid
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
 @pytest.mark.parametrize("in_watch", [False, True])
-def test_a_version_that_is_forgotten_is_listed_again(*, in_watch: bool) -> None:
-    pods = Followed()
+def test_expired_resource_version_triggers_a_relist(*, in_watch: bool) -> None:
+    pods = Harness()
     pods.put("a")
-    pods.api.tells_gone_in_watch = in_watch
+    pods.api.reports_gone_in_stream = in_watch
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
-        pods.api.order("cut")
+        await pods.api.wait_for_watch()
+        pods.api.fail_watches("cut")
         await asyncio.sleep(0.01)
         pods.put("b")
-        pods.store.forget()
-        told = await pods.until(Synced)
+        pods.store.compact()
+        events = await pods.until(Synced)
 
-        faults = [each.fault for each in told if isinstance(each, Interrupted)]
-        assert isinstance(faults[-1], GoneError)
-        assert [each.record for each in told if isinstance(each, Added)] == ["b"]
+        errors = [event.fault for event in events if isinstance(event, Interrupted)]
+        assert isinstance(errors[-1], GoneError)
+        assert [event.record for event in events if isinstance(event, Added)] == ["b"]
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_a_cut_watch_goes_on_where_it_was_without_a_list() -> None:
-    pods = Followed()
+def test_dropped_watch_resumes_without_a_relist() -> None:
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
+        await pods.api.wait_for_watch()
         pods.put("a")
         await pods.next()
-        pods.api.order("cut")
+        pods.api.fail_watches("cut")
         interrupted = await pods.next()
         pods.put("b")
         resumed, added = await pods.next(), await pods.next()
@@ -270,16 +279,16 @@ def test_a_cut_watch_goes_on_where_it_was_without_a_list() -> None:
         assert isinstance(interrupted.fault, ClusterUnreachableError)
         assert isinstance(resumed, Resumed)
         assert isinstance(added, Added)
-        assert [each.query["resourceVersion"] for each in pods.watches] == ["100", "101"]
+        assert [watch.query["resourceVersion"] for watch in pods.watches] == ["100", "101"]
         assert len(pods.lists) == 1
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_a_watch_that_the_server_ends_in_time_is_no_failure() -> None:
-    pods = Followed()
+def test_server_side_watch_timeout_is_not_a_failure() -> None:
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
         await asyncio.sleep(WATCH_S_MIN + 1)
 
@@ -288,109 +297,109 @@ def test_a_watch_that_the_server_ends_in_time_is_no_failure() -> None:
         while not pods.inbox.empty():
             assert isinstance(await pods.next(), Synced)
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_a_watch_that_the_server_ends_at_once_is_a_failure() -> None:
-    pods = Followed()
+def test_watch_closed_immediately_is_a_failure() -> None:
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
-        pods.api.order("end")
+        await pods.api.wait_for_watch()
+        pods.api.fail_watches("end")
         (interrupted,) = await pods.until(Interrupted)
 
         assert isinstance(interrupted, Interrupted)
         assert "closed the watch of /api/v1/pods immediately" in str(interrupted.fault)
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_a_silent_connection_is_taken_for_dead() -> None:
-    pods = Followed()
+def test_silent_watch_is_reported_as_stalled() -> None:
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
-        pods.api.order("silence")
+        await pods.api.wait_for_watch()
+        pods.api.fail_watches("silence")
         pods.put("a")
-        begun_s = asyncio.get_running_loop().time()
+        started_s = asyncio.get_running_loop().time()
         when_s, interrupted = await pods.timed()
-        told = await pods.until(Added)
+        events = await pods.until(Added)
 
         assert isinstance(interrupted, Interrupted)
         assert isinstance(interrupted.fault, WatchStalledError)
-        assert when_s == begun_s + SILENCE_S_MAX + SLACK_S_MAX
-        assert isinstance(told[-1], Added)
+        assert when_s == started_s + SILENCE_S_MAX + SLACK_S_MAX
+        assert isinstance(events[-1], Added)
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_bookmarks_keep_a_quiet_watch_alive_and_move_it_on() -> None:
-    pods = Followed()
+def test_bookmarks_keep_a_quiet_watch_alive_and_advance_its_version() -> None:
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
+        await pods.api.wait_for_watch()
         pods.store.create(("", "nodes"), "", {"metadata": {"name": "n"}})
         (synced,) = await pods.until(Synced)
         await asyncio.sleep(2 * SILENCE_S_MAX - 90.0)
-        pods.api.order("cut")
+        pods.api.fail_watches("cut")
         await pods.until(Resumed)
 
         assert synced == Synced("101")
-        first, *later = (each.query["resourceVersion"] for each in pods.watches)
+        first, *later = (watch.query["resourceVersion"] for watch in pods.watches)
         assert (first, set(later)) == ("100", {"101"})
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
 def test_a_quiet_watch_without_bookmarks_is_no_failure() -> None:
-    pods = Followed(bookmark_s=float("inf"))
+    pods = Harness(bookmark_s=float("inf"))
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
         await asyncio.sleep(10 * SILENCE_S_MAX)
 
         assert pods.inbox.empty()
-        assert {each.query["limit"] for each in pods.lists[1:]} == {"1"}
+        assert {request.query["limit"] for request in pods.lists[1:]} == {"1"}
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_waiting_grows_and_starts_anew_after_a_success() -> None:
-    pods = Followed()
+def test_backoff_doubles_and_resets_after_a_success() -> None:
+    pods = Harness()
     pods.fail(*[status(ApiStatusError(403, "Forbidden", "not yours"))] * 9)
 
-    async def play() -> None:
-        told = [await pods.timed() for _ in range(9)]
+    async def scenario() -> None:
+        events = [await pods.timed() for _ in range(9)]
         await pods.until(Synced)
-        await pods.api.until_watched()
+        await pods.api.wait_for_watch()
         pods.put("a")
-        pods.api.order("cut")
+        pods.api.fail_watches("cut")
         after_success = (await pods.until(Interrupted))[-1]
 
-        gaps = [round(after - before, 2) for (before, _), (after, _) in pairwise(told)]
+        gaps = [round(after - before, 2) for (before, _), (after, _) in pairwise(events)]
         assert gaps == [0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 15.0, 15.0]
-        failures = [each.failures for _, each in told if isinstance(each, Interrupted)]
+        failures = [event.failures for _, event in events if isinstance(event, Interrupted)]
         assert failures == list(range(1, 10))
         assert isinstance(after_success, Interrupted)
         assert after_success.failures == 1
         assert all(
-            isinstance(each.fault, ForbiddenError)
-            for _, each in told
-            if isinstance(each, Interrupted)
+            isinstance(event.fault, ForbiddenError)
+            for _, event in events
+            if isinstance(event, Interrupted)
         )
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_a_server_that_is_busy_is_left_alone_as_long_as_it_wants() -> None:
-    pods = Followed()
+def test_retry_after_is_honoured_up_to_a_maximum() -> None:
+    pods = Harness()
     busy = ApiStatusError(429, "TooManyRequests", "busy")
     pods.fail(status(busy, retry_after="60"), status(busy, retry_after="86400"))
 
-    async def play() -> None:
+    async def scenario() -> None:
         first_s, first = await pods.timed()
         second_s, _ = await pods.timed()
         third_s, third = await pods.timed()
@@ -401,96 +410,97 @@ def test_a_server_that_is_busy_is_left_alone_as_long_as_it_wants() -> None:
         assert third_s - second_s == RETRY_AFTER_S_MAX
         assert isinstance(third, Resumed)
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
 def test_a_watch_that_keeps_failing_is_listed_again() -> None:
-    pods = Followed()
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
-        fault = status(ApiStatusError(504, "Timeout", "Too large resource version"))
-        pods.fail(*[fault] * WATCH_FAILURES_MAX)
-        pods.api.order("cut")
-        told = await pods.until(Synced)
+        await pods.api.wait_for_watch()
+        failure = status(ApiStatusError(504, "Timeout", "Too large resource version"))
+        pods.fail(*[failure] * WATCH_FAILURES_MAX)
+        pods.api.fail_watches("cut")
+        events = await pods.until(Synced)
 
         assert (
-            len([each for each in told if isinstance(each, Interrupted)]) == WATCH_FAILURES_MAX + 1
+            len([event for event in events if isinstance(event, Interrupted)])
+            == WATCH_FAILURES_MAX + 1
         )
         assert len(pods.lists) == 2
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_a_server_that_is_away_is_not_listed_again() -> None:
-    pods = Followed()
+def test_unreachable_server_does_not_trigger_a_relist() -> None:
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
-        pods.fail(*[ApiReply(cuts=True)] * 20)
-        pods.api.order("cut")
+        await pods.api.wait_for_watch()
+        pods.fail(*[ApiReply(aborts=True)] * 20)
+        pods.api.fail_watches("cut")
         await pods.until(Resumed)
 
         assert len(pods.lists) == 1
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
 def test_a_server_that_was_restored_from_a_backup_is_listed_again() -> None:
-    pods = Followed()
+    pods = Harness()
     pods.put("a", "b")
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
+        await pods.api.wait_for_watch()
         pods.store.restore(50)
         pods.put("c")
-        pods.store.delete(PLACE, "t", "a", {})
-        pods.api.order("cut")
-        told = [each for each in await pods.until(Synced) if isinstance(each, Added | Deleted)]
+        pods.store.delete(POD_RESOURCE, "t", "a", {})
+        pods.api.fail_watches("cut")
+        events = [event for event in await pods.until(Synced) if isinstance(event, Added | Deleted)]
 
-        assert [each.key for each in told] == ["t/c", "t/a"]
-        in_vain = [each for each in pods.watches if each.query["resourceVersion"] == "102"]
-        assert len(in_vain) == 1 + WATCH_FAILURES_MAX
+        assert [event.key for event in events] == ["t/c", "t/a"]
+        stale_watches = [watch for watch in pods.watches if watch.query["resourceVersion"] == "102"]
+        assert len(stale_watches) == 1 + WATCH_FAILURES_MAX
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
 def test_nothing_is_read_while_a_delivery_waits() -> None:
-    pods = Followed()
+    pods = Harness()
     pods.put(*"abcdef")
     pods.inbox = asyncio.Queue(1)
 
-    async def play() -> None:
+    async def scenario() -> None:
         await asyncio.sleep(WATCH_S_MIN)
         pages = len(pods.lists)
-        told = await pods.until(Synced)
+        events = await pods.until(Synced)
 
         assert pages == 1
-        assert len(told) == 7
+        assert len(events) == 7
         assert len(pods.lists) == 3
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_the_next_version_is_tried_where_one_is_not_served() -> None:
-    pods = Followed()
+def test_falls_back_to_the_next_served_api_version() -> None:
+    pods = Harness()
     resource = ApiResource(kind="Pod", plural="pods", versions=("v2", "v1"))
     pods.api.scripted.append(("/api/v2", status(ApiStatusError(404, "NotFound", ""))))
 
-    async def play() -> None:
-        told = await pods.until(Synced)
+    async def scenario() -> None:
+        events = await pods.until(Synced)
 
-        assert told == [Synced("100")]
-        assert [each.path for each in pods.lists] == ["/api/v2/pods", PATH]
+        assert events == [Synced("100")]
+        assert [request.path for request in pods.lists] == ["/api/v2/pods", PATH]
 
-    played(pods, play, kind=TypedResource(resource, name_of))
+    run_informer(pods, scenario, kind=TypedResource(resource, name_of))
 
 
 @pytest.mark.parametrize(
-    ("line", "fault"),
+    ("line", "error"),
     [
         (b"<html>\n", MalformedApiResponseError),
         (
@@ -501,97 +511,97 @@ def test_the_next_version_is_tried_where_one_is_not_served() -> None:
         (b'{"type":"ERROR","object":{"reason":"Expired"}}\n', GoneError),
     ],
 )
-def test_a_line_that_is_no_event_ends_the_watch(line: bytes, fault: type[Exception]) -> None:
-    pods = Followed()
+def test_a_line_that_is_no_event_ends_the_watch(line: bytes, error: type[Exception]) -> None:
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
-        for each in pods.api.watchers:
-            each.queue.put_nowait(line)
+        await pods.api.wait_for_watch()
+        for watcher in pods.api.watchers:
+            watcher.queue.put_nowait(line)
         (interrupted,) = await pods.until(Interrupted)
 
         assert isinstance(interrupted, Interrupted)
-        assert isinstance(interrupted.fault, fault)
+        assert isinstance(interrupted.fault, error)
         assert isinstance((await pods.until(Resumed))[-1], Resumed)
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_objects_that_are_none_are_skipped_in_lists_and_watches() -> None:
-    pods = Followed()
-    page = b'{"kind":"PodList","metadata":{"resourceVersion":"100"},"items":[7,{"metadata":{"name":"a"}}]}'
-    pods.fail(ApiReply(body=page))
+def test_invalid_objects_are_skipped_in_lists_and_watches() -> None:
+    pods = Harness()
+    body = b'{"kind":"PodList","metadata":{"resourceVersion":"100"},"items":[7,{"metadata":{"name":"a"}}]}'
+    pods.fail(ApiReply(body=body))
 
-    async def play() -> None:
+    async def scenario() -> None:
         listed = await pods.until(Synced)
-        await pods.api.until_watched()
-        for each in pods.api.watchers:
-            each.queue.put_nowait(b'{"type":"ADDED","object":{"metadata":[]}}\n')
-        told = await pods.next()
+        await pods.api.wait_for_watch()
+        for watcher in pods.api.watchers:
+            watcher.queue.put_nowait(b'{"type":"ADDED","object":{"metadata":[]}}\n')
+        skipped = await pods.next()
 
-        assert [type(each) for each in listed] == [Skipped, Added, Synced]
-        assert isinstance(told, Skipped)
+        assert [type(event) for event in listed] == [Skipped, Added, Synced]
+        assert isinstance(skipped, Skipped)
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
 def test_an_empty_list_may_be_null() -> None:
-    pods = Followed()
+    pods = Harness()
     pods.fail(
         ApiReply(body=b'{"kind":"PodList","metadata":{"resourceVersion":"100"},"items":null}')
     )
 
-    async def play() -> None:
+    async def scenario() -> None:
         assert await pods.until(Synced) == [Synced("100")]
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
 @pytest.mark.parametrize("items", [b"7", b'{"a":1}'])
-def test_a_list_of_something_else_is_malformed(items: bytes) -> None:
-    pods = Followed()
+def test_list_with_non_array_items_is_malformed(items: bytes) -> None:
+    pods = Harness()
     body = b'{"kind":"PodList","metadata":{"resourceVersion":"100"},"items":' + items + b"}"
     pods.fail(ApiReply(body=body))
 
-    async def play() -> None:
-        told = await pods.until(Synced)
+    async def scenario() -> None:
+        events = await pods.until(Synced)
 
-        assert [type(each) for each in told] == [Interrupted, Resumed, Synced]
-        assert isinstance(told[0], Interrupted)
-        assert isinstance(told[0].fault, MalformedApiResponseError)
+        assert [type(event) for event in events] == [Interrupted, Resumed, Synced]
+        assert isinstance(events[0], Interrupted)
+        assert isinstance(events[0].fault, MalformedApiResponseError)
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_a_watch_that_is_cut_inside_an_object_goes_on_before_it() -> None:
-    pods = Followed()
+def test_watch_cut_inside_an_object_resumes_from_the_last_version() -> None:
+    pods = Harness()
 
-    async def play() -> None:
+    async def scenario() -> None:
         await pods.until(Synced)
-        await pods.api.until_watched()
-        for each in pods.api.watchers:
-            each.queue.put_nowait(b'{"type":"ADDED","object":{"metadata":{"na')
-            each.queue.put_nowait("end")
-        told = [await pods.next(), await pods.next()]
+        await pods.api.wait_for_watch()
+        for watcher in pods.api.watchers:
+            watcher.queue.put_nowait(b'{"type":"ADDED","object":{"metadata":{"na')
+            watcher.queue.put_nowait("end")
+        events = [await pods.next(), await pods.next()]
 
-        assert isinstance(told[0], Interrupted)
-        assert "in the middle of an object" in str(told[0].fault)
-        assert [each.query["resourceVersion"] for each in pods.watches] == ["100", "100"]
+        assert isinstance(events[0], Interrupted)
+        assert "in the middle of an object" in str(events[0].fault)
+        assert [watch.query["resourceVersion"] for watch in pods.watches] == ["100", "100"]
 
-    played(pods, play)
+    run_informer(pods, scenario)
 
 
-def test_what_no_version_is_served_of_is_asked_for_again() -> None:
-    leases = Followed()
+def test_resource_without_a_served_version_is_retried() -> None:
+    leases = Harness()
     leases.api.scripted.append(("/apis/coordination", status(ApiStatusError(404, "NotFound", ""))))
 
-    async def play() -> None:
-        told = await leases.until(Synced)
+    async def scenario() -> None:
+        events = await leases.until(Synced)
 
-        assert [type(each) for each in told] == [Interrupted, Resumed, Synced]
+        assert [type(event) for event in events] == [Interrupted, Resumed, Synced]
 
-    played(leases, play, kind=TypedResource(LEASES, name_of))
+    run_informer(leases, scenario, kind=TypedResource(LEASES, name_of))
 
 
 @pytest.mark.parametrize(
@@ -604,7 +614,7 @@ def test_what_no_version_is_served_of_is_asked_for_again() -> None:
     ],
 )
 def test_discovery_separates_forbidden_kinds_from_uninstalled_ones(group, plural, expected):
-    queues = Followed()
+    queues = Harness()
     resource = ApiResource(kind="Queue", plural="queues", group="example.io", is_optional=True)
     denied = status(ApiStatusError(403, "Forbidden", "denied"))
     groups = {"groups": [{"name": group, "versions": [{"version": "v1"}]}]}
@@ -615,25 +625,25 @@ def test_discovery_separates_forbidden_kinds_from_uninstalled_ones(group, plural
         ("/apis", ApiReply(body=msgspec.json.encode(groups)) if group else denied),
     ]
 
-    async def play():
+    async def scenario():
         assert type((await queues.next()).fault) is expected
 
-    played(queues, play, kind=TypedResource(resource, name_of))
+    run_informer(queues, scenario, kind=TypedResource(resource, name_of))
 
 
 def test_a_relist_is_interrupted_until_its_last_page():
-    pods = Followed()
+    pods = Harness()
 
-    async def play():
+    async def scenario():
         await pods.until(Synced)
-        await pods.api.until_watched()
+        await pods.api.wait_for_watch()
         pods.fail(*[status(ApiStatusError(500, "InternalError", "down"))] * WATCH_FAILURES_MAX)
-        pods.api.order("cut")
+        pods.api.fail_watches("cut")
         await pods.until(Interrupted)
         pods.put("a", "b", "c")
 
-        events = [type(each) for each in await pods.until(Synced)]
+        events = [type(event) for event in await pods.until(Synced)]
 
         assert events[-6:] == [Interrupted, Added, Added, Added, Resumed, Synced]
 
-    played(pods, play)
+    run_informer(pods, scenario)

@@ -33,13 +33,13 @@ def test_the_named_file_wins_over_the_environment(tmp_path: Path) -> None:
     named = write(tmp_path / "named", contexts={"a": "https://a"}, current="a")
     other = write(tmp_path / "other", contexts={"b": "https://b"}, current="b")
 
-    found = load_kubeconfig(named, "", environ={"KUBECONFIG": other})
+    config = load_kubeconfig(named, "", environ={"KUBECONFIG": other})
 
-    assert found is not None
-    assert (found.context, found.server) == ("a", "https://a")
+    assert config is not None
+    assert (config.context, config.server) == ("a", "https://a")
 
 
-def test_of_several_files_the_first_that_says_something_counts(tmp_path: Path) -> None:
+def test_first_file_that_sets_a_value_wins(tmp_path: Path) -> None:
     first = write(tmp_path / "1", contexts={"a": "https://first"}, token="first")
     second = write(tmp_path / "2", contexts={"a": "https://second", "b": "https://b"}, current="b")
     third = write(tmp_path / "3", contexts={"c": "https://c"}, current="c")
@@ -55,20 +55,20 @@ def test_of_several_files_the_first_that_says_something_counts(tmp_path: Path) -
     assert named.server == "https://first"
 
 
-def test_the_file_of_the_home_folder_counts_without_any_other(tmp_path: Path) -> None:
+def test_defaults_to_the_kubeconfig_in_the_home_folder(tmp_path: Path) -> None:
     write(tmp_path / ".kube" / "config", contexts={"a": "https://a"}, current="a")
 
-    found = load_kubeconfig("", "", environ={"HOME": str(tmp_path)})
+    config = load_kubeconfig("", "", environ={"HOME": str(tmp_path)})
 
-    assert found is not None
-    assert found.context == "a"
+    assert config is not None
+    assert config.context == "a"
 
 
 def test_no_file_at_all_is_no_kubeconfig(tmp_path: Path) -> None:
     assert load_kubeconfig("", "", environ={"HOME": str(tmp_path)}) is None
 
 
-def test_paths_start_at_the_folder_of_their_file(tmp_path: Path) -> None:
+def test_paths_are_relative_to_their_kubeconfig_file(tmp_path: Path) -> None:
     command = {"apiVersion": "v1", "command": "bin/login"}
     path = write(
         tmp_path / "sub" / "config",
@@ -78,26 +78,26 @@ def test_paths_start_at_the_folder_of_their_file(tmp_path: Path) -> None:
         exec=command,
     )
 
-    found = load_kubeconfig(path, "", environ={})
+    config = load_kubeconfig(path, "", environ={})
 
-    assert found is not None
-    user = found.document["users"][0]["user"]
+    assert config is not None
+    user = config.document["users"][0]["user"]
     assert user["tokenFile"] == str(tmp_path / "sub" / "token")
     assert user["exec"]["command"] == str(tmp_path / "sub" / "bin" / "login")
 
 
-def test_a_command_without_a_folder_is_looked_for_where_commands_are(tmp_path: Path) -> None:
+def test_bare_exec_command_is_left_to_path_lookup(tmp_path: Path) -> None:
     command = {"apiVersion": "v1", "command": "login"}
     path = write(tmp_path / "config", contexts={"a": "https://a"}, current="a", exec=command)
 
-    found = load_kubeconfig(path, "", environ={})
+    config = load_kubeconfig(path, "", environ={})
 
-    assert found is not None
-    assert found.document["users"][0]["user"]["exec"]["command"] == "login"
+    assert config is not None
+    assert config.document["users"][0]["user"]["exec"]["command"] == "login"
 
 
 @pytest.mark.parametrize(
-    ("text", "context", "sentence"),
+    ("text", "context", "message"),
     [
         ("[]", "", "not a kubeconfig"),
         ("a: [", "", "Expected a kubeconfig file."),
@@ -112,8 +112,8 @@ def test_a_command_without_a_folder_is_looked_for_where_commands_are(tmp_path: P
         ('{"contexts": ["prod"]}', "prod", "contexts has an entry that is not a mapping"),
     ],
 )
-def test_nonsense_is_told_with_what_to_do(
-    text: str, context: str, sentence: str, tmp_path: Path
+def test_invalid_kubeconfig_is_reported_with_a_remedy(
+    text: str, context: str, message: str, tmp_path: Path
 ) -> None:
     path = tmp_path / "config"
     path.write_text(text, encoding="utf-8")
@@ -121,15 +121,15 @@ def test_nonsense_is_told_with_what_to_do(
     with pytest.raises(KubeconfigError) as caught:
         load_kubeconfig(str(path), context, environ={})
 
-    assert sentence in str(caught.value)
+    assert message in str(caught.value)
 
 
-def test_a_missing_file_that_was_named_is_a_fault(tmp_path: Path) -> None:
+def test_missing_explicit_file_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(KubeconfigError, match="cannot be read: No such file"):
         load_kubeconfig(str(tmp_path / "missing"), "", environ={})
 
 
-def test_acting_as_somebody_else_is_refused_rather_than_ignored(tmp_path: Path) -> None:
+def test_impersonation_is_rejected(tmp_path: Path) -> None:
     path = write(
         tmp_path / "config", contexts={"a": "https://a"}, current="a", **{"as": "somebody"}
     )

@@ -9,30 +9,30 @@ from springtide.edge.kube import watch
 from springtide.edge.kube.watch import LineSplitter
 
 
-@given(st.lists(st.binary().map(lambda each: each.replace(b"\n", b"")), max_size=9), st.data())
-def test_lines_come_out_as_they_went_in(lines: list[bytes], data: st.DataObject) -> None:
-    whole = b"".join(line + b"\n" for line in lines)
-    cuts = sorted(data.draw(st.lists(st.integers(0, len(whole)), max_size=9)))
-    pieces = [whole[a:b] for a, b in zip([0, *cuts], [*cuts, len(whole)], strict=True)]
-    cutter = LineSplitter("/pods")
+@given(st.lists(st.binary().map(lambda line: line.replace(b"\n", b"")), max_size=9), st.data())
+def test_lines_survive_arbitrary_chunking(lines: list[bytes], data: st.DataObject) -> None:
+    stream = b"".join(line + b"\n" for line in lines)
+    cuts = sorted(data.draw(st.lists(st.integers(0, len(stream)), max_size=9)))
+    chunks = [stream[a:b] for a, b in zip([0, *cuts], [*cuts, len(stream)], strict=True)]
+    splitter = LineSplitter("/pods")
 
-    found = [line for piece in pieces for line in cutter.feed(piece)]
+    result = [line for chunk in chunks for line in splitter.feed(chunk)]
 
-    assert found == [line for line in lines if line]
-    assert not cutter.is_inside
-
-
-def test_an_end_inside_of_a_line_is_noticed() -> None:
-    cutter = LineSplitter("/pods")
-
-    assert list(cutter.feed(b"a\nb")) == [b"a"]
-    assert cutter.is_inside
+    assert result == [line for line in lines if line]
+    assert not splitter.has_partial_line
 
 
-def test_a_line_without_end_is_not_collected_for_ever() -> None:
-    cutter = LineSplitter("/pods")
-    piece = b"x" * (watch.LINE_BYTES_MAX // 2 + 1)
+def test_partial_line_is_detected() -> None:
+    splitter = LineSplitter("/pods")
 
-    assert list(cutter.feed(piece)) == []
+    assert list(splitter.feed(b"a\nb")) == [b"a"]
+    assert splitter.has_partial_line
+
+
+def test_oversized_line_raises() -> None:
+    splitter = LineSplitter("/pods")
+    chunk = b"x" * (watch.LINE_BYTES_MAX // 2 + 1)
+
+    assert list(splitter.feed(chunk)) == []
     with pytest.raises(MalformedApiResponseError, match="more than 32 MiB for one object"):
-        list(cutter.feed(piece))
+        list(splitter.feed(chunk))

@@ -27,20 +27,18 @@ from tests.support.fakes.virtual_time import run as run_virtually
 Method = Literal["GET", "POST", "DELETE"]
 
 
-async def told(asked: HttpRequest) -> HttpResponse:
+async def echo(request: HttpRequest) -> HttpResponse:
     """Echo the request."""
-    text = (
-        f"{asked.path} {dict(asked.values)} {asked.query} {asked.header('x')} {bytes(asked.body)!r}"
-    )
+    text = f"{request.path} {dict(request.values)} {request.query} {request.header('x')} {bytes(request.body)!r}"
     return HttpResponse(body=text.encode())
 
 
-async def broken(_asked: HttpRequest) -> HttpResponse:
-    """Do not answer."""
+async def broken(_request: HttpRequest) -> HttpResponse:
+    """Raise instead of responding."""
     raise ValueError("a bug")
 
 
-def route(method: Method, path: str, *, is_public: bool = False, answer: Any = told) -> Route:
+def route(method: Method, path: str, *, is_public: bool = False, handler: Any = echo) -> Route:
     """Return a route; what is posted may have 4 bytes."""
     return Route(
         endpoint=Endpoint(
@@ -48,10 +46,10 @@ def route(method: Method, path: str, *, is_public: bool = False, answer: Any = t
             path=path,
             summary="",
             body=Content() if method == "POST" else None,
-            replies={200: Content()},
+            responses={200: Content()},
             is_public=is_public,
         ),
-        answer=answer,
+        answer=handler,
         limits=BodyLimits(size_max=4, time_s_max=1.0) if method == "POST" else None,
     )
 
@@ -63,7 +61,7 @@ ROUTES = RouteTable(
         route("GET", "/boats/{name}"),
         route("DELETE", "/boats/{name}"),
         route("POST", "/boats/{name}:sail"),
-        route("POST", "/broken", answer=broken),
+        route("POST", "/broken", handler=broken),
     ]
 )
 
@@ -86,8 +84,8 @@ class Call:
         self.status = 0
         self.answer = b""
 
-    def made(self, *, guard: RequestGuard = allow_all) -> "Call":
-        """Make it."""
+    def run(self, *, guard: RequestGuard = allow_all) -> "Call":
+        """Run the call."""
         application = HttpApplication(
             ROUTES,
             budget=BodyBudget(100),
@@ -117,18 +115,18 @@ class Call:
         ("POST", "/boats/ida:sail", {"name": "ida"}),
     ],
 )
-def test_a_path_is_found_with_what_stands_in_it(
+def test_find_returns_methods_and_path_parameters(
     method: str, path: str, values: dict[str, str]
 ) -> None:
-    found = ROUTES.find(path)
+    match = ROUTES.find(path)
 
-    assert found is not None
-    assert method in found.methods
-    assert found.values == values
+    assert match is not None
+    assert method in match.methods
+    assert match.values == values
 
 
 @pytest.mark.parametrize("path", ["/", "/boats/", "/boats/a/b", "/boats/a:row", "/Boats", "boats"])
-def test_a_path_that_is_not_there_is_not_found(path: str) -> None:
+def test_unknown_path_is_not_found(path: str) -> None:
     assert ROUTES.find(path) is None
 
 
@@ -137,8 +135,8 @@ def test_the_same_endpoint_twice_is_a_bug() -> None:
         RouteTable([route("GET", "/boats"), route("GET", "/boats")])
 
 
-def test_what_answers_gets_the_whole_question() -> None:
-    call = Call("POST", "/boats/ida:sail", body=b"fast", query=b"a=1&b").made()
+def test_handler_receives_the_whole_request() -> None:
+    call = Call("POST", "/boats/ida:sail", body=b"fast", query=b"a=1&b").run()
 
     assert call.status == 200
     assert call.answer == (
@@ -146,38 +144,38 @@ def test_what_answers_gets_the_whole_question() -> None:
     )
 
 
-def test_methods_that_a_path_does_not_take_are_told_those_that_it_takes() -> None:
-    call = Call("PUT", "/boats").made()
+def test_unsupported_method_gets_405_with_allow_header() -> None:
+    call = Call("PUT", "/boats").run()
 
     assert call.status == 405
     assert call.headers[b"allow"] == b"GET, HEAD, POST"
 
 
-def test_strangers_see_only_what_is_public() -> None:
-    public, other = Call("GET", "/boats"), Call("GET", "/boats/ida")
-    known = Call("GET", "/boats/ida")
-    known.scope["state"][PEER] = {"subject": "scheduler"}
+def test_unauthenticated_clients_reach_only_public_routes() -> None:
+    public, anonymous = Call("GET", "/boats"), Call("GET", "/boats/ida")
+    trusted = Call("GET", "/boats/ida")
+    trusted.scope["state"][PEER] = {"subject": "scheduler"}
 
-    assert public.made(guard=require_client_cert).status == 200
-    assert other.made(guard=require_client_cert).status == 403
-    assert known.made(guard=require_client_cert).status == 200
+    assert public.run(guard=require_client_cert).status == 200
+    assert anonymous.run(guard=require_client_cert).status == 403
+    assert trusted.run(guard=require_client_cert).status == 200
 
 
-def test_a_body_that_is_too_large_is_refused_in_words_where_nothing_else_is_said() -> None:
-    call = Call("POST", "/boats", body=b"large").made()
+def test_oversized_body_gets_413_and_closes_the_connection() -> None:
+    call = Call("POST", "/boats", body=b"large").run()
 
     assert call.status == 413
     assert call.headers[b"connection"] == b"close"
 
 
-def test_a_bug_is_told_and_answered() -> None:
-    call = Call("POST", "/broken", body=b"").made()
+def test_handler_exception_is_logged_and_gets_500() -> None:
+    call = Call("POST", "/broken", body=b"").run()
 
     assert call.status == 500
     assert [path for path, _ in call.bugs] == ["/broken"]
 
 
-def test_whoever_does_not_take_its_answer_is_given_up() -> None:
+def test_client_that_does_not_read_the_response_is_disconnected() -> None:
     sent = []
 
     async def send(message: Any) -> None:

@@ -11,9 +11,9 @@ def text(*codes: int) -> str:
 
 
 def test_devices_are_counted_by_reason_out_of_the_candidates() -> None:
-    answer = text(checks.UNHEALTHY, checks.MEMORY_TAKEN, checks.MEMORY_TOO_SMALL, ACCEPTED, ABSENT)
+    message = text(checks.UNHEALTHY, checks.MEMORY_TAKEN, checks.MEMORY_TOO_SMALL, ACCEPTED, ABSENT)
 
-    assert answer == (
+    assert message == (
         "1/4 AllocatedCardsInsufficientRequest, 1/4 CardNotHealth, 2/4 CardInsufficientMemory"
     )
 
@@ -24,24 +24,24 @@ def test_whole_nodes_have_reasons_of_their_own() -> None:
     assert text(checks.NODE_MODE, ABSENT, checks.NODE_MODE) == "1/2 ModeNotFit"
 
 
-def test_that_none_would_do_is_said_where_it_is_told() -> None:
+def test_zero_count_is_included_only_with_reports_zero() -> None:
     counts = {checks.SLOTS_TAKEN: 1}
 
     silent = checks.rejection_of("X", counts, picked=0, total=2)
-    told = checks.rejection_of("X", counts, picked=0, total=2, tells_none=True)
+    reported = checks.rejection_of("X", counts, picked=0, total=2, reports_zero=True)
 
     assert silent.text == "1/2 CardTimeSlicingExhausted"
-    assert told.text == "0/2 AllocatedCardsInsufficientRequest, 1/2 CardTimeSlicingExhausted"
+    assert reported.text == "0/2 AllocatedCardsInsufficientRequest, 1/2 CardTimeSlicingExhausted"
 
 
-def test_eviction_helps_unless_every_check_lasts() -> None:
-    lasting = checks.rejection_of("X", {checks.UNHEALTHY: 2}, picked=0, total=2)
-    passing = checks.rejection_of(
+def test_rejection_is_unresolvable_only_if_every_failure_is_permanent() -> None:
+    permanent = checks.rejection_of("X", {checks.UNHEALTHY: 2}, picked=0, total=2)
+    transient = checks.rejection_of(
         "X", {checks.UNHEALTHY: 1, checks.MEMORY_TAKEN: 1}, picked=0, total=2
     )
 
-    assert lasting.is_unresolvable
-    assert not passing.is_unresolvable
+    assert permanent.is_unresolvable
+    assert not transient.is_unresolvable
 
 
 def test_an_earlier_check_has_a_larger_number() -> None:

@@ -45,6 +45,6 @@ def test_a_type_matches_in_part_and_in_any_case(
     assert type_ok(model, use=names_in(use), avoid=names_in(avoid)) is ok
 
 
-def test_candidates_carry_the_familys_word_in_their_type() -> None:
+def test_device_type_must_contain_the_family_name() -> None:
     assert type_matches("NVIDIA", "nvidia-a10")
     assert not type_matches("NVIDIA", "Tesla T4")

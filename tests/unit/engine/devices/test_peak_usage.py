@@ -40,9 +40,9 @@ def test_init_containers_cost_their_maximum_and_app_containers_their_sum(
 ) -> None:
     containers = [grants(sizes) for sizes in (*init, *app)]
 
-    found = collapse(containers, init_count=len(init))
+    result = collapse(containers, init_count=len(init))
 
-    assert found == tuple(
+    assert result == tuple(
         DeviceCharge(device_id=device_id, memory_mib=memory_mib, cores=cores, slots=slots)
         for device_id, memory_mib, cores, slots in charges
     )

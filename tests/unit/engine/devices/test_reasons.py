@@ -14,7 +14,7 @@ def test_reasons_are_counted_and_sorted_as_texts() -> None:
     assert text == "1/4 AllocatedCardsInsufficientRequest, 3/4 ResourceQuotaNotFit"
 
 
-def test_a_mixed_refusal_reads_as_hami_writes_it() -> None:
+def test_mixed_rejection_matches_the_hami_format() -> None:
     counts = {
         DeviceReason.CARD_TIME_SLICING_EXHAUSTED: 4,
         DeviceReason.CARD_UUID_MISMATCH: 3,

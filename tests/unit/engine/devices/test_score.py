@@ -52,39 +52,39 @@ def test_weights_change_which_card_is_fuller(
     first = load((2, 10), (90, 100), (50, 100))
     second = load((8, 10), (10, 100), (60, 100))
 
-    weighted = [load_score(each, weights) for each in (first, second)]
+    weighted = [load_score(card, weights) for card in (first, second)]
 
     assert weighted == pytest.approx(scores, rel=1e-6)
 
 
-def scored(
+def node_scores(
     used: Sequence[tuple[int, int, int]], total: Sequence[tuple[float, float, float]]
 ) -> Float32:
     """Score nodes by their memory, cores and slots, used and in all."""
-    together = node_load_scores(np.array(used, np.int64).T, np.array(total, np.float32).T)
-    one_by_one = [node_load_score(*node) for node in zip(used, total, strict=True)]
-    assert together.tolist() == one_by_one
-    return together
+    vectorized = node_load_scores(np.array(used, np.int64).T, np.array(total, np.float32).T)
+    scalar = [node_load_score(*node) for node in zip(used, total, strict=True)]
+    assert vectorized.tolist() == scalar
+    return vectorized
 
 
 def test_t48_t49_a_nodes_score_sums_all_devices_first() -> None:
     used = [(300, 300, 125), (4000, 50, 5), (4000, 50, 5)]
     total = [(300, 300, 250), (8000, 100, 10), (16000, 200, 20)]
 
-    scores = scored(used, total)
+    scores = node_scores(used, total)
 
     assert scores.tolist() == [25.0, 15.0, 7.5]
     assert scores.dtype == np.float32
 
 
 def test_the_score_of_two_used_cards_is_the_recorded_one() -> None:
-    scores = scored([(50000, 90, 3)], [(81920, 200, 20)])
+    scores = node_scores([(50000, 90, 3)], [(81920, 200, 20)])
 
     assert scores.tolist() == [12.103515625]
 
 
 def test_a_node_without_capacity_scores_nothing() -> None:
-    scores = scored([(5, 0, 0)], [(np.inf, np.inf, np.inf)])
+    scores = node_scores([(5, 0, 0)], [(np.inf, np.inf, np.inf)])
 
     assert scores.tolist() == [0.0]
 
@@ -111,5 +111,5 @@ def test_weights_are_read_in_any_order() -> None:
         ("slot=0,core=0,memory=0", "at least one weight must be positive"),
     ],
 )
-def test_broken_weights_say_what_is_wrong(value: str, problem: str) -> None:
+def test_invalid_weights_return_the_problem(value: str, problem: str) -> None:
     assert parse_weights(value) == problem

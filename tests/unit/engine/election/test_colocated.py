@@ -22,7 +22,7 @@ LEASE = Lease(
     transitions=3,
     version="1",
 )
-BESIDE = ColocatedState(host="host-1")
+INITIAL = ColocatedState(host="host-1")
 
 
 @pytest.mark.parametrize(
@@ -36,23 +36,23 @@ BESIDE = ColocatedState(host="host-1")
     ],
 )
 def test_only_the_host_of_the_holder_leads(holder: str, *, leads: bool) -> None:
-    state, _ = step(BESIDE, LeaseSeen(replace(LEASE, holder=holder), 100.0))
+    state, _ = step(INITIAL, LeaseSeen(replace(LEASE, holder=holder), 100.0))
 
     assert state.leads is leads
     assert state.is_leading(114.9) is leads
     assert not state.is_leading(115.0)
 
 
-def test_leading_is_told_once() -> None:
-    state, first = step(BESIDE, LeaseSeen(LEASE, 100.0))
+def test_started_leading_is_emitted_once() -> None:
+    state, first = step(INITIAL, LeaseSeen(LEASE, 100.0))
     state, again = step(state, LeaseSeen(replace(LEASE, renewed="x", version="2"), 110.0))
 
     assert first == (StartedLeading(3), ScheduleTick(115.0))
     assert again == (ScheduleTick(125.0),)
 
 
-def test_the_same_lease_seen_again_is_no_younger() -> None:
-    state, _ = step(BESIDE, LeaseSeen(LEASE, 100.0))
+def test_unchanged_lease_does_not_extend_leadership() -> None:
+    state, _ = step(INITIAL, LeaseSeen(LEASE, 100.0))
     _, commands = step(state, LeaseSeen(LEASE, 115.0))
 
     assert commands == (
@@ -60,8 +60,8 @@ def test_the_same_lease_seen_again_is_no_younger() -> None:
     )
 
 
-def test_a_lease_that_runs_out_ends_it() -> None:
-    state, _ = step(BESIDE, LeaseSeen(LEASE, 100.0))
+def test_expired_lease_stops_leading() -> None:
+    state, _ = step(INITIAL, LeaseSeen(LEASE, 100.0))
     _, early = step(state, ElectionTick(114.0))
     _, late = step(state, ElectionTick(115.0))
 
@@ -71,8 +71,8 @@ def test_a_lease_that_runs_out_ends_it() -> None:
     )
 
 
-def test_another_holder_or_none_ends_it() -> None:
-    state, _ = step(BESIDE, LeaseSeen(LEASE, 100.0))
+def test_new_holder_or_deleted_lease_stops_leading() -> None:
+    state, _ = step(INITIAL, LeaseSeen(LEASE, 100.0))
     _, other = step(state, LeaseSeen(replace(LEASE, holder="host-2_1"), 101.0))
     _, deleted = step(state, LeaseSeen(None, 101.0))
 

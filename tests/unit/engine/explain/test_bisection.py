@@ -7,59 +7,57 @@ from springtide.engine.explain.reduce_requests import largest_fitting
 
 
 class Limit:
-    """Fits up to a limit, and counts the questions."""
+    """Fits up to a limit, and records the probes."""
 
-    def __init__(self, most: int) -> None:
-        self.most = most
-        self.asked: list[int] = []
+    def __init__(self, maximum: int) -> None:
+        self.maximum = maximum
+        self.probes: list[int] = []
 
     def fits(self, amount: int) -> bool:
         """Whether the amount is within the limit."""
-        self.asked.append(amount)
-        return amount <= self.most
+        self.probes.append(amount)
+        return amount <= self.maximum
 
 
 @given(st.integers(0, 200), st.integers(1, 100), st.lists(st.integers(-5, 150)))
-def test_the_answer_is_exact_whatever_the_hints_are(
-    most: int, asked: int, hints: list[int]
-) -> None:
-    limit = Limit(min(most, asked - 1))
+def test_result_is_exact_for_any_hints(maximum: int, requested: int, hints: list[int]) -> None:
+    limit = Limit(min(maximum, requested - 1))
 
-    found = largest_fitting(1, asked, limit.fits, hints=hints)
+    result = largest_fitting(1, requested, limit.fits, hints=hints)
 
-    assert found == (limit.most if limit.most >= 1 and asked > 1 else None)
+    assert result == (limit.maximum if limit.maximum >= 1 and requested > 1 else None)
 
 
-def test_a_hint_that_is_right_takes_three_questions() -> None:
+def test_correct_hint_takes_three_probes() -> None:
     limit = Limit(14_576)
 
-    found = largest_fitting(1, 80_000, limit.fits, hints=[14_576])
+    result = largest_fitting(1, 80_000, limit.fits, hints=[14_576])
 
-    assert found == 14_576
-    assert limit.asked == [1, 14_576, 14_577]
+    assert result == 14_576
+    assert limit.probes == [1, 14_576, 14_577]
 
 
-def test_without_hints_the_questions_grow_with_the_digits() -> None:
+def test_probes_are_logarithmic_without_hints() -> None:
     limit = Limit(12_345)
 
     largest_fitting(1, 80_000, limit.fits)
 
-    assert len(limit.asked) <= 20
+    assert len(limit.probes) <= 20
 
 
-def test_nothing_is_found_where_even_the_least_does_not_fit() -> None:
+def test_returns_none_if_the_minimum_does_not_fit() -> None:
     limit = Limit(0)
 
-    found = largest_fitting(1, 100, limit.fits)
+    result = largest_fitting(1, 100, limit.fits)
 
-    assert found is None
-    assert limit.asked == [1]
+    assert result is None
+    assert limit.probes == [1]
 
 
-def test_whoever_asks_for_the_least_already_can_ask_for_no_less() -> None:
+def test_minimal_request_returns_none_without_probes() -> None:
     limit = Limit(5)
 
-    found = largest_fitting(1, 1, limit.fits)
+    result = largest_fitting(1, 1, limit.fits)
 
-    assert found is None
-    assert limit.asked == []
+    assert result is None
+    assert limit.probes == []

@@ -8,7 +8,7 @@ def change(kind: ChangeKind, size: float = 1.0) -> SuggestedChange:
     return SuggestedChange(kind=kind, text="do it", subject="it", node="n", size=size)
 
 
-def test_a_change_of_place_comes_before_less_before_other_pods_before_nodes() -> None:
+def test_order_is_toleration_then_smaller_request_then_eviction_then_scale_up() -> None:
     kinds = [
         ChangeKind.ADD_NODE,
         ChangeKind.FREE_PODS,
@@ -18,18 +18,18 @@ def test_a_change_of_place_comes_before_less_before_other_pods_before_nodes() ->
 
     ordered = smallest_first([change(kind, 0.4) for kind in kinds])
 
-    assert [each.kind for each in ordered] == kinds[::-1]
+    assert [entry.kind for entry in ordered] == kinds[::-1]
 
 
-def test_giving_up_more_than_half_comes_last() -> None:
+def test_reduction_by_more_than_half_comes_last() -> None:
     changes = [change(ChangeKind.ASK_LESS, 0.51), change(ChangeKind.ADD_NODE)]
 
     ordered = smallest_first(changes)
 
-    assert [each.kind for each in ordered] == [ChangeKind.ADD_NODE, ChangeKind.ASK_LESS]
+    assert [entry.kind for entry in ordered] == [ChangeKind.ADD_NODE, ChangeKind.ASK_LESS]
 
 
-def test_of_one_kind_the_smaller_part_comes_first_and_equals_keep_their_order() -> None:
+def test_changes_of_one_kind_are_sorted_stably_by_size() -> None:
     half, tenth, other = (change(ChangeKind.ASK_LESS, size) for size in (0.5, 0.1, 0.1))
 
     ordered = smallest_first([half, tenth, other])

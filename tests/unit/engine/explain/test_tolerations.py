@@ -13,65 +13,65 @@ NOT_READY = Taint(key="node.kubernetes.io/not-ready", effect="NoExecute")
 CORDON = Taint(key="node.kubernetes.io/unschedulable")
 
 
-def changes(*nodes: Node, who: Pod | None = None) -> list[SuggestedChange]:
+def changes(*nodes: Node, pending: Pod | None = None) -> list[SuggestedChange]:
     """Return the changes that would help a small pod."""
-    return list(ExplainCluster(nodes).explain(who or pod()).changes)
+    return list(ExplainCluster(nodes).explain(pending or pod()).changes)
 
 
 def test_the_taint_of_the_node_is_tolerated() -> None:
-    found = changes(node("n1", taints=[RESERVED]))
+    suggestions = changes(node("n1", taints=[RESERVED]))
 
-    assert [(each.kind, each.text, each.node) for each in found] == [
+    assert [(change.kind, change.text, change.node) for change in suggestions] == [
         (ChangeKind.ADD_TOLERATION, "tolerate the taint team=b:NoSchedule", "n1")
     ]
 
 
-def test_the_node_with_the_fewest_taints_is_told() -> None:
-    found = changes(node("n1", taints=[RESERVED, NEW]), node("n2", taints=[NEW]))
+def test_suggests_the_node_with_the_fewest_taints() -> None:
+    suggestions = changes(node("n1", taints=[RESERVED, NEW]), node("n2", taints=[NEW]))
 
-    assert [(each.subject, each.node) for each in found] == [("new:NoSchedule", "n2")]
+    assert [(change.subject, change.node) for change in suggestions] == [("new:NoSchedule", "n2")]
 
 
 def test_several_taints_of_one_node_are_tolerated_together() -> None:
-    found = changes(node("n1", taints=[RESERVED, NEW]))
+    suggestions = changes(node("n1", taints=[RESERVED, NEW]))
 
-    assert [(each.text, each.size) for each in found] == [
+    assert [(change.text, change.size) for change in suggestions] == [
         ("tolerate the taint new:NoSchedule and team=b:NoSchedule", 2)
     ]
 
 
-def test_what_the_pod_tolerates_already_is_not_told() -> None:
-    who = pod(tolerations=[Toleration(key="team", operator="Exists")])
+def test_already_tolerated_taints_are_omitted() -> None:
+    pending = pod(tolerations=[Toleration(key="team", operator="Exists")])
 
-    found = changes(node("n1", taints=[RESERVED, NEW]), who=who)
+    suggestions = changes(node("n1", taints=[RESERVED, NEW]), pending=pending)
 
-    assert [each.subject for each in found] == ["new:NoSchedule"]
+    assert [change.subject for change in suggestions] == ["new:NoSchedule"]
 
 
-def test_a_taint_that_only_discourages_needs_no_toleration() -> None:
-    found = changes(node("n1", taints=[NEW, Taint(key="old", effect="PreferNoSchedule")]))
+def test_prefer_no_schedule_taint_needs_no_toleration() -> None:
+    suggestions = changes(node("n1", taints=[NEW, Taint(key="old", effect="PreferNoSchedule")]))
 
-    assert [each.subject for each in found] == ["new:NoSchedule"]
+    assert [change.subject for change in suggestions] == ["new:NoSchedule"]
 
 
 def test_a_cordon_is_lifted_instead_of_tolerated() -> None:
-    found = changes(node("n1", taints=[CORDON], is_unschedulable=True))
+    suggestions = changes(node("n1", taints=[CORDON], is_unschedulable=True))
 
-    assert [(each.kind, each.text) for each in found] == [
+    assert [(change.kind, change.text) for change in suggestions] == [
         (ChangeKind.RESTORE_NODE, "uncordon node n1")
     ]
 
 
-def test_a_node_in_trouble_is_to_be_brought_back() -> None:
-    found = changes(node("n1", taints=[NOT_READY]), node("n2", taints=[NEW]))
+def test_suggests_restoring_a_not_ready_node() -> None:
+    suggestions = changes(node("n1", taints=[NOT_READY]), node("n2", taints=[NEW]))
 
-    assert [each.text for each in found] == [
+    assert [change.text for change in suggestions] == [
         "tolerate the taint new:NoSchedule",
         "restore node n1, which is tainted node.kubernetes.io/not-ready:NoExecute",
     ]
 
 
-def test_tolerations_do_not_help_where_more_is_in_the_way() -> None:
-    found = changes(node("n1", taints=[NEW], cpu=1), who=pod(cpu=2))
+def test_no_toleration_is_suggested_if_the_node_also_lacks_resources() -> None:
+    suggestions = changes(node("n1", taints=[NEW], cpu=1), pending=pod(cpu=2))
 
-    assert found == []
+    assert suggestions == []

@@ -53,9 +53,9 @@ def evicted_for(
     """Filter the pod, let a tick pass, and return all terminating pods."""
     cluster.filter(preemptor, names)
     cluster.wait(1)
-    cluster.live.ledger.check()
-    assert not cluster.live.ledger.overcommitted()
-    return {each.name for each in cluster.pods.values() if each.is_terminating}
+    cluster.scheduler.ledger.check()
+    assert not cluster.scheduler.ledger.overcommitted()
+    return {victim.name for victim in cluster.pods.values() if victim.is_terminating}
 
 
 def set_budget(
@@ -63,7 +63,7 @@ def set_budget(
 ) -> None:
     selector = LabelSelector(match_labels=tuple(labels.items()))
     budget = DisruptionBudget(namespace="default", name=name, selector=selector, allowed=allowed)
-    cluster.live.eviction_policy.budgets.update(budget)
+    cluster.scheduler.eviction_policy.budgets.update(budget)
 
 
 @pytest.mark.parametrize("seed", range(20, 32))
@@ -72,19 +72,19 @@ def test_as_few_pods_are_evicted_as_an_exhaustive_search_finds(seed: int) -> Non
     pods = {f"{rng.choice('abb')}{i}": (i % 3, rng.randint(150, 330)) for i in range(9)}
     for name, (index, memory) in pods.items():
         start(cluster, name, memory, rng.randrange(5), f"n1-{index}")
-    allowed, count, wanted = rng.randrange(3), rng.randint(1, 2), rng.randint(400, 900)
+    allowed, count, requested = rng.randrange(3), rng.randint(1, 2), rng.randint(400, 900)
     set_budget(cluster, allowed, app="a")
 
     def is_enough(victims: tuple[str, ...]) -> bool:
-        left = [each for name, each in pods.items() if name not in victims]
-        free = [1000 - sum(memory for index, memory in left if index == i) for i in range(3)]
+        remaining = [usage for name, usage in pods.items() if name not in victims]
+        free = [1000 - sum(memory for index, memory in remaining if index == i) for i in range(3)]
         is_allowed = sum(name[0] == "a" for name in victims) <= allowed
-        return is_allowed and sum(each >= wanted for each in free) >= count
+        return is_allowed and sum(free_mib >= requested for free_mib in free) >= count
 
     solutions = [
         set(s) for size in range(10) for s in combinations(pods, size) if is_enough(s)
     ] or [set()]
-    victims = evicted_for(cluster, share("urgent", wanted, gpu=count))
+    victims = evicted_for(cluster, share("urgent", requested, gpu=count))
 
     assert victims in solutions
     assert len(victims) == len(solutions[0])
@@ -109,7 +109,7 @@ def test_the_lowest_priority_on_a_candidate_node_breaks_ties() -> None:
         replace(share("never", 500), spec=replace(share("never", 500).spec, may_preempt=False)),
         replace(share("gang", 500), gang_links=GANG),
     ],
-    ids=lambda each: each.name,
+    ids=lambda preemptor: preemptor.name,
 )
 def test_ineligible_pods_evict_nothing(preemptor: Pod) -> None:
     cluster = cluster_of("n1")
@@ -124,7 +124,7 @@ def test_ineligible_pods_evict_nothing(preemptor: Pod) -> None:
 def test_gang_members_and_daemons_are_not_victims(fields: dict[str, Any]) -> None:
     cluster = cluster_of("n1")
     start(cluster, "a", 1000)
-    cluster.change("default/a", **fields)
+    cluster.update_pod("default/a", **fields)
 
     assert not evicted_for(cluster, share("urgent", 500))
 
@@ -133,7 +133,7 @@ def test_gang_members_and_daemons_are_not_victims(fields: dict[str, Any]) -> Non
 def test_nothing_is_evicted_without_authority(obstacle: str) -> None:
     cluster, urgent = cluster_of("n1", evicts=obstacle != "disabled"), share("urgent", 500)
     start(cluster, "a", 1000)
-    cluster.live.is_entitled = obstacle != "follower"
+    cluster.scheduler.is_entitled = obstacle != "follower"
     if obstacle == "unknown pod":
         cluster.pods[urgent.uid] = urgent
     if obstacle == "two budgets":
@@ -160,7 +160,7 @@ def test_only_the_freed_share_is_reserved_for_the_preemptor(*, leaves_choice: bo
     assert [p.name for p in cluster.pods.values() if RETRY_AT in p.annotations] == ["urgent"]
     cluster.filter(urgent)
     assert cluster.bind(urgent.uid, "n1") == ""
-    assert not cluster.live.nominations.by_uid
+    assert not cluster.scheduler.nominations.by_uid
 
 
 def test_retries_and_restarts_evict_no_more_until_the_victim_is_stuck() -> None:
@@ -169,7 +169,7 @@ def test_retries_and_restarts_evict_no_more_until_the_victim_is_stuck() -> None:
     start(cluster, "b", 1000, 1, "n2-0")
 
     assert evicted_for(cluster, urgent) == evicted_for(cluster, urgent) == {"a"}
-    cluster.live = cluster.rebuilt()
+    cluster.scheduler = cluster.rebuilt()
     assert evicted_for(cluster, urgent) == {"a"}
     cluster.wait(601)
     assert evicted_for(cluster, urgent) == {"a", "b"}
@@ -212,7 +212,7 @@ def test_a_failed_eviction_spares_the_rest_and_other_victims_are_tried() -> None
     cluster, urgent = cluster_of("n1", cards=2), share("urgent", 1000)
     for index, name in enumerate("abcd"):
         start(cluster, name, 500, index, f"n1-{index // 2}")
-    cluster.faults[EvictPod] = [server_error("denied")]
+    cluster.failures[EvictPod] = [server_error("denied")]
 
     assert not evicted_for(cluster, urgent)
     assert "PreemptionFailed: Could not free devices on node n1: denied" in cluster.events()
@@ -225,7 +225,7 @@ def test_a_pod_blocked_by_a_budget_is_retried() -> None:
     set_budget(cluster, 0)
     assert not evicted_for(cluster, urgent)
 
-    cluster.live.eviction_policy.budgets.remove("default", "budget")
+    cluster.scheduler.eviction_policy.budgets.remove("default", "budget")
     cluster.wait(30)
 
     assert RETRY_AT in cluster.pods[urgent.uid].annotations
@@ -244,17 +244,17 @@ def test_a_long_search_continues_across_ticks_and_filter_calls(
     assert [evicted_for(cluster, urgent) for _ in range(2)] == [set(), {"c"}]
 
 
-@pytest.mark.parametrize(("evicts", "kept"), [(False, ["n1"]), (True, ["n1", "n2"])])
+@pytest.mark.parametrize(("evicts", "expected"), [(False, ["n1"]), (True, ["n1", "n2"])])
 def test_the_scheduler_preempts_only_where_devices_would_fit(
-    *, evicts: bool, kept: list[str]
+    *, evicts: bool, expected: list[str]
 ) -> None:
     cluster = cluster_of("n1", "n2", evicts=evicts)
     start(cluster, "a", 1000)
     start(cluster, "b", 1000, 0, "n2-0")
     victims = {"n1": ["default/a"], "n2": ["cpu-only"], "no-gpus": ["cpu-only"]}
 
-    assert cluster.live.preempt(share("urgent", 500), victims, now_s=cluster.now_s) == kept
-    assert cluster.live.preempt(pod("plain"), victims, now_s=cluster.now_s) == list(victims)
+    assert cluster.scheduler.preempt(share("urgent", 500), victims, now_s=cluster.now_s) == expected
+    assert cluster.scheduler.preempt(pod("plain"), victims, now_s=cluster.now_s) == list(victims)
 
 
 def test_the_scheduler_and_the_extender_do_not_preempt_for_one_pod_at_once() -> None:
@@ -263,8 +263,8 @@ def test_the_scheduler_and_the_extender_do_not_preempt_for_one_pod_at_once() -> 
     cluster.filter(urgent, ["n1"])
     victims = {"n2": ["cpu-only"]}
 
-    assert cluster.live.preempt(urgent, victims, now_s=cluster.now_s) == ["n2"]
+    assert cluster.scheduler.preempt(urgent, victims, now_s=cluster.now_s) == ["n2"]
     assert not evicted_for(cluster, urgent, ["n1"])
     cluster.wait(120)
     assert evicted_for(cluster, urgent, ["n1"]) == {"a"}
-    assert cluster.live.preempt(urgent, victims, now_s=cluster.now_s) == []
+    assert cluster.scheduler.preempt(urgent, victims, now_s=cluster.now_s) == []

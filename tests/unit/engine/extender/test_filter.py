@@ -26,18 +26,18 @@ def quota(gpumem: int, *, name: str = "quota", namespace: str = "default") -> Na
     return NamespaceQuota(namespace=namespace, name=name, limits=((GPUMEM, parse(str(gpumem))),))
 
 
-def test_the_pod_of_the_specification_gets_exactly_these_annotations() -> None:
+def test_reservation_writes_the_specified_annotations() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("gpu-1", card("GPU-a"), card("GPU-b")))
-    asked = resources({"nvidia.com/gpu": 2, GPUMEM: 3000, "nvidia.com/gpucores": 30})
-    containers = (Container(name="sidecar"), Container(name="main", limits=asked))
+    limits = resources({"nvidia.com/gpu": 2, GPUMEM: 3000, "nvidia.com/gpucores": 30})
+    containers = (Container(name="sidecar"), Container(name="main", limits=limits))
     train = replace(pod("train"), spec=PodSpec(containers=containers))
 
-    answer = cluster.filter(train)
+    result = cluster.filter(train)
 
     text = ";GPU-b,NVIDIA,3000,30:GPU-a,NVIDIA,3000,30:;"
-    assert answer.node == "gpu-1"
-    assert answer.patch == PatchPod(
+    assert result.node == "gpu-1"
+    assert result.patch == PatchPod(
         uid=train.uid,
         namespace="default",
         name="train",
@@ -58,10 +58,10 @@ def test_a_pod_without_devices_passes_and_holds_nothing() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card()))
 
-    answer = cluster.filter(pod("plain", cpu=1))
+    result = cluster.filter(pod("plain", cpu=1))
 
-    assert answer.passes
-    assert not cluster.live.ledger.holdings
+    assert result.passes
+    assert not cluster.scheduler.ledger.holdings
     assert cluster.events() == []
 
 
@@ -76,15 +76,15 @@ def test_of_equal_nodes_the_smallest_name_is_taken() -> None:
     assert others == ["n2", "n1", "n3"]
 
 
-def test_only_the_nodes_of_the_call_are_looked_at_and_each_says_why_not() -> None:
+def test_filter_evaluates_only_the_given_nodes_and_reports_each_rejection() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card()), gpu_node("n2", *cards(2)), gpu_node("n3", card()))
     cluster.remove_node("n3")
 
-    answer = cluster.filter(stored(pod("big", gpu=1, gpumem=99999)), ["n2", "n1", "n3", "n9"])
+    result = cluster.filter(stored(pod("big", gpu=1, gpumem=99999)), ["n2", "n1", "n3", "n9"])
 
-    assert answer.node is None
-    assert answer.refusals == {
+    assert result.node is None
+    assert result.refusals == {
         "n2": "2/2 CardInsufficientMemory",
         "n1": "1/1 CardInsufficientMemory",
         "n3": "node unregistered",
@@ -96,26 +96,26 @@ def test_only_the_nodes_of_the_call_are_looked_at_and_each_says_why_not() -> Non
     ]
 
 
-def test_an_ask_that_makes_no_sense_is_refused_everywhere_with_the_containers_name() -> None:
+def test_invalid_request_is_rejected_on_every_node_with_the_container_name() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card()))
 
-    answer = cluster.filter(pod("odd", others={"nvidia.com/gpu": 1, GPUMEM: "1500m"}))
+    result = cluster.filter(pod("odd", others={"nvidia.com/gpu": 1, GPUMEM: "1500m"}))
 
-    assert list(answer.refusals) == ["n1"]
-    assert "container main requests nvidia.com/gpumem" in answer.refusals["n1"]
-    assert not cluster.live.ledger.holdings
+    assert list(result.refusals) == ["n1"]
+    assert "container main requests nvidia.com/gpumem" in result.refusals["n1"]
+    assert not cluster.scheduler.ledger.holdings
 
 
 def test_weights_that_cannot_be_read_are_an_error_of_the_call() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card()))
-    notes = {"hami.io/device-scoring-weights": "slot=x"}
+    annotations = {"hami.io/device-scoring-weights": "slot=x"}
 
-    answer = cluster.filter(stored(pod("odd", gpu=1, annotations=notes)))
+    result = cluster.filter(stored(pod("odd", gpu=1, annotations=annotations)))
 
-    assert answer.error.startswith("calcScore failed invalid hami.io/device-scoring-weights")
-    assert answer.error.endswith("for pod odd")
+    assert result.error.startswith("calcScore failed invalid hami.io/device-scoring-weights")
+    assert result.error.endswith("for pod odd")
 
 
 def test_long_lists_of_nodes_are_cut_short_in_events() -> None:
@@ -143,7 +143,7 @@ def test_t74_a_pod_that_is_filtered_again_has_its_first_reservation_replaced() -
     assert cluster.used("n2") == {}
 
 
-def test_a_filter_that_finds_nothing_takes_the_earlier_reservation_off_the_pod() -> None:
+def test_failed_filter_removes_the_earlier_reservation() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")))
     twice = stored(pod("twice", gpu=1, gpumem=20000))
@@ -168,17 +168,17 @@ def test_fc_018_what_a_vanished_pod_held_is_free_after_the_next_list() -> None:
 
     cluster.delete(old.uid)
     assert cluster.used("n1") == {}
-    answer = cluster.filter(new)
+    result = cluster.filter(new)
 
-    assert answer.node == "n1"
+    assert result.node == "n1"
     assert len(cluster.used("n1")) == 8
 
 
 def test_fc_019_a_reservation_that_cannot_be_written_leaves_nothing_reserved() -> None:
     cluster = SchedulerCluster()
-    cluster.live.quota_seen(quota(10000))
+    cluster.scheduler.update_quota(quota(10000))
     cluster.add(gpu_node("n1", card("GPU-a")))
-    cluster.faults[PatchPod] = [server_error()]
+    cluster.failures[PatchPod] = [server_error()]
 
     first = cluster.filter(stored(pod("p1", gpu=1, gpumem=8000)))
 
@@ -187,32 +187,32 @@ def test_fc_019_a_reservation_that_cannot_be_written_leaves_nothing_reserved() -
     assert cluster.quota("default") == {}
     second = cluster.filter(stored(pod("p2", gpu=1, gpumem=8000)))
     assert second.node == "n1"
-    cluster.live.ledger.check()
+    cluster.scheduler.ledger.check()
 
 
-def test_a_patch_that_was_applied_although_it_failed_is_taken_off_again() -> None:
+def test_rolled_back_patch_that_was_applied_is_removed() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")))
-    wanted = cluster.create(stored(pod("p1", gpu=1, gpumem=8000)))
-    answer = cluster.live.filter(wanted, ["n1"], now_s=NOW_S)
-    assert answer.patch is not None
-    cluster.tells = False
-    cluster.outcome(answer.patch)
-    cluster.live.take_back(wanted.uid)
+    pending = cluster.create(stored(pod("p1", gpu=1, gpumem=8000)))
+    result = cluster.scheduler.filter(pending, ["n1"], now_s=NOW_S)
+    assert result.patch is not None
+    cluster.delivers_events = False
+    cluster.execute(result.patch)
+    cluster.scheduler.roll_back(pending.uid)
 
-    cluster.tells = True
-    cluster.tell_pod(wanted.uid)
+    cluster.delivers_events = True
+    cluster.notify_pod(pending.uid)
 
     assert cluster.used("n1") == {}
-    assert cluster.pods[wanted.uid].annotations == {}
+    assert cluster.pods[pending.uid].annotations == {}
 
 
 def test_fc_020_a_failed_bind_holds_nothing_and_a_bind_in_progress_holds_its_cards() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a"), card("GPU-b")))
-    asking = stored(pod("x", gpu=1, gpumem=24000))
-    stale = replace(asking, name="stale", uid="stale")
-    inflight = replace(asking, name="inflight", uid="inflight")
+    base = stored(pod("x", gpu=1, gpumem=24000))
+    stale = replace(base, name="stale", uid="stale")
+    inflight = replace(base, name="inflight", uid="inflight")
     failed = {"hami.io/bind-phase": "failed"}
     binding = {"hami.io/bind-phase": "allocating", "hami.io/bind-time": "1767225899"}
     cluster.create(placed_pod(stale, on="n1", text="GPU-a,NVIDIA,24000,0:;", **failed))
@@ -235,12 +235,12 @@ def test_fc_032_cards_that_vanish_while_they_are_used_are_not_free() -> None:
     cluster.create(replace(running, phase="Running"))
 
     cluster.add(gpu_node("n1", *eight[:6]))
-    answer = cluster.filter(stored(pod("pod1", gpu=6)))
+    result = cluster.filter(stored(pod("pod1", gpu=6)))
 
-    assert answer.node is None
-    assert all("/6 " in reason for reason in answer.refusals["n1"].split(", "))
+    assert result.node is None
+    assert all("/6 " in reason for reason in result.refusals["n1"].split(", "))
     assert len(cluster.used("n1")) == 6
-    cluster.live.ledger.check()
+    cluster.scheduler.ledger.check()
     cluster.add(gpu_node("n1", *eight))
     assert len(cluster.used("n1")) == 8
 
@@ -251,45 +251,45 @@ def test_fc_036_an_allocation_that_cannot_be_read_closes_its_node_until_the_pod_
     odd = placed_pod(stored(pod("odd", gpu=1, on="n1")), on="n1", text="GPU-a,NVIDIA,abc,0:;")
     cluster.create(replace(odd, phase="Running"))
 
-    refused = cluster.filter(stored(pod("p", gpu=1, gpumem=1000)), ["n1"])
+    rejected = cluster.filter(stored(pod("p", gpu=1, gpumem=1000)), ["n1"])
     other = cluster.filter(stored(pod("p", gpu=1, gpumem=1000)))
-    cluster.change(odd.uid, phase="Succeeded")
+    cluster.update_pod(odd.uid, phase="Succeeded")
     after = cluster.filter(stored(pod("q", gpu=1, gpumem=1000)), ["n1"])
 
-    assert "device allocation of pod default/odd unreadable" in refused.refusals["n1"]
+    assert "device allocation of pod default/odd unreadable" in rejected.refusals["n1"]
     assert other.node == "n2"
     assert after.node == "n1"
 
 
-def test_a_reservation_that_nobody_binds_is_given_up_and_taken_off_the_pod() -> None:
+def test_unbound_reservation_expires_and_its_annotations_are_removed() -> None:
     cluster = SchedulerCluster(DeviceSchedulerSettings(reservation_timeout_s=60))
     cluster.add(gpu_node("n1", card("GPU-a")))
     forgotten = stored(pod("forgotten", gpu=1))
     cluster.filter(forgotten)
 
     cluster.wait(59)
-    kept = cluster.used("n1")
+    used_before = cluster.used("n1")
     cluster.wait(2)
 
-    assert kept == {"GPU-a": (1, 24576, 100)}
+    assert used_before == {"GPU-a": (1, 24576, 100)}
     assert cluster.used("n1") == {}
     assert "hami.io/vgpu-node" not in cluster.pods[forgotten.uid].annotations
-    assert cluster.live.tracking.expired == 1
+    assert cluster.scheduler.pods.expired == 1
 
 
 @pytest.mark.parametrize("gpu", [1, 2], ids=["placed", "refused"])
-def test_nothing_stays_of_a_pod_that_was_gone_before_it_was_asked_for(gpu: int) -> None:
+def test_pod_deleted_before_its_filter_call_leaves_no_state(gpu: int) -> None:
     cluster = SchedulerCluster(DeviceSchedulerSettings(reservation_timeout_s=60))
     cluster.add(gpu_node("n1", card("GPU-a")))
-    gone = stored(pod("gone", gpu=gpu))
-    cluster.live.filter(gone, ["n1"], now_s=cluster.now_s)
+    deleted = stored(pod("gone", gpu=gpu))
+    cluster.scheduler.filter(deleted, ["n1"], now_s=cluster.now_s)
 
     cluster.wait(1)
-    known = gone.uid in cluster.live.tracking.waiting
+    was_pending = deleted.uid in cluster.scheduler.pods.pending
     cluster.wait(2)
 
-    assert known
-    assert gone.uid not in cluster.live.tracking.waiting
+    assert was_pending
+    assert deleted.uid not in cluster.scheduler.pods.pending
     assert cluster.used("n1") == {}
 
 
@@ -298,41 +298,41 @@ def test_a_pod_that_the_watch_has_not_delivered_keeps_its_reservation_while_it_e
     cluster.add(gpu_node("n1", card("GPU-a")))
     late = cluster.pods["default/late"] = stored(pod("late", gpu=1))
     cluster.filter(late)
-    cluster.faults[ReadPod] = [server_error()]
+    cluster.failures[ReadPod] = [server_error()]
 
     for _ in range(10):
         cluster.wait(1)
-    assert late.uid in cluster.live.holders
-    assert sum(isinstance(each, ReadPod) for each in cluster.performed) == 2
+    assert late.uid in cluster.scheduler.allocations
+    assert sum(isinstance(command, ReadPod) for command in cluster.executed) == 2
 
     del cluster.pods[late.uid]
     cluster.wait(10)
     assert cluster.used("n1") == {}
 
 
-def test_a_quota_has_room_again_once_a_pod_ends_whose_node_has_lost_its_devices() -> None:
+def test_quota_is_released_when_a_pod_ends_on_a_node_that_lost_its_devices() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")), gpu_node("n2", card("GPU-b")))
     first, second = (stored(pod(name, gpu=1, gpumem=1000)) for name in ("first", "second"))
     cluster.filter(first, ["n1"])
-    cluster.live.quota_seen(quota(1500))
+    cluster.scheduler.update_quota(quota(1500))
     cluster.add(gpu_node("n1"))
-    refused = cluster.filter(second, ["n2"])
+    rejected = cluster.filter(second, ["n2"])
 
     cluster.delete(first.uid)
 
-    assert "ResourceQuotaNotFit" in refused.refusals["n2"]
+    assert "ResourceQuotaNotFit" in rejected.refusals["n2"]
     assert cluster.filter(second, ["n2"]).node == "n2"
 
 
 def test_another_process_takes_over_what_the_first_one_reserved() -> None:
     cluster = SchedulerCluster(DeviceSchedulerSettings(reservation_timeout_s=60))
     cluster.add(gpu_node("n1", card("GPU-a")))
-    waiting = stored(pod("waiting", gpu=1))
-    cluster.filter(waiting)
+    pending = stored(pod("waiting", gpu=1))
+    cluster.filter(pending)
     cluster.now_s += 30
 
-    cluster.live = cluster.rebuilt()
+    cluster.scheduler = cluster.rebuilt()
 
     assert cluster.used("n1") == {"GPU-a": (1, 24576, 100)}
     cluster.wait(31)
@@ -342,23 +342,23 @@ def test_another_process_takes_over_what_the_first_one_reserved() -> None:
 @pytest.mark.parametrize("field", ["phase", "is_terminating"])
 def test_t73_a_terminating_pod_holds_its_devices_until_it_has_ended(field: str) -> None:
     cluster = SchedulerCluster()
-    cluster.live.quota_seen(quota(50000))
+    cluster.scheduler.update_quota(quota(50000))
     cluster.add(gpu_node("n1", card("GPU-a")))
     running = stored(pod("running", gpu=1, gpumem=1000))
     cluster.filter(running)
     cluster.bind(running.uid, "n1")
 
-    cluster.change(running.uid, is_terminating=True)
+    cluster.update_pod(running.uid, is_terminating=True)
     if field == "phase":
-        cluster.change(running.uid, phase="Succeeded")
+        cluster.update_pod(running.uid, phase="Succeeded")
 
-    held = {} if field == "phase" else {"GPU-a": (1, 1000, 0)}
-    assert cluster.used("n1") == held
-    assert cluster.quota("default") == ({GPUMEM: 1000} if held else {})
-    assert cluster.rebuilt().ledger.holdings.keys() == cluster.live.ledger.holdings.keys()
+    expected = {} if field == "phase" else {"GPU-a": (1, 1000, 0)}
+    assert cluster.used("n1") == expected
+    assert cluster.quota("default") == ({GPUMEM: 1000} if expected else {})
+    assert cluster.rebuilt().ledger.holdings.keys() == cluster.scheduler.ledger.holdings.keys()
 
 
-def test_t75_a_device_that_the_node_does_not_have_is_held_by_nobody() -> None:
+def test_t75_allocation_of_an_unknown_device_is_not_charged() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")))
     lost = placed_pod(stored(pod("lost", gpu=1, on="n1")), on="n1", text="GPU-z,NVIDIA,500,0:;")
@@ -366,15 +366,17 @@ def test_t75_a_device_that_the_node_does_not_have_is_held_by_nobody() -> None:
     cluster.create(lost)
 
     assert cluster.used("n1") == {}
-    cluster.live.ledger.check()
+    cluster.scheduler.ledger.check()
 
 
-def test_a_pod_that_runs_elsewhere_than_its_devices_counts_for_its_quota_alone() -> None:
+def test_pod_on_another_node_than_its_devices_counts_only_for_quota() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")), gpu_node("n2", card("GPU-b")))
-    astray = placed_pod(stored(pod("astray", gpu=1, on="n2")), on="n1", text="GPU-a,NVIDIA,500,0:;")
+    misplaced = placed_pod(
+        stored(pod("astray", gpu=1, on="n2")), on="n1", text="GPU-a,NVIDIA,500,0:;"
+    )
 
-    cluster.create(astray)
+    cluster.create(misplaced)
 
     assert (cluster.used("n1"), cluster.used("n2")) == ({}, {})
     assert cluster.quota("default") == {GPUMEM: 500}
@@ -382,41 +384,41 @@ def test_a_pod_that_runs_elsewhere_than_its_devices_counts_for_its_quota_alone()
 
 def test_t77_a_quota_that_is_updated_counts_at_once() -> None:
     cluster = SchedulerCluster()
-    cluster.live.quota_seen(quota(100))
+    cluster.scheduler.update_quota(quota(100))
     cluster.add(gpu_node("n1", card("GPU-a")))
-    wanted = stored(pod("wanted", gpu=1, gpumem=150))
+    pending = stored(pod("wanted", gpu=1, gpumem=150))
 
-    before = cluster.filter(wanted)
-    cluster.live.quota_seen(quota(200))
-    after = cluster.filter(wanted)
+    before = cluster.filter(pending)
+    cluster.scheduler.update_quota(quota(200))
+    after = cluster.filter(pending)
 
     assert before.refusals == {"n1": "1/1 ResourceQuotaNotFit"}
     assert after.node == "n1"
 
 
-def test_t78_a_quota_of_nothing_blocks_everything_and_no_quota_blocks_nothing() -> None:
+def test_t78_zero_quota_blocks_every_pod_until_it_is_deleted() -> None:
     cluster = SchedulerCluster()
-    cluster.live.quota_seen(quota(0))
+    cluster.scheduler.update_quota(quota(0))
     cluster.add(gpu_node("n1", card("GPU-a")))
-    wanted = stored(pod("wanted", gpu=1, gpumem=1))
+    pending = stored(pod("wanted", gpu=1, gpumem=1))
 
-    blocked = cluster.filter(wanted)
-    cluster.live.quota_gone("default", "quota")
-    free = cluster.filter(wanted)
+    blocked = cluster.filter(pending)
+    cluster.scheduler.delete_quota("default", "quota")
+    free = cluster.filter(pending)
 
     assert blocked.refusals == {"n1": "1/1 ResourceQuotaNotFit"}
     assert free.node == "n1"
 
 
-def test_what_ran_before_a_quota_came_counts_against_it() -> None:
+def test_existing_usage_counts_against_a_new_quota() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")))
     cluster.filter(stored(pod("first", gpu=1, gpumem=900)))
 
-    cluster.live.quota_seen(quota(1000))
-    answer = cluster.filter(stored(pod("second", gpu=1, gpumem=200)))
+    cluster.scheduler.update_quota(quota(1000))
+    result = cluster.filter(stored(pod("second", gpu=1, gpumem=200)))
 
-    assert answer.refusals == {"n1": "1/1 ResourceQuotaNotFit"}
+    assert result.refusals == {"n1": "1/1 ResourceQuotaNotFit"}
     assert cluster.quota("default") == {GPUMEM: 900}
 
 
@@ -425,88 +427,90 @@ def test_pods_of_two_families_are_held_and_written_side_by_side() -> None:
     chips = (
         '[{"id":"NPU-0","count":4,"devmem":32768,"devcore":30,"type":"Ascend910A","health":true}]'
     )
-    notes = {"hami.io/node-register-Ascend910A": chips}
-    cluster.add(gpu_node("n1", card("GPU-a"), notes=notes))
+    annotations = {"hami.io/node-register-Ascend910A": chips}
+    cluster.add(gpu_node("n1", card("GPU-a"), annotations=annotations))
     mixed = stored(pod("mixed", gpu=1, gpumem=100, others={"huawei.com/Ascend910A": 1}))
 
-    answer = cluster.filter(mixed)
+    result = cluster.filter(mixed)
 
-    assert answer.patch is not None
-    assert answer.patch.annotations["predicate-time"] == str(int(NOW_S))
-    assert answer.patch.annotations["hami.io/Ascend910A-devices-allocated"] == (
+    assert result.patch is not None
+    assert result.patch.annotations["predicate-time"] == str(int(NOW_S))
+    assert result.patch.annotations["hami.io/Ascend910A-devices-allocated"] == (
         "NPU-0,Ascend910A,32768,0:;"
     )
     assert cluster.used("n1", "Ascend") == {"NPU-0": (1, 32768, 0)}
     cluster.annotate("n1", {"hami.io/node-handshake-Ascend910A": "Reported_2026"})
-    assert cluster.rebuilt().ledger.holdings == cluster.live.ledger.holdings
+    assert cluster.rebuilt().ledger.holdings == cluster.scheduler.ledger.holdings
 
 
 def test_a_pod_that_is_bound_already_is_not_given_other_devices() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")), gpu_node("n2", card("GPU-b")))
-    wanted = stored(pod("p", gpu=1, gpumem=1000))
-    cluster.filter(wanted)
-    cluster.bind(wanted.uid, "n1")
+    pending = stored(pod("p", gpu=1, gpumem=1000))
+    cluster.filter(pending)
+    cluster.bind(pending.uid, "n1")
 
-    answer = cluster.live.filter(wanted, ["n1", "n2"], now_s=NOW_S)
+    result = cluster.scheduler.filter(pending, ["n1", "n2"], now_s=NOW_S)
 
-    assert answer.error == "pod default/p is already bound to node n1"
+    assert result.error == "pod default/p is already bound to node n1"
     assert cluster.used("n1") == {"GPU-a": (1, 1000, 0)}
 
 
-def test_what_a_failed_bind_left_on_the_pod_is_taken_off_with_the_next_reservation() -> None:
+def test_next_reservation_removes_the_annotations_of_a_failed_bind() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")))
-    left = {"hami.io/bind-phase": "failed", "hami.io/vgpu-mig-allocations": "[]"}
+    stale = {"hami.io/bind-phase": "failed", "hami.io/vgpu-mig-allocations": "[]"}
     again = placed_pod(stored(pod("p", gpu=1, gpumem=100)), on="n9", text="GPU-x,NVIDIA,1,0:;")
 
-    cluster.filter(replace(again, annotations={**again.annotations, **left}))
+    cluster.filter(replace(again, annotations={**again.annotations, **stale}))
 
-    notes = cluster.pods[again.uid].annotations
-    assert notes["hami.io/vgpu-node"] == "n1"
-    assert not notes.keys() & left.keys()
-    assert cluster.rebuilt().ledger.holdings == cluster.live.ledger.holdings
+    annotations = cluster.pods[again.uid].annotations
+    assert annotations["hami.io/vgpu-node"] == "n1"
+    assert not annotations.keys() & stale.keys()
+    assert cluster.rebuilt().ledger.holdings == cluster.scheduler.ledger.holdings
 
 
-def test_news_of_a_pod_from_before_it_was_bound_changes_nothing() -> None:
+def test_stale_pod_event_after_bind_changes_nothing() -> None:
     cluster = SchedulerCluster(DeviceSchedulerSettings(reservation_timeout_s=60))
     cluster.add(gpu_node("n1", card("GPU-a")))
-    wanted = stored(pod("p", gpu=1, gpumem=100))
-    cluster.filter(wanted)
-    before = cluster.pods[wanted.uid]
-    cluster.bind(wanted.uid, "n1")
+    pending = stored(pod("p", gpu=1, gpumem=100))
+    cluster.filter(pending)
+    before = cluster.pods[pending.uid]
+    cluster.bind(pending.uid, "n1")
 
-    for old in (wanted, before):
-        cluster.perform(cluster.live.pod_seen(old, now_s=NOW_S + 300))
+    for old in (pending, before):
+        cluster.execute_all(cluster.scheduler.update_pod(old, now_s=NOW_S + 300))
         cluster.wait(100)
 
     assert cluster.used("n1") == {"GPU-a": (1, 100, 0)}
 
 
-def test_changes_that_everybody_has_read_long_ago_are_forgotten() -> None:
+def test_old_ledger_changes_are_trimmed() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")), gpu_node("n2", card("GPU-b")))
     cluster.filter(stored(pod("p", gpu=1, gpumem=24000)))
-    cluster.live.ledger.changes.extend(np.zeros(1_000_001, np.int32))
+    cluster.scheduler.ledger.changes.extend(np.zeros(1_000_001, np.int32))
 
     cluster.wait(1)
-    answer = cluster.filter(stored(pod("q", gpu=1, gpumem=24000)))
+    result = cluster.filter(stored(pod("q", gpu=1, gpumem=24000)))
 
-    assert cluster.live.ledger.changes.start > 0
-    assert answer.node == "n2"
+    assert cluster.scheduler.ledger.changes.start > 0
+    assert result.node == "n2"
 
 
-def test_a_policy_beside_those_of_the_families_chooses_the_node() -> None:
+def test_fragmentation_policy_chooses_the_node() -> None:
     policies = PlacementPolicies(node="fragmentation", device="fragmentation")
-    kinds = build_families(None, policies)
-    live = DeviceScheduler(kinds, DeviceSchedulerSettings(), policies=policy_table(kinds, policies))
+    families = build_families(None, policies)
+    scheduler = DeviceScheduler(
+        families, DeviceSchedulerSettings(), policies=policy_table(families, policies)
+    )
     for name, count in (("n1", 1), ("n2", 2)):
         node = gpu_node(name, *(card(f"GPU-{name}-{index}") for index in range(count)))
-        live.node_seen(node, now_s=NOW_S)
+        scheduler.update_node(node, now_s=NOW_S)
 
-    answers = [
-        live.filter(stored(pod(f"p{index}", gpu=gpu, gpumem=24576)), ["n1", "n2"], now_s=NOW_S)
+    results = [
+        scheduler.filter(stored(pod(f"p{index}", gpu=gpu, gpumem=24576)), ["n1", "n2"], now_s=NOW_S)
         for index, gpu in enumerate((2, 1))
     ]
 
-    assert [answer.node for answer in answers] == ["n2", "n1"]
+    assert [result.node for result in results] == ["n2", "n1"]

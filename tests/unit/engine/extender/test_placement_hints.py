@@ -18,8 +18,8 @@ def cluster_of(**settings):
 
 def create(cluster, text="", lasts_s=60, **fields):
     hint = PlacementHint(group="a", slot="1", expires=int(cluster.now_s) + lasts_s, **fields)
-    made = stored(pod("web", gpu=1, gpumem=600))
-    return cluster.create(replace(made, annotations={HINT_ANNOTATION: text or hint.encode()}))
+    web = stored(pod("web", gpu=1, gpumem=600))
+    return cluster.create(replace(web, annotations={HINT_ANNOTATION: text or hint.encode()}))
 
 
 @pytest.mark.parametrize("leaves_choice", [False, True])

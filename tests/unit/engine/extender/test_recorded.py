@@ -24,13 +24,13 @@ EQUAL_STEPS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("vendor", "least"), EQUAL_STEPS.items())
-def test_we_answer_live_as_hami_did(vendor: str, least: int) -> None:
+@pytest.mark.parametrize(("vendor", "min_equal"), EQUAL_STEPS.items())
+def test_live_decisions_match_the_hami_recordings(vendor: str, min_equal: int) -> None:
     configs = json.loads((FOLDER / "configs.json").read_text())
     scenarios = [
-        each
-        for each in load(FOLDER / f"{vendor}.jsonl.gz")
-        if vendor != "nvidia" or each["id"].split("-")[1] in THEMES
+        scenario
+        for scenario in load(FOLDER / f"{vendor}.jsonl.gz")
+        if vendor != "nvidia" or scenario["id"].split("-")[1] in THEMES
     ]
 
     reports = [replay(scenario, configs) for scenario in scenarios]
@@ -38,4 +38,4 @@ def test_we_answer_live_as_hami_did(vendor: str, least: int) -> None:
     assert [text for report in reports for text in report.differences] == []
     skipped = sum((report.skipped for report in reports), Counter[str]())
     assert set(skipped) <= {difference.name for difference in DIFFERENCES}
-    assert sum(report.equal for report in reports) > least
+    assert sum(report.equal for report in reports) > min_equal

@@ -13,9 +13,11 @@ from tests.support.harness.device_scheduler import NOW_S, SchedulerCluster, gpu_
 
 HANDSHAKE, REGISTER = "hami.io/node-handshake", "hami.io/node-nvidia-register"
 NVIDIA = DeviceRegistration(
-    word="NVIDIA", annotations=("register",), handshake="shake", count="gpu", is_counted=True
+    common_word="NVIDIA", annotations=("register",), handshake="shake", count="gpu", is_counted=True
 )
-GENERIC = DeviceRegistration(word="DCU", annotations=("register",), handshake="shake", count="dcu")
+GENERIC = DeviceRegistration(
+    common_word="DCU", annotations=("register",), handshake="shake", count="dcu"
+)
 FRESH, OLD = "Requesting_2026-01-01 00:04:30", "Requesting_2025-12-31 00:00:00"
 FAR = "Requesting_2128-12-02 00:00:00"
 NPUS = '[{"id":"NPU-0","count":4,"devmem":32768,"devcore":30,"type":"Ascend910A","health":true}]'
@@ -23,20 +25,20 @@ NPUS = '[{"id":"NPU-0","count":4,"devmem":32768,"devcore":30,"type":"Ascend910A"
 
 def verdict(
     kind: DeviceRegistration,
-    shake: str | None,
+    handshake: str | None,
     *,
     count: int,
     text: str = "x",
-    seen: PluginHealth | None = None,
+    previous: PluginHealth | None = None,
 ) -> PluginHealthResult:
-    notes = {"register": text} | ({} if shake is None else {"shake": shake})
+    annotations = {"register": text} | ({} if handshake is None else {"shake": handshake})
     amounts = ((kind.count, parse(str(count))),) if count else ()
-    node = Node(name="n", annotations=notes, allocatable=amounts)
-    return check_health(kind, node, seen or PluginHealth(), now_s=NOW_S, timeout_s=60)
+    node = Node(name="n", annotations=annotations, allocatable=amounts)
+    return check_health(kind, node, previous or PluginHealth(), now_s=NOW_S, timeout_s=60)
 
 
 @pytest.mark.parametrize(
-    ("shake", "count", "is_in", "asks"),
+    ("handshake", "count", "is_available", "needs_handshake"),
     [
         pytest.param(FAR, 0, False, False, id="requested in the future"),
         pytest.param("Requesting", 0, False, False, id="requested without a time"),
@@ -49,28 +51,28 @@ def verdict(
         pytest.param("Deleted", 0, True, True, id="deleted without a time"),
     ],
 )
-def test_a_generic_plugin_is_there_once_it_has_said_something(
-    shake: str | None, count: int, *, is_in: bool, asks: bool
+def test_generic_plugin_becomes_available_unless_a_handshake_is_pending(
+    handshake: str | None, count: int, *, is_available: bool, needs_handshake: bool
 ) -> None:
-    found = verdict(GENERIC, shake, count=count)
+    result = verdict(GENERIC, handshake, count=count)
 
-    assert (found.seen.is_in, found.asks) == (is_in, asks)
+    assert (result.health.is_available, result.needs_handshake) == (is_available, needs_handshake)
 
 
 @pytest.mark.parametrize(
-    ("shake", "count", "is_in"),
+    ("handshake", "count", "is_available"),
     [(FAR, 0, True), (FRESH, 0, True), (OLD, 0, False), (OLD, 8, True), ("Requesting_", 0, True)],
 )
-def test_a_generic_plugin_that_was_there_stays_unless_nobody_answers_and_nothing_is_counted(
-    shake: str, count: int, *, is_in: bool
+def test_generic_plugin_stays_available_until_handshake_timeout_with_zero_count(
+    handshake: str, count: int, *, is_available: bool
 ) -> None:
-    found = verdict(GENERIC, shake, count=count, seen=PluginHealth(is_in=True))
+    result = verdict(GENERIC, handshake, count=count, previous=PluginHealth(is_available=True))
 
-    assert found.seen.is_in is is_in
+    assert result.health.is_available is is_available
 
 
 @pytest.mark.parametrize(
-    ("before", "count", "text", "shake", "is_in"),
+    ("before", "count", "text", "handshake", "is_available"),
     [
         pytest.param(0, 0, "x", None, True, id="0 to 0, never asked"),
         pytest.param(2, 0, "x", FRESH, False, id="2 to 0"),
@@ -80,31 +82,33 @@ def test_a_generic_plugin_that_was_there_stays_unless_nobody_answers_and_nothing
         pytest.param(2, 3, "x", OLD, True, id="2 to 3"),
     ],
 )
-def test_cards_are_there_as_long_as_the_kubelet_counts_them(
-    before: int, count: int, text: str, shake: str | None, *, is_in: bool
+def test_cards_are_available_while_the_kubelet_counts_them(
+    before: int, count: int, text: str, handshake: str | None, *, is_available: bool
 ) -> None:
-    seen = PluginHealth(count=before, registered="x" if before else None, is_in=before > 0)
+    previous = PluginHealth(
+        count=before, registered="x" if before else None, is_available=before > 0
+    )
 
-    found = verdict(NVIDIA, shake, count=count, text=text, seen=seen)
+    result = verdict(NVIDIA, handshake, count=count, text=text, previous=previous)
 
-    assert found.seen.is_in is is_in
-
-
-def test_cards_that_vanished_stay_away_until_they_are_counted_or_registered_anew() -> None:
-    gone = verdict(
-        NVIDIA, OLD, count=0, seen=PluginHealth(count=2, registered="x", is_in=True)
-    ).seen
-
-    still = verdict(NVIDIA, None, count=0, seen=gone)
-    counted = verdict(NVIDIA, None, count=1, seen=gone)
-    anew = verdict(NVIDIA, None, count=0, text="y", seen=gone)
-
-    assert (still.seen.is_in, still.asks) == (False, False)
-    assert counted.seen.is_in
-    assert anew.seen.is_in
+    assert result.health.is_available is is_available
 
 
-def test_a_node_is_asked_once_and_falls_out_when_nobody_answers_for_a_minute() -> None:
+def test_vanished_cards_stay_unavailable_until_counted_or_reregistered() -> None:
+    vanished = verdict(
+        NVIDIA, OLD, count=0, previous=PluginHealth(count=2, registered="x", is_available=True)
+    ).health
+
+    unchanged = verdict(NVIDIA, None, count=0, previous=vanished)
+    counted = verdict(NVIDIA, None, count=1, previous=vanished)
+    reregistered = verdict(NVIDIA, None, count=0, text="y", previous=vanished)
+
+    assert (unchanged.health.is_available, unchanged.needs_handshake) == (False, False)
+    assert counted.health.is_available
+    assert reregistered.health.is_available
+
+
+def test_handshake_is_requested_once_and_times_out_after_a_minute() -> None:
     cluster = SchedulerCluster(DeviceSchedulerSettings(utc_offset_s=8 * 3600))
 
     cluster.add(gpu_node("n1", card("GPU-a"), count=0))
@@ -112,51 +116,51 @@ def test_a_node_is_asked_once_and_falls_out_when_nobody_answers_for_a_minute() -
     cluster.wait(61)
     later = cluster.filter(stored(pod("q", gpu=1)))
 
-    asked = PatchNode(name="n1", annotations={HANDSHAKE: "Requesting_2026-01-01 08:05:00"})
-    assert cluster.patches("n1") == [asked]
+    request = PatchNode(name="n1", annotations={HANDSHAKE: "Requesting_2026-01-01 08:05:00"})
+    assert cluster.patches("n1") == [request]
     assert at_first.node == "n1"
     assert later.refusals == {"n1": "node unregistered"}
     assert cluster.rebuilt().ledger.rows == {}
 
 
-def test_a_node_whose_cards_are_back_is_asked_so_that_refused_pods_are_tried_again() -> None:
+def test_returning_cards_trigger_a_handshake_so_that_rejected_pods_retry() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("a")))
     cluster.annotate("n1", {HANDSHAKE: OLD})
-    asked = len(cluster.patches("n1"))
+    before = len(cluster.patches("n1"))
     registered = cluster.nodes["n1"]
 
     cluster.add(replace(registered, allocatable=()))
-    gone = len(cluster.patches("n1"))
+    after_loss = len(cluster.patches("n1"))
     cluster.add(registered)
 
-    assert (asked, gone) == (1, 1)
+    assert (before, after_loss) == (1, 1)
     assert cluster.patches("n1")[-1].annotations == {HANDSHAKE: "Requesting_2026-01-01 00:05:00"}
-    assert len(cluster.patches("n1")) == gone + 1
+    assert len(cluster.patches("n1")) == after_loss + 1
 
 
-def test_a_process_that_starts_does_not_ask_nodes_that_were_asked_before() -> None:
+def test_startup_does_not_repeat_a_pending_handshake() -> None:
     cluster = SchedulerCluster()
 
-    cluster.add(gpu_node("n1", card("a"), notes={HANDSHAKE: OLD}))
+    cluster.add(gpu_node("n1", card("a"), annotations={HANDSHAKE: OLD}))
 
     assert cluster.patches("n1") == []
 
 
-def test_a_process_that_does_not_lead_asks_for_nothing_until_it_does() -> None:
+def test_follower_requests_no_handshake_until_it_leads() -> None:
     cluster = SchedulerCluster()
-    cluster.live.is_leading = False
+    cluster.scheduler.is_leading = False
     cluster.add(gpu_node("n1", card("GPU-a")))
-    quiet = cluster.patches("n1")
+    as_follower = cluster.patches("n1")
 
     cluster.now_s += 60
-    cluster.perform(cluster.live.lead(is_leading=True, now_s=cluster.now_s))
+    cluster.execute_all(cluster.scheduler.lead(is_leading=True, now_s=cluster.now_s))
 
-    assert quiet == []
+    assert as_follower == []
     assert len(cluster.patches("n1")) == 1
 
 
-def test_nodes_without_a_registration_are_not_asked() -> None:
+def test_unregistered_nodes_get_no_handshake() -> None:
     cluster = SchedulerCluster()
 
     cluster.add(gpu_node("n1"), gpu_node("n2", card("GPU-a")))
@@ -169,21 +173,21 @@ def test_fc_024_a_node_that_was_marked_as_deleted_comes_back_by_itself() -> None
     cluster = SchedulerCluster()
 
     for mark in ("Deleted_2026-01-01 00:00:00", "Deleted"):
-        cluster.add(gpu_node("n1", card("GPU-a"), notes={HANDSHAKE: mark}))
-        answer = cluster.filter(stored(pod(mark.lower(), gpu=1, gpumem=1000)))
+        cluster.add(gpu_node("n1", card("GPU-a"), annotations={HANDSHAKE: mark}))
+        result = cluster.filter(stored(pod(mark.lower(), gpu=1, gpumem=1000)))
 
-        assert answer.node == "n1"
+        assert result.node == "n1"
 
 
 def test_t76_a_node_that_is_not_known_is_unregistered() -> None:
     cluster = SchedulerCluster()
 
-    answer = cluster.filter(stored(pod("p", gpu=1)), ["nowhere"])
+    result = cluster.filter(stored(pod("p", gpu=1)), ["nowhere"])
 
-    assert answer.refusals == {"nowhere": "node unregistered"}
+    assert result.refusals == {"nowhere": "node unregistered"}
 
 
-def test_t80_a_registration_that_breaks_leaves_what_was_there_until_the_node_fails() -> None:
+def test_t80_broken_registration_keeps_the_devices_until_the_node_fails() -> None:
     cluster = SchedulerCluster()
     cluster.add(gpu_node("n1", card("GPU-a")))
 
@@ -199,32 +203,32 @@ def test_t80_a_registration_that_breaks_leaves_what_was_there_until_the_node_fai
     assert failed.refusals == {"n1": "node unregistered"}
 
 
-def test_a_node_that_never_registered_readably_says_so() -> None:
+def test_malformed_first_registration_is_the_rejection_reason() -> None:
     cluster = SchedulerCluster()
-    cluster.add(gpu_node("n1", card("GPU-a"), notes={"hami.io/node-nvidia-score": "[null]"}))
+    cluster.add(gpu_node("n1", card("GPU-a"), annotations={"hami.io/node-nvidia-score": "[null]"}))
 
-    answer = cluster.filter(stored(pod("p", gpu=1)))
+    result = cluster.filter(stored(pod("p", gpu=1)))
     cluster.annotate("n1", {"hami.io/node-nvidia-score": None})
-    mended = cluster.filter(stored(pod("p", gpu=1)))
+    fixed = cluster.filter(stored(pod("p", gpu=1)))
 
-    assert answer.refusals["n1"].startswith("device registration malformed: ")
-    assert mended.node == "n1"
+    assert result.refusals["n1"].startswith("device registration malformed: ")
+    assert fixed.node == "n1"
 
 
-def test_t79_a_kind_that_was_never_there_is_not_cleaned_up() -> None:
+def test_t79_never_available_device_type_is_not_cleaned_up() -> None:
     cluster = SchedulerCluster()
 
-    cluster.add(gpu_node("n1", card("GPU-a"), count=0, notes={HANDSHAKE: OLD}))
+    cluster.add(gpu_node("n1", card("GPU-a"), count=0, annotations={HANDSHAKE: OLD}))
 
     assert cluster.patches("n1") == []
-    assert cluster.live.ledger.count == 0
+    assert cluster.scheduler.ledger.count == 0
 
 
-def test_t81_a_registration_of_nothing_takes_away_what_was_there() -> None:
+def test_t81_empty_registration_removes_the_devices() -> None:
     cluster = SchedulerCluster()
     chips, handshake = "hami.io/node-register-Ascend910A", "hami.io/node-handshake-Ascend910A"
-    notes = {chips: NPUS, handshake: "Reported_2026"}
-    cluster.add(gpu_node("n1", card("GPU-a"), notes=notes))
+    annotations = {chips: NPUS, handshake: "Reported_2026"}
+    cluster.add(gpu_node("n1", card("GPU-a"), annotations=annotations))
     npu = stored(pod("q", others={"huawei.com/Ascend910A": 1}))
     before = cluster.filter(npu)
 
@@ -242,21 +246,21 @@ def test_t81_counted_cards_stay_until_the_kubelet_counts_none() -> None:
     cluster.add(gpu_node("n1", card("GPU-a")))
 
     cluster.annotate("n1", {REGISTER: "[]"})
-    kept = cluster.filter(stored(pod("p", gpu=1, gpumem=100)))
-    cluster.add(gpu_node("n1", count=0, notes={REGISTER: "[]"}))
-    gone = cluster.filter(stored(pod("q", gpu=1, gpumem=100)))
+    counted = cluster.filter(stored(pod("p", gpu=1, gpumem=100)))
+    cluster.add(gpu_node("n1", count=0, annotations={REGISTER: "[]"}))
+    uncounted = cluster.filter(stored(pod("q", gpu=1, gpumem=100)))
 
-    assert kept.node == "n1"
-    assert gone.refusals == {"n1": "node unregistered"}
+    assert counted.node == "n1"
+    assert uncounted.refusals == {"n1": "node unregistered"}
 
 
 def test_chips_stay_out_after_a_restart_until_their_plugin_reports() -> None:
     cluster = SchedulerCluster()
-    notes = {
+    annotations = {
         "hami.io/node-register-Ascend910A": NPUS,
         "hami.io/node-handshake-Ascend910A": FRESH,
     }
-    cluster.add(gpu_node("n1", notes=notes))
+    cluster.add(gpu_node("n1", annotations=annotations))
     npu = stored(pod("p", others={"huawei.com/Ascend910A": 1}))
 
     before = cluster.filter(npu)
@@ -271,23 +275,23 @@ def test_nodes_that_the_selector_does_not_name_have_no_devices() -> None:
     cluster = SchedulerCluster(DeviceSchedulerSettings(node_selector={"gpu": "on"}))
     cluster.add(gpu_node("n1", card("GPU-a")))
 
-    answer = cluster.filter(stored(pod("p", gpu=1)))
+    result = cluster.filter(stored(pod("p", gpu=1)))
 
-    assert answer.refusals == {"n1": "node unregistered"}
+    assert result.refusals == {"n1": "node unregistered"}
 
 
-def test_a_row_that_a_node_has_left_is_given_to_the_next_one() -> None:
+def test_row_of_a_removed_node_is_reused() -> None:
     cluster = SchedulerCluster()
     cluster.add(*(gpu_node(name, card(f"GPU-{name}")) for name in ("n1", "n2")))
     cluster.filter(stored(pod("p", gpu=1)), ["n1"])
     cluster.remove_node("n1")
 
     cluster.add(gpu_node("n3", *cards(2)))
-    answer = cluster.filter(stored(pod("q", gpu=2)))
+    result = cluster.filter(stored(pod("q", gpu=2)))
 
-    assert cluster.live.ledger.rows == {"n2": 1, "n3": 0}
-    assert answer.node == "n3"
-    cluster.live.ledger.check()
+    assert cluster.scheduler.ledger.rows == {"n2": 1, "n3": 0}
+    assert result.node == "n3"
+    cluster.scheduler.ledger.check()
 
 
 def test_a_card_that_is_cordoned_takes_no_further_pods() -> None:
@@ -295,6 +299,6 @@ def test_a_card_that_is_cordoned_takes_no_further_pods() -> None:
     cluster.add(gpu_node("n1", card("GPU-a")))
 
     cluster.annotate("n1", {"hami.io/device-cordon": "GPU-a"})
-    answer = cluster.filter(stored(pod("p", gpu=1)))
+    result = cluster.filter(stored(pod("p", gpu=1)))
 
-    assert answer.refusals == {"n1": "1/1 CardCordoned"}
+    assert result.refusals == {"n1": "1/1 CardCordoned"}

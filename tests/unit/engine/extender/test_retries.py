@@ -11,11 +11,11 @@ from tests.support.harness.device_scheduler import SchedulerCluster, gpu_node, s
 
 
 def woken(cluster: SchedulerCluster, seconds: int) -> list[str]:
-    cluster.performed.clear()
+    cluster.executed.clear()
     for _ in range(seconds):
         cluster.wait(1)
-    patches = (each for each in cluster.performed if isinstance(each, PatchPod))
-    return [each.name for each in patches if each.annotations.get(RETRY_AT)]
+    patches = (command for command in cluster.executed if isinstance(command, PatchPod))
+    return [patch.name for patch in patches if patch.annotations.get(RETRY_AT)]
 
 
 def full_node() -> SchedulerCluster:
@@ -28,8 +28,8 @@ def full_node() -> SchedulerCluster:
 
 @pytest.mark.parametrize("change", ["deletion", "registration"])
 def test_a_pod_is_woken_with_backoff_once_devices_are_free(change: str) -> None:
-    cluster, waiting = full_node(), stored(pod("p", gpu=1))
-    cluster.filter(waiting, ["n1", "n3"])
+    cluster, pending = full_node(), stored(pod("p", gpu=1))
+    cluster.filter(pending, ["n1", "n3"])
     assert woken(cluster, 10) == []
 
     if change == "deletion":
@@ -39,19 +39,19 @@ def test_a_pod_is_woken_with_backoff_once_devices_are_free(change: str) -> None:
 
     assert woken(cluster, 1) == ["p"]
     assert woken(cluster, 60) == ["p"] * 3
-    assert cluster.filter(waiting).node
+    assert cluster.filter(pending).node
     assert woken(cluster, 60) == []
-    assert RETRY_AT not in cluster.pods[waiting.uid].annotations
+    assert RETRY_AT not in cluster.pods[pending.uid].annotations
 
 
 def test_a_pod_is_woken_when_its_quota_is_lifted() -> None:
     cluster = full_node()
     limits = (("nvidia.com/gpumem", parse("1")),)
-    cluster.live.quota_seen(NamespaceQuota(namespace="default", name="q", limits=limits))
+    cluster.scheduler.update_quota(NamespaceQuota(namespace="default", name="q", limits=limits))
     cluster.filter(stored(pod("p", gpu=1, gpumem=10)))
     assert woken(cluster, 1) == []
 
-    cluster.live.quota_gone("default", "q")
+    cluster.scheduler.delete_quota("default", "q")
 
     assert woken(cluster, 1) == ["p"]
 

@@ -24,13 +24,13 @@ def cluster_with(config: dict[str, object] | None) -> SchedulerCluster:
 @pytest.mark.parametrize("gpu", [0, 1])
 def test_an_unsupported_resource_is_never_placed(gpu: int) -> None:
     resource, vendor = "example.com/chip", "newcomer"
-    cluster, wanted = cluster_with(CONFIG), pod("p", gpu=gpu, others={resource: 1})
+    cluster, pending = cluster_with(CONFIG), pod("p", gpu=gpu, others={resource: 1})
 
-    assert f"{resource} ({vendor})" in cluster.filter(wanted).refusals["n1"]
-    assert vendor in str(cluster.bind(wanted.uid, "n1"))
-    assert cluster.live.preempt(wanted, {"n1": ["other"]}, now_s=cluster.now_s) == []
-    assert cluster.live.admit(SubmittedPod(pod=wanted)).is_allowed is False
-    assert cluster.live.admit(SubmittedPod(pod=wanted, scheduler_name="volcano")).is_allowed
+    assert f"{resource} ({vendor})" in cluster.filter(pending).refusals["n1"]
+    assert vendor in str(cluster.bind(pending.uid, "n1"))
+    assert cluster.scheduler.preempt(pending, {"n1": ["other"]}, now_s=cluster.now_s) == []
+    assert cluster.scheduler.admit(SubmittedPod(pod=pending)).is_allowed is False
+    assert cluster.scheduler.admit(SubmittedPod(pod=pending, scheduler_name="volcano")).is_allowed
 
 
 @pytest.mark.parametrize("resource", ["amd.com/gpu", "example.com/npu", "rdma/hca"])

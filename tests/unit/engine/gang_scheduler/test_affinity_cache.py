@@ -22,11 +22,11 @@ def test_r10_r11_entries_are_kept_by_owner_and_rank():
     cache = AffinityCache()
     assert len(cache) == 0
 
-    cache.restore("o1", {0: "a", 1: "b"}, touched_s=0)
-    cache.restore("o1", {1: "stale"}, touched_s=0)
-    cache.restore("o2", {0: "c"}, touched_s=0)
+    cache.restore("o1", {0: "a", 1: "b"}, last_seen_s=0)
+    cache.restore("o1", {1: "stale"}, last_seen_s=0)
+    cache.restore("o2", {0: "c"}, last_seen_s=0)
 
-    assert [cache.preferred(each) for each in ("o1", "o2", "o9")] == [
+    assert [cache.preferred(owner) for owner in ("o1", "o2", "o9")] == [
         {0: "a", 1: "b"},
         {0: "c"},
         {},

@@ -45,7 +45,7 @@ def test_fc_058_roles_get_their_minimums_first(free, roles):
     for index, pod in enumerate(cluster.pods.values()):
         pod["metadata"]["annotations"]["volcano.sh/task-spec"] = "t1" if index < 6 else "t2"
 
-    assert sorted(each.task.role for each in cluster.cycle().assignments) == roles
+    assert sorted(assignment.task.role for assignment in cluster.cycle().assignments) == roles
 
 
 def test_fc_062_a_discarded_attempt_frees_hami_devices():
@@ -73,7 +73,7 @@ def test_fc_063_finished_pods_on_a_removed_node_count_and_are_no_fault():
 
     result = cluster.cycle()
 
-    assert [each.task.pod.name for each in result.assignments] == ["a-5"]
+    assert [assignment.task.pod.name for assignment in result.assignments] == ["a-5"]
     assert not result.evictions
 
 
@@ -93,7 +93,7 @@ def test_higher_priority_goes_first():
     cluster.add_job("a")
     cluster.add_job("b", spec={"priority": 1})
 
-    assert [each.job for each in cluster.cycle().assignments] == ["default/b"]
+    assert [assignment.job for assignment in cluster.cycle().assignments] == ["default/b"]
 
 
 def test_gated_pods_hold_back_their_gang():

@@ -30,7 +30,7 @@ def running(cluster, job):
 
 
 def evicted(result):
-    return sorted(each.task.pod.name for each in result.evictions)
+    return sorted(eviction.task.pod.name for eviction in result.evictions)
 
 
 def terminate(cluster, result):
@@ -57,7 +57,7 @@ def test_queues_divide_a_contended_cluster(a, b, expected):
         cluster.add_job(f"a{index}", chips=1, queue="a")
         cluster.add_job(f"b{index}", chips=1, queue="b")
 
-    placed = Counter(each.task.pod.name[0] for each in cluster.cycle().assignments)
+    placed = Counter(assignment.task.pod.name[0] for assignment in cluster.cycle().assignments)
 
     assert (placed["a"], placed["b"]) == expected
     assert not cluster.cycle().evictions
@@ -113,7 +113,7 @@ def test_fc_065_victims_come_from_one_job(size, minimum):
     cluster.cycle()
     cluster.add_job("new", size, spec=HIGH)
 
-    victims = Counter(each.job for each in cluster.cycle().evictions)
+    victims = Counter(eviction.job for eviction in cluster.cycle().evictions)
 
     assert list(victims.values()) == [size]
     assert size == 4 or "default/j1" in victims
@@ -289,8 +289,8 @@ def test_an_evicted_gang_holds_its_nodes_until_the_hold_expires():
     expired = cluster.cycle()
 
     assert "held for the evicted job default/gang" in held.waiting["default/small"].message
-    assert {each.job for each in held.assignments} == {"default/high", "default/urgent"}
-    assert [each.job for each in expired.assignments] == ["default/small"]
+    assert {assignment.job for assignment in held.assignments} == {"default/high", "default/urgent"}
+    assert [assignment.job for assignment in expired.assignments] == ["default/small"]
 
 
 def test_a_new_job_avoids_the_node_of_a_rank_that_was_scaled_in():
@@ -322,22 +322,22 @@ def test_r50_a_second_scheduler_starts_cold_and_evicts_no_more():
     ("reason", "inference"),
     [(EvictionReason.PREEMPT, {"spec": HIGH}), (EvictionReason.RECLAIM, {"queue": "inference"})],
 )
-def test_r46_r47_three_tides_move_no_rank(reason, inference):
+def test_r46_r47_three_tidal_cycles_move_no_rank(reason, inference):
     cluster = cluster_of(4, inference={"priority": 1})
     cluster.add_job("infer", 1, **ELASTIC, **inference)
     cluster.add_job("train", 3)
     cluster.cycle()
-    home, peaks = cluster.nodes_of("train"), set()
+    original_nodes, peaks = cluster.nodes_of("train"), set()
 
     for _ in range(3):
         cluster.add_job("infer", 3, **ELASTIC, **inference)
-        assert [each.reason for each in cluster.cycle().evictions] == [reason] * 3
+        assert [eviction.reason for eviction in cluster.cycle().evictions] == [reason] * 3
         cluster.add_job("train", 3)
         cluster.cycle()
         peaks.add(tuple(cluster.nodes_of("infer")))
         del cluster.pods["infer-1"], cluster.pods["infer-2"]
         cluster.cycle()
-        assert cluster.nodes_of("train") == home
+        assert cluster.nodes_of("train") == original_nodes
 
     assert len(peaks) == 1
     assert None not in peaks.pop()
@@ -456,7 +456,7 @@ def test_a_cheap_victim_in_another_pool_does_not_keep_a_preemptor_from_its_node(
     cluster.add_job("small", 2, spec=spec)
     cluster.add_job("tiny", chips=1)
     cluster.cycle()
-    cluster.scheduler.cache.restore("high", {0: cluster.nodes_of("large")[0]}, touched_s=0)
+    cluster.scheduler.cache.restore("high", {0: cluster.nodes_of("large")[0]}, last_seen_s=0)
     cluster.add_job("high", spec=HIGH | spec)
 
     assert evicted(cluster.cycle()) == ["large-0", "large-1", "large-2"]

@@ -21,7 +21,7 @@ def running(labels, **config):
 
 
 def ranks(result):
-    return [each.task.rank for each in result.evictions]
+    return [eviction.task.rank for eviction in result.evictions]
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_the_subhealth_strategy_decides_about_degraded_nodes(strategy, forced):
     cluster = running(POD_LEVEL | {"subHealthyStrategy": strategy})
     cluster.set_health("n1", switch="SubHealthy")
 
-    assert [each.is_forced for each in cluster.cycle().evictions] == forced
+    assert [eviction.is_forced for eviction in cluster.cycle().evictions] == forced
 
 
 def test_an_eviction_is_repeated_until_it_starts_and_forced_after_the_grace_period():
@@ -71,7 +71,7 @@ def test_an_eviction_is_repeated_until_it_starts_and_forced_after_the_grace_peri
     cluster.pods["j-1"]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     assert not cluster.decide().evictions
     cluster.now_s += 60
-    assert [each.is_forced for each in cluster.decide().evictions] == [True]
+    assert [eviction.is_forced for eviction in cluster.decide().evictions] == [True]
 
 
 def test_failed_pods_restart_until_the_retries_are_used_up():
@@ -100,9 +100,9 @@ def test_r40_r42_a_faulty_rank_uses_its_recovered_node_only_as_a_last_resort(spa
     result = cluster.cycle()
 
     assert cluster.nodes_of("j") == ["n0", expected, "n2"]
-    assert [each.miss for each in result.assignments if each.miss] == [MissReason.FAULT] * len(
-        spares
-    )
+    assert [assignment.miss for assignment in result.assignments if assignment.miss] == [
+        MissReason.FAULT
+    ] * len(spares)
 
 
 def test_a_recovered_rank_returns_to_its_new_node():
@@ -129,7 +129,7 @@ def test_a_replacement_without_a_node_restarts_the_job():
 
     *early, last = [cluster.cycle() for _ in range(JOB_RESTART_CYCLES)]
 
-    assert not any(each.evictions for each in early)
+    assert not any(result.evictions for result in early)
     assert ranks(last) == [0, 2, 1]
     assert last.evictions[-1].is_forced
     assert last.waiting["default/j"].reason is WaitReason.RESTARTING

@@ -27,7 +27,7 @@ def test_cycles_decide_as_recorded(name):
 
 @pytest.mark.parametrize(("field", "value"), [("node", "other"), ("chips", "Ascend910-63")])
 def test_the_replay_notices_another_placement(field, value):
-    case = next(each for each in load("module-910-x8.jsonl.gz") if each["stable"][0].get("placed"))
+    case = next(case for case in load("module-910-x8.jsonl.gz") if case["stable"][0].get("placed"))
     next(iter(case["outcomes"][0]["sessions"][0]["placed"].values()))[field] = value
 
     differences, _ = replay(case)

@@ -25,84 +25,86 @@ from tests.support.harness.estimator import FAMILIES, tables_of
 from tests.support.harness.headroom import counts_and_rejections, headroom_of, ledger_of, one_by_one
 
 
-def reasons(refusals: dict[int, Rejection]) -> list[str]:
-    return [refusals[row].text for row in sorted(refusals)]
+def reasons(rejections: dict[int, Rejection]) -> list[str]:
+    return [rejections[row].text for row in sorted(rejections)]
 
 
-def test_resources_divide() -> None:
+def test_headroom_is_allocatable_divided_by_request() -> None:
     ledger = ledger_of([(node(cpu=8, memory="64Gi"), ()), (node(cpu=3, memory="3Gi"), ())])
 
-    counts, refusals = counts_and_rejections(headroom_of(pod(cpu=2, memory="1Gi"), ledger))
+    counts, rejections = counts_and_rejections(headroom_of(pod(cpu=2, memory="1Gi"), ledger))
 
     assert counts == [4, 1]
-    assert reasons(refusals) == ["Insufficient cpu", "Insufficient cpu"]
+    assert reasons(rejections) == ["Insufficient cpu", "Insufficient cpu"]
 
 
-def test_several_shortages_are_all_told() -> None:
+def test_all_shortages_are_reported() -> None:
     ledger = ledger_of([(node(cpu=4, memory="4Gi"), ())])
 
-    _, refusals = counts_and_rejections(headroom_of(pod(cpu=1, memory="1Gi"), ledger))
+    _, rejections = counts_and_rejections(headroom_of(pod(cpu=1, memory="1Gi"), ledger))
 
-    assert refusals[0].reasons == ("Insufficient cpu", "Insufficient memory")
+    assert rejections[0].reasons == ("Insufficient cpu", "Insufficient memory")
 
 
 def test_a_node_has_each_port_once() -> None:
     ledger = ledger_of([(node(), ()), (node(), ())], running=[(pod(ports=[80]), 1)])
 
-    counts, refusals = counts_and_rejections(headroom_of(pod(ports=[80]), ledger))
+    counts, rejections = counts_and_rejections(headroom_of(pod(ports=[80]), ledger))
 
     assert counts == [1, 0]
-    assert set(reasons(refusals)) == {"node(s) didn't have free ports for the requested pod ports"}
+    assert set(reasons(rejections)) == {
+        "node(s) didn't have free ports for the requested pod ports"
+    }
 
 
-def test_what_runs_is_counted() -> None:
+def test_running_pods_reduce_headroom() -> None:
     ledger = ledger_of(
         [(node(cpu=64), cards(2, memory=10000))], running=[(pod(gpu=1, gpumem=9000), 0)]
     )
 
-    counts, refusals = counts_and_rejections(headroom_of(pod(gpu=1, gpumem=2500), ledger))
+    counts, rejections = counts_and_rejections(headroom_of(pod(gpu=1, gpumem=2500), ledger))
 
     assert counts == [4]
-    assert reasons(refusals) == ["2/2 CardInsufficientMemory"]
+    assert reasons(rejections) == ["2/2 CardInsufficientMemory"]
 
 
-def test_the_first_rule_that_refuses_has_the_word() -> None:
+def test_first_rejecting_plugin_gives_the_reason() -> None:
     ledger = ledger_of([(node(cpu=2), cards(2, memory=10000))])
 
-    counts, refusals = counts_and_rejections(headroom_of(pod(cpu=1, gpu=1, gpumem=10000), ledger))
+    counts, rejections = counts_and_rejections(headroom_of(pod(cpu=1, gpu=1, gpumem=10000), ledger))
 
     assert counts == [2]
-    assert reasons(refusals) == ["Insufficient cpu"]
+    assert reasons(rejections) == ["Insufficient cpu"]
 
 
-def test_nodes_that_never_take_such_a_pod_say_why() -> None:
+def test_infeasible_nodes_get_unresolvable_rejections() -> None:
     tainted = node(taints=[Taint(key="gpu")])
     ledger = ledger_of([(tainted, cards(1)), (node(), ())])
 
-    counts, refusals = counts_and_rejections(headroom_of(pod(gpu=1), ledger))
+    counts, rejections = counts_and_rejections(headroom_of(pod(gpu=1), ledger))
 
     assert counts == [0, 0]
-    assert refusals[1].text == "node unregistered"
-    assert all(refusal.is_unresolvable for refusal in refusals.values())
+    assert rejections[1].text == "node unregistered"
+    assert all(rejection.is_unresolvable for rejection in rejections.values())
 
 
-def test_a_closed_node_takes_nobody() -> None:
+def test_closed_node_has_no_headroom() -> None:
     ledger = ledger_of([(node(), cards(1))])
     ledger.close(0, "NVIDIA", "some-pod", "its allocation cannot be read")
 
-    counts, refusals = counts_and_rejections(headroom_of(pod(gpu=1, gpumem=100), ledger))
+    counts, rejections = counts_and_rejections(headroom_of(pod(gpu=1, gpumem=100), ledger))
 
     assert counts == [0]
-    assert reasons(refusals) == ["its allocation cannot be read"]
+    assert reasons(rejections) == ["its allocation cannot be read"]
 
 
 def test_whole_cards_are_taken_in_full_sets() -> None:
     ledger = ledger_of([(node(cpu=64), cards(8))], running=[(pod(gpu=1, gpucores=100), 0)])
 
-    counts, refusals = counts_and_rejections(headroom_of(pod(gpu=2, gpucores=100), ledger))
+    counts, rejections = counts_and_rejections(headroom_of(pod(gpu=2, gpucores=100), ledger))
 
     assert counts == [3]
-    assert reasons(refusals) == [
+    assert reasons(rejections) == [
         "1/8 AllocatedCardsInsufficientRequest, 7/8 CardInsufficientMemory"
     ]
 
@@ -119,73 +121,73 @@ def test_two_containers_on_cards_equal_placing_one_by_one() -> None:
     ledger = ledger_of([(node(cpu=64), (card("GPU-0", slots=3), card("GPU-1", memory=9000)))])
     first = pod(gpu=1, gpumem=4000)
     both = (*first.spec.containers, *pod(gpu=1, gpumem=3000).spec.containers)
-    asked = Pod(
+    pending = Pod(
         namespace="default",
         name="both",
         uid="both",
         spec=type(first.spec)(containers=both),
     )
 
-    answer = counts_and_rejections(headroom_of(asked, ledger))
+    result = counts_and_rejections(headroom_of(pending, ledger))
 
-    assert answer == one_by_one(asked, tables_of(ledger))
-    assert answer[0] == [2]
+    assert result == one_by_one(pending, tables_of(ledger))
+    assert result[0] == [2]
 
 
-def test_pods_that_keep_away_from_each_other_go_one_to_a_node() -> None:
+def test_anti_affinity_allows_one_pod_per_node() -> None:
     ledger = ledger_of([(node(labels={"kubernetes.io/hostname": name}), ()) for name in "abc"])
     before = content(ledger)
-    asked = pod(neighbours=anti_affinity_to("kubernetes.io/hostname", "a"), labels={"app": "a"})
+    pending = pod(neighbours=anti_affinity_to("kubernetes.io/hostname", "a"), labels={"app": "a"})
 
-    counts, refusals = counts_and_rejections(headroom_of(asked, ledger))
+    counts, rejections = counts_and_rejections(headroom_of(pending, ledger))
 
     assert counts == [1, 1, 1]
-    assert reasons(refusals) == ["node(s) didn't match pod anti-affinity rules"] * 3
+    assert reasons(rejections) == ["node(s) didn't match pod anti-affinity rules"] * 3
     assert content(ledger) == before
 
 
 def test_a_hard_spread_ends_with_the_smallest_zone() -> None:
     nodes = [(node(cpu=cpu, labels={"zone": zone}), ()) for zone, cpu in (("a", 2), ("b", 9))]
     ledger = ledger_of(nodes)
-    asked = pod(cpu=1, neighbours=spread("zone"), labels={"app": "a"})
+    pending = pod(cpu=1, neighbours=spread("zone"), labels={"app": "a"})
 
-    counts, _ = counts_and_rejections(headroom_of(asked, ledger))
+    counts, _ = counts_and_rejections(headroom_of(pending, ledger))
 
     assert counts == [2, 3]
 
 
 def test_rules_of_pods_that_run_do_not_slow_others_down() -> None:
     ledger = ledger_of([(node(cpu=4000, pods=5000, labels={"zone": "a"}), ())])
-    asked = pod(cpu=1, labels={"app": "b"})
+    pending = pod(cpu=1, labels={"app": "b"})
 
-    answer = headroom_of(asked, ledger)
+    result = headroom_of(pending, ledger)
 
-    assert answer.counts.tolist() == [4000]
-    assert not answer.is_cut
+    assert result.counts.tolist() == [4000]
+    assert not result.is_cut
 
 
 def test_the_search_pod_by_pod_is_cut_short() -> None:
     ledger = ledger_of([(node(cpu=4000, pods=5000, labels={"zone": "a"}), ())])
-    asked = pod(cpu=1, neighbours=spread("zone", skew=9000), labels={"app": "a"})
+    pending = pod(cpu=1, neighbours=spread("zone", skew=9000), labels={"app": "a"})
 
-    answer = headroom_of(asked, ledger)
+    result = headroom_of(pending, ledger)
 
-    assert answer.counts.tolist() == [PODS_MAX]
-    assert answer.is_cut
+    assert result.counts.tolist() == [PODS_MAX]
+    assert result.is_cut
 
 
-def test_without_nodes_there_is_no_room() -> None:
+def test_headroom_is_empty_without_nodes() -> None:
     tables = tables_of(ledger_of([]))
 
-    answer = compute_headroom(
+    result = compute_headroom(
         PodClassifier(FAMILIES).classify(pod(gpu=1)),
         tables,
         Overlay(tables.ledger),
         ExactHeadroom(tables),
     )
 
-    assert answer.counts.tolist() == []
-    assert list(answer.refusals) == []
+    assert result.counts.tolist() == []
+    assert list(result.refusals) == []
 
 
 def test_one_walk_serves_all_nodes_in_the_same_state() -> None:
@@ -195,9 +197,9 @@ def test_one_walk_serves_all_nodes_in_the_same_state() -> None:
         pod(gpu=2, gpumem=4000, annotations={"hami.io/gpu-scheduler-policy": "numa,spread"})
     )
 
-    answer = compute_headroom(pod_class, tables, Overlay(ledger), ExactHeadroom(tables))
+    result = compute_headroom(pod_class, tables, Overlay(ledger), ExactHeadroom(tables))
 
-    assert answer.counts.tolist() == [3] * 40
+    assert result.counts.tolist() == [3] * 40
     assert tables.placements == 4
 
 
@@ -206,7 +208,7 @@ class CountingTables(ClassTables):
 
     placements = 0
 
-    def place_on(self, ask: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
+    def place_on(self, request: PodDeviceRequest, view: DeviceView) -> Allocation | Rejection:
         """Place, and count it."""
         self.placements += 1
-        return super().place_on(ask, view)
+        return super().place_on(request, view)

@@ -9,7 +9,7 @@ from springtide.engine.placement.extenders import (
     ExtenderChain,
     ExtenderFailure,
     ExtenderQuery,
-    ExtenderVerdict,
+    ExtenderResult,
 )
 from springtide.engine.placement.result import Placement
 from springtide.engine.placement.tables import ClassTables
@@ -20,19 +20,19 @@ from springtide.model.pod import Pod, PodSpec
 from springtide.model.rejection import Rejection
 from tests.support.builders.records import node, pod
 
-Say = Callable[[ExtenderQuery], ExtenderVerdict | ExtenderFailure]
+Responder = Callable[[ExtenderQuery], ExtenderResult | ExtenderFailure]
 
 
-class Scripted:
+class FakeExtender:
     """An in-process extender with scripted results that records its calls."""
 
     def __init__(
-        self, say: Say, *, name: str = "e", is_ignorable: bool = False, resource: str = ""
+        self, respond: Responder, *, name: str = "e", is_ignorable: bool = False, resource: str = ""
     ) -> None:
-        self.asked: list[tuple[str, ...]] = []
+        self.calls: list[tuple[str, ...]] = []
         self.name = name
         self.is_ignorable = is_ignorable
-        self._say = say
+        self._respond = respond
         self._resource = resource
 
     def is_interested(self, spec: PodSpec) -> bool:
@@ -40,69 +40,71 @@ class Scripted:
         names = {name for container in spec.containers for name, _ in container.requests}
         return not self._resource or self._resource in names
 
-    def filter(self, questions: Sequence[ExtenderQuery]) -> list[ExtenderVerdict | ExtenderFailure]:
-        self.asked += [question.nodes for question in questions]
-        return [self._say(question) for question in questions]
+    def filter(self, queries: Sequence[ExtenderQuery]) -> list[ExtenderResult | ExtenderFailure]:
+        self.calls += [query.nodes for query in queries]
+        return [self._respond(query) for query in queries]
 
 
-def keeping(*names: str) -> Say:
-    return lambda question: ExtenderVerdict(kept=[name for name in question.nodes if name in names])
+def keeping(*names: str) -> Responder:
+    return lambda query: ExtenderResult(kept=[name for name in query.nodes if name in names])
 
 
-def failing(text: str = "boom") -> Say:
+def failing(text: str = "boom") -> Responder:
     return lambda _: ExtenderFailure(text=text)
 
 
-def classified(of: Pod | None = None) -> PodClass:
-    return PodClassifier({}, appearance=lambda each: f"looks of {each.name}").classify(of or pod())
+def class_of(subject: Pod | None = None) -> PodClass:
+    return PodClassifier({}, extender_key=lambda pod: f"looks of {pod.name}").classify(
+        subject or pod()
+    )
 
 
-def asked(members: Sequence[Scripted], *nodes: str) -> list[Rejection | None]:
-    return ExtenderChain(members).answers(classified(), nodes)
+def run_chain(members: Sequence[FakeExtender], *nodes: str) -> list[Rejection | None]:
+    return ExtenderChain(members).filter(class_of(), nodes)
 
 
-def texts(answers: Sequence[Rejection | None]) -> list[str]:
-    return ["" if each is None else each.text for each in answers]
+def texts(rejections: Sequence[Rejection | None]) -> list[str]:
+    return ["" if rejection is None else rejection.text for rejection in rejections]
 
 
-def test_each_sees_what_the_one_before_it_kept() -> None:
-    first, second = Scripted(keeping("a", "b"), name="1"), Scripted(keeping("b"), name="2")
+def test_each_extender_sees_the_nodes_that_the_previous_one_kept() -> None:
+    first, second = FakeExtender(keeping("a", "b"), name="1"), FakeExtender(keeping("b"), name="2")
 
-    answers = asked([first, second], "a", "b", "c")
+    rejections = run_chain([first, second], "a", "b", "c")
 
-    assert second.asked == [("a", "b")]
-    assert texts(answers) == [
+    assert second.calls == [("a", "b")]
+    assert texts(rejections) == [
         "node(s) filtered out by extender 2",
         "",
         "node(s) filtered out by extender 1",
     ]
 
 
-def test_nobody_is_asked_about_no_nodes() -> None:
-    second = Scripted(keeping("a"))
+def test_extender_is_not_called_without_nodes() -> None:
+    second = FakeExtender(keeping("a"))
 
-    answers = asked([Scripted(keeping()), second], "a")
+    rejections = run_chain([FakeExtender(keeping()), second], "a")
 
-    assert second.asked == []
-    assert answers[0] is not None
+    assert second.calls == []
+    assert rejections[0] is not None
 
 
-def test_those_that_may_fail_are_asked_last() -> None:
+def test_ignorable_extenders_are_called_last() -> None:
     order: list[str] = []
 
-    def noting(name: str) -> Say:
-        def say(question: ExtenderQuery) -> ExtenderVerdict:
+    def recording(name: str) -> Responder:
+        def respond(query: ExtenderQuery) -> ExtenderResult:
             order.append(name)
-            return ExtenderVerdict(kept=question.nodes)
+            return ExtenderResult(kept=query.nodes)
 
-        return say
+        return respond
 
-    asked(
+    run_chain(
         [
-            Scripted(noting("a"), is_ignorable=True),
-            Scripted(noting("b")),
-            Scripted(noting("c"), is_ignorable=True),
-            Scripted(noting("d")),
+            FakeExtender(recording("a"), is_ignorable=True),
+            FakeExtender(recording("b")),
+            FakeExtender(recording("c"), is_ignorable=True),
+            FakeExtender(recording("d")),
         ],
         "n",
     )
@@ -110,24 +112,24 @@ def test_those_that_may_fail_are_asked_last() -> None:
     assert order == ["b", "d", "a", "c"]
 
 
-def test_the_order_of_an_answer_does_not_count() -> None:
-    second = Scripted(keeping("a", "b"))
+def test_node_order_of_a_result_is_ignored() -> None:
+    second = FakeExtender(keeping("a", "b"))
 
-    asked([Scripted(lambda _: ExtenderVerdict(kept=["b", "a"])), second], "a", "b")
+    run_chain([FakeExtender(lambda _: ExtenderResult(kept=["b", "a"])), second], "a", "b")
 
-    assert second.asked == [("a", "b")]
+    assert second.calls == [("a", "b")]
 
 
 def test_reasons_are_kept_and_the_unresolvable_one_wins() -> None:
-    answer = ExtenderVerdict(
+    result = ExtenderResult(
         kept=["d"],
         failed={"a": "no licence", "b": "quota", "d": "kept all the same"},
         unresolvable={"b": "wrong rack", "c": ""},
     )
 
-    answers = asked([Scripted(lambda _: answer, name="lic")], "a", "b", "c", "d")
+    rejections = run_chain([FakeExtender(lambda _: result, name="lic")], "a", "b", "c", "d")
 
-    assert answers == [
+    assert rejections == [
         Rejection(rule=RULE, reasons=("no licence",), detail="from extender lic"),
         Rejection(
             rule=RULE, reasons=("wrong rack",), is_unresolvable=True, detail="from extender lic"
@@ -140,156 +142,163 @@ def test_reasons_are_kept_and_the_unresolvable_one_wins() -> None:
 
 
 def test_a_failure_that_may_be_ignored_keeps_the_nodes_and_is_counted() -> None:
-    failed, last = Scripted(failing(), is_ignorable=True), Scripted(keeping("a"), is_ignorable=True)
+    failed, last = (
+        FakeExtender(failing(), is_ignorable=True),
+        FakeExtender(keeping("a"), is_ignorable=True),
+    )
     extenders = ExtenderChain([failed, last])
 
-    answers = extenders.answers(classified(), ["a", "b"])
+    rejections = extenders.filter(class_of(), ["a", "b"])
 
-    assert last.asked == [("a", "b")]
-    assert texts(answers) == ["", "node(s) filtered out by extender e"]
+    assert last.calls == [("a", "b")]
+    assert texts(rejections) == ["", "node(s) filtered out by extender e"]
     assert extenders.failures[failed] == {ExtenderFailure(text="boom"): 1}
     assert not extenders.failures[last]
 
 
-def test_any_other_failure_ends_the_evaluation_of_such_pods_only() -> None:
-    def say(question: ExtenderQuery) -> ExtenderVerdict | ExtenderFailure:
+def test_non_ignorable_failure_affects_only_its_pod_class() -> None:
+    def respond(query: ExtenderQuery) -> ExtenderResult | ExtenderFailure:
         return (
             ExtenderFailure(text="boom")
-            if "bad" in question.appearance
-            else ExtenderVerdict(kept=["a"])
+            if "bad" in query.extender_key
+            else ExtenderResult(kept=["a"])
         )
 
-    last = Scripted(keeping("a"))
-    extenders = ExtenderChain([Scripted(say, name="first"), last])
+    last = FakeExtender(keeping("a"))
+    extenders = ExtenderChain([FakeExtender(respond, name="first"), last])
 
-    bad = extenders.answers(classified(pod("bad")), ["a", "b"])
-    again = extenders.answers(classified(pod("bad")), ["c"])
-    good = extenders.answers(classified(pod("good")), ["a"])
+    bad = extenders.filter(class_of(pod("bad")), ["a", "b"])
+    again = extenders.filter(class_of(pod("bad")), ["c"])
+    good = extenders.filter(class_of(pod("good")), ["a"])
 
     failure = Rejection(rule=FAILURE, reasons=("boom",), detail="from extender first")
     assert bad == [failure, failure]
     assert again == [failure]
     assert good == [None]
-    assert last.asked == [("a",)]
+    assert last.calls == [("a",)]
 
 
-def test_a_node_that_was_not_asked_about_fails_the_call() -> None:
-    answers = asked([Scripted(lambda _: ExtenderVerdict(kept=["a", "x"]), name="http://e")], "a")
+def test_unknown_node_in_the_result_fails_the_call() -> None:
+    rejections = run_chain(
+        [FakeExtender(lambda _: ExtenderResult(kept=["a", "x"]), name="http://e")], "a"
+    )
 
     text = (
         'extender "http://e" claims a filtered node "x" which is not found in the input node list'
     )
-    assert answers == [Rejection(rule=FAILURE, reasons=(text,))]
+    assert rejections == [Rejection(rule=FAILURE, reasons=(text,))]
 
 
-def test_a_node_that_comes_back_twice_fails_the_call() -> None:
-    answers = asked([Scripted(lambda _: ExtenderVerdict(kept=["a", "a"]), name="http://e")], "a")
+def test_duplicate_node_in_the_result_fails_the_call() -> None:
+    rejections = run_chain(
+        [FakeExtender(lambda _: ExtenderResult(kept=["a", "a"]), name="http://e")], "a"
+    )
 
-    assert texts(answers) == ['extender "http://e" returns the node "a" twice']
-
-
-def test_who_is_not_interested_is_not_asked() -> None:
-    extender = Scripted(keeping(), resource="example.com/licence")
-
-    answers = asked([extender], "a")
-
-    assert answers == [None]
-    assert extender.asked == []
+    assert texts(rejections) == ['extender "http://e" returns the node "a" twice']
 
 
-def test_every_pair_of_pod_and_node_is_asked_about_once() -> None:
-    extender = Scripted(keeping("a", "c"))
+def test_uninterested_extender_is_not_called() -> None:
+    extender = FakeExtender(keeping(), resource="example.com/licence")
+
+    rejections = run_chain([extender], "a")
+
+    assert rejections == [None]
+    assert extender.calls == []
+
+
+def test_each_pod_and_node_pair_is_queried_once() -> None:
+    extender = FakeExtender(keeping("a", "c"))
     extenders = ExtenderChain([extender])
 
-    extenders.learn([(classified(pod("p")), ["a", "b"]), (classified(pod("q")), ["a"])])
-    answers = extenders.answers(classified(pod("p")), ["c", "b", "a", "b"])
+    extenders.prefetch([(class_of(pod("p")), ["a", "b"]), (class_of(pod("q")), ["a"])])
+    rejections = extenders.filter(class_of(pod("p")), ["c", "b", "a", "b"])
 
-    assert extender.asked == [("a", "b"), ("a",), ("c",)]
-    refused = "node(s) filtered out by extender e"
-    assert texts(answers) == ["", refused, "", refused]
+    assert extender.calls == [("a", "b"), ("a",), ("c",)]
+    rejected = "node(s) filtered out by extender e"
+    assert texts(rejections) == ["", rejected, "", rejected]
 
 
 # In the tables
 
 
-def held(of: ClassTables, name: str, *, cpu: int = 4) -> Holding:
+def holding_on(tables: ClassTables, name: str, *, cpu: int = 4) -> Holding:
     return Holding(
-        uid=f"on {name}", row=of.ledger.rows[name], amounts=(("cpu", cpu * 1000), ("pods", 1))
+        uid=f"on {name}", row=tables.ledger.rows[name], amounts=(("cpu", cpu * 1000), ("pods", 1))
     )
 
 
-def tables(extender: Scripted, *names: str) -> ClassTables:
+def build_tables(extender: FakeExtender, *names: str) -> ClassTables:
     ledger = Ledger()
     for name in names:
         ledger.add_node(node(name, cpu=4, pods=10))
     return ClassTables(ledger, Framework(), {}, extenders=ExtenderChain([extender]))
 
 
-def test_only_nodes_that_nobody_else_refuses_are_asked_about() -> None:
-    extender = Scripted(keeping("a"))
-    of = tables(extender, "a", "b", "c")
-    of.ledger.hold(held(of, "b"))
+def test_only_nodes_that_pass_other_filters_are_queried() -> None:
+    extender = FakeExtender(keeping("a"))
+    tables = build_tables(extender, "a", "b", "c")
+    tables.ledger.hold(holding_on(tables, "b"))
 
-    candidates = of.candidates(classified(pod(cpu=2)))
+    candidates = tables.candidates(class_of(pod(cpu=2)))
 
     assert candidates.tolist() == [0]
-    assert extender.asked == [("a", "c")]
-    assert of.refusal(classified(pod(cpu=2)), 1).text == "Insufficient cpu"
+    assert extender.calls == [("a", "c")]
+    assert tables.rejection(class_of(pod(cpu=2)), 1).text == "Insufficient cpu"
 
 
-def test_what_was_said_of_a_node_stands_whatever_is_placed_on_it() -> None:
-    extender = Scripted(keeping("a"))
-    of = tables(extender, "a", "b")
-    wanted = classified(pod(cpu=1))
-    before = of.candidates(wanted).tolist()
+def test_cached_result_survives_placements_on_the_node() -> None:
+    extender = FakeExtender(keeping("a"))
+    tables = build_tables(extender, "a", "b")
+    pod_class = class_of(pod(cpu=1))
+    before = tables.candidates(pod_class).tolist()
 
     for name in ("a", "b"):
-        of.ledger.hold(held(of, name, cpu=1))
-    after = of.candidates(wanted).tolist()
+        tables.ledger.hold(holding_on(tables, name, cpu=1))
+    after = tables.candidates(pod_class).tolist()
 
     assert before == after == [0]
-    assert extender.asked == [("a", "b")]
+    assert extender.calls == [("a", "b")]
 
 
-def test_room_that_is_freed_is_asked_about_then() -> None:
-    extender = Scripted(keeping("b"))
-    of = tables(extender, "a", "b")
-    of.ledger.hold(held(of, "b"))
-    wanted = classified(pod(cpu=1))
-    before = of.candidates(wanted).tolist()
+def test_node_is_queried_once_its_capacity_is_freed() -> None:
+    extender = FakeExtender(keeping("b"))
+    tables = build_tables(extender, "a", "b")
+    tables.ledger.hold(holding_on(tables, "b"))
+    pod_class = class_of(pod(cpu=1))
+    before = tables.candidates(pod_class).tolist()
 
-    of.ledger.release("on b")
+    tables.ledger.release("on b")
 
     assert before == []
-    assert of.candidates(wanted).tolist() == [1]
-    assert extender.asked == [("a",), ("b",)]
+    assert tables.candidates(pod_class).tolist() == [1]
+    assert extender.calls == [("a",), ("b",)]
 
 
-def test_copies_of_a_template_are_one_node_and_another_node_in_their_row_is_not() -> None:
-    extender = Scripted(keeping("template"))
-    of = tables(extender)
-    overlay = Overlay(of.ledger)
-    wanted = classified(pod(cpu=1))
+def test_template_copies_share_a_query_and_a_reused_row_does_not() -> None:
+    extender = FakeExtender(keeping("template"))
+    tables = build_tables(extender)
+    overlay = Overlay(tables.ledger)
+    pod_class = class_of(pod(cpu=1))
 
     with overlay.trial():
         for name in ("new-1", "new-2"):
             overlay.add_node(node("template", cpu=4, pods=10), name=name)
-        copies = of.candidates(wanted).tolist()
+        copies = tables.candidates(pod_class).tolist()
     with overlay.trial():
         overlay.add_node(node("other", cpu=4, pods=10))
-        other = of.candidates(wanted).tolist()
+        other = tables.candidates(pod_class).tolist()
 
     assert (copies, other) == ([0, 1], [])
-    assert extender.asked == [("template",), ("other",)]
+    assert extender.calls == [("template",), ("other",)]
 
 
-def test_classes_are_asked_about_together() -> None:
-    extender = Scripted(keeping("a"))
-    of = tables(extender, "a")
-    classes = [classified(pod("p", cpu=1)), classified(pod("q", cpu=2))]
+def test_prefetch_queries_several_classes_together() -> None:
+    extender = FakeExtender(keeping("a"))
+    tables = build_tables(extender, "a")
+    classes = [class_of(pod("p", cpu=1)), class_of(pod("q", cpu=2))]
 
-    of.ask_ahead(classes)
-    placements = [of.place(each, 0) for each in classes]
+    tables.prefetch(classes)
+    placements = [tables.place(pod_class, 0) for pod_class in classes]
 
-    assert extender.asked == [("a",), ("a",)]
-    assert all(isinstance(each, Placement) for each in placements)
+    assert extender.calls == [("a",), ("a",)]
+    assert all(isinstance(placement, Placement) for placement in placements)

@@ -31,8 +31,8 @@ MIXED = (deployment("small", 2, 1), deployment("large", 1, 4))
 def predict(*documents: Json, without: str = "", cycles_max: int = CYCLES_MAX) -> Prediction:
     objects = decoded(*documents)
     state = build_cluster_state(objects)
-    ledger = state.picture.ledger
-    held = dict(ledger.holdings)
+    ledger = state.snapshot.ledger
+    holdings = dict(ledger.holdings)
     predictor = SchedulerPredictor(
         state.tables,
         state.classifier,
@@ -41,8 +41,8 @@ def predict(*documents: Json, without: str = "", cycles_max: int = CYCLES_MAX) -
         cycles_max=cycles_max,
     )
     allowed = np.array([name != without for name in ledger.names])
-    prediction = predictor.predict(state.picture.waiting, allowed=allowed)
-    assert ledger.holdings == held
+    prediction = predictor.predict(state.snapshot.pending, allowed=allowed)
+    assert ledger.holdings == holdings
     ledger.check()
     return prediction
 
@@ -103,8 +103,8 @@ def test_preferred_node_affinity_outweighs_free_resources() -> None:
 
 @pytest.mark.parametrize("holder", ["running", "pending"])
 def test_preferred_pod_affinity_of_either_pod_attracts(holder: str) -> None:
-    def affinity(of: str, to: str) -> Json:
-        return pod_term("podAffinity", to) if of == holder else {}
+    def affinity(owner: str, app: str) -> Json:
+        return pod_term("podAffinity", app) if owner == holder else {}
 
     running = gpu_pod("db", 2, app="db", nodeName="b", affinity=affinity("running", "web"))
     pending = gpu_pod("web", 1, app="web", affinity=affinity("pending", "db"))
@@ -158,7 +158,7 @@ def test_the_guarantee_is_sound_and_exact_for_equal_pods(free: list[int], pods: 
             *(gpu_pod(f"p{n}", gpus) for n, gpus in enumerate(pods)),
         )
     )
-    counts = Counter(map(state.classifier.classify, state.picture.waiting))
+    counts = Counter(map(state.classifier.classify, state.snapshot.pending))
 
     is_guaranteed = always_fit(counts, state.tables, np.ones(len(free), np.bool_))
 

@@ -14,7 +14,7 @@ from tests.support.builders.records import cards, node, pod, replicas
 from tests.support.harness.estimator import FAMILIES, tables_of
 
 
-def filled(
+def fill(
     pods: Sequence[Pod],
     nodes: Sequence[Node],
     *,
@@ -22,27 +22,29 @@ def filled(
     first_row: int = 0,
 ) -> FillResult:
     ledger = Ledger()
-    for each in nodes:
-        ledger.add_node(each, {"NVIDIA": Inventory("NVIDIA", tuple(devices))} if devices else {})
+    for existing in nodes:
+        ledger.add_node(
+            existing, {"NVIDIA": Inventory("NVIDIA", tuple(devices))} if devices else {}
+        )
     overlay = Overlay(ledger)
     return fill_nodes(
         pods, tables_of(ledger), overlay, PodClassifier(FAMILIES), first_row=first_row
     )
 
 
-def where(answer: FillResult) -> list[tuple[str, str]]:
-    return [(each.name, on) for each, on in answer.placed]
+def placements(result: FillResult) -> list[tuple[str, str]]:
+    return [(pod.name, node_name) for pod, node_name in result.placed]
 
 
-def test_the_search_goes_on_behind_the_last_match() -> None:
+def test_search_resumes_after_the_last_match() -> None:
     nodes = [node(name) for name in ("a", "b", "c")]
 
-    answer = filled(replicas(4, pod("p", cpu=1)), nodes)
+    result = fill(replicas(4, pod("p", cpu=1)), nodes)
 
-    assert [on for _, on in where(answer)] == ["b", "c", "a", "b"]
+    assert [node_name for _, node_name in placements(result)] == ["b", "c", "a", "b"]
 
 
-def test_important_pods_are_placed_first_and_told_first_if_left() -> None:
+def test_higher_priority_pods_are_placed_and_listed_first() -> None:
     pods = [
         pod("low", cpu=4),
         pod("high", cpu=8, priority=10),
@@ -50,32 +52,32 @@ def test_important_pods_are_placed_first_and_told_first_if_left() -> None:
         pod("vital", cpu=9, priority=10),
     ]
 
-    answer = filled(pods, [node(cpu=8)])
+    result = fill(pods, [node(cpu=8)])
 
-    assert where(answer) == [("high", "node")]
-    assert [each.name for each in answer.left] == ["vital", "low", "huge"]
+    assert placements(result) == [("high", "node")]
+    assert [pod.name for pod in result.unplaced] == ["vital", "low", "huge"]
 
 
-def test_what_is_placed_takes_room() -> None:
-    answer = filled(replicas(3, pod("p", cpu=3)), [node(cpu=8)])
+def test_placed_pods_consume_capacity() -> None:
+    result = fill(replicas(3, pod("p", cpu=3)), [node(cpu=8)])
 
-    assert [each.name for each in answer.left] == ["p-2"]
+    assert [pod.name for pod in result.unplaced] == ["p-2"]
 
 
 def test_a_cordoned_node_is_passed_over_even_by_pods_that_tolerate_it() -> None:
     tolerant = pod("p", tolerations=[Toleration(operator="Exists")])
 
-    answer = filled([tolerant], [node("cordoned", is_unschedulable=True)])
+    result = fill([tolerant], [node("cordoned", is_unschedulable=True)])
 
-    assert answer.left == (tolerant,)
+    assert result.unplaced == (tolerant,)
 
 
 def test_pods_with_devices_go_where_their_node_is_fullest() -> None:
-    answer = filled(
+    result = fill(
         replicas(3, pod("p", gpu=1, gpumem=10000)), [node("a"), node("b")], devices=cards(1)
     )
 
-    assert [on for _, on in where(answer)] == ["a", "a", "b"]
+    assert [node_name for _, node_name in placements(result)] == ["a", "a", "b"]
 
 
 def test_pods_that_spread_go_where_their_node_is_emptiest() -> None:
@@ -83,12 +85,12 @@ def test_pods_that_spread_go_where_their_node_is_emptiest() -> None:
         "p", gpu=1, gpumem=1000, annotations={"hami.io/node-scheduler-policy": "spread"}
     )
 
-    answer = filled(replicas(3, spreading), [node("a"), node("b")], devices=cards(1))
+    result = fill(replicas(3, spreading), [node("a"), node("b")], devices=cards(1))
 
-    assert [on for _, on in where(answer)] == ["a", "b", "a"]
+    assert [node_name for _, node_name in placements(result)] == ["a", "b", "a"]
 
 
 def test_rows_before_the_first_are_left_alone() -> None:
-    answer = filled(replicas(2, pod("p")), [node("a"), node("b")], first_row=1)
+    result = fill(replicas(2, pod("p")), [node("a"), node("b")], first_row=1)
 
-    assert [on for _, on in where(answer)] == ["b", "b"]
+    assert [node_name for _, node_name in placements(result)] == ["b", "b"]

@@ -19,23 +19,23 @@ from tests.support.builders.records import card, cards, mig_card, node, pod
 from tests.support.harness.estimator import FAMILIES, tables_of
 
 
-def classified(of: Pod) -> PodClass:
-    return PodClassifier(FAMILIES).classify(of)
+def class_of(subject: Pod) -> PodClass:
+    return PodClassifier(FAMILIES).classify(subject)
 
 
 def ledger_of(*nodes: tuple[Node, tuple[Device, ...]]) -> Ledger:
     ledger = Ledger()
-    for each, devices in nodes:
+    for existing, devices in nodes:
         inventories = {"NVIDIA": Inventory("NVIDIA", devices)} if devices else {}
-        ledger.add_node(each, inventories)
+        ledger.add_node(existing, inventories)
     return ledger
 
 
-def refused(tables: ClassTables, pod_class: PodClass, row: int) -> Rejection:
-    answer = tables.place(pod_class, row)
-    assert isinstance(answer, Rejection)
-    assert tables.refusal(pod_class, row) == answer
-    return answer
+def rejection_on(tables: ClassTables, pod_class: PodClass, row: int) -> Rejection:
+    rejection = tables.place(pod_class, row)
+    assert isinstance(rejection, Rejection)
+    assert tables.rejection(pod_class, row) == rejection
+    return rejection
 
 
 # Candidates and placements
@@ -44,13 +44,13 @@ def refused(tables: ClassTables, pod_class: PodClass, row: int) -> Rejection:
 def test_candidates_are_the_rows_that_fit_in_order() -> None:
     tables = tables_of(ledger_of(*[(node(f"n{cpu}", cpu=cpu), ()) for cpu in (1, 4, 2)]))
 
-    assert tables.candidates(classified(pod(cpu=2))).tolist() == [1, 2]
+    assert tables.candidates(class_of(pod(cpu=2))).tolist() == [1, 2]
 
 
-def test_a_placement_says_which_devices_a_pod_gets() -> None:
+def test_placement_lists_the_allocated_devices() -> None:
     tables = tables_of(ledger_of((node(), cards(2))))
 
-    placement = tables.place(classified(pod(gpu=1, gpumem=5000)), 0)
+    placement = tables.place(class_of(pod(gpu=1, gpumem=5000)), 0)
 
     assert isinstance(placement, Placement)
     ((family, (share,)),) = placement.shares
@@ -60,21 +60,21 @@ def test_a_placement_says_which_devices_a_pod_gets() -> None:
 
 def test_what_a_placed_pod_holds_fits_its_placement() -> None:
     ledger = ledger_of((node(), cards(1)))
-    pod_class = classified(pod(cpu="500m", gpu=1, gpumem=5000, ports=[80]))
+    pod_class = class_of(pod(cpu="500m", gpu=1, gpumem=5000, ports=[80]))
     placement = tables_of(ledger).place(pod_class, 0)
     assert isinstance(placement, Placement)
 
-    held = holding_of("uid", pod_class, placement)
+    holding = holding_of("uid", pod_class, placement)
 
-    assert (held.uid, held.row, held.shares) == ("uid", 0, placement.shares)
-    assert dict(held.amounts)["pods"] == 1
-    assert dict(held.amounts)["cpu"] == 500
-    assert [port.port for port in held.ports] == [80]
+    assert (holding.uid, holding.row, holding.shares) == ("uid", 0, placement.shares)
+    assert dict(holding.amounts)["pods"] == 1
+    assert dict(holding.amounts)["cpu"] == 500
+    assert [port.port for port in holding.ports] == [80]
 
 
 def test_the_first_row_that_takes_the_pod_is_found() -> None:
     tables = tables_of(ledger_of((node("a", cpu=1), ()), (node("b"), ()), (node("c"), ())))
-    pod_class = classified(pod(cpu=2))
+    pod_class = class_of(pod(cpu=2))
 
     first = tables.first_fit(pod_class, [0, 2, 1])
 
@@ -83,87 +83,90 @@ def test_the_first_row_that_takes_the_pod_is_found() -> None:
     assert tables.first_fit(pod_class, [0]) is None
 
 
-def test_equal_questions_about_devices_are_answered_once() -> None:
+def test_equal_device_placements_are_computed_once() -> None:
     tables = tables_of(ledger_of((node("a"), cards(1)), (node("b"), cards(1))))
-    pod_class = classified(pod(gpu=1, gpumem=5000))
+    pod_class = class_of(pod(gpu=1, gpumem=5000))
 
-    one, other = tables.place(pod_class, 0), tables.place(pod_class, 1)
+    first, second = tables.place(pod_class, 0), tables.place(pod_class, 1)
 
-    assert isinstance(one, Placement)
-    assert isinstance(other, Placement)
-    assert one.allocations[0] is other.allocations[0]
+    assert isinstance(first, Placement)
+    assert isinstance(second, Placement)
+    assert first.allocations[0] is second.allocations[0]
 
 
 # Rejections
 
 
-def test_the_framework_refuses_first_with_all_its_reasons() -> None:
+def test_framework_rejects_first_with_all_its_reasons() -> None:
     tables = tables_of(ledger_of((node(cpu=1, memory="1Gi"), cards(1))))
 
-    answer = refused(tables, classified(pod(cpu=2, memory="2Gi", gpu=1, gpumem=99999)), 0)
+    rejection = rejection_on(tables, class_of(pod(cpu=2, memory="2Gi", gpu=1, gpumem=99999)), 0)
 
-    assert answer == Rejection(
+    assert rejection == Rejection(
         rule="NodeResourcesFit",
         reasons=("Insufficient cpu", "Insufficient memory"),
         is_unresolvable=True,
     )
 
 
-def test_an_untolerated_taint_is_the_frameworks_matter() -> None:
+def test_untolerated_taint_is_rejected_by_the_framework() -> None:
     tables = tables_of(ledger_of((node(taints=[Taint(key="gpu")]), cards(1))))
 
-    answer = refused(tables, classified(pod(gpu=1)), 0)
+    rejection = rejection_on(tables, class_of(pod(gpu=1)), 0)
 
-    assert (answer.rule, answer.text) == ("TaintToleration", "node(s) had untolerated taint(s)")
+    assert (rejection.rule, rejection.text) == (
+        "TaintToleration",
+        "node(s) had untolerated taint(s)",
+    )
 
 
-def test_a_node_without_registration_is_told_so() -> None:
+def test_node_without_registration_is_rejected_as_unregistered() -> None:
     tables = tables_of(ledger_of((node("plain"), ()), (node("gpu"), cards(1))))
 
-    answer = refused(tables, classified(pod(gpu=1)), 0)
+    rejection = rejection_on(tables, class_of(pod(gpu=1)), 0)
 
-    assert (answer.rule, answer.text) == ("NVIDIA", "node unregistered")
+    assert (rejection.rule, rejection.text) == ("NVIDIA", "node unregistered")
 
 
-def test_a_cluster_without_any_device_is_told_so() -> None:
+def test_cluster_without_devices_is_rejected_as_unregistered() -> None:
     tables = tables_of(ledger_of((node("plain"), ())))
 
-    assert refused(tables, classified(pod(gpu=1)), 0).text == "node unregistered"
+    assert rejection_on(tables, class_of(pod(gpu=1)), 0).text == "node unregistered"
 
 
 def test_devices_that_are_too_small_are_counted() -> None:
     tables = tables_of(ledger_of((node(), cards(2, memory=1000))))
 
-    answer = refused(tables, classified(pod(gpu=1, gpumem=5000)), 0)
+    rejection = rejection_on(tables, class_of(pod(gpu=1, gpumem=5000)), 0)
 
-    assert answer.text == "2/2 CardInsufficientMemory"
+    assert rejection.text == "2/2 CardInsufficientMemory"
 
 
-def test_a_closed_row_says_why() -> None:
+def test_closed_row_is_rejected_with_its_reason() -> None:
     ledger = ledger_of((node(), cards(1)))
     ledger.close(0, "NVIDIA", "a", "allocation unreadable")
     ledger.close(0, "NVIDIA", "b", "allocation unreadable")
     tables = tables_of(ledger)
 
-    answer = refused(tables, classified(pod(gpu=1)), 0)
+    rejection = rejection_on(tables, class_of(pod(gpu=1)), 0)
 
-    assert answer == Rejection(rule="NVIDIA", reasons=("allocation unreadable",))
-    assert isinstance(tables.place(classified(pod()), 0), Placement)
+    assert rejection == Rejection(rule="NVIDIA", reasons=("allocation unreadable",))
+    assert isinstance(tables.place(class_of(pod()), 0), Placement)
 
 
-def test_an_ask_that_makes_no_sense_is_refused_everywhere() -> None:
+def test_invalid_request_is_rejected_on_every_node() -> None:
     tables = tables_of(ledger_of((node(), cards(1)), (node("plain"), ())))
-    pod_class = classified(pod(gpu=1, others={"nvidia.com/gpumem": "500m"}))
+    pod_class = class_of(pod(gpu=1, others={"nvidia.com/gpumem": "500m"}))
 
-    answers = {refused(tables, pod_class, row) for row in (0, 1)}
+    rejections = {rejection_on(tables, pod_class, row) for row in (0, 1)}
 
-    assert answers == {pod_class.refusal}
+    assert rejections == {pod_class.rejection}
 
 
-def test_a_row_that_goes_to_another_node_is_judged_anew() -> None:
+def test_reused_row_is_reevaluated() -> None:
     ledger = ledger_of((node("a"), ()), (node("b", is_unschedulable=True), ()))
     tables = tables_of(ledger)
-    pod_class = classified(pod())
+    pod_class = class_of(pod())
     assert tables.candidates(pod_class).tolist() == [0]
 
     ledger.drop_last_node()
@@ -177,36 +180,36 @@ def test_a_row_that_goes_to_another_node_is_judged_anew() -> None:
 
 def full_mig(ledger: Ledger) -> None:
     """Leave slices free that no legal placement uses."""
-    taken = tuple(MigPlacement(start, 1) for start in (0, 1, 2, 3, 4))
-    share = DeviceShare(position=0, memory_mib=5 * 5120, occupied=taken)
+    occupied = tuple(MigPlacement(start, 1) for start in (0, 1, 2, 3, 4))
+    share = DeviceShare(position=0, memory_mib=5 * 5120, occupied=occupied)
     ledger.hold(Holding(uid="holder", row=0, shares=(("NVIDIA", (share,)),)))
 
 
-def test_what_vectors_only_bound_is_decided_exactly_and_written_back() -> None:
+def test_approximate_fit_is_checked_exactly_and_cached() -> None:
     ledger = ledger_of((node(), (mig_card(),)))
     full_mig(ledger)
     tables = tables_of(ledger)
-    pod_class = classified(pod(gpu=1, gpumem=10000))
+    pod_class = class_of(pod(gpu=1, gpumem=10000))
     assert tables.candidates(pod_class).tolist() == [0]
 
-    answer = refused(tables, pod_class, 0)
+    rejection = rejection_on(tables, pod_class, 0)
 
-    assert answer.rule == "NVIDIA"
+    assert rejection.rule == "NVIDIA"
     assert tables.table(pod_class).code[0] == EXACT
     assert tables.candidates(pod_class).tolist() == []
 
 
-def test_a_refusal_whose_reasons_vectors_do_not_know_is_told_exactly() -> None:
-    apart = (card("GPU-0", numa=0, memory=1000), card("GPU-1", numa=1))
-    ledger = ledger_of((node(), apart))
+def test_rejection_without_a_vector_reason_comes_from_exact_placement() -> None:
+    devices = (card("GPU-0", numa=0, memory=1000), card("GPU-1", numa=1))
+    ledger = ledger_of((node(), devices))
     tables = tables_of(ledger)
     bound = pod(gpu=2, gpumem=5000, annotations={"nvidia.com/numa-bind": "true"})
-    pod_class = classified(bound)
+    pod_class = class_of(bound)
 
-    answer = refused(tables, pod_class, 0)
+    rejection = rejection_on(tables, pod_class, 0)
 
-    assert answer == FAMILIES["NVIDIA"].place(pod_class.asks[0], view_of(ledger))
-    assert tables.table(pod_class).exact == {0: answer}
+    assert rejection == FAMILIES["NVIDIA"].place(pod_class.device_requests[0], view_of(ledger))
+    assert tables.table(pod_class).exact == {0: rejection}
 
 
 def view_of(ledger: Ledger) -> DeviceView:
@@ -215,12 +218,12 @@ def view_of(ledger: Ledger) -> DeviceView:
     return view
 
 
-def test_an_exact_refusal_is_forgotten_when_its_row_changes() -> None:
+def test_exact_rejection_is_invalidated_when_its_row_changes() -> None:
     ledger = ledger_of((node(), (mig_card(),)))
     full_mig(ledger)
     tables = tables_of(ledger)
-    pod_class = classified(pod(gpu=1, gpumem=10000))
-    refused(tables, pod_class, 0)
+    pod_class = class_of(pod(gpu=1, gpumem=10000))
+    rejection_on(tables, pod_class, 0)
 
     ledger.release("holder")
 
@@ -232,22 +235,22 @@ def test_an_exact_refusal_is_forgotten_when_its_row_changes() -> None:
 # Staying up to date
 
 
-def test_what_a_narrow_node_has_said_stands_when_a_wider_one_comes() -> None:
+def test_cached_rejection_survives_adding_a_node_with_more_devices() -> None:
     ledger = ledger_of((node("narrow"), cards(1)))
     tables = tables_of(ledger)
-    pod_class = classified(pod(gpu=1, gpumem=90000))
-    before = refused(tables, pod_class, 0)
+    pod_class = class_of(pod(gpu=1, gpumem=90000))
+    before = rejection_on(tables, pod_class, 0)
 
     ledger.add_node(node("wide"), {"NVIDIA": Inventory("NVIDIA", cards(4))})
 
-    assert refused(tables, pod_class, 1).reasons == ("4/4 CardInsufficientMemory",)
-    assert refused(tables, pod_class, 0) == before
+    assert rejection_on(tables, pod_class, 1).reasons == ("4/4 CardInsufficientMemory",)
+    assert rejection_on(tables, pod_class, 0) == before
 
 
-def test_a_row_is_judged_again_after_a_pod_came_or_went() -> None:
+def test_row_is_reevaluated_after_a_pod_is_added_or_removed() -> None:
     ledger = ledger_of((node(cpu=2), ()))
     tables = tables_of(ledger)
-    pod_class = classified(pod(cpu=2))
+    pod_class = class_of(pod(cpu=2))
     ledger.hold(Holding(uid="a", row=0, amounts=(("cpu", 1),)))
     full = tables.candidates(pod_class).tolist()
 
@@ -256,10 +259,10 @@ def test_a_row_is_judged_again_after_a_pod_came_or_went() -> None:
     assert (full, tables.candidates(pod_class).tolist()) == ([], [0])
 
 
-def test_rows_beyond_the_first_sight_are_judged_too() -> None:
+def test_rows_added_later_are_evaluated() -> None:
     ledger = ledger_of((node(), cards(1)))
     tables = tables_of(ledger)
-    pod_class = classified(pod(gpu=1, gpumem=20000))
+    pod_class = class_of(pod(gpu=1, gpumem=20000))
     assert len(tables.candidates(pod_class)) == 1
 
     for index in range(100):
@@ -268,10 +271,10 @@ def test_rows_beyond_the_first_sight_are_judged_too() -> None:
     assert len(tables.candidates(pod_class)) == 101
 
 
-def test_a_row_that_was_taken_back_is_no_candidate() -> None:
+def test_dropped_row_is_not_a_candidate() -> None:
     ledger = ledger_of((node("a"), ()))
     tables = tables_of(ledger)
-    pod_class = classified(pod())
+    pod_class = class_of(pod())
     ledger.add_node(node("b"))
     assert tables.candidates(pod_class).tolist() == [0, 1]
 
@@ -280,7 +283,7 @@ def test_a_row_that_was_taken_back_is_no_candidate() -> None:
     assert tables.candidates(pod_class).tolist() == [0]
 
 
-def test_the_table_that_was_not_looked_at_longest_is_dropped() -> None:
+def test_least_recently_used_table_is_evicted() -> None:
     ledger = ledger_of((node(cpu=1), ()))
     tables = ClassTables(ledger, Framework(), FAMILIES, cells_max=1)
     classifier = PodClassifier(FAMILIES)
@@ -294,26 +297,26 @@ def test_the_table_that_was_not_looked_at_longest_is_dropped() -> None:
     assert tables.table(first).code[0] == FITS
 
 
-def test_a_node_without_cards_is_told_by_the_first_rule_that_refuses_it_later_too() -> None:
+def test_node_without_cards_reports_the_first_failing_plugin_after_a_change() -> None:
     ledger = ledger_of((node(pods=1), ()))
-    tables, asked = tables_of(ledger), classified(pod(gpu=1))
-    assert refused(tables, asked, 0).text == "node unregistered"
+    tables, pod_class = tables_of(ledger), class_of(pod(gpu=1))
+    assert rejection_on(tables, pod_class, 0).text == "node unregistered"
 
     ledger.hold(Holding(uid="other", row=0, amounts=(("pods", 1),)))
 
-    assert refused(tables, asked, 0).text == "Too many pods"
+    assert rejection_on(tables, pod_class, 0).text == "Too many pods"
 
 
 # Histograms
 
 
-def test_refusals_are_counted_by_reason_most_frequent_first() -> None:
+def test_rejections_are_counted_by_reason_most_frequent_first() -> None:
     small, tainted = node("small", cpu=1), node("tainted", taints=[Taint(key="x")])
     tables = tables_of(ledger_of((tainted, ()), (small, ()), (small, ()), (node(), ())))
 
-    found = tables.histogram(classified(pod(cpu=2)), below=4)
+    histogram = tables.histogram(class_of(pod(cpu=2)), below=4)
 
-    assert [(refusal.text, count) for refusal, count in found] == [
+    assert [(rejection.text, count) for rejection, count in histogram] == [
         ("Insufficient cpu", 2),
         ("node(s) had untolerated taint(s)", 1),
     ]
@@ -323,58 +326,65 @@ def test_only_rows_below_a_limit_are_counted() -> None:
     small = node(cpu=1)
     tables = tables_of(ledger_of(*[(small, ())] * 5))
 
-    ((_, count),) = tables.histogram(classified(pod(cpu=2)), below=3)
+    ((_, count),) = tables.histogram(class_of(pod(cpu=2)), below=3)
 
     assert count == 3
 
 
-def test_refusals_of_devices_are_counted_by_what_they_say() -> None:
-    one, two = cards(1, memory=1000), cards(2, memory=1000)
+def test_device_rejections_are_counted_by_message() -> None:
+    one_card, two_cards = cards(1, memory=1000), cards(2, memory=1000)
     half = (card(memory=1000), card("GPU-1", memory=1000, is_healthy=False))
-    tables = tables_of(ledger_of(*[(node(), devices) for devices in (one, two, one, half)]))
+    tables = tables_of(
+        ledger_of(*[(node(), devices) for devices in (one_card, two_cards, one_card, half)])
+    )
 
-    found = tables.histogram(classified(pod(gpu=1, gpumem=5000)), below=4)
+    histogram = tables.histogram(class_of(pod(gpu=1, gpumem=5000)), below=4)
 
-    assert sorted((refusal.text, count) for refusal, count in found) == [
+    assert sorted((rejection.text, count) for rejection, count in histogram) == [
         ("1/1 CardInsufficientMemory", 2),
         ("1/2 CardInsufficientMemory, 1/2 CardNotHealth", 1),
         ("2/2 CardInsufficientMemory", 1),
     ]
 
 
-class OtherAsk(Struct, frozen=True):
+class OtherRequest(Struct, frozen=True):
     """A request for a family that no node has registered."""
 
     family: str = "Other"
     names_devices: bool = False
 
 
-def test_refusals_of_two_families_are_told_apart() -> None:
+def test_rejections_of_two_families_are_counted_separately() -> None:
     tables = tables_of(ledger_of((node(), ()), (node(), cards(1)), (node(), cards(1))))
-    asked = classified(pod(gpu=1, gpumem=5000))
+    pod_class = class_of(pod(gpu=1, gpumem=5000))
 
-    found = tables.histogram(replace(asked, asks=(*asked.asks, OtherAsk())), below=3)
+    histogram = tables.histogram(
+        replace(pod_class, device_requests=(*pod_class.device_requests, OtherRequest())), below=3
+    )
 
-    assert [(refusal.rule, refusal.text, count) for refusal, count in found] == [
+    assert [(rejection.rule, rejection.text, count) for rejection, count in histogram] == [
         ("Other", "node unregistered", 2),
         ("NVIDIA", "node unregistered", 1),
     ]
 
 
-def test_rows_that_are_closed_for_different_reasons_are_told_apart() -> None:
+def test_closed_rows_are_counted_by_reason() -> None:
     ledger = ledger_of(*[(node(), cards(1))] * 3)
-    for row, why in enumerate(("unreadable", "odd", "unreadable")):
-        ledger.close(row, "NVIDIA", "uid", why)
+    for row, reason in enumerate(("unreadable", "odd", "unreadable")):
+        ledger.close(row, "NVIDIA", "uid", reason)
 
-    found = tables_of(ledger).histogram(classified(pod(gpu=1, gpumem=5000)), below=3)
+    histogram = tables_of(ledger).histogram(class_of(pod(gpu=1, gpumem=5000)), below=3)
 
-    assert [(refusal.text, count) for refusal, count in found] == [("unreadable", 2), ("odd", 1)]
+    assert [(rejection.text, count) for rejection, count in histogram] == [
+        ("unreadable", 2),
+        ("odd", 1),
+    ]
 
 
-def test_where_no_row_is_looked_at_none_refuses() -> None:
+def test_histogram_of_no_rows_is_empty() -> None:
     tables = tables_of(ledger_of((node(cpu=1), ())))
 
-    assert tables.histogram(classified(pod(cpu=2)), below=0) == []
+    assert tables.histogram(class_of(pod(cpu=2)), below=0) == []
 
 
 # Classes
@@ -397,48 +407,48 @@ def test_annotations_count_only_if_a_family_reads_them(
     classifier = PodClassifier(FAMILIES)
 
     plain = classifier.classify(pod(gpu=1))
-    noted = classifier.classify(pod(gpu=1, annotations=annotations))
+    annotated = classifier.classify(pod(gpu=1, annotations=annotations))
 
-    assert (plain is noted) is is_same
+    assert (plain is annotated) is is_same
 
 
-def test_pods_that_name_devices_say_so() -> None:
+def test_uuid_annotation_sets_names_devices() -> None:
     by_id = pod(gpu=1, annotations={"nvidia.com/use-gpuuuid": "GPU-0"})
 
-    assert classified(by_id).names_devices
-    assert not classified(pod(gpu=1)).names_devices
+    assert class_of(by_id).names_devices
+    assert not class_of(pod(gpu=1)).names_devices
 
 
 def test_a_pod_bound_to_a_node_has_a_class_of_its_own() -> None:
     bound = replace(pod(), node_name="n")
 
-    assert classified(bound) != classified(pod())
+    assert class_of(bound) != class_of(pod())
 
 
-def test_a_table_that_has_not_read_what_the_log_forgot_judges_all_rows_anew() -> None:
+def test_table_behind_a_trimmed_change_log_reevaluates_all_rows() -> None:
     ledger = ledger_of((node("a"), cards(1)), (node("b"), cards(1)))
     tables = tables_of(ledger)
-    asked = classified(pod(gpu=1, gpumem=20000))
-    both = tables.candidates(asked).tolist()
+    pod_class = class_of(pod(gpu=1, gpumem=20000))
+    both = tables.candidates(pod_class).tolist()
     ledger.hold(
         Holding(uid="x", row=0, shares=(("NVIDIA", (DeviceShare(position=0, memory_mib=9999),)),))
     )
 
-    ledger.changes.forget(ledger.changes.position)
+    ledger.changes.discard(ledger.changes.position)
 
     assert both == [0, 1]
-    assert tables.candidates(asked).tolist() == [1]
+    assert tables.candidates(pod_class).tolist() == [1]
 
 
-def test_a_row_that_became_another_node_is_judged_as_that_one() -> None:
+def test_replaced_node_is_reevaluated() -> None:
     ledger = ledger_of((node("a"), cards(1)), (node("b"), cards(1)))
     tables = tables_of(ledger)
-    asked = classified(pod(gpu=2, gpumem=20000))
-    none = tables.candidates(asked).tolist()
+    pod_class = class_of(pod(gpu=2, gpumem=20000))
+    none = tables.candidates(pod_class).tolist()
 
-    ledger.renew_node(0, node("c"), {"NVIDIA": Inventory("NVIDIA", cards(2))})
-    larger = tables.candidates(asked).tolist()
+    ledger.replace_node(0, node("c"), {"NVIDIA": Inventory("NVIDIA", cards(2))})
+    larger = tables.candidates(pod_class).tolist()
     ledger.vacate(0)
 
     assert (none, larger) == ([], [0])
-    assert tables.candidates(asked).tolist() == []
+    assert tables.candidates(pod_class).tolist() == []

@@ -26,8 +26,8 @@ SHAPE = MigProfile(
 
 def cards(count: int = 2, **fields: Any) -> tuple[Device, ...]:
     return tuple(
-        replace(card(f"GPU-{each}"), index=each, **{"mode": "hami-core", **fields})
-        for each in range(count)
+        replace(card(f"GPU-{index}"), index=index, **{"mode": "hami-core", **fields})
+        for index in range(count)
     )
 
 
@@ -35,30 +35,30 @@ def nvidia(devices: tuple[Device, ...]) -> FamilyDevices:
     return (("NVIDIA", devices),)
 
 
-def outcome(promised: tuple[Device, ...], found: tuple[Device, ...]) -> ComparisonOutcome:
-    return compare_inventory(nvidia(promised), {"NVIDIA": Inventory("NVIDIA", found)}).outcome
+def outcome(expected: tuple[Device, ...], actual: tuple[Device, ...]) -> ComparisonOutcome:
+    return compare_inventory(nvidia(expected), {"NVIDIA": Inventory("NVIDIA", actual)}).outcome
 
 
 def linked(*scores: tuple[int, int]) -> tuple[Device, ...]:
     first, second = cards()
-    one, other = scores[0] if scores else (0, 0)
+    forward, backward = scores[0] if scores else (0, 0)
     return (
-        replace(first, links=((second.id, one),)),
-        replace(second, links=((first.id, other),)),
+        replace(first, links=((second.id, forward),)),
+        replace(second, links=((first.id, backward),)),
     )
 
 
-def test_equal_devices_are_as_promised() -> None:
+def test_equal_devices_are_verified() -> None:
     assert outcome(cards(), cards()) is ComparisonOutcome.VERIFIED
 
 
 def test_ids_health_and_cordons_are_not_compared() -> None:
-    found = tuple(
-        replace(each, id=f"other-{each.index}", is_healthy=False, is_cordoned=True)
-        for each in cards()
+    actual = tuple(
+        replace(device, id=f"other-{device.index}", is_healthy=False, is_cordoned=True)
+        for device in cards()
     )
 
-    assert outcome(cards(), found) is ComparisonOutcome.VERIFIED
+    assert outcome(cards(), actual) is ComparisonOutcome.VERIFIED
 
 
 @pytest.mark.parametrize("field", ["memory_mib", "cores", "slots"])
@@ -83,13 +83,13 @@ def test_fewer_devices_are_a_mismatch_and_more_exceed() -> None:
         {"mig_profiles": (SHAPE,)},
     ],
 )
-def test_what_is_other_is_a_mismatch_even_where_there_is_more(fields: dict[str, Any]) -> None:
-    found = cards(3, memory_mib=90000, **fields)
+def test_different_attribute_is_a_mismatch_even_with_more_capacity(fields: dict[str, Any]) -> None:
+    actual = cards(3, memory_mib=90000, **fields)
 
-    comparison = compare_inventory(nvidia(cards()), {"NVIDIA": Inventory("NVIDIA", found)})
+    comparison = compare_inventory(nvidia(cards()), {"NVIDIA": Inventory("NVIDIA", actual)})
 
     assert comparison.outcome is ComparisonOutcome.MISMATCH
-    assert {each.field for each in comparison.differences} <= {
+    assert {difference.field for difference in comparison.differences} <= {
         "type",
         "mode",
         "numa",
@@ -98,60 +98,60 @@ def test_what_is_other_is_a_mismatch_even_where_there_is_more(fields: dict[str, 
 
 
 def test_a_numa_node_that_is_not_known_is_not_compared() -> None:
-    promised = tuple(with_unknown_numa(each, each.index) for each in cards())
+    expected = tuple(with_unknown_numa(device, device.index) for device in cards())
 
-    assert outcome(promised, cards(numa=7)) is ComparisonOutcome.VERIFIED
+    assert outcome(expected, cards(numa=7)) is ComparisonOutcome.VERIFIED
 
 
-def test_a_plugin_that_registers_no_mode_shares_as_usual() -> None:
+def test_missing_mode_defaults_to_hami_core() -> None:
     assert outcome(cards(), cards(mode="")) is ComparisonOutcome.VERIFIED
     assert outcome(cards(mode="mig"), cards(mode="")) is ComparisonOutcome.MISMATCH
 
 
-def test_scores_are_compared_by_position_where_they_are_promised() -> None:
+def test_link_scores_are_compared_by_position_if_declared() -> None:
     assert outcome(linked((10, 20)), linked((10, 20))) is ComparisonOutcome.VERIFIED
     assert outcome(linked((10, 20)), linked((20, 10))) is ComparisonOutcome.MISMATCH
     assert outcome(cards(), linked((10, 20))) is ComparisonOutcome.VERIFIED
 
 
-def test_a_network_is_compared_where_it_is_promised() -> None:
+def test_network_is_compared_only_if_declared() -> None:
     assert outcome(cards(network=1), cards(network=2)) is ComparisonOutcome.MISMATCH
     assert outcome(cards(), cards(network=2)) is ComparisonOutcome.VERIFIED
 
 
 def test_a_family_that_is_not_described_exceeds() -> None:
-    found = {name: Inventory(name, cards()) for name in ("NVIDIA", "Ascend")}
+    actual = {name: Inventory(name, cards()) for name in ("NVIDIA", "Ascend")}
 
-    assert compare_inventory(nvidia(cards()), found).outcome is ComparisonOutcome.EXCEEDS
+    assert compare_inventory(nvidia(cards()), actual).outcome is ComparisonOutcome.EXCEEDS
 
 
-def test_a_family_that_is_missing_is_waited_for_unless_another_one_differs() -> None:
-    promised = (("NVIDIA", cards()), ("Ascend", cards()))
+def test_missing_family_is_unregistered_unless_another_one_differs() -> None:
+    expected = (("NVIDIA", cards()), ("Ascend", cards()))
 
-    assert compare_inventory(promised, {}).missing == ("NVIDIA", "Ascend")
+    assert compare_inventory(expected, {}).missing == ("NVIDIA", "Ascend")
     assert (
-        compare_inventory(promised, {"NVIDIA": Inventory("NVIDIA", cards())}).outcome
+        compare_inventory(expected, {"NVIDIA": Inventory("NVIDIA", cards())}).outcome
         is ComparisonOutcome.UNREGISTERED
     )
     assert (
-        compare_inventory(promised, {"NVIDIA": Inventory("NVIDIA", cards(1))}).outcome
+        compare_inventory(expected, {"NVIDIA": Inventory("NVIDIA", cards(1))}).outcome
         is ComparisonOutcome.MISMATCH
     )
 
 
-def test_a_registration_that_cannot_be_read_is_told_in_the_words_of_the_parser() -> None:
-    found = compare_inventory(
+def test_malformed_registration_is_reported_with_the_parser_error() -> None:
+    comparison = compare_inventory(
         nvidia(cards()), {"NVIDIA": malformed_registration("NVIDIA", "[0].count is a text")}
     )
 
-    assert found.outcome is ComparisonOutcome.MALFORMED
-    assert "[0].count is a text" in found.text
+    assert comparison.outcome is ComparisonOutcome.MALFORMED
+    assert "[0].count is a text" in comparison.text
 
 
-def test_the_first_difference_is_told_with_position_and_both_values() -> None:
-    found = (cards()[0], replace(cards()[1], memory_mib=5, cores=3))
+def test_first_difference_is_reported_with_position_and_both_values() -> None:
+    actual = (cards()[0], replace(cards()[1], memory_mib=5, cores=3))
 
-    text = compare_inventory(nvidia(cards()), {"NVIDIA": Inventory("NVIDIA", found)}).text
+    text = compare_inventory(nvidia(cards()), {"NVIDIA": Inventory("NVIDIA", actual)}).text
 
     assert text == "NVIDIA device 1: memoryMiB is 5, expected 24576, and 1 more differs"
 
@@ -169,29 +169,27 @@ DEVICES = st.builds(
 )
 LISTS = st.lists(DEVICES, min_size=1, max_size=6).map(
     lambda devices: tuple(
-        replace(each, id=f"d{index}", index=index) for index, each in enumerate(devices)
+        replace(device, id=f"d{index}", index=index) for index, device in enumerate(devices)
     )
 )
 
 
 @given(LISTS)
-def test_what_is_written_is_read_back_as_the_same_promise(devices: tuple[Device, ...]) -> None:
-    written = device_entries(nvidia(devices))
+def test_device_entries_round_trip(devices: tuple[Device, ...]) -> None:
+    entries = device_entries(nvidia(devices))
 
-    back = to_devices(
-        read(written, tuple[DeviceEntry, ...], origin=ORIGIN), origin=ORIGIN, path=("devices",)
+    parsed = to_devices(
+        read(entries, tuple[DeviceEntry, ...], origin=ORIGIN), origin=ORIGIN, path=("devices",)
     )
 
-    assert is_same(back, nvidia(devices))
+    assert is_same(parsed, nvidia(devices))
 
 
 @given(LISTS, LISTS)
-def test_who_exceeds_another_is_not_exceeded_by_it(
-    one: tuple[Device, ...], other: tuple[Device, ...]
-) -> None:
-    there, back = outcome(one, other), outcome(other, one)
+def test_exceeds_is_antisymmetric(first: tuple[Device, ...], second: tuple[Device, ...]) -> None:
+    forward, backward = outcome(first, second), outcome(second, first)
 
-    if there is ComparisonOutcome.VERIFIED:
-        assert back in (ComparisonOutcome.VERIFIED, ComparisonOutcome.MISMATCH)
-    if there is ComparisonOutcome.EXCEEDS:
-        assert back is ComparisonOutcome.MISMATCH
+    if forward is ComparisonOutcome.VERIFIED:
+        assert backward in (ComparisonOutcome.VERIFIED, ComparisonOutcome.MISMATCH)
+    if forward is ComparisonOutcome.EXCEEDS:
+        assert backward is ComparisonOutcome.MISMATCH

@@ -12,223 +12,226 @@ from springtide.model.device import Device
 from springtide.model.device_profile import MISMATCH_TAINT
 from springtide.model.node import Node
 from tests.support.builders.profiles import CARDS
-from tests.support.harness.profile_verifier import NOW_S, READY_S, ProfileCluster, a_node, cards
+from tests.support.harness.profile_verifier import NOW_S, READY_S, ProfileCluster, cards, ready_node
 
-MINE = Taint(key=MISMATCH_TAINT, value="a10", effect="NoSchedule")
-THEIRS = Taint(key=MISMATCH_TAINT, effect="NoSchedule")
+OWN_TAINT = Taint(key=MISMATCH_TAINT, value="a10", effect="NoSchedule")
+FOREIGN_TAINT = Taint(key=MISMATCH_TAINT, effect="NoSchedule")
 
 
-def world(*nodes: Node, **spec: Any) -> ProfileCluster:
+def settled_cluster(*nodes: Node, **spec: Any) -> ProfileCluster:
     """Return a verified cluster with one profile and these nodes."""
-    made = ProfileCluster()
-    made.promise(**spec)
-    made.put(*nodes)
-    made.settle()
-    return made
+    cluster = ProfileCluster()
+    cluster.put_profile(**spec)
+    cluster.put(*nodes)
+    cluster.settle()
+    return cluster
 
 
-def test_a_node_as_promised_verifies_its_profile() -> None:
-    seen = world(a_node())
+def test_matching_node_verifies_its_profile() -> None:
+    cluster = settled_cluster(ready_node())
 
-    assert seen.events() == [("n1", "DeviceProfileVerified")]
-    assert seen.said() == {
+    assert cluster.events() == [("n1", "DeviceProfileVerified")]
+    assert cluster.conditions() == {
         "Valid": ("True", "Accepted"),
         "Verified": ("True", "DeviceProfileVerified"),
         "Degraded": ("False", "AsPromised"),
     }
-    assert seen.status().observed_nodes == 1
-    assert seen.status().verified_nodes == 1
-    assert seen.status().last_verified
-    assert seen.tainted() == []
+    assert cluster.status().observed_nodes == 1
+    assert cluster.status().verified_nodes == 1
+    assert cluster.status().last_verified
+    assert cluster.tainted() == []
 
 
 def test_a_node_with_more_counts_as_verified() -> None:
-    seen = world(a_node(devices=cards(3)))
+    cluster = settled_cluster(ready_node(devices=cards(3)))
 
-    assert seen.events() == [("n1", "DeviceProfileExceeded")]
-    assert seen.said()["Verified"] == ("True", "DeviceProfileExceeded")
-    (_, devices), *_ = seen.status().last_verified
+    assert cluster.events() == [("n1", "DeviceProfileExceeded")]
+    assert cluster.conditions()["Verified"] == ("True", "DeviceProfileExceeded")
+    (_, devices), *_ = cluster.status().last_verified
     assert len(devices) == 2
 
 
 def test_a_node_with_less_is_quarantined_and_degrades_its_profile() -> None:
-    seen = world(a_node("n1"), a_node("n2", cards(1)))
+    cluster = settled_cluster(ready_node("n1"), ready_node("n2", cards(1)))
 
-    assert seen.nodes["n2"].taints == (MINE,)
-    assert seen.tainted() == ["n2"]
-    assert seen.said()["Verified"] == ("False", "DeviceProfileMismatch")
-    assert seen.said()["Degraded"] == ("True", "DeviceProfileMismatch")
-    (mismatch,) = seen.status().mismatches
+    assert cluster.nodes["n2"].taints == (OWN_TAINT,)
+    assert cluster.tainted() == ["n2"]
+    assert cluster.conditions()["Verified"] == ("False", "DeviceProfileMismatch")
+    assert cluster.conditions()["Degraded"] == ("True", "DeviceProfileMismatch")
+    (mismatch,) = cluster.status().mismatches
     assert (mismatch.node, mismatch.message) == (
         "n2",
         "NVIDIA devices: count is 1, expected 2.",
     )
-    assert seen.machine.differing == {"count": 1}
+    assert cluster.verifier.mismatches_by_field == {"count": 1}
 
 
-def test_a_node_that_is_only_reported_stays_open() -> None:
-    seen = world(a_node(devices=cards(1)), onMismatch="Report")
+def test_report_policy_does_not_taint_the_node() -> None:
+    cluster = settled_cluster(ready_node(devices=cards(1)), onMismatch="Report")
 
-    assert seen.events() == [("n1", "DeviceProfileMismatch")]
-    assert seen.tainted() == []
-    assert seen.said()["Verified"] == ("False", "DeviceProfileMismatch")
-    assert seen.said()["Degraded"][0] == "False"
+    assert cluster.events() == [("n1", "DeviceProfileMismatch")]
+    assert cluster.tainted() == []
+    assert cluster.conditions()["Verified"] == ("False", "DeviceProfileMismatch")
+    assert cluster.conditions()["Degraded"][0] == "False"
 
 
-def test_what_nodes_agree_on_is_adopted_and_expected_from_then_on() -> None:
-    seen = world(
-        a_node("n1", cards(memory_mib=8192)),
-        a_node("n2", cards(memory_mib=8192)),
+def test_adopt_policy_adopts_the_devices_that_nodes_agree_on() -> None:
+    cluster = settled_cluster(
+        ready_node("n1", cards(memory_mib=8192)),
+        ready_node("n2", cards(memory_mib=8192)),
         onMismatch="Adopt",
     )
 
-    assert seen.tainted() == []
-    assert seen.said()["Verified"] == ("True", "DeviceProfileAdopted")
-    (_, devices), *_ = seen.status().last_verified
-    assert [each.memory_mib for each in devices] == [8192, 8192]
+    assert cluster.tainted() == []
+    assert cluster.conditions()["Verified"] == ("True", "DeviceProfileAdopted")
+    (_, devices), *_ = cluster.status().last_verified
+    assert [device.memory_mib for device in devices] == [8192, 8192]
 
-    seen.put(a_node("n3"), a_node("n4", cards(memory_mib=8192)))
-    seen.settle()
+    cluster.put(ready_node("n3"), ready_node("n4", cards(memory_mib=8192)))
+    cluster.settle()
 
-    assert ("n3", "DeviceProfileExceeded") in seen.events()
-    assert ("n4", "DeviceProfileVerified") in seen.events()
-    assert seen.status().verified_nodes == 4
+    assert ("n3", "DeviceProfileExceeded") in cluster.events()
+    assert ("n4", "DeviceProfileVerified") in cluster.events()
+    assert cluster.status().verified_nodes == 4
 
 
 def test_nothing_is_adopted_from_nodes_that_do_not_agree() -> None:
-    nodes = [a_node("n1", cards(memory_mib=8192)), a_node("n2", cards(memory_mib=4096))]
+    nodes = [ready_node("n1", cards(memory_mib=8192)), ready_node("n2", cards(memory_mib=4096))]
 
-    seen = world(*nodes, onMismatch="Adopt")
+    cluster = settled_cluster(*nodes, onMismatch="Adopt")
 
-    assert seen.said()["Degraded"] == ("True", "DevicesHeterogeneous")
-    assert seen.status().last_verified == ()
-
-
-def test_the_weakest_is_adopted_where_that_is_enough() -> None:
-    nodes = [a_node("n1", cards(memory_mib=8192)), a_node("n2", cards(memory_mib=4096))]
-
-    seen = world(*nodes, onMismatch="Adopt", homogeneity="Minimum")
-
-    (_, devices), *_ = seen.status().last_verified
-    assert [each.memory_mib for each in devices] == [4096, 4096]
-    assert seen.said()["Verified"] == ("True", "DeviceProfileAdopted")
+    assert cluster.conditions()["Degraded"] == ("True", "DevicesHeterogeneous")
+    assert cluster.status().last_verified == ()
 
 
-def test_a_profile_that_is_changed_is_what_counts_again() -> None:
-    seen = world(a_node(devices=cards(memory_mib=8192)), onMismatch="Adopt")
+def test_minimum_homogeneity_adopts_the_smallest_device() -> None:
+    nodes = [ready_node("n1", cards(memory_mib=8192)), ready_node("n2", cards(memory_mib=4096))]
 
-    seen.promise(devices=[{**CARDS, "memoryMiB": 8000}], onMismatch="Adopt")
-    seen.settle()
+    cluster = settled_cluster(*nodes, onMismatch="Adopt", homogeneity="Minimum")
 
-    assert seen.said()["Verified"] == ("True", "DeviceProfileExceeded")
-    (_, devices), *_ = seen.status().last_verified
-    assert [each.memory_mib for each in devices] == [8000, 8000]
+    (_, devices), *_ = cluster.status().last_verified
+    assert [device.memory_mib for device in devices] == [4096, 4096]
+    assert cluster.conditions()["Verified"] == ("True", "DeviceProfileAdopted")
+
+
+def test_changed_profile_overrides_adopted_devices() -> None:
+    cluster = settled_cluster(ready_node(devices=cards(memory_mib=8192)), onMismatch="Adopt")
+
+    cluster.put_profile(devices=[{**CARDS, "memoryMiB": 8000}], onMismatch="Adopt")
+    cluster.settle()
+
+    assert cluster.conditions()["Verified"] == ("True", "DeviceProfileExceeded")
+    (_, devices), *_ = cluster.status().last_verified
+    assert [device.memory_mib for device in devices] == [8000, 8000]
 
 
 def test_a_registration_that_cannot_be_read_is_a_mismatch() -> None:
-    seen = world(a_node(text="[{"))
+    cluster = settled_cluster(ready_node(text="[{"))
 
-    assert seen.events() == [("n1", "DeviceRegistrationMalformed")]
-    assert seen.tainted() == ["n1"]
-    assert "hami.io/node-nvidia-register" in seen.told[0].message
+    assert cluster.events() == [("n1", "DeviceRegistrationMalformed")]
+    assert cluster.tainted() == ["n1"]
+    assert "hami.io/node-nvidia-register" in cluster.node_events[0].message
 
 
 @pytest.mark.parametrize(
     ("after_s", "reason"), [(599, "AwaitingRegistration"), (600, "DeviceRegistrationTimeout")]
 )
-def test_a_node_has_so_long_from_ready_on_to_register(after_s: float, reason: str) -> None:
-    seen = ProfileCluster()
-    seen.promise()
-    seen.put(a_node(devices=()))
+def test_registration_timeout_starts_when_the_node_is_ready(after_s: float, reason: str) -> None:
+    cluster = ProfileCluster()
+    cluster.put_profile()
+    cluster.put(ready_node(devices=()))
 
-    for command in seen.machine.tick(now_s=READY_S + after_s):
-        seen.perform(command)
+    for command in cluster.verifier.tick(now_s=READY_S + after_s):
+        cluster.execute(command)
 
-    assert seen.said()["Verified"][1] == reason
-    assert seen.tainted() == []
+    assert cluster.conditions()["Verified"][1] == reason
+    assert cluster.tainted() == []
 
 
-def test_a_node_that_registers_after_all_is_as_promised() -> None:
-    seen = ProfileCluster()
-    seen.promise(registrationTimeout="1s")
-    seen.put(a_node(devices=()))
-    seen.settle()
+def test_node_that_registers_late_is_verified() -> None:
+    cluster = ProfileCluster()
+    cluster.put_profile(registrationTimeout="1s")
+    cluster.put(ready_node(devices=()))
+    cluster.settle()
 
-    seen.put(a_node())
-    seen.settle()
+    cluster.put(ready_node())
+    cluster.settle()
 
-    assert [reason for _, reason in seen.events()] == [
+    assert [reason for _, reason in cluster.events()] == [
         "DeviceRegistrationTimeout",
         "DeviceProfileVerified",
     ]
-    assert seen.said()["Degraded"][0] == "False"
+    assert cluster.conditions()["Degraded"][0] == "False"
 
 
-def test_a_node_that_is_not_ready_is_not_judged_and_keeps_its_taint() -> None:
-    seen = world(a_node(taints=(MINE,), is_ready=False))
+def test_not_ready_node_is_not_verified_and_keeps_its_taint() -> None:
+    cluster = settled_cluster(ready_node(taints=(OWN_TAINT,), is_ready=False))
 
-    assert seen.events() == []
-    assert seen.tainted() == ["n1"]
-    assert seen.said()["Verified"] == ("Unknown", "AwaitingRegistration")
+    assert cluster.events() == []
+    assert cluster.tainted() == ["n1"]
+    assert cluster.conditions()["Verified"] == ("Unknown", "AwaitingRegistration")
 
 
 @pytest.mark.parametrize(
-    "mend",
+    "fix",
     [
-        lambda seen: seen.put(replace(a_node(), taints=seen.nodes["n1"].taints)),
-        lambda seen: seen.promise(devices=[{**CARDS, "count": 1}]),
-        lambda seen: seen.promise(onMismatch="Report"),
-        lambda seen: seen.withdraw(),
-        lambda seen: seen.put(
-            replace(a_node(devices=cards(1), labels={}), taints=seen.nodes["n1"].taints)
+        lambda cluster: cluster.put(replace(ready_node(), taints=cluster.nodes["n1"].taints)),
+        lambda cluster: cluster.put_profile(devices=[{**CARDS, "count": 1}]),
+        lambda cluster: cluster.put_profile(onMismatch="Report"),
+        lambda cluster: cluster.delete_profile(),
+        lambda cluster: cluster.put(
+            replace(ready_node(devices=cards(1), labels={}), taints=cluster.nodes["n1"].taints)
         ),
     ],
     ids=["the node", "the promise", "the consequence", "no profile", "another pool"],
 )
-def test_the_taint_goes_once_nothing_is_wrong_any_more(mend: Any) -> None:
-    seen = world(a_node(devices=cards(1)))
-    assert seen.tainted() == ["n1"]
+def test_taint_is_removed_once_the_mismatch_is_fixed(fix: Any) -> None:
+    cluster = settled_cluster(ready_node(devices=cards(1)))
+    assert cluster.tainted() == ["n1"]
 
-    mend(seen)
-    seen.settle()
+    fix(cluster)
+    cluster.settle()
 
-    assert seen.tainted() == []
+    assert cluster.tainted() == []
 
 
-def test_the_taint_of_somebody_else_stays_and_is_not_doubled() -> None:
+def test_foreign_taint_is_kept_and_not_duplicated() -> None:
     other = Taint(key=MISMATCH_TAINT, value="a10", effect="NoExecute")
-    seen = world(a_node("good", taints=(THEIRS, other)), a_node("bad", cards(1), taints=(THEIRS,)))
+    cluster = settled_cluster(
+        ready_node("good", taints=(FOREIGN_TAINT, other)),
+        ready_node("bad", cards(1), taints=(FOREIGN_TAINT,)),
+    )
 
-    assert seen.nodes["good"].taints == (THEIRS, other)
-    assert seen.nodes["bad"].taints == (THEIRS,)
+    assert cluster.nodes["good"].taints == (FOREIGN_TAINT, other)
+    assert cluster.nodes["bad"].taints == (FOREIGN_TAINT,)
 
 
 def test_profiles_that_contradict_each_other_are_not_used_and_taints_stay() -> None:
-    seen = world(a_node(devices=cards(1)))
+    cluster = settled_cluster(ready_node(devices=cards(1)))
 
-    seen.promise("other", devices=[{**CARDS, "count": 4}])
-    seen.settle()
+    cluster.put_profile("other", devices=[{**CARDS, "count": 4}])
+    cluster.settle()
 
-    assert seen.said("a10")["Valid"] == ("False", "Contradicted")
-    assert seen.said("other")["Valid"] == ("False", "Contradicted")
-    assert seen.said("other")["Verified"] == ("Unknown", "NotUsed")
-    assert seen.tainted() == ["n1"]
+    assert cluster.conditions("a10")["Valid"] == ("False", "Contradicted")
+    assert cluster.conditions("other")["Valid"] == ("False", "Contradicted")
+    assert cluster.conditions("other")["Verified"] == ("Unknown", "NotUsed")
+    assert cluster.tainted() == ["n1"]
 
-    seen.withdraw("other")
-    seen.settle()
+    cluster.delete_profile("other")
+    cluster.settle()
 
-    assert seen.said("a10")["Valid"] == ("True", "Accepted")
+    assert cluster.conditions("a10")["Valid"] == ("True", "Accepted")
 
 
-def test_a_node_goes_by_the_profile_that_it_names() -> None:
+def test_node_annotation_selects_its_profile() -> None:
     named = {"springtide.io/device-profile": "named"}
-    seen = ProfileCluster()
-    seen.promise("named", nodeSelector={"matchLabels": {"pool": "b"}})
-    seen.put(a_node(labels={}, annotations=named))
+    cluster = ProfileCluster()
+    cluster.put_profile("named", nodeSelector={"matchLabels": {"pool": "b"}})
+    cluster.put(ready_node(labels={}, annotations=named))
 
-    seen.settle()
+    cluster.settle()
 
-    assert seen.status("named").verified_nodes == 1
+    assert cluster.status("named").verified_nodes == 1
 
 
 @pytest.mark.parametrize(
@@ -238,132 +241,140 @@ def test_a_node_goes_by_the_profile_that_it_names() -> None:
         ({"devices": [{**CARDS, "numa": [0, 1, 2]}]}, "Invalid"),
     ],
 )
-def test_a_profile_of_no_use_says_so_and_decides_nothing(spec: dict[str, Any], reason: str) -> None:
-    seen = world(a_node(devices=cards(1)), **spec)
+def test_invalid_profile_is_marked_invalid_and_has_no_effect(
+    spec: dict[str, Any], reason: str
+) -> None:
+    cluster = settled_cluster(ready_node(devices=cards(1)), **spec)
 
-    assert seen.said()["Valid"] == ("False", reason)
-    assert seen.events() == []
-    assert seen.tainted() == []
-    message = seen.status().conditions[0].message
+    assert cluster.conditions()["Valid"] == ("False", reason)
+    assert cluster.events() == []
+    assert cluster.tainted() == []
+    message = cluster.status().conditions[0].message
     assert "spec.devices" in message
 
 
-def test_a_bad_profile_takes_no_other_one_down() -> None:
-    seen = world(a_node())
+def test_invalid_profile_does_not_affect_other_profiles() -> None:
+    cluster = settled_cluster(ready_node())
 
-    seen.promise("bad", devices=[{**CARDS, "count": 0}])
-    seen.settle()
+    cluster.put_profile("bad", devices=[{**CARDS, "count": 0}])
+    cluster.settle()
 
-    assert seen.said("bad")["Valid"] == ("False", "Invalid")
-    assert seen.said("a10")["Verified"] == ("True", "DeviceProfileVerified")
-
-
-def test_who_starts_anew_says_nothing_again() -> None:
-    seen = world(a_node("n1"), a_node("n2", cards(1)), a_node("n3", text="[{"))
-    told = len(seen.told)
-
-    seen.machine = seen.another()
-    asked = seen.settle(now_s=NOW_S + 3600)
-
-    assert asked == ()
-    assert len(seen.told) == told
+    assert cluster.conditions("bad")["Valid"] == ("False", "Invalid")
+    assert cluster.conditions("a10")["Verified"] == ("True", "DeviceProfileVerified")
 
 
-def test_who_does_not_lead_says_nothing() -> None:
-    seen = ProfileCluster()
-    seen.machine.lead(is_leading=False)
-    seen.promise()
-    seen.put(a_node(devices=cards(1)))
+def test_restart_repeats_no_commands_or_events() -> None:
+    cluster = settled_cluster(
+        ready_node("n1"), ready_node("n2", cards(1)), ready_node("n3", text="[{")
+    )
+    event_count = len(cluster.node_events)
 
-    assert seen.machine.tick(now_s=NOW_S) == ()
+    cluster.verifier = cluster.new_verifier()
+    commands = cluster.settle(now_s=NOW_S + 3600)
+
+    assert commands == ()
+    assert len(cluster.node_events) == event_count
 
 
-def test_what_was_not_performed_is_asked_for_again_after_a_while() -> None:
-    seen = ProfileCluster()
-    seen.promise()
-    seen.put(a_node(devices=cards(1)))
+def test_follower_emits_no_commands() -> None:
+    cluster = ProfileCluster()
+    cluster.verifier.set_leading(is_leading=False)
+    cluster.put_profile()
+    cluster.put(ready_node(devices=cards(1)))
 
-    first = seen.machine.tick(now_s=NOW_S)
+    assert cluster.verifier.tick(now_s=NOW_S) == ()
+
+
+def test_failed_commands_are_retried_after_a_delay() -> None:
+    cluster = ProfileCluster()
+    cluster.put_profile()
+    cluster.put(ready_node(devices=cards(1)))
+
+    first = cluster.verifier.tick(now_s=NOW_S)
     for command in first:
-        seen.machine.failed(command)
-    at_once = seen.machine.tick(now_s=NOW_S + 1)
-    later = seen.machine.tick(now_s=NOW_S + 6)
+        cluster.verifier.on_failure(command)
+    at_once = cluster.verifier.tick(now_s=NOW_S + 1)
+    later = cluster.verifier.tick(now_s=NOW_S + 6)
 
-    assert {type(each) for each in first} >= {Quarantine, WriteStatus}
+    assert {type(command) for command in first} >= {Quarantine, WriteStatus}
     assert at_once == ()
-    assert {type(each) for each in later} == {Quarantine, WriteStatus}
+    assert {type(command) for command in later} == {Quarantine, WriteStatus}
 
 
-def test_news_that_are_none_for_profiles_ask_for_nothing() -> None:
-    seen = world(a_node())
+def test_irrelevant_node_update_emits_no_commands() -> None:
+    cluster = settled_cluster(ready_node())
 
-    seen.put(replace(a_node(), annotations={**a_node().annotations, "hami.io/node-handshake": "x"}))
+    cluster.put(
+        replace(
+            ready_node(), annotations={**ready_node().annotations, "hami.io/node-handshake": "x"}
+        )
+    )
 
-    assert seen.machine.tick(now_s=NOW_S + 1) == ()
-
-
-def test_only_so_many_nodes_are_told_by_name() -> None:
-    nodes = [a_node(f"n{each:02}", cards(1)) for each in range(40)]
-
-    seen = world(*nodes, onMismatch="Report")
-
-    assert seen.status().mismatched_nodes == 40
-    assert len(seen.status().mismatches) == 32
-    assert seen.status().mismatches[0].node == "n00"
+    assert cluster.verifier.tick(now_s=NOW_S + 1) == ()
 
 
-def test_how_nodes_stand_can_be_counted() -> None:
-    seen = world(a_node("n1"), a_node("n2", cards(1)))
+def test_status_lists_a_limited_number_of_mismatches() -> None:
+    nodes = [ready_node(f"n{index:02}", cards(1)) for index in range(40)]
 
-    assert seen.machine.standings() == {
+    cluster = settled_cluster(*nodes, onMismatch="Report")
+
+    assert cluster.status().mismatched_nodes == 40
+    assert len(cluster.status().mismatches) == 32
+    assert cluster.status().mismatches[0].node == "n00"
+
+
+def test_nodes_are_counted_by_verification_state() -> None:
+    cluster = settled_cluster(ready_node("n1"), ready_node("n2", cards(1)))
+
+    assert cluster.verifier.node_counts() == {
         ("a10", VerificationState.VERIFIED): 1,
         ("a10", VerificationState.MISMATCH): 1,
     }
 
 
-def test_a_node_of_the_same_name_is_another_one() -> None:
-    seen = world(a_node(devices=cards(1)))
-    seen.drop("n1")
-    seen.settle()
-    assert seen.status().observed_nodes == 0
+def test_recreated_node_is_treated_as_new() -> None:
+    cluster = settled_cluster(ready_node(devices=cards(1)))
+    cluster.delete_node("n1")
+    cluster.settle()
+    assert cluster.status().observed_nodes == 0
 
-    seen.put(replace(a_node(devices=cards(1)), uid="another"))
-    commands = seen.settle()
+    cluster.put(replace(ready_node(devices=cards(1)), uid="another"))
+    commands = cluster.settle()
 
-    (taint,) = [each for each in commands if isinstance(each, Quarantine)]
+    (taint,) = [command for command in commands if isinstance(command, Quarantine)]
     assert taint.uid == "another"
-    assert not [each for each in commands if isinstance(each, Release)]
+    assert not [command for command in commands if isinstance(command, Release)]
 
 
 def test_a_group_that_drops_to_zero_keeps_what_was_verified() -> None:
-    seen = world(a_node())
+    cluster = settled_cluster(ready_node())
 
-    seen.drop("n1")
-    seen.settle()
+    cluster.delete_node("n1")
+    cluster.settle()
 
-    assert seen.said()["Verified"] == ("Unknown", "NoNodes")
-    assert seen.status().last_verified
+    assert cluster.conditions()["Verified"] == ("Unknown", "NoNodes")
+    assert cluster.status().last_verified
 
 
-def test_devices_that_no_profile_can_promise_are_not_adopted() -> None:
+def test_devices_that_no_profile_can_describe_are_not_adopted() -> None:
     odd: tuple[Device, ...] = cards(1, mode="strange", numa=-1)
 
-    seen = world(a_node(devices=odd), onMismatch="Adopt")
+    cluster = settled_cluster(ready_node(devices=odd), onMismatch="Adopt")
 
-    assert seen.said()["Degraded"] == ("True", "DevicesHeterogeneous")
-    assert 'mode "strange"' in seen.status().conditions[2].message
-    assert seen.status().last_verified == ()
+    assert cluster.conditions()["Degraded"] == ("True", "DevicesHeterogeneous")
+    assert 'mode "strange"' in cluster.status().conditions[2].message
+    assert cluster.status().last_verified == ()
 
 
-def test_a_status_that_does_not_stay_is_not_written_without_end() -> None:
-    seen = ProfileCluster()
-    seen.promise()
-    seen.put(a_node())
+def test_status_that_does_not_persist_is_not_rewritten_endlessly() -> None:
+    cluster = ProfileCluster()
+    cluster.put_profile()
+    cluster.put(ready_node())
 
     writes = 0
     for second in range(120):
-        for command in seen.machine.tick(now_s=NOW_S + second):
+        for command in cluster.verifier.tick(now_s=NOW_S + second):
             writes += isinstance(command, WriteStatus)
-        seen.show("a10")
+        cluster.notify_profile("a10")
 
     assert writes == 2

@@ -19,71 +19,71 @@ SMALL = pod("small", gpu=1, gpumem=8000)
 WHOLE = pod("whole", gpu=1, gpumem=24576, gpucores=100)
 
 
-def found(
+def measure(
     *pods: Pod,
     nodes: Sequence[tuple[Node, Sequence[Device]]],
     running: Sequence[tuple[Pod, int]] = (),
 ) -> tuple[FamilyFragmentation, ...]:
-    """Return the figure for these pods on these nodes, where others run."""
+    """Return the fragmentation for these pods on these nodes, next to the running pods."""
     tables = tables_of(ledger_of(nodes, running))
     classifier = PodClassifier(FAMILIES)
     return measure_fragmentation(typical_shapes(pods, classifier), classifier, tables)
 
 
-def test_all_is_of_use_where_every_device_takes_every_pod() -> None:
-    (answer,) = found(SMALL, WHOLE, nodes=[(node(), cards(2))])
+def test_all_memory_is_usable_if_every_device_fits_every_pod() -> None:
+    (result,) = measure(SMALL, WHOLE, nodes=[(node(), cards(2))])
 
-    assert (answer.free_mib, answer.unusable_mib) == (2 * 24576, 0)
+    assert (result.free_mib, result.unusable_mib) == (2 * 24576, 0)
 
 
-def test_what_is_left_of_a_device_that_refuses_is_of_no_use() -> None:
-    taken = pod("taken", gpu=1, gpumem=10000)
+def test_free_memory_of_a_rejecting_device_is_unusable() -> None:
+    holder = pod("taken", gpu=1, gpumem=10000)
 
-    (answer,) = found(WHOLE, nodes=[(node(), cards(2))], running=[(taken, 0)])
+    (result,) = measure(WHOLE, nodes=[(node(), cards(2))], running=[(holder, 0)])
 
-    assert answer.free_mib == 2 * 24576 - 10000
-    assert answer.unusable_mib == 24576 - 10000
+    assert result.free_mib == 2 * 24576 - 10000
+    assert result.unusable_mib == 24576 - 10000
 
 
 def test_shapes_count_by_their_pods() -> None:
-    taken = pod("taken", gpu=1, gpumem=10000)
+    holder = pod("taken", gpu=1, gpumem=10000)
     pods = (*replicas(3, SMALL), WHOLE)
 
-    (answer,) = found(*pods, nodes=[(node(), cards(1))], running=[(taken, 0)])
+    (result,) = measure(*pods, nodes=[(node(), cards(1))], running=[(holder, 0)])
 
-    assert answer.unusable_mib == pytest.approx((24576 - 10000) / 4)
+    assert result.unusable_mib == pytest.approx((24576 - 10000) / 4)
 
 
-def test_nothing_is_of_use_on_a_node_that_lacks_something_else() -> None:
+def test_memory_is_unusable_on_a_node_that_lacks_cpu() -> None:
     hungry = pod("hungry", cpu=4, gpu=1, gpumem=8000)
 
-    (answer,) = found(hungry, nodes=[(node(cpu=2), cards(2)), (node(cpu=8), cards(1))])
+    (result,) = measure(hungry, nodes=[(node(cpu=2), cards(2)), (node(cpu=8), cards(1))])
 
-    assert answer.unusable_mib == 2 * 24576
+    assert result.unusable_mib == 2 * 24576
 
 
-def test_too_few_devices_are_of_no_use_at_all() -> None:
+def test_memory_is_unusable_on_a_node_with_too_few_devices() -> None:
     pair = pod("pair", gpu=2, gpumem=8000)
 
-    (answer,) = found(pair, nodes=[(node(), cards(1))])
+    (result,) = measure(pair, nodes=[(node(), cards(1))])
 
-    assert answer.unusable_mib == answer.free_mib == 24576
-
-
-def test_pods_without_devices_have_no_say() -> None:
-    assert found(pod("web", cpu=1), nodes=[(node(), cards(1))]) == ()
-
-    (answer,) = found(SMALL, *replicas(9, pod("web", cpu=100)), nodes=[(node(), cards(1))])
-
-    assert answer.unusable_mib == 0
+    assert result.unusable_mib == result.free_mib == 24576
 
 
-def test_devices_that_serve_nobody_have_no_free_memory() -> None:
+def test_pods_without_devices_are_ignored() -> None:
+    assert measure(pod("web", cpu=1), nodes=[(node(), cards(1))]) == ()
+
+    (result,) = measure(SMALL, *replicas(9, pod("web", cpu=100)), nodes=[(node(), cards(1))])
+
+    assert result.unusable_mib == 0
+
+
+def test_unhealthy_devices_have_no_free_memory() -> None:
     broken = replace(card("GPU-1"), is_healthy=False)
 
-    (answer,) = found(SMALL, nodes=[(node(), (card(), broken))])
+    (result,) = measure(SMALL, nodes=[(node(), (card(), broken))])
 
-    assert (answer.free_mib, answer.unusable_mib) == (24576, 0)
+    assert (result.free_mib, result.unusable_mib) == (24576, 0)
 
 
 def test_rare_shapes_are_left_out_and_the_most_frequent_come_first() -> None:
@@ -92,7 +92,7 @@ def test_rare_shapes_are_left_out_and_the_most_frequent_come_first() -> None:
 
     typical = typical_shapes(pods, classifier)
 
-    assert [(each.pod.name, each.count) for each in typical] == [("small-0", 99)]
+    assert [(shape.pod.name, shape.count) for shape in typical] == [("small-0", 99)]
 
 
 def test_there_are_never_more_shapes_than_the_bound() -> None:
@@ -103,7 +103,7 @@ def test_there_are_never_more_shapes_than_the_bound() -> None:
     assert len(typical) == SHAPES_MAX
 
 
-def test_what_is_a_pods_own_makes_no_shape() -> None:
+def test_name_and_priority_do_not_split_shapes() -> None:
     pods = (SMALL, pod("urgent", gpu=1, gpumem=8000, priority=5))
 
     (only,) = typical_shapes(pods, PodClassifier(FAMILIES))

@@ -10,7 +10,7 @@ FIRST = PodOutcome(row=1, devices=(("NVIDIA", (0, 2)),))
 
 
 @pytest.mark.parametrize(
-    ("one", "other", "found"),
+    ("first", "second", "expected"),
     [
         (FIRST, FIRST, None),
         (NOWHERE, NOWHERE, None),
@@ -23,10 +23,10 @@ FIRST = PodOutcome(row=1, devices=(("NVIDIA", (0, 2)),))
         (PodOutcome(row=1), PodOutcome(row=2), OutcomeChange.NODE),
     ],
 )
-def test_the_first_thing_that_differs_counts(
-    one: PodOutcome, other: PodOutcome, found: OutcomeChange | None
+def test_compare_outcomes_returns_the_first_difference(
+    first: PodOutcome, second: PodOutcome, expected: OutcomeChange | None
 ) -> None:
-    assert compare_outcomes(one, other) == found
+    assert compare_outcomes(first, second) == expected
 
 
 def test_a_device_is_named_once_however_many_containers_share_it() -> None:
@@ -35,6 +35,6 @@ def test_a_device_is_named_once_however_many_containers_share_it() -> None:
         ("NPU", ()),
     ]
 
-    found = pod_outcome(7, shares)
+    outcome = pod_outcome(7, shares)
 
-    assert found == PodOutcome(row=7, devices=(("NVIDIA", (1, 3)),))
+    assert outcome == PodOutcome(row=7, devices=(("NVIDIA", (1, 3)),))

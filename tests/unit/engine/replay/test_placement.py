@@ -18,23 +18,23 @@ from tests.support.harness.headroom import ledger_of
 def rows(
     ledger: Ledger, pods: tuple[Pod, ...], order: tuple[TimelineEvent, ...]
 ) -> list[int | None]:
-    """Return the row of every pod that comes, None for those that no node takes."""
-    answers = replay_pods(pods, order, PodClassifier(FAMILIES), tables_of(ledger))
-    return [None if each.placement is None else each.placement.row for each in answers]
+    """Return the row of every arriving pod, or None if it is rejected."""
+    results = replay_pods(pods, order, PodClassifier(FAMILIES), tables_of(ledger))
+    return [None if result.placement is None else result.placement.row for result in results]
 
 
-def test_a_pod_that_nothing_takes_is_refused_and_the_next_one_may_fit() -> None:
+def test_rejected_pod_does_not_block_the_next_one() -> None:
     ledger = ledger_of([(node(cpu=2), ())])
     pods = (pod("a", cpu=1), pod("b", cpu=4), pod("c", cpu=1))
 
-    found = rows(ledger, pods, arrivals_only(3))
+    placed_rows = rows(ledger, pods, arrivals_only(3))
 
-    assert found == [0, None, 0]
+    assert placed_rows == [0, None, 0]
     ledger.check()
     assert sorted(ledger.holdings) == ["default/a", "default/c"]
 
 
-def test_who_goes_makes_room_and_who_was_refused_does_not_come_again() -> None:
+def test_departure_frees_capacity_and_rejected_pods_are_not_retried() -> None:
     ledger = ledger_of([(node(cpu=2), ())])
     pods = replicas(3, pod("web", cpu=2))
     order = (
@@ -45,20 +45,20 @@ def test_who_goes_makes_room_and_who_was_refused_does_not_come_again() -> None:
         TimelineEvent(pod=2),
     )
 
-    found = rows(ledger, pods, order)
+    placed_rows = rows(ledger, pods, order)
 
-    assert found == [0, None, 0]
+    assert placed_rows == [0, None, 0]
     assert list(ledger.holdings) == [pods[2].uid]
 
 
-def test_the_ledger_is_as_the_answer_has_it_while_it_is_looked_at() -> None:
+def test_ledger_reflects_each_result_during_iteration() -> None:
     ledger = ledger_of([(node(), cards(1))])
     pods = replicas(2, pod("gpu", gpu=1, gpumem=10000))
-    answers = replay_pods(pods, arrivals_only(2), PodClassifier(FAMILIES), tables_of(ledger))
+    results = replay_pods(pods, arrivals_only(2), PodClassifier(FAMILIES), tables_of(ledger))
 
-    seen = [int(ledger.devices["NVIDIA"].memory_used[0, 0]) for _ in answers]
+    used_mib = [int(ledger.devices["NVIDIA"].memory_used[0, 0]) for _ in results]
 
-    assert seen == [10000, 20000]
+    assert used_mib == [10000, 20000]
 
 
 def test_usage_counts_devices_that_hold_anything() -> None:
@@ -66,22 +66,22 @@ def test_usage_counts_devices_that_hold_anything() -> None:
     pods = (pod("gpu", gpu=1, gpumem=10000, gpucores=20),)
     rows(ledger, pods, arrivals_only(1))
 
-    (found,) = measure_usage(ledger)
+    (usage,) = measure_usage(ledger)
 
-    assert (found.family, found.devices, found.in_use) == ("NVIDIA", 3, 1)
-    assert (found.memory_mib, found.memory_used_mib) == (3 * 24576, 10000)
-    assert (found.cores, found.cores_used) == (300, 20)
+    assert (usage.family, usage.devices, usage.in_use) == ("NVIDIA", 3, 1)
+    assert (usage.memory_mib, usage.memory_used_mib) == (3 * 24576, 10000)
+    assert (usage.cores, usage.cores_used) == (300, 20)
 
 
-def test_families_without_devices_are_not_told() -> None:
+def test_usage_omits_families_without_devices() -> None:
     assert measure_usage(ledger_of([(node(), ())])) == ()
 
 
-def test_rows_in_use_are_those_of_the_pods_that_are_there() -> None:
+def test_rows_in_use_counts_only_placed_pods() -> None:
     ledger = ledger_of([(node(), ()), (node(), ())], running=[(pod("other"), 1)])
     pods = (pod("a", cpu=1),)
     rows(ledger, pods, arrivals_only(1))
 
-    found = rows_in_use(ledger, ["default/a", "default/gone"])
+    used_rows = rows_in_use(ledger, ["default/a", "default/gone"])
 
-    assert found == {0}
+    assert used_rows == {0}

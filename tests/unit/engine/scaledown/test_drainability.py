@@ -7,7 +7,7 @@ import pytest
 from springtide.engine.scaledown import ScaleDownOptions, check_drain
 from springtide.engine.scaledown.drainability import DO_NOT_DISRUPT, SAFE_TO_EVICT, SAFE_VOLUMES
 from tests.support.builders.manifests import api_object
-from tests.support.builders.scale_down import budget, decoded, running
+from tests.support.builders.scale_down import budget, decoded, running_pod
 
 NOW_S = datetime.fromisoformat("2026-01-15T12:00:00Z").timestamp()
 SCRATCH = [{"name": name, "emptyDir": {}} for name in "abc"]
@@ -16,17 +16,17 @@ IN_JOB = {"scheduling.k8s.io/group-name": "job"}
 
 
 def annotated(annotations, **fields):
-    return running(meta={"annotations": annotations}, **fields)
+    return running_pod(meta={"annotations": annotations}, **fields)
 
 
 def system(created=None, **meta):
     created = created and f"2026-01-15T{created}:00Z"
-    return running(meta={"namespace": "kube-system", "creationTimestamp": created, **meta})
+    return running_pod(meta={"namespace": "kube-system", "creationTimestamp": created, **meta})
 
 
 def deleted(at, grace_s):
     meta = {"deletionTimestamp": f"2026-01-15T{at}Z"}
-    return running(meta=meta, terminationGracePeriodSeconds=grace_s)
+    return running_pod(meta=meta, terminationGracePeriodSeconds=grace_s)
 
 
 def pod_group(minimum):
@@ -36,7 +36,9 @@ def pod_group(minimum):
 
 def with_status(pod=None, *, is_ready=True, **status):
     conditions = [{"type": "Ready", "status": str(is_ready)}]
-    return (pod or running()) | {"status": {"phase": "Running", "conditions": conditions, **status}}
+    return (pod or running_pod()) | {
+        "status": {"phase": "Running", "conditions": conditions, **status}
+    }
 
 
 def undisruptable(value, started):
@@ -49,7 +51,7 @@ def changed_budget(allowed=0, **parts):
 
 
 def labelled(label, **annotations):
-    return running(meta={"labels": {label: "x"}, "annotations": SAFE | annotations})
+    return running_pod(meta={"labels": {label: "x"}, "annotations": SAFE | annotations})
 
 
 ALWAYS_ALLOW = changed_budget(spec={"unhealthyPodEvictionPolicy": "AlwaysAllow"})
@@ -59,27 +61,27 @@ SECOND = changed_budget(5, metadata={"name": "team"})
 LWS = "leaderworkerset.sigs.k8s.io"
 
 CASES = {
-    "D1": ("NotReplicated", running(owner="")),
+    "D1": ("NotReplicated", running_pod(owner="")),
     **{
-        f"D2-{kind}": ("pods", running(owner=kind))
+        f"D2-{kind}": ("pods", running_pod(owner=kind))
         for kind in ("ReplicaSet", "ReplicationController", "StatefulSet")
     },
-    "D2-Job": ("JobRetriesUnknown", running(owner="Job")),
+    "D2-Job": ("JobRetriesUnknown", running_pod(owner="Job")),
     "D2-safe-Job": ("pods", annotated(SAFE, owner="Job")),
     "D3-mirror": ("ignored", annotated({"kubernetes.io/config.mirror": ""})),
-    "D3-daemon": ("daemon_pods", running(owner="DaemonSet")),
+    "D3-daemon": ("daemon_pods", running_pod(owner="DaemonSet")),
     "D4-young": ("UnmovableKubeSystemPod", system("11:30")),
     "D4-old": ("pods", system("10:30")),
     "D4-unknown": ("UnmovableKubeSystemPod", system()),
     "D5-matching": ("pods", system(), budget(1, "kube-system")),
     "D5-other-app": ("UnmovableKubeSystemPod", system(), budget(1, "kube-system", "db")),
     "D5-other-namespace": ("UnmovableKubeSystemPod", system(), budget(1)),
-    "D6-disk": ("LocalStorageRequested", running(volumes=SCRATCH)),
-    "D6-memory": ("pods", running(volumes=[{"name": "a", "emptyDir": {"medium": "Memory"}}])),
+    "D6-disk": ("LocalStorageRequested", running_pod(volumes=SCRATCH)),
+    "D6-memory": ("pods", running_pod(volumes=[{"name": "a", "emptyDir": {"medium": "Memory"}}])),
     "D6-listed": ("pods", annotated({SAFE_VOLUMES: "a,b,c"}, volumes=SCRATCH)),
     "D6-unlisted": ("LocalStorageRequested", annotated({SAFE_VOLUMES: "a,b"}, volumes=SCRATCH)),
-    "D7-exhausted": ("NotEnoughPdb", running(), budget(0)),
-    "D7-allowed": ("pods", running(), budget(1)),
+    "D7-exhausted": ("NotEnoughPdb", running_pod(), budget(0)),
+    "D7-allowed": ("pods", running_pod(), budget(1)),
     "D8-overdue": ("ignored", deleted("11:58:00", 30)),
     "D8-in-grace": ("pods", deleted("11:59:30", 30)),
     "D8-no-grace": ("ignored", deleted("11:59:00", 0)),
@@ -88,23 +90,23 @@ CASES = {
     "D9-system": ("pods", system(annotations=SAFE)),
     "D10-unsafe": ("NotSafeToEvictAnnotation", annotated({SAFE_TO_EVICT: "false"})),
     "D10-completion": ("awaited", annotated({SAFE_TO_EVICT: "on-completion"})),
-    "D11": ("pods", running(owner="") | {"status": {"phase": "Failed"}}),
+    "D11": ("pods", running_pod(owner="") | {"status": {"phase": "Failed"}}),
     "karpenter": ("NotSafeToEvictAnnotation", annotated({DO_NOT_DISRUPT: "true"})),
     "karpenter-duration": ("NotSafeToEvictAnnotation", undisruptable("1h", "11:30")),
     "karpenter-elapsed": ("pods", undisruptable("1h", "10:30")),
     "karpenter-not-started": ("NotSafeToEvictAnnotation", annotated({DO_NOT_DISRUPT: "1h"})),
     "karpenter-false": ("pods", annotated({DO_NOT_DISRUPT: "false"})),
-    "budget-twice": ("MultiplePdbs", running(), budget(5), SECOND),
+    "budget-twice": ("MultiplePdbs", running_pod(), budget(5), SECOND),
     "budget-despite-annotation": ("NotEnoughPdb", annotated(SAFE), budget(0)),
-    "budget-stale": ("NotEnoughPdb", running(), STALE),
+    "budget-stale": ("NotEnoughPdb", running_pod(), STALE),
     "budget-pending-pod": ("pods", with_status(phase="Pending"), budget(0), SECOND),
     "budget-terminating-pod": ("pods", deleted("11:59:30", 30), budget(0)),
     "budget-always-allow": ("pods", with_status(is_ready=False), ALWAYS_ALLOW),
     "budget-always-allow-ready": ("NotEnoughPdb", with_status(), ALWAYS_ALLOW),
     "budget-healthy": ("pods", with_status(is_ready=False), HEALTHY),
     "budget-unhealthy": ("NotEnoughPdb", with_status(is_ready=False), budget(0)),
-    "tolerates-all": ("ToleratesDrain", running(tolerations=[{"operator": "Exists"}])),
-    "tolerates-one": ("pods", running(tolerations=[{"key": "gpu", "operator": "Exists"}])),
+    "tolerates-all": ("ToleratesDrain", running_pod(tolerations=[{"operator": "Exists"}])),
+    "tolerates-one": ("pods", running_pod(tolerations=[{"key": "gpu", "operator": "Exists"}])),
     "leader-worker-set": ("GangMember", labelled(f"{LWS}/name", **{f"{LWS}/size": "2"})),
     "leader-only": ("pods", labelled(f"{LWS}/name", **{f"{LWS}/size": "1"})),
     "job-set": ("GangMember", labelled("jobset.sigs.k8s.io/jobset-name")),
@@ -119,10 +121,12 @@ CASES = {
 @pytest.mark.parametrize("name", CASES)
 def test_a_pod_is_classified(name):
     expected, *objects = CASES[name]
-    found = decoded(objects)
+    cluster = decoded(objects)
 
-    check = check_drain(found.pods, found.budgets, found.pod_groups, ScaleDownOptions(), NOW_S)
+    check = check_drain(
+        cluster.pods, cluster.budgets, cluster.pod_groups, ScaleDownOptions(), NOW_S
+    )
 
-    lists = (each for each in ("pods", "daemon_pods", "awaited") if getattr(check, each))
-    assert len(found.pods) == 1
+    lists = (field for field in ("pods", "daemon_pods", "awaited") if getattr(check, field))
+    assert len(cluster.pods) == 1
     assert (check.blocked.pod_reason if check.blocked else next(lists, "ignored")) == expected

@@ -18,7 +18,7 @@ from springtide.engine.scaledown.eligibility import EligibilityChecker
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.scale_down import scale_down_input
 from tests.support.builders.gpu_clusters import GPU, dra_node, hami_node, node_groups, plain_node
-from tests.support.builders.scale_down import decoded, on_card, running
+from tests.support.builders.scale_down import decoded, pod_on_card, running_pod
 from tools.replay.autoscaler_scale_down import listed_difference, replay_scale_down
 
 RECORDING = Path(__file__).parents[3] / "recorded" / "autoscaler" / "scale-down.jsonl.gz"
@@ -28,8 +28,8 @@ HUGE_INIT = [{"name": "init", "resources": {"requests": {"cpu": "50", "memory": 
 
 
 def cluster_of(*objects, **group):
-    found = decoded([node_groups(a=group), *objects])
-    return scale_down_input(build_cluster_state(found), found)
+    decoded_input = decoded([node_groups(a=group), *objects])
+    return scale_down_input(build_cluster_state(decoded_input), decoded_input)
 
 
 def test_decisions_match_the_recordings():
@@ -37,27 +37,31 @@ def test_decisions_match_the_recordings():
         cases = [json.loads(line) for line in list(lines)[::5]]
 
     failed = [
-        each["id"] for each in cases if replay_scale_down(each) and not listed_difference(each)
+        case["id"] for case in cases if replay_scale_down(case) and not listed_difference(case)
     ]
 
     assert (len(cases), failed) == (105, [])
 
 
 UTILIZATION = {
-    "U1": (0.2, NODE, running()),
+    "U1": (0.2, NODE, running_pod()),
     "U2": (None, plain_node("a-1", {"memory": 0})),
-    "U3": (0.25, NODE, running(resources={"memory": 400_000}, owner="DaemonSet")),
+    "U3": (0.25, NODE, running_pod(resources={"memory": 400_000}, owner="DaemonSet")),
     "U4": (
         2 / 9,
         NODE,
-        running(resources=SMALL, meta={"annotations": {"kubernetes.io/config.mirror": ""}}),
+        running_pod(resources=SMALL, meta={"annotations": {"kubernetes.io/config.mirror": ""}}),
     ),
-    "U5": (0.2, NODE, running(resources=SMALL, meta={"deletionTimestamp": "1970-01-01T00:00:00Z"})),
-    "U6": (1.0, plain_node("a-1", {GPU: 1}), running(resources={GPU: 1})),
+    "U5": (
+        0.2,
+        NODE,
+        running_pod(resources=SMALL, meta={"deletionTimestamp": "1970-01-01T00:00:00Z"}),
+    ),
+    "U6": (1.0, plain_node("a-1", {GPU: 1}), running_pod(resources={GPU: 1})),
     "U7": (0.0, plain_node("a-1", labels={"nvidia.com/gpu.present": "true"})),
-    "U8": (50.2, NODE, running(resources=SMALL, initContainers=HUGE_INIT)),
-    "device-memory": (0.5, hami_node("a-1", 2), on_card("web", "a-1", 24576)),
-    "device-cores": (0.8, hami_node("a-1", 1), on_card("web", "a-1", 1000, cores=80)),
+    "U8": (50.2, NODE, running_pod(resources=SMALL, initContainers=HUGE_INIT)),
+    "device-memory": (0.5, hami_node("a-1", 2), pod_on_card("web", "a-1", 24576)),
+    "device-cores": (0.8, hami_node("a-1", 1), pod_on_card("web", "a-1", 1000, cores=80)),
     "unclaimed-dra-devices": (0.0, *dra_node("a-1", 2)),
 }
 
@@ -65,7 +69,7 @@ UTILIZATION = {
 @pytest.mark.parametrize("name", UTILIZATION)
 def test_utilization_is_that_of_the_busiest_resource(name):
     expected, *objects = UTILIZATION[name]
-    cluster = cluster_of(*objects, *(running(each, resources=SMALL) for each in "xy"))
+    cluster = cluster_of(*objects, *(running_pod(pod_name, resources=SMALL) for pod_name in "xy"))
     options = ScaleDownOptions(ignores_daemon_sets=True, ignores_mirror_pods=True)
 
     used = EligibilityChecker(cluster, options, 600).utilization("a-1")
@@ -73,15 +77,17 @@ def test_utilization_is_that_of_the_busiest_resource(name):
     assert (used and used.fraction) == pytest.approx(expected)
 
 
-@pytest.mark.parametrize(("pods", "removed"), [([], ["a-1"]), ([on_card("job", "a-1", 14746)], [])])
+@pytest.mark.parametrize(
+    ("pods", "removed"), [([], ["a-1"]), ([pod_on_card("job", "a-1", 14746)], [])]
+)
 def test_fc_050_only_devices_keep_an_accelerator_node(pods, removed):
-    daemon = running(resources={"cpu": 20}, owner="DaemonSet")
+    daemon = running_pod(resources={"cpu": 20}, owner="DaemonSet")
     planner = ScaleDownPlanner(ScaleDownOptions())
 
     planner.update(cluster_of(hami_node("a-1", 1), hami_node("spare", 1), daemon, *pods), 0)
 
     assert planner.deletable(600) == []
-    assert [each.node for each in planner.deletable(601)] == removed
+    assert [removal.node for removal in planner.deletable(601)] == removed
 
 
 @pytest.mark.parametrize(
@@ -98,7 +104,7 @@ def test_fc_050_only_devices_keep_an_accelerator_node(pods, removed):
     ],
 )
 def test_budgets_limit_parallel_removals(candidates, in_progress, expected):
-    pods, options = decoded([running()]).pods, ScaleDownOptions(drain_parallelism_max=5)
+    pods, options = decoded([running_pod()]).pods, ScaleDownOptions(drain_parallelism_max=5)
 
     def removals(counts):
         return [
@@ -108,14 +114,14 @@ def test_budgets_limit_parallel_removals(candidates, in_progress, expected):
 
     chosen = within_budgets(removals(candidates), removals(in_progress), {"x", "y"}, options)
 
-    assert Counter(each.group for each in chosen) == expected
+    assert Counter(removal.group for removal in chosen) == expected
 
 
 def test_q8_part_of_an_atomic_group_is_not_deleted():
     nodes = [plain_node(f"a-{index}") for index in range(4)]
     planner = ScaleDownPlanner(ScaleDownOptions())
 
-    planner.update(cluster_of(*nodes, running(owner=""), zeroOrMax=True), 0)
+    planner.update(cluster_of(*nodes, running_pod(owner=""), zeroOrMax=True), 0)
 
     assert (len(planner.unneeded), planner.deletable(601)) == (3, [])
 
@@ -123,7 +129,7 @@ def test_q8_part_of_an_atomic_group_is_not_deleted():
 def test_two_nodes_never_count_on_the_same_free_card():
     names = ("a-1", "a-2", "a-3")
     cluster = cluster_of(
-        *(hami_node(name, 1) for name in names), *(on_card(name, name, 12000) for name in names)
+        *(hami_node(name, 1) for name in names), *(pod_on_card(name, name, 12000) for name in names)
     )
     before = dict(cluster.tables.ledger.holdings)
 
@@ -134,12 +140,12 @@ def test_two_nodes_never_count_on_the_same_free_card():
 def test_pods_stuck_in_termination_do_not_keep_a_dead_device_node():
     node = hami_node("a-1", 1)
     node["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    stuck = on_card("job", "a-1", 24000, meta={"deletionTimestamp": "1970-01-01T00:00:00Z"})
+    stuck = pod_on_card("job", "a-1", 24000, meta={"deletionTimestamp": "1970-01-01T00:00:00Z"})
     cluster, planner = cluster_of(node, stuck), ScaleDownPlanner(ScaleDownOptions())
 
     planner.update(cluster, 600)
 
-    assert [each.node for each in planner.deletable(1801)] == ["a-1"]
+    assert [removal.node for removal in planner.deletable(1801)] == ["a-1"]
     assert not immovable_nodes(cluster, ScaleDownOptions(), 600)
 
 
@@ -152,7 +158,7 @@ def test_pods_stuck_in_termination_do_not_keep_a_dead_device_node():
     ],
 )
 def test_gang_members_and_replicas_are_immovable_although_they_fit_elsewhere(annotations, expected):
-    pod = on_card("web", "a-1", 1000)
+    pod = pod_on_card("web", "a-1", 1000)
     pod["metadata"]["annotations"] |= annotations
     cluster = cluster_of(hami_node("a-1", 1), hami_node("spare", 1), pod)
 

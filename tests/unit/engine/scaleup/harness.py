@@ -38,32 +38,41 @@ class NamedGroupExpander:
 
     name = "only"
 
-    def __init__(self, wanted: str) -> None:
-        self._wanted = wanted
+    def __init__(self, group_name: str) -> None:
+        self._group_name = group_name
 
-    def judge(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
-        return [OptionVerdict(each, each.group.name == self._wanted, "named") for each in options]
+    def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
+        return [
+            OptionVerdict(option, option.group.name == self._group_name, "named")
+            for option in options
+        ]
 
 
 def candidate(
     name: str,
-    of: Node | Rejection,
+    base: Node | Rejection,
     *,
     size: int = 1,
     min_size: int = 0,
     max_size: int = 10,
     is_zero_or_max: bool = False,
-    closed: Rejection | None = None,
+    blocked_by: Rejection | None = None,
 ) -> CandidateGroup:
     """Return a group with a template of this node, or why there is none."""
-    made = NodeGroup(name=name, min_size=min_size, max_size=max_size, is_zero_or_max=is_zero_or_max)
-    known: NodeTemplate | Rejection = of if isinstance(of, Rejection) else template(of)
-    if isinstance(known, NodeTemplate):
+    group = NodeGroup(
+        name=name, min_size=min_size, max_size=max_size, is_zero_or_max=is_zero_or_max
+    )
+    node_template: NodeTemplate | Rejection = (
+        base if isinstance(base, Rejection) else template(base)
+    )
+    if isinstance(node_template, NodeTemplate):
         named = replace(
-            known.node, name=f"template-{name}", labels={**known.node.labels, "pool": name}
+            node_template.node,
+            name=f"template-{name}",
+            labels={**node_template.node.labels, "pool": name},
         )
-        known = replace(known, group=made, node=named)
-    return CandidateGroup(group=made, size=size, template=known, closed=closed)
+        node_template = replace(node_template, group=group, node=named)
+    return CandidateGroup(group=group, size=size, template=node_template, blocked_by=blocked_by)
 
 
 def run_decision(
@@ -73,59 +82,59 @@ def run_decision(
     existing: Sequence[Node] = (),
     choose: str = "",
     bounds: ScaleUpLimits | None = None,
-    **manner: Any,
+    **option_args: Any,
 ) -> ScaleUpDecision:
     """Return the decision. `choose` names the winning group; the default is the first."""
-    how, limits = ScaleUpOptions(**manner), bounds or ScaleUpLimits()
+    options, limits = ScaleUpOptions(**option_args), bounds or ScaleUpLimits()
     ledger = Ledger()
-    for index, each in enumerate(existing):
-        ledger.add_node(each, name=f"n{index}")
+    for index, existing_node in enumerate(existing):
+        ledger.add_node(existing_node, name=f"n{index}")
     overlay = Overlay(ledger)
-    waiting = batch_pods(pending, PodClassifier(FAMILIES))
+    batches = batch_pods(pending, PodClassifier(FAMILIES))
     tables = tables_of(ledger)
-    starts = {
-        each.group.name: prepare_estimate(
-            each.template, tables, overlay, [batch.pod_class for batch in waiting]
+    contexts = {
+        entry.group.name: prepare_estimate(
+            entry.template, tables, overlay, [batch.pod_class for batch in batches]
         )
-        for each in candidates
-        if isinstance(each.template, NodeTemplate)
+        for entry in candidates
+        if isinstance(entry.template, NodeTemplate)
     }
-    asked = [
-        replace(each, verdicts=starts[each.group.name].verdicts)
-        if each.group.name in starts
-        else each
-        for each in candidates
+    evaluated = [
+        replace(entry, rejections=contexts[entry.group.name].rejections)
+        if entry.group.name in contexts
+        else entry
+        for entry in candidates
     ]
 
     def estimator(
-        of: CandidateGroup, helped: Sequence[Any], similar: Sequence[CandidateGroup]
+        group: CandidateGroup, helped: Sequence[Any], similar: Sequence[CandidateGroup]
     ) -> NodeEstimate:
-        bounded = build_limiter(
-            of, similar, bounds=limits, node_count=len(existing), clock=ManualClock()
+        limiter = build_limiter(
+            group, similar, bounds=limits, node_count=len(existing), clock=ManualClock()
         )
         with overlay.trial():
-            return estimate(helped, starts[of.group.name], bounded)
+            return estimate(helped, contexts[group.group.name], limiter)
 
     chain: list[Expander] = [NamedGroupExpander(choose)] if choose else []
-    scene = ScaleUpInput(
-        candidates=asked,
-        waiting=waiting,
+    scale_up_input = ScaleUpInput(
+        candidates=evaluated,
+        pending=batches,
         tracker=build_tracker(ledger, limits.quotas),
         node_count=len(existing),
         estimator=estimator,
         bounds=limits,
-        manner=how,
+        options=options,
     )
-    return decide(scene, chain)
+    return decide(scale_up_input, chain)
 
 
 def sizes(decision: ScaleUpDecision) -> dict[str, int]:
     """Return the new size of each scaled-up group."""
-    return {growth.name: growth.size_after for growth in decision.growths}
+    return {scale_up.name: scale_up.size_after for scale_up in decision.scale_ups}
 
 
 def names(pods: Sequence[Pod]) -> list[str]:
-    return [each.name for each in pods]
+    return [pod.name for pod in pods]
 
 
 def counts(decision: ScaleUpDecision) -> list[tuple[str, int]]:
@@ -140,17 +149,17 @@ def quota(**limits: int) -> ScaleUpLimits:
 
 def sized(
     name: str,
-    of: NodeTemplate | Rejection,
+    base: NodeTemplate | Rejection,
     *,
     size: int = 0,
     max_size: int = 10,
     min_size: int = 0,
     is_zero_or_max: bool = False,
 ) -> SizedGroup:
-    asked = NodeGroup(
+    group = NodeGroup(
         name=name, max_size=max_size, min_size=min_size, is_zero_or_max=is_zero_or_max
     )
-    if isinstance(of, NodeTemplate):
-        named = replace(of.node, name=f"template-node-for-{name}")
-        of = replace(of, group=asked, node=named)
-    return SizedGroup(group=asked, size=size, template=of)
+    if isinstance(base, NodeTemplate):
+        named = replace(base.node, name=f"template-node-for-{name}")
+        base = replace(base, group=group, node=named)
+    return SizedGroup(group=group, size=size, template=base)

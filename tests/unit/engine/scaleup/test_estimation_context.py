@@ -10,24 +10,24 @@ from tests.support.builders.records import node, pod, spread
 from tests.support.harness.estimator import batched, tables_of, template
 
 
-def started(agent: InterPodConstraints, waiting: InterPodConstraints) -> EstimationContext:
+def build_context(agent: InterPodConstraints, pending: InterPodConstraints) -> EstimationContext:
     overlay = Overlay(Ledger())
-    (batch,) = batched([[pod("waiting", cpu=1, neighbours=waiting)]])
-    of = template(node(cpu=4), pods=[pod("agent", cpu=1, neighbours=agent)])
-    return prepare_estimate(of, tables_of(overlay.ledger), overlay, [batch.pod_class])
+    (batch,) = batched([[pod("waiting", cpu=1, neighbours=pending)]])
+    base = template(node(cpu=4), pods=[pod("agent", cpu=1, neighbours=agent)])
+    return prepare_estimate(base, tables_of(overlay.ledger), overlay, [batch.pod_class])
 
 
 def test_a_new_node_holds_what_the_pods_of_its_template_take() -> None:
-    start = started(NO_INTER_POD_CONSTRAINTS, NO_INTER_POD_CONSTRAINTS)
+    context = build_context(NO_INTER_POD_CONSTRAINTS, NO_INTER_POD_CONSTRAINTS)
 
-    row = start.add("new")
+    row = context.add("new")
 
-    assert start.overlay.ledger.resources.free(row)["cpu"] == 3000
-    start.overlay.ledger.check()
+    assert context.overlay.ledger.resources.free(row)["cpu"] == 3000
+    context.overlay.ledger.check()
 
 
 @pytest.mark.parametrize(
-    ("agent", "waiting", "is_seen"),
+    ("agent", "pending", "is_indexed"),
     [
         (NO_INTER_POD_CONSTRAINTS, NO_INTER_POD_CONSTRAINTS, False),
         (NO_INTER_POD_CONSTRAINTS, spread("zone"), True),
@@ -35,13 +35,13 @@ def test_a_new_node_holds_what_the_pods_of_its_template_take() -> None:
     ],
     ids=["nobody looks", "the waiting pod looks", "the own pod looks"],
 )
-def test_pods_of_new_nodes_show_themselves_only_where_somebody_looks(
+def test_template_pods_are_indexed_only_with_inter_pod_constraints(
     agent: InterPodConstraints,
-    waiting: InterPodConstraints,
-    is_seen: bool,  # noqa: FBT001 - a case
+    pending: InterPodConstraints,
+    is_indexed: bool,  # noqa: FBT001 - a case
 ) -> None:
-    start = started(agent, waiting)
+    context = build_context(agent, pending)
 
-    start.add("new")
+    context.add("new")
 
-    assert bool(start.overlay.ledger.presences.content()) is is_seen
+    assert bool(context.overlay.ledger.pod_index.content()) is is_indexed

@@ -31,9 +31,9 @@ OLD = node(
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
-    """One published case: a template, batches of pods, and how many nodes and pods come of it."""
+    """One upstream case: a template, batches of pods, and the expected node and pod counts."""
 
-    of: Node
+    base: Node
     items: Sequence[Sequence[Pod]]
     nodes_max: int = 0
     nodes: int
@@ -45,11 +45,11 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
         overlay.add_node(OLD)
         items = batched(self.items)
         classes = [batch.pod_class for batch in items]
-        start = prepare_estimate(template(self.of), tables_of(overlay.ledger), overlay, classes)
+        context = prepare_estimate(template(self.base), tables_of(overlay.ledger), overlay, classes)
         with overlay.trial():
-            answer = estimate(items, start, limiter(self.nodes_max), fastpath=fastpath)
+            result = estimate(items, context, limiter(self.nodes_max), fastpath=fastpath)
         overlay.ledger.check()
-        return answer
+        return result
 
 
 def mars(*, cpu: Amount, memory: int, pods: int = 10) -> Node:
@@ -66,7 +66,7 @@ def estimatees(
     neighbours: InterPodConstraints = NO_INTER_POD_CONSTRAINTS,
     ports: Sequence[int] = (),
 ) -> tuple[Pod, ...]:
-    made = pod(
+    prototype = pod(
         name,
         cpu=cpu,
         memory=memory,
@@ -74,7 +74,7 @@ def estimatees(
         neighbours=neighbours,
         ports=ports,
     )
-    return replicas(count, made)
+    return replicas(count, prototype)
 
 
 SMALL = estimatees(10, "50m", name="small")
@@ -82,44 +82,44 @@ LARGE = estimatees(10, "500m", "1000Mi", name="large")
 
 ROWS = {
     "E1 two of three thirds": Row(
-        of=mars(cpu=1, memory=2000), items=[estimatees(10, "350m", "1000Mi")], nodes=5, placed=10
+        base=mars(cpu=1, memory=2000), items=[estimatees(10, "350m", "1000Mi")], nodes=5, placed=10
     ),
     "E2 the number of pods counts": Row(
-        of=mars(cpu=10, memory=20000), items=[estimatees(20, "10m", "100Mi")], nodes=2, placed=20
+        base=mars(cpu=10, memory=20000), items=[estimatees(20, "10m", "100Mi")], nodes=2, placed=20
     ),
     "E3 one host port a node": Row(
-        of=mars(cpu=1, memory=5000),
+        base=mars(cpu=1, memory=5000),
         items=[estimatees(8, "200m", ports=[5555])],
         nodes=8,
         placed=8,
     ),
     "E4 at most five nodes": Row(
-        of=mars(cpu=1, memory=5000),
+        base=mars(cpu=1, memory=5000),
         items=[estimatees(20, "500m", "1000Mi")],
         nodes_max=5,
         nodes=5,
         placed=10,
     ),
     "E6 two more on a node": Row(
-        of=mars(cpu=1, memory=5000),
+        base=mars(cpu=1, memory=5000),
         items=[estimatees(8, "200m", 200, neighbours=spread(HOSTNAME_LABEL, skew=2))],
         nodes=4,
         placed=8,
     ),
     "E7 two more in a zone": Row(
-        of=mars(cpu=1, memory=5000),
+        base=mars(cpu=1, memory=5000),
         items=[estimatees(8, "20m", 100, neighbours=spread("zone", skew=2))],
         nodes=1,
         placed=2,
     ),
     "E8 at least three nodes": Row(
-        of=mars(cpu=1, memory=5000),
+        base=mars(cpu=1, memory=5000),
         items=[estimatees(12, "20m", 100, neighbours=spread(HOSTNAME_LABEL, domains_min=3))],
         nodes=3,
         placed=12,
     ),
     "B1 fifty thousand small and a thousand large": Row(
-        of=mars(cpu=1, memory=5000, pods=100),
+        base=mars(cpu=1, memory=5000, pods=100),
         items=[estimatees(50_000, "50m", "100Mi"), estimatees(1_000, "95m", "190Mi", name="large")],
         nodes_max=3_000,
         nodes=2_595,
@@ -130,17 +130,17 @@ ONE_BATCH = {name: row for name, row in ROWS.items() if len(row.items) == 1}
 
 
 @pytest.mark.parametrize("row", ROWS.values(), ids=ROWS.keys())
-def test_so_many_nodes_take_so_many_pods(row: Row) -> None:
-    answer = row.estimate()
+def test_node_and_pod_counts_match_upstream(row: Row) -> None:
+    result = row.estimate()
 
-    assert (answer.node_count + len(answer.elsewhere), len(answer.placed)) == (
+    assert (result.node_count + len(result.on_existing), len(result.placed)) == (
         row.nodes,
         row.placed,
     )
 
 
 @pytest.mark.parametrize("row", ONE_BATCH.values(), ids=[f"E9 {name}" for name in ONE_BATCH])
-def test_counting_instead_of_packing_makes_no_difference(row: Row) -> None:
+def test_fastpath_matches_packing(row: Row) -> None:
     packed, counted = row.estimate(), row.estimate(fastpath=True)
 
     assert (counted.node_count, counted.placed) == (packed.node_count, packed.placed)
@@ -148,15 +148,15 @@ def test_counting_instead_of_packing_makes_no_difference(row: Row) -> None:
 
 def test_e5_large_pods_take_the_permitted_nodes_first() -> None:
     row = Row(
-        of=mars(cpu=1, memory=5000, pods=2), items=[SMALL, LARGE], nodes_max=5, nodes=5, placed=10
+        base=mars(cpu=1, memory=5000, pods=2), items=[SMALL, LARGE], nodes_max=5, nodes=5, placed=10
     )
 
-    answer = row.estimate()
+    result = row.estimate()
 
-    assert answer.node_count == row.nodes
-    assert answer.placed == LARGE
-    assert answer.left == SMALL
-    assert answer.is_limited
+    assert result.node_count == row.nodes
+    assert result.placed == LARGE
+    assert result.unplaced == SMALL
+    assert result.is_limited
 
 
 @pytest.mark.parametrize(
@@ -189,7 +189,7 @@ def test_the_batch_that_saves_most_is_counted(
     [spread(HOSTNAME_LABEL), spread("zone"), anti_affinity_to("zone", "a")],
     ids=["E13 spread", "E13 zonal spread", "E13 zonal anti-affinity"],
 )
-def test_pods_that_look_beyond_their_node_are_never_merely_counted(
+def test_pods_with_cross_node_constraints_never_use_the_fastpath(
     neighbours: InterPodConstraints,
 ) -> None:
     items = batched([estimatees(3, "10m", neighbours=neighbours)])
@@ -214,41 +214,41 @@ def test_pods_that_look_beyond_their_node_are_never_merely_counted(
         ),
     ],
 )
-def test_so_many_nodes_are_permitted(
+def test_limiter_permits_nodes_up_to_its_thresholds(
     thresholds: Sequence[EstimationThreshold], granted: list[int]
 ) -> None:
-    asked = EstimationLimiter(thresholds, ManualClock())
+    node_limiter = EstimationLimiter(thresholds, ManualClock())
 
-    assert [asked.permit() for _ in granted] == granted
+    assert [node_limiter.permit() for _ in granted] == granted
 
 
 def test_l4_nothing_is_permitted_after_the_time_until_a_reset() -> None:
     clock = ManualClock()
-    asked = EstimationLimiter([EstimationThreshold(20, 5.0)], clock)
+    node_limiter = EstimationLimiter([EstimationThreshold(20, 5.0)], clock)
     clock.now_s = 10.0
 
-    late = asked.permit()
-    asked.reset()
+    late = node_limiter.permit()
+    node_limiter.reset()
 
     assert late == 0
-    assert asked.permit() == 1
+    assert node_limiter.permit() == 1
 
 
 def test_l5_a_reset_forgets_what_was_granted() -> None:
-    asked = EstimationLimiter([EstimationThreshold(2)], ManualClock())
-    granted = [asked.permit() for _ in range(3)]
+    node_limiter = EstimationLimiter([EstimationThreshold(2)], ManualClock())
+    granted = [node_limiter.permit() for _ in range(3)]
 
-    asked.reset()
+    node_limiter.reset()
 
     assert granted == [1, 1, 0]
-    assert asked.permit() == 1
-    assert asked.granted == 1
+    assert node_limiter.permit() == 1
+    assert node_limiter.granted == 1
 
 
 @pytest.mark.parametrize(
-    ("one", "other", "expected"),
+    ("first", "second", "expected"),
     [(0, 5, 5), (5, 0, 5), (5, 3, 3), (-1, 7, -1), (7, -1, -1), (-1, 0, -1), (0, 0, 0)],
     ids=lambda value: f"L6 {value}",
 )
-def test_the_tighter_of_two_bounds_holds(one: int, other: int, expected: int) -> None:
-    assert tightest(one, other) == expected
+def test_the_tighter_of_two_bounds_holds(first: int, second: int, expected: int) -> None:
+    assert tightest(first, second) == expected

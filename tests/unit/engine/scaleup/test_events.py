@@ -5,27 +5,27 @@ from springtide.engine.scaleup.events import not_triggered_message, triggered_me
 from springtide.model.rejection import Rejection
 
 
-def refusal(*reasons: str) -> Rejection:
+def rejection(*reasons: str) -> Rejection:
     return Rejection(rule="rule", reasons=reasons)
 
 
-def test_a_pod_that_is_helped_is_told_which_groups_grow() -> None:
-    growths = [
+def test_triggered_message_lists_the_scaled_up_groups() -> None:
+    scale_ups = [
         (GroupScaleUp(name="a", size_before=5, size_after=9), 15),
         (GroupScaleUp(name="c", size_before=0, size_after=1), 9),
     ]
 
-    text = triggered_message(growths)
+    text = triggered_message(scale_ups)
 
     assert text == "pod triggered scale-up: [{a 5->9 (max: 15)} {c 0->1 (max: 9)}]"
 
 
-def test_a_pod_that_is_not_helped_is_told_how_many_groups_have_which_reason() -> None:
+def test_not_triggered_message_counts_groups_per_reason() -> None:
     text = not_triggered_message(
         [
-            refusal("Insufficient memory", "Insufficient cpu"),
-            refusal("in backoff after failed scale-up"),
-            refusal("Insufficient memory"),
+            rejection("Insufficient memory", "Insufficient cpu"),
+            rejection("in backoff after failed scale-up"),
+            rejection("Insufficient memory"),
         ]
     )
 
@@ -36,12 +36,12 @@ def test_a_pod_that_is_not_helped_is_told_how_many_groups_have_which_reason() ->
 
 
 def test_groups_without_a_reason_leave_the_text_empty() -> None:
-    assert not_triggered_message([refusal()]) == "pod didn't trigger scale-up: "
+    assert not_triggered_message([rejection()]) == "pod didn't trigger scale-up: "
 
 
 def test_groups_are_counted_and_not_their_devices() -> None:
     text = not_triggered_message(
-        [refusal("8/8 CardInsufficientMemory"), refusal("2/4 CardInsufficientMemory")]
+        [rejection("8/8 CardInsufficientMemory"), rejection("2/4 CardInsufficientMemory")]
     )
 
     assert text == "pod didn't trigger scale-up: 2 CardInsufficientMemory"

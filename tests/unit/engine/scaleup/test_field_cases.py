@@ -27,7 +27,7 @@ from tests.support.builders.records import card, cards, group, node, pod, replic
 from tests.support.harness.estimator import FAMILIES, ManualClock, run_estimate, tables_of, template
 
 
-class First:
+class FirstChoiceRng:
     """An RNG that always picks the first choice."""
 
     def choice_index(self, count: int) -> int:
@@ -36,7 +36,7 @@ class First:
         return 0
 
 
-def planned(
+def run_plan(
     *,
     groups: Sequence[NodeGroup],
     pending: Sequence[Pod],
@@ -45,22 +45,22 @@ def planned(
     profiles: Sequence[DeviceProfile] = (),
     pod_groups: Sequence[PodGroup] = (),
 ) -> PlanReport:
-    found = DecodedInput(
+    decoded = DecodedInput(
         nodes=tuple(nodes),
         pods=(*running, *pending),
         groups=tuple(groups),
         profiles=tuple(profiles),
         pod_groups=tuple(pod_groups),
     )
-    return run(found, PlanRequest(), clock=ManualClock(), rng=First())
+    return run(decoded, PlanRequest(), clock=ManualClock(), rng=FirstChoiceRng())
 
 
 def sizes(report: PlanReport) -> dict[str, tuple[int, int]]:
-    return {each.name: (each.size_before, each.size_after) for each in report.groups}
+    return {entry.name: (entry.size_before, entry.size_after) for entry in report.groups}
 
 
 def report_of(report: PlanReport, name: str) -> GroupReport:
-    return next(each for each in report.groups if each.name == name)
+    return next(entry for entry in report.groups if entry.name == name)
 
 
 def profile(name: str, devices: Sequence[Device]) -> DeviceProfile:
@@ -76,8 +76,8 @@ def empty(name: str, *, cpu: int = 8, memory: str = "64Gi", max_size: int = 4) -
 
 
 def holding_card(name: str, on: str, text: str) -> Pod:
-    notes = {"hami.io/vgpu-node": on, "hami.io/vgpu-devices-allocated": text}
-    return pod(name, on=on, annotations=notes)
+    annotations = {"hami.io/vgpu-node": on, "hami.io/vgpu-devices-allocated": text}
+    return pod(name, on=on, annotations=annotations)
 
 
 def test_fc_042_pods_of_one_session_see_each_others_bookings() -> None:
@@ -106,8 +106,8 @@ def test_fc_042_pods_of_one_session_see_each_others_bookings() -> None:
     assert run_estimate(template(node(), devices=cards(1)), [three]).node_count == 2
 
 
-def test_fc_045_a_full_card_makes_the_group_grow() -> None:
-    report = planned(
+def test_fc_045_full_card_triggers_a_scale_up() -> None:
+    report = run_plan(
         groups=[group("g", max_size=3)],
         nodes=[
             node(
@@ -126,8 +126,8 @@ def test_fc_045_a_full_card_makes_the_group_grow() -> None:
     assert report.is_satisfied
 
 
-def test_fc_045_the_existing_node_is_refused_for_its_card() -> None:
-    report = planned(
+def test_fc_045_existing_node_is_rejected_for_its_card() -> None:
+    report = run_plan(
         groups=[],
         nodes=[node("n1", others={"nvidia.com/gpu": 10}, cards=[card("GPU-a", memory=15360)])],
         running=[holding_card("r", "n1", "GPU-a,NVIDIA,15000,0:;")],
@@ -149,19 +149,19 @@ def test_fc_045_the_existing_node_is_refused_for_its_card() -> None:
 def test_fc_046_the_profile_decides_about_a_group_at_zero(
     devices: Sequence[Device], gpumem: int, size: int, reason: str
 ) -> None:
-    report = planned(
+    report = run_plan(
         groups=[empty("g", max_size=3)],
         profiles=[profile("g", devices)] if devices else [],
         pending=[pod("p", gpu=1, gpumem=gpumem)],
     )
 
     assert sizes(report) == {"g": (0, size)}
-    assert reason in "".join(each.reason for each in report_of(report, "g").objections)
+    assert reason in "".join(entry.reason for entry in report_of(report, "g").objections)
     assert "Insufficient nvidia.com" not in report_of(report, "g").why
 
 
 def test_fc_048_labels_of_an_empty_group_belong_to_its_template() -> None:
-    plan = partial(planned, groups=[empty("gpu", max_size=2)], profiles=[profile("gpu", cards(1))])
+    plan = partial(run_plan, groups=[empty("gpu", max_size=2)], profiles=[profile("gpu", cards(1))])
 
     fitting = plan(pending=[pod("p", gpu=1, gpumem=1000, selector={"pool": "gpu"})])
     other = plan(pending=[pod("q", gpu=1, gpumem=1000, selector={"pool": "other"})])
@@ -172,11 +172,11 @@ def test_fc_048_labels_of_an_empty_group_belong_to_its_template() -> None:
 
 
 @pytest.mark.parametrize(
-    ("pending", "grown"),
+    ("pending", "scaled_up"),
     [(pod("gpu-only", gpu=1, gpumem=8000), "g1"), (pod("cpu-only", cpu=2), "cpu")],
 )
-def test_fc_049_least_waste_looks_at_devices(pending: Pod, grown: str) -> None:
-    report = planned(
+def test_fc_049_least_waste_looks_at_devices(pending: Pod, scaled_up: str) -> None:
+    report = run_plan(
         groups=[
             empty("g8", cpu=96, memory="768Gi"),
             empty("g1", cpu=4, memory="16Gi"),
@@ -186,7 +186,7 @@ def test_fc_049_least_waste_looks_at_devices(pending: Pod, grown: str) -> None:
         pending=[pending],
     )
 
-    assert sizes(report) == {name: (0, int(name == grown)) for name in ("g8", "g1", "cpu")}
+    assert sizes(report) == {name: (0, int(name == scaled_up)) for name in ("g8", "g1", "cpu")}
 
 
 def recycled(name: str, device_id: str) -> Node:
@@ -200,7 +200,7 @@ def recycled(name: str, device_id: str) -> Node:
 
 @pytest.mark.parametrize(("ignored", "size"), [(["recycle"], 3), ([], 2)])
 def test_fc_052_a_template_does_not_inherit_named_taints(ignored: Sequence[str], size: int) -> None:
-    report = planned(
+    report = run_plan(
         groups=[group("g", max_size=5, ignored_taints=ignored)],
         nodes=[recycled("g-1", "GPU-a"), recycled("g-2", "GPU-b")],
         running=[holding_card("r", "g-1", "GPU-a,NVIDIA,24576,100:;")],
@@ -214,18 +214,18 @@ EIGHT = replicas(8, pod("p", gpu=1, gpumem=4096, cpu="500m"))
 
 
 def test_fc_054_the_number_of_new_nodes_comes_from_packing() -> None:
-    report = planned(
+    report = run_plan(
         groups=[empty("g", max_size=8)],
         profiles=[profile("g", cards(1, memory=16384))],
         pending=EIGHT,
     )
 
     assert sizes(report) == {"g": (0, 2)}
-    assert [len(each.pods) for each in report_of(report, "g").nodes] == [4, 4]
+    assert [len(new_node.pods) for new_node in report_of(report, "g").nodes] == [4, 4]
 
 
 def test_fc_054_max_one_allows_one_node() -> None:
-    report = planned(
+    report = run_plan(
         groups=[empty("g", max_size=1)],
         profiles=[profile("g", cards(1, memory=16384))],
         pending=EIGHT,
@@ -250,14 +250,14 @@ def pod_group(minimum: int, **tasks: int) -> PodGroup:
 
 def members(pods: Sequence[Pod], task: str = "") -> list[Pod]:
     link = GangLink(api=GangApi.VOLCANO, name="job", task=task)
-    return [replace(each, gang_links=(link,)) for each in pods]
+    return [replace(pod, gang_links=(link,)) for pod in pods]
 
 
 WHOLE_CARD = members(replicas(4, pod("r", gpu=1)))
 
 
-def test_fc_051_a_gang_grows_a_group_as_a_whole_or_not_at_all() -> None:
-    report = planned(
+def test_fc_051_gang_scales_up_a_group_fully_or_not_at_all() -> None:
+    report = run_plan(
         groups=[empty("g", max_size=3)],
         profiles=[profile("g", cards(1, memory=81920))],
         pending=WHOLE_CARD,
@@ -272,8 +272,8 @@ def test_fc_051_a_gang_grows_a_group_as_a_whole_or_not_at_all() -> None:
     assert (report.gangs[0].nodes_needed, report.gangs[0].nodes_allowed) == (4, 3)
 
 
-def test_fc_051_a_gang_that_fits_grows_the_group_in_one_step() -> None:
-    report = planned(
+def test_fc_051_gang_that_fits_scales_up_the_group_in_one_step() -> None:
+    report = run_plan(
         groups=[empty("g", max_size=4)],
         profiles=[profile("g", cards(1, memory=81920))],
         pending=WHOLE_CARD,
@@ -294,7 +294,7 @@ def chips(*counts: int) -> list[Node]:
 def test_fc_056_below_the_minimum_nothing_is_planned() -> None:
     pending = members(replicas(20, pod("p", others={CHIP: 1})))
 
-    report = planned(groups=[], nodes=chips(*[1] * 8), pending=pending, pod_groups=[pod_group(20)])
+    report = run_plan(groups=[], nodes=chips(*[1] * 8), pending=pending, pod_groups=[pod_group(20)])
 
     assert report.fitting == ()
     (gang,) = report.gangs
@@ -309,10 +309,10 @@ def test_fc_058_minimums_of_tasks_hold_inside_the_gang(free: int, placed: tuple[
         *members(replicas(2, pod("t2", others={CHIP: 1})), "t2"),
     ]
 
-    report = planned(
+    report = run_plan(
         groups=[], nodes=chips(free), pending=pending, pod_groups=[pod_group(5, t1=2, t2=2)]
     )
 
-    fitting = [each.pod for each in report.fitting]
-    counts = tuple(sum(f"/{task}-" in each for each in fitting) for task in ("t1", "t2"))
+    fitting = [entry.pod for entry in report.fitting]
+    counts = tuple(sum(f"/{task}-" in name for name in fitting) for task in ("t1", "t2"))
     assert counts == placed

@@ -13,9 +13,9 @@ from springtide.model.gang import Gang
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
 from springtide.policies.expanders import LeastWasteExpander
-from tests.support.builders.expander_options import prices
-from tests.support.builders.gangs import equal
-from tests.support.builders.gangs import sized as of_sizes
+from tests.support.builders.expander_options import price_expander
+from tests.support.builders.gangs import sized_gang as of_sizes
+from tests.support.builders.gangs import uniform_gang
 from tests.support.builders.ledgers import content
 from tests.support.builders.records import node, pod
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, template
@@ -24,12 +24,12 @@ from tests.unit.engine.scaleup.harness import sized
 SMALL, LARGE = template(node(cpu=2)), template(node(cpu=8))
 
 
-def planned(
+def run_plan(
     gangs: Sequence[Gang],
     groups: Sequence[SizedGroup],
     *others: Pod,
     cores: int = 0,
-    manner: ScaleUpOptions | None = None,
+    options: ScaleUpOptions | None = None,
     cores_max: int = 0,
     chain: Sequence[Expander] = (LeastWasteExpander(),),
 ) -> ScaleUpPlan:
@@ -38,155 +38,155 @@ def planned(
     if cores:
         ledger.add_node(node("old", cpu=cores))
     before = content(ledger)
-    pending = [*others, *(each for one in gangs for each in one.pods)]
+    pending = [*others, *(pod for group in gangs for pod in group.pods)]
     quotas = (CapacityQuota(limits=(("cpu", cores_max),)),) if cores_max else ()
-    answer = plan(
+    result = plan(
         PlanInput(
             tables=tables_of(ledger),
             classifier=PodClassifier(
-                FAMILIES, keys=referenced_label_keys(each.spec for each in pending)
+                FAMILIES, keys=referenced_label_keys(pod.spec for pod in pending)
             ),
             pending=pending,
             gangs=gangs,
             groups=groups,
             clock=ManualClock(),
             bounds=ScaleUpLimits(quotas=quotas),
-            manner=manner or ScaleUpOptions(),
+            options=options or ScaleUpOptions(),
         ),
         chain,
     )
     assert content(ledger) == before
-    return answer
+    return result
 
 
-def only(answer: ScaleUpPlan) -> GangResult:
-    (told,) = answer.gangs
-    return told
+def only_gang(result: ScaleUpPlan) -> GangResult:
+    (outcome,) = result.gangs
+    return outcome
 
 
-def test_a_gang_may_use_nodes_that_are_there_and_new_ones_of_several_groups() -> None:
+def test_gang_may_use_existing_nodes_and_new_ones_of_several_groups() -> None:
     groups = [sized("small", SMALL, max_size=1), sized("large", LARGE, max_size=1)]
 
-    answer = planned([equal("g", 11, 11)], groups, cores=1)
+    result = run_plan([uniform_gang("g", 11, 11)], groups, cores=1)
 
-    assert only(answer).is_met
-    assert only(answer).tally.running == 11
-    assert answer.sizes == (("small", 0, 1), ("large", 0, 1))
-    assert [on for _, on in answer.fitting] == ["old"]
+    assert only_gang(result).is_met
+    assert only_gang(result).tally.running == 11
+    assert result.sizes == (("small", 0, 1), ("large", 0, 1))
+    assert [node_name for _, node_name in result.on_existing] == ["old"]
 
 
 def test_nothing_is_planned_for_a_gang_that_is_short_by_one() -> None:
     groups = [sized("small", SMALL, max_size=1), sized("large", LARGE, max_size=1)]
 
-    answer = planned([equal("g", 12, 12)], groups, cores=1)
+    result = run_plan([uniform_gang("g", 12, 12)], groups, cores=1)
 
-    told = only(answer)
-    assert (told.is_met, told.tally.running, told.tally.missing) == (False, 11, 1)
-    assert (answer.steps, answer.fitting, answer.stuck) == ((), (), ())
-    assert answer.sizes == (("small", 0, 0), ("large", 0, 0))
+    outcome = only_gang(result)
+    assert (outcome.is_met, outcome.tally.running, outcome.tally.missing) == (False, 11, 1)
+    assert (result.steps, result.on_existing, result.unschedulable) == ((), (), ())
+    assert result.sizes == (("small", 0, 0), ("large", 0, 0))
 
 
-def test_what_is_in_the_way_is_told_with_the_nodes_it_would_take() -> None:
-    answer = planned([equal("g", 8, 8)], [sized("small", SMALL, max_size=3)], cores=1)
+def test_obstacle_is_reported_with_needed_and_allowed_nodes() -> None:
+    result = run_plan([uniform_gang("g", 8, 8)], [sized("small", SMALL, max_size=3)], cores=1)
 
-    told = only(answer)
-    assert told.obstacle is not None
-    assert told.obstacle.closest == "small"
-    assert dict(told.obstacle.on_groups)["small"].text == "max node group size reached"
-    assert (told.nodes_needed, told.nodes_allowed) == (4, 3)
-    assert told.obstacle.message.startswith("0/1 nodes are available: 1 Insufficient cpu.")
+    outcome = only_gang(result)
+    assert outcome.obstacle is not None
+    assert outcome.obstacle.closest == "small"
+    assert dict(outcome.obstacle.on_groups)["small"].text == "max node group size reached"
+    assert (outcome.nodes_needed, outcome.nodes_allowed) == (4, 3)
+    assert outcome.obstacle.message.startswith("0/1 nodes are available: 1 Insufficient cpu.")
 
 
 def test_a_pod_that_no_node_could_take_is_the_obstacle_of_its_gang() -> None:
-    answer = planned([of_sizes("g", 2, [1, 9])], [sized("small", SMALL)])
+    result = run_plan([of_sizes("g", 2, [1, 9])], [sized("small", SMALL)])
 
-    told = only(answer)
-    assert told.obstacle is not None
-    assert [each.name for each in told.obstacle.pods] == ["g-1"]
-    assert dict(told.obstacle.on_groups)["small"].text == "Insufficient cpu"
-    assert (told.nodes_needed, told.nodes_allowed) == (0, 0)
+    outcome = only_gang(result)
+    assert outcome.obstacle is not None
+    assert [pod.name for pod in outcome.obstacle.pods] == ["g-1"]
+    assert dict(outcome.obstacle.on_groups)["small"].text == "Insufficient cpu"
+    assert (outcome.nodes_needed, outcome.nodes_allowed) == (0, 0)
 
 
 def test_a_gang_with_too_few_pods_has_no_obstacle() -> None:
-    told = only(planned([equal("g", 2, 3)], [sized("small", SMALL)]))
+    outcome = only_gang(run_plan([uniform_gang("g", 2, 3)], [sized("small", SMALL)]))
 
-    assert (told.tally.running, told.tally.missing) == (2, 1)
-    assert told.obstacle is None
+    assert (outcome.tally.running, outcome.tally.missing) == (2, 1)
+    assert outcome.obstacle is None
 
 
 def test_without_groups_the_nodes_are_the_obstacle() -> None:
-    told = only(planned([equal("g", 2, 2)], [], cores=1))
+    outcome = only_gang(run_plan([uniform_gang("g", 2, 2)], [], cores=1))
 
-    assert told.obstacle is not None
-    assert told.obstacle.closest == ""
-    assert told.obstacle.message.startswith("0/1 nodes are available: 1 Insufficient cpu.")
+    assert outcome.obstacle is not None
+    assert outcome.obstacle.closest == ""
+    assert outcome.obstacle.message.startswith("0/1 nodes are available: 1 Insufficient cpu.")
 
 
-def test_a_group_that_cannot_grow_is_not_counted_in_nodes() -> None:
+def test_no_nodes_are_needed_if_a_member_fits_no_group() -> None:
     closed = sized("small", SMALL, max_size=2)
 
-    told = only(planned([of_sizes("g", 3, [2, 2, 9])], [closed]))
+    outcome = only_gang(run_plan([of_sizes("g", 3, [2, 2, 9])], [closed]))
 
-    assert told.obstacle is not None
-    assert told.nodes_needed == 0
+    assert outcome.obstacle is not None
+    assert outcome.nodes_needed == 0
 
 
 def test_a_gang_that_is_short_leaves_groups_to_others() -> None:
-    short, fitting = equal("short", 5, 5), equal("fitting", 4, 4)
+    short, fitting = uniform_gang("short", 5, 5), uniform_gang("fitting", 4, 4)
 
-    answer = planned([short, fitting], [sized("small", SMALL, max_size=2)])
+    result = run_plan([short, fitting], [sized("small", SMALL, max_size=2)])
 
-    assert [each.is_met for each in answer.gangs] == [False, True]
-    assert answer.sizes == (("small", 0, 2),)
+    assert [outcome.is_met for outcome in result.gangs] == [False, True]
+    assert result.sizes == (("small", 0, 2),)
 
 
 def test_quotas_are_given_back_by_a_gang_that_is_short() -> None:
-    short, fitting = equal("short", 5, 5), equal("fitting", 4, 4)
+    short, fitting = uniform_gang("short", 5, 5), uniform_gang("fitting", 4, 4)
 
-    answer = planned([short, fitting], [sized("small", SMALL)], cores_max=4)
+    result = run_plan([short, fitting], [sized("small", SMALL)], cores_max=4)
 
-    assert [each.is_met for each in answer.gangs] == [False, True]
-    assert answer.sizes == (("small", 0, 2),)
+    assert [outcome.is_met for outcome in result.gangs] == [False, True]
+    assert result.sizes == (("small", 0, 2),)
 
 
 def test_further_pods_of_a_gang_are_pods_like_any_other() -> None:
-    answer = planned([equal("g", 6, 4)], [sized("small", SMALL, max_size=2)])
+    result = run_plan([uniform_gang("g", 6, 4)], [sized("small", SMALL, max_size=2)])
 
-    assert only(answer).is_met
-    assert only(answer).tally.running == 4
-    assert [[each.name for each in stuck.pods] for stuck in answer.stuck] == [["g-4", "g-5"]]
-
-
-def test_gangs_that_are_alike_lack_the_same() -> None:
-    gangs = [equal(name, 3, 3) for name in ("a", "b", "c")]
-
-    answer = planned(gangs, [sized("small", SMALL, max_size=1)])
-
-    assert [each.gang.name for each in answer.gangs] == ["a", "b", "c"]
-    assert {each.tally.missing for each in answer.gangs} == {1}
-    assert {(each.nodes_needed, each.nodes_allowed) for each in answer.gangs} == {(2, 1)}
+    assert only_gang(result).is_met
+    assert only_gang(result).tally.running == 4
+    assert [[pod.name for pod in stuck.pods] for stuck in result.unschedulable] == [["g-4", "g-5"]]
 
 
-def test_nodes_of_minimum_sizes_may_be_what_a_gang_lacks() -> None:
+def test_equivalent_gangs_have_the_same_shortfall() -> None:
+    gangs = [uniform_gang(name, 3, 3) for name in ("a", "b", "c")]
+
+    result = run_plan(gangs, [sized("small", SMALL, max_size=1)])
+
+    assert [outcome.gang.name for outcome in result.gangs] == ["a", "b", "c"]
+    assert {outcome.tally.missing for outcome in result.gangs} == {1}
+    assert {(outcome.nodes_needed, outcome.nodes_allowed) for outcome in result.gangs} == {(2, 1)}
+
+
+def test_min_size_nodes_can_complete_a_gang() -> None:
     # Without a price the group is not chosen for pods, but raising it to its minimum fits the gang.
-    answer = planned(
-        [equal("g", 4, 4)],
+    result = run_plan(
+        [uniform_gang("g", 4, 4)],
         [sized("small", SMALL, min_size=2)],
-        manner=ScaleUpOptions(raises_to_minimum=True),
-        chain=(prices(preferred=2),),
+        options=ScaleUpOptions(raises_to_minimum=True),
+        chain=(price_expander(preferred=2),),
     )
 
-    assert only(answer).is_met
-    assert answer.sizes == (("small", 0, 2),)
+    assert only_gang(result).is_met
+    assert result.sizes == (("small", 0, 2),)
 
 
 def test_pods_of_a_short_gang_do_not_use_raised_nodes_one_by_one() -> None:
     groups = [sized("small", SMALL, min_size=2, max_size=2)]
-    manner = ScaleUpOptions(raises_to_minimum=True)
+    options = ScaleUpOptions(raises_to_minimum=True)
 
-    answer = planned([equal("g", 5, 5)], groups, pod("p", cpu=2), manner=manner)
+    result = run_plan([uniform_gang("g", 5, 5)], groups, pod("p", cpu=2), options=options)
 
-    assert not only(answer).is_met
-    served = [each.name for step in answer.steps for new in step.nodes for each in new.pods]
-    assert served == ["p"]
-    assert answer.sizes == (("small", 0, 2),)
+    assert not only_gang(result).is_met
+    placed = [pod.name for step in result.steps for new_node in step.nodes for pod in new_node.pods]
+    assert placed == ["p"]
+    assert result.sizes == (("small", 0, 2),)

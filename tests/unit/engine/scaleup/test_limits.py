@@ -24,17 +24,19 @@ def test_without_a_bound_everything_is_granted() -> None:
 
 
 @pytest.mark.parametrize(
-    ("room", "expected"),
+    ("sizes", "expected"),
     [([(10, 3)], 7), ([(10, 3), (5, 4)], 8), ([(3, 3)], -1), ([(3, 9), (5, 4)], 1), ([], -1)],
 )
-def test_headroom_is_what_groups_may_still_grow(room: list[tuple[int, int]], expected: int) -> None:
-    assert group_threshold(room) == EstimationThreshold(expected)
+def test_group_threshold_is_the_sum_of_remaining_sizes(
+    sizes: list[tuple[int, int]], expected: int
+) -> None:
+    assert group_threshold(sizes) == EstimationThreshold(expected)
 
 
 @pytest.mark.parametrize(
     ("total_max", "count", "expected"), [(0, 50, 0), (10, 4, 6), (10, 10, -1), (10, 12, -1)]
 )
-def test_the_cluster_has_room_up_to_its_largest_size(
+def test_cluster_threshold_is_the_remaining_node_count(
     total_max: int, count: int, expected: int
 ) -> None:
     assert cluster_threshold(total_max, count) == EstimationThreshold(expected)

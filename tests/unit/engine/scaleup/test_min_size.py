@@ -15,7 +15,7 @@ from springtide.model.rejection import Rejection
 from tests.support.builders.records import node
 from tests.support.harness.estimator import template
 
-CLOSED = Rejection(rule="limit", reasons=("in backoff after failed scale-up",))
+BACKOFF = Rejection(rule="limit", reasons=("in backoff after failed scale-up",))
 UNKNOWN = Rejection(rule="template", reasons=("no template: nobody knows",))
 SIXTEEN = template(node(cpu=16))
 
@@ -24,57 +24,63 @@ def candidate(
     name: str,
     size: int,
     *,
-    least: int = 0,
-    most: int = 10,
-    is_whole: bool = False,
-    closed: Rejection | None = None,
+    min_size: int = 0,
+    max_size: int = 10,
+    is_zero_or_max: bool = False,
+    blocked_by: Rejection | None = None,
     has_template: bool = True,
 ) -> CandidateGroup:
     return CandidateGroup(
-        group=NodeGroup(name=name, min_size=least, max_size=most, is_zero_or_max=is_whole),
+        group=NodeGroup(
+            name=name, min_size=min_size, max_size=max_size, is_zero_or_max=is_zero_or_max
+        ),
         size=size,
         template=SIXTEEN if has_template else UNKNOWN,
-        closed=closed,
+        blocked_by=blocked_by,
     )
 
 
-def scene(candidates: Sequence[CandidateGroup], *, cores: int = 0, nodes: int = 0) -> ScaleUpInput:
+def make_input(
+    candidates: Sequence[CandidateGroup], *, cores: int = 0, nodes: int = 0
+) -> ScaleUpInput:
     ledger = Ledger()
-    for each in candidates:
-        for index in range(each.size):
-            ledger.add_node(node(cpu=16), name=f"{each.group.name}-{index}")
+    for entry in candidates:
+        for index in range(entry.size):
+            ledger.add_node(node(cpu=16), name=f"{entry.group.name}-{index}")
     return ScaleUpInput(
         candidates=candidates,
-        waiting=(),
+        pending=(),
         tracker=build_tracker(ledger, [CapacityQuota(limits=(("cpu", cores),))] if cores else []),
         node_count=ledger.count,
-        estimator=lambda *_: NodeEstimate(nodes=(), placed=(), left=()),
+        estimator=lambda *_: NodeEstimate(nodes=(), placed=(), unplaced=()),
         bounds=ScaleUpLimits(nodes_total_max=nodes),
     )
 
 
-def sizes(found: MinSizeResult) -> dict[str, int]:
-    return {growth.name: growth.size_after for growth in found.growths}
+def sizes(result: MinSizeResult) -> dict[str, int]:
+    return {scale_up.name: scale_up.size_after for scale_up in result.scale_ups}
 
 
-def texts(found: MinSizeResult) -> dict[str, str]:
-    return {name: refusal.text for name, refusal in found.short}
+def texts(result: MinSizeResult) -> dict[str, str]:
+    return {name: rejection.text for name, rejection in result.below_min}
 
 
 def test_groups_below_their_minimum_are_raised_to_it() -> None:
-    found = enforce_min_sizes(scene([candidate("a", 1, least=3), candidate("b", 2, least=1)]))
-
-    assert sizes(found) == {"a": 3}
-    assert found.short == ()
-
-
-def test_a_quota_leaves_a_group_on_its_way() -> None:
-    found = enforce_min_sizes(
-        scene([candidate("a", 1, least=3), candidate("b", 1, least=1)], cores=48)
+    result = enforce_min_sizes(
+        make_input([candidate("a", 1, min_size=3), candidate("b", 2, min_size=1)])
     )
 
-    assert sizes(found) == {"a": 2}
-    assert texts(found) == {"a": 'exceeded quota: "cluster-wide", resources: cpu'}
+    assert sizes(result) == {"a": 3}
+    assert result.below_min == ()
+
+
+def test_quota_stops_a_group_below_its_minimum() -> None:
+    result = enforce_min_sizes(
+        make_input([candidate("a", 1, min_size=3), candidate("b", 1, min_size=1)], cores=48)
+    )
+
+    assert sizes(result) == {"a": 2}
+    assert texts(result) == {"a": 'exceeded quota: "cluster-wide", resources: cpu'}
 
 
 @pytest.mark.parametrize(
@@ -84,44 +90,44 @@ def test_a_quota_leaves_a_group_on_its_way() -> None:
         ({"nodes": 3}, "max total nodes in cluster reached"),
     ],
 )
-def test_what_the_first_group_takes_the_next_one_cannot_have(
-    limits: dict[str, int], reason: str
-) -> None:
-    found = enforce_min_sizes(
-        scene([candidate("a", 1, least=2), candidate("b", 1, least=2)], **limits)
+def test_earlier_group_consumes_the_shared_limit(limits: dict[str, int], reason: str) -> None:
+    result = enforce_min_sizes(
+        make_input([candidate("a", 1, min_size=2), candidate("b", 1, min_size=2)], **limits)
     )
 
-    assert sizes(found) == {"a": 2}
-    assert texts(found) == {"b": reason}
+    assert sizes(result) == {"a": 2}
+    assert texts(result) == {"b": reason}
 
 
-def test_a_group_that_may_not_grow_says_why() -> None:
+def test_group_that_cannot_scale_up_reports_the_reason() -> None:
     groups = [
-        candidate("closed", 0, least=1, closed=CLOSED),
-        candidate("unknown", 0, least=1, has_template=False),
+        candidate("closed", 0, min_size=1, blocked_by=BACKOFF),
+        candidate("unknown", 0, min_size=1, has_template=False),
     ]
 
-    found = enforce_min_sizes(scene(groups))
+    result = enforce_min_sizes(make_input(groups))
 
-    assert found.growths == ()
-    assert found.short == (("closed", CLOSED), ("unknown", UNKNOWN))
+    assert result.scale_ups == ()
+    assert result.below_min == (("closed", BACKOFF), ("unknown", UNKNOWN))
 
 
 @pytest.mark.parametrize(("cores", "expected"), [(0, {"a": 4}), (16 * 4, {"a": 4}), (16 * 3, {})])
-def test_a_group_of_all_or_none_is_raised_to_all_or_not_at_all(
+def test_zero_or_max_group_is_raised_to_max_or_not_at_all(
     cores: int, expected: dict[str, int]
 ) -> None:
-    found = enforce_min_sizes(
-        scene([candidate("a", 0, least=1, most=4, is_whole=True)], cores=cores)
+    result = enforce_min_sizes(
+        make_input([candidate("a", 0, min_size=1, max_size=4, is_zero_or_max=True)], cores=cores)
     )
 
-    assert sizes(found) == expected
+    assert sizes(result) == expected
 
 
-def test_groups_that_grow_for_pods_share_what_limits_leave_for_their_minimums() -> None:
-    asked = scene([candidate("a", 0, least=3), candidate("b", 0, least=3)], cores=16 * 4)
-    growths = [GroupScaleUp(name=name, size_before=0, size_after=1) for name in ("a", "b")]
+def test_scaled_up_groups_share_the_remaining_limit_for_their_minimums() -> None:
+    scale_up_input = make_input(
+        [candidate("a", 0, min_size=3), candidate("b", 0, min_size=3)], cores=16 * 4
+    )
+    scale_ups = [GroupScaleUp(name=name, size_before=0, size_after=1) for name in ("a", "b")]
 
-    found = extend_to_min_size(growths, asked)
+    result = extend_to_min_size(scale_ups, scale_up_input)
 
-    assert [growth.size_after for growth in found] == [3, 1]
+    assert [scale_up.size_after for scale_up in result] == [3, 1]

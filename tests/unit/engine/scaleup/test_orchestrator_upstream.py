@@ -51,15 +51,15 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     existing: Sequence[Node] = ()
     choose: str = ""
     bounds: ScaleUpLimits = ScaleUpLimits()
-    manner: Mapping[str, Any] = {}
-    grown: Mapping[str, int]
+    option_args: Mapping[str, Any] = {}
+    new_sizes: Mapping[str, int]
     options: Mapping[str, int] | None = None
     triggered: int | None = None
     awaiting: Sequence[str] = ()
     remaining: Sequence[str] = ()
     skipped: Mapping[str, str] = {}
 
-    def decided(self) -> ScaleUpDecision:
+    def decide(self) -> ScaleUpDecision:
         """Return the decision on the case."""
         return run_decision(
             self.groups,
@@ -67,7 +67,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
             existing=self.existing,
             choose=self.choose,
             bounds=self.bounds,
-            **self.manner,
+            **self.option_args,
         )
 
 
@@ -103,7 +103,7 @@ ROWS = {
     "O-1 the group that is large enough": Row(
         groups=[candidate("ng1", node(cpu="100m")), candidate("ng2", node(cpu=1))],
         pending=[pod("p", cpu="500m")],
-        grown={"ng2": 2},
+        new_sizes={"ng2": 2},
         triggered=1,
     ),
     "O-2 helped, waiting and left": Row(
@@ -113,7 +113,7 @@ ROWS = {
         ],
         pending=[pod("fits", cpu="900m"), pod("huge", cpu=2), pod("heavy", memory=200)],
         choose="ng2",
-        grown={"ng2": 2},
+        new_sizes={"ng2": 2},
         triggered=1,
         awaiting=["heavy"],
         remaining=["huge"],
@@ -124,7 +124,7 @@ ROWS = {
         existing=[node(cpu=2), node(cpu=4)],
         choose="ng1",
         bounds=quota(cpu=9),
-        grown={"ng1": 2},
+        new_sizes={"ng1": 2},
         options={"ng1": 2},
         triggered=2,
         skipped={"ng2": f"{EXCEEDED}cpu"},
@@ -134,7 +134,7 @@ ROWS = {
         pending=replicas(2, pod("p", cpu=2)),
         existing=[node(cpu=2), node(cpu=4)],
         bounds=quota(cpu=9),
-        grown={"ng1": 2},
+        new_sizes={"ng1": 2},
         triggered=2,
     ),
     "O-5 memory of the cluster": Row(
@@ -142,7 +142,7 @@ ROWS = {
         pending=replicas(3, pod("p", cpu=2, memory=100)),
         existing=[node(cpu=2, memory=100), node(cpu=4, memory=1000)],
         bounds=quota(memory=1300),
-        grown={"ng1": 3},
+        new_sizes={"ng1": 3},
         options={"ng1": 3},
     ),
     "O-6 quotas leave both a node": Row(
@@ -150,7 +150,7 @@ ROWS = {
         pending=[pod("p", cpu=1)],
         existing=TWO_OF_TWO_CORES,
         bounds=limited(all=8, ng2=4),
-        grown={"ng1": 2},
+        new_sizes={"ng1": 2},
         options={"ng1": 1, "ng2": 1},
     ),
     "O-7 a quota leaves one of them none": Row(
@@ -158,7 +158,7 @@ ROWS = {
         pending=[pod("p", cpu=1)],
         existing=TWO_OF_TWO_CORES,
         bounds=limited(ng2=2),
-        grown={"ng1": 2},
+        new_sizes={"ng1": 2},
         options={"ng1": 1},
         skipped={"ng2": 'exceeded quota: "ng2", resources: cpu'},
     ),
@@ -167,7 +167,7 @@ ROWS = {
         pending=[pod("p", cpu=1)],
         existing=TWO_OF_TWO_CORES,
         bounds=limited(ng1=2, ng2=2),
-        grown={},
+        new_sizes={},
         options={},
         remaining=["p"],
         skipped={name: f'exceeded quota: "{name}", resources: cpu' for name in ("ng1", "ng2")},
@@ -177,33 +177,33 @@ ROWS = {
         pending=replicas(3, pod("p", cpu=2)),
         existing=TWO_OF_TWO_CORES[:1],
         bounds=limited(ng1=6),
-        grown={"ng1": 3},
+        new_sizes={"ng1": 3},
         options={"ng1": 3},
     ),
     "O-10 similar groups share": Row(
         groups=[candidate("ng1", node(cpu="1500m")), candidate("ng2", node(cpu="1500m"))],
         pending=replicas(2, pod("p", cpu="1400m")),
-        manner=BALANCED,
-        grown={"ng1": 2, "ng2": 2},
+        option_args=BALANCED,
+        new_sizes={"ng1": 2, "ng2": 2},
     ),
     "O-14 nodes of the cluster": Row(
         groups=[candidate("ng1", node(cpu="100m")), candidate("ng2", node(cpu=4))],
         pending=replicas(3, pod("p", cpu=4)),
         existing=[node(cpu="100m"), node(cpu=4)],
         bounds=ScaleUpLimits(nodes_total_max=3),
-        grown={"ng2": 2},
+        new_sizes={"ng2": 2},
     ),
     "O-15 a pod that tolerates devices may use both": Row(
         groups=[candidate("gpu-pool", gpu_node(1)), candidate("std-pool", gpu_node(0))],
         pending=[pod("p", cpu=2, tolerations=[GPU_TOLERATION])],
         choose="std-pool",
-        grown={"std-pool": 2},
+        new_sizes={"std-pool": 2},
         options={"gpu-pool": 1, "std-pool": 1},
     ),
     "O-16 a pod that wants a device": Row(
         groups=[candidate("gpu-pool", gpu_node(1)), candidate("std-pool", gpu_node(0))],
         pending=[gpu_pod(1, cpu="2")],
-        grown={"gpu-pool": 2},
+        new_sizes={"gpu-pool": 2},
         options={"gpu-pool": 1},
     ),
     "O-17 devices a node": Row(
@@ -213,20 +213,20 @@ ROWS = {
         ],
         pending=replicas(3, gpu_pod(1)),
         choose="gpu-1",
-        grown={"gpu-1": 4},
+        new_sizes={"gpu-1": 4},
         options={"gpu-1": 3, "gpu-2": 2, "gpu-4": 1},
     ),
     "O-18 all or nothing": Row(
         groups=[candidate("ng1", node(cpu=1))],
         pending=replicas(11, pod("p", cpu=1)),
-        manner={"is_all_or_nothing": True},
-        grown={},
+        option_args={"is_all_or_nothing": True},
+        new_sizes={},
         options={},
     ),
     "O-19 a group of all or none": Row(
         groups=[candidate("ng1", node(cpu="100m")), WHOLE],
         pending=[pod("p", cpu=1, memory=1000)],
-        grown={"ng2": 5},
+        new_sizes={"ng2": 5},
         options={"ng2": 5},
     ),
     "O-20 groups of all or none share nothing": Row(
@@ -236,15 +236,15 @@ ROWS = {
         ],
         pending=replicas(4, pod("p", cpu=1)),
         choose="ng3",
-        manner=BALANCED,
-        grown={"ng3": 4},
+        option_args=BALANCED,
+        new_sizes={"ng3": 4},
     ),
     "O-21 all or none and cores": Row(
         groups=[WHOLE],
         pending=[pod("p", cpu=1)],
         existing=EMPTY_NODES,
         bounds=quota(cpu=3),
-        grown={},
+        new_sizes={},
         remaining=["p"],
         skipped={"ng2": f"{EXCEEDED}cpu"},
     ),
@@ -253,7 +253,7 @@ ROWS = {
         pending=[pod("p", cpu=1)],
         existing=EMPTY_NODES,
         bounds=quota(memory=3000),
-        grown={},
+        new_sizes={},
         remaining=["p"],
         skipped={"ng2": f"{EXCEEDED}memory"},
     ),
@@ -262,7 +262,7 @@ ROWS = {
         pending=[pod("p", cpu=1)],
         existing=EMPTY_NODES,
         bounds=ScaleUpLimits(nodes_total_max=5),
-        grown={},
+        new_sizes={},
         remaining=["p"],
         skipped={"ng2": "atomic scale-up exceeds cluster node count limit"},
     ),
@@ -274,14 +274,14 @@ ROWS = {
             candidate("ng4", node(cpu="100m"), size=3, max_size=5),
         ],
         pending=replicas(2, pod("p", cpu="80m")),
-        manner=BALANCED,
-        grown={"ng2": 2, "ng3": 2},
+        option_args=BALANCED,
+        new_sizes={"ng2": 2, "ng3": 2},
         skipped={"ng1": "max node group size reached"},
     ),
     "O-26 a group that is not healthy": Row(
-        groups=[candidate("ng1", node(cpu=1), closed=NOT_READY)],
+        groups=[candidate("ng1", node(cpu=1), blocked_by=NOT_READY)],
         pending=[pod("p", cpu="500m")],
-        grown={},
+        new_sizes={},
         options={},
         remaining=["p"],
         skipped={"ng1": "not ready for scale-up"},
@@ -289,7 +289,7 @@ ROWS = {
     "O-27 a selector that nothing matches": Row(
         groups=[candidate("ng1", node(cpu=1))],
         pending=[pod("p", cpu="500m", selector={"nothing": "matches"})],
-        grown={},
+        new_sizes={},
         options={},
         remaining=["p"],
     ),
@@ -297,26 +297,24 @@ ROWS = {
 
 
 @pytest.mark.parametrize("row", ROWS.values(), ids=ROWS.keys())
-def test_we_decide_as_published(row: Row) -> None:
-    decision = row.decided()
+def test_decisions_match_upstream(row: Row) -> None:
+    decision = row.decide()
 
-    assert sizes(decision) == row.grown
+    assert sizes(decision) == row.new_sizes
     assert row.options is None or dict(counts(decision)) == row.options
     assert row.triggered in {None, len(decision.triggered)}
     assert names(decision.awaiting) == [*row.awaiting]
-    assert {name: refusal.text for name, refusal in decision.skipped} == row.skipped
-    assert [each.name for item in decision.remaining for each in item.batch.pods] == [
-        *row.remaining
-    ]
+    assert {name: rejection.text for name, rejection in decision.skipped} == row.skipped
+    assert [pod.name for item in decision.remaining for pod in item.batch.pods] == [*row.remaining]
 
 
-def test_o_18_where_a_limit_cuts_the_option_everybody_is_told() -> None:
+def test_o_18_option_capped_by_a_limit_is_reported_for_every_pod() -> None:
     row = replace(ROWS["O-18 all or nothing"], pending=replicas(5, pod("p", cpu=1)))
 
-    decision = replace(row, bounds=quota(cpu=3)).decided()
+    decision = replace(row, bounds=quota(cpu=3)).decide()
 
     (remaining,) = decision.remaining
-    assert decision.growths == ()
+    assert decision.scale_ups == ()
     assert len(remaining.batch.pods) == 5
     assert remaining.rejected == (("ng1", ALL_OR_NOTHING),)
 
@@ -332,31 +330,31 @@ def test_o_18_where_a_limit_cuts_the_option_everybody_is_told() -> None:
     ],
     ids=["O-26", "O-27"],
 )
-def test_pods_that_no_group_grows_for_are_told_why(row: str, text: str) -> None:
-    (remaining,) = ROWS[row].decided().remaining
+def test_pods_without_a_scale_up_get_the_reason(row: str, text: str) -> None:
+    (remaining,) = ROWS[row].decide().remaining
 
-    told = not_triggered_message(
-        refusal for _, refusal in (*remaining.rejected, *remaining.skipped)
+    message = not_triggered_message(
+        rejection for _, rejection in (*remaining.rejected, *remaining.skipped)
     )
 
-    assert told == f"pod didn't trigger scale-up: {text}"
+    assert message == f"pod didn't trigger scale-up: {text}"
 
 
 def test_o_25_minimum_sizes_within_the_cores_of_the_cluster() -> None:
     ledger = Ledger()
     for name in ("n1", "n2"):
         ledger.add_node(SIXTEEN_CORES, name=name)
-    scene = ScaleUpInput(
+    scale_up_input = ScaleUpInput(
         candidates=[
             candidate("ng1", SIXTEEN_CORES, size=1, min_size=3),
             candidate("ng2", SIXTEEN_CORES, size=1, min_size=1),
         ],
-        waiting=(),
+        pending=(),
         tracker=build_tracker(ledger, [CapacityQuota(limits=(("cpu", 48),))]),
         node_count=2,
         estimator=lambda *_: pytest.fail("nobody waits"),
     )
 
-    found = enforce_min_sizes(scene)
+    result = enforce_min_sizes(scale_up_input)
 
-    assert [(growth.name, growth.size_after) for growth in found.growths] == [("ng1", 2)]
+    assert [(scale_up.name, scale_up.size_after) for scale_up in result.scale_ups] == [("ng1", 2)]

@@ -43,7 +43,7 @@ from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, te
 from tests.unit.engine.scaleup.harness import sized
 
 
-def planned(
+def run_plan(
     pending: Sequence[Pod],
     groups: Sequence[SizedGroup],
     *,
@@ -51,42 +51,42 @@ def planned(
     bounds: ScaleUpLimits | None = None,
     chain: Sequence[Expander] = (LeastWasteExpander(), LeastNodesExpander()),
     clock: Clock | None = None,
-    manner: ScaleUpOptions | None = None,
+    options: ScaleUpOptions | None = None,
     progress: ProgressReporter | None = None,
 ) -> ScaleUpPlan:
     return plan(
         PlanInput(
             tables=tables_of(Ledger() if ledger is None else ledger),
             classifier=PodClassifier(
-                FAMILIES, keys=referenced_label_keys(each.spec for each in pending)
+                FAMILIES, keys=referenced_label_keys(pod.spec for pod in pending)
             ),
             pending=pending,
             groups=groups,
             clock=clock or ManualClock(),
             bounds=bounds or ScaleUpLimits(),
-            manner=manner or ScaleUpOptions(),
+            options=options or ScaleUpOptions(),
             progress=progress or NullProgress(),
         ),
         chain,
     )
 
 
-class Watching:
+class RecordingProgress:
     """Records planner events."""
 
     def __init__(self) -> None:
-        self.begun: list[str] = []
+        self.phases: list[str] = []
         self.counts: list[tuple[int, int]] = []
 
-    def begin(self, doing: str) -> None:
-        self.begun.append(doing)
+    def begin(self, phase: str) -> None:
+        self.phases.append(phase)
 
     def placed(self, done: int, total: int) -> None:
         self.counts.append((done, total))
 
 
 def names(pods: Sequence[Pod]) -> list[str]:
-    return [each.name for each in pods]
+    return [pod.name for pod in pods]
 
 
 SMALL, LARGE = template(node(cpu=4)), template(node(cpu=16))
@@ -97,26 +97,29 @@ def test_pods_that_fit_existing_nodes_cost_nothing() -> None:
     ledger = Ledger()
     ledger.add_node(node("old", cpu=4))
 
-    answer = planned(replicas(3, pod("p", cpu=2)), [sized("g", SMALL)], ledger=ledger)
+    result = run_plan(replicas(3, pod("p", cpu=2)), [sized("g", SMALL)], ledger=ledger)
 
-    assert [(each.name, on) for each, on in answer.fitting] == [("p-0", "old"), ("p-1", "old")]
-    assert answer.sizes == (("g", 0, 1),)
+    assert [(pod.name, node_name) for pod, node_name in result.on_existing] == [
+        ("p-0", "old"),
+        ("p-1", "old"),
+    ]
+    assert result.sizes == (("g", 0, 1),)
 
 
-def test_a_plan_says_how_far_it_is_and_answers_the_same() -> None:
-    ledger, watching = Ledger(), Watching()
+def test_progress_is_reported_and_does_not_change_the_plan() -> None:
+    ledger, progress = Ledger(), RecordingProgress()
     ledger.add_node(node("old", cpu=4))
     pending = [*replicas(3, pod("p", cpu=2)), pod("q", cpu=99)]
 
-    answer = planned(pending, [sized("g", SMALL)], ledger=ledger, progress=watching)
+    result = run_plan(pending, [sized("g", SMALL)], ledger=ledger, progress=progress)
 
-    assert answer == planned(pending, [sized("g", SMALL)], ledger=ledger)
-    assert watching.begun == [
+    assert result == run_plan(pending, [sized("g", SMALL)], ledger=ledger)
+    assert progress.phases == [
         "Planning: step 1",
         "Planning: step 2",
         "Explaining unschedulable pods",
     ]
-    assert watching.counts == [(1, 4), (2, 4), (2, 4), (3, 4)]
+    assert progress.counts == [(1, 4), (2, 4), (2, 4), (3, 4)]
 
 
 def test_a_plan_leaves_no_trace() -> None:
@@ -125,91 +128,98 @@ def test_a_plan_leaves_no_trace() -> None:
     before = content(ledger)
     pending = [*replicas(9, pod("a", gpu=1, gpumem=9000)), *replicas(9, pod("b", cpu=3))]
 
-    planned(pending, [sized("g", template(node(), devices=cards(2)))], ledger=ledger)
+    run_plan(pending, [sized("g", template(node(), devices=cards(2)))], ledger=ledger)
 
     assert content(ledger) == before
     ledger.check()
 
 
-def test_the_same_question_gets_the_same_answer() -> None:
+def test_planning_is_deterministic() -> None:
     pending = [*replicas(9, pod("a", cpu=3)), *replicas(9, pod("b", cpu=1))]
     groups = [sized("small", SMALL), sized("large", LARGE)]
 
-    assert planned(pending, groups) == planned(pending, groups)
+    assert run_plan(pending, groups) == run_plan(pending, groups)
 
 
 def test_each_step_names_its_group_with_the_reason_and_the_groups_passed_over() -> None:
-    answer = planned([pod("p", cpu=4)], [sized("large", LARGE), sized("small", SMALL)])
+    result = run_plan([pod("p", cpu=4)], [sized("large", LARGE), sized("small", SMALL)])
 
-    (step,) = answer.steps
+    (step,) = result.steps
     assert (step.group.name, step.size_before, step.size_after) == ("small", 0, 1)
-    assert step.why == "least-waste: 0% of cpu and 100% of memory stay free"
+    assert step.reason == "least-waste: 0% of cpu and 100% of memory stay free"
     assert step.rejected == (("large", "least-waste: 75% of cpu and 100% of memory stay free"),)
-    assert [(each.name, names(each.pods)) for each in step.nodes] == [("small-new-1", ["p"])]
+    assert [(new_node.name, names(new_node.pods)) for new_node in step.nodes] == [
+        ("small-new-1", ["p"])
+    ]
 
 
-def test_rounds_go_on_until_no_group_helps() -> None:
+def test_rounds_continue_until_no_group_helps() -> None:
     pending = [*replicas(2, pod("big", cpu=12)), *replicas(1, pod("huge", cpu=99))]
     groups = [sized("small", SMALL), sized("large", LARGE)]
 
-    answer = planned([*pending, pod("little", cpu=4)], groups)
+    result = run_plan([*pending, pod("little", cpu=4)], groups)
 
-    assert answer.sizes == (("small", 0, 1), ("large", 0, 2))
-    assert [names(each.pods) for each in answer.stuck] == [["huge-0"]]
+    assert result.sizes == (("small", 0, 1), ("large", 0, 2))
+    assert [names(stuck.pods) for stuck in result.unschedulable] == [["huge-0"]]
 
 
 def test_new_nodes_are_numbered_behind_those_that_exist() -> None:
-    answer = planned(replicas(2, pod("p", cpu=3)), [sized("g", SMALL, size=3)])
+    result = run_plan(replicas(2, pod("p", cpu=3)), [sized("g", SMALL, size=3)])
 
-    (step,) = answer.steps
-    assert [each.name for each in step.nodes] == ["g-new-4", "g-new-5"]
-
-
-def test_a_group_grows_to_its_minimum_at_least() -> None:
-    answer = planned([pod("p", cpu=3)], [sized("g", SMALL, min_size=3)])
-
-    assert answer.sizes == (("g", 0, 3),)
+    (step,) = result.steps
+    assert [new_node.name for new_node in step.nodes] == ["g-new-4", "g-new-5"]
 
 
-def test_groups_that_no_pod_needs_are_raised_to_their_minimum_if_asked() -> None:
+def test_scale_up_reaches_at_least_the_minimum_size() -> None:
+    result = run_plan([pod("p", cpu=3)], [sized("g", SMALL, min_size=3)])
+
+    assert result.sizes == (("g", 0, 3),)
+
+
+def test_raises_to_minimum_scales_up_groups_that_no_pod_needs() -> None:
     groups = [sized("g", SMALL), sized("low", SMALL, size=1, min_size=3)]
-    manner = ScaleUpOptions(raises_to_minimum=True)
+    options = ScaleUpOptions(raises_to_minimum=True)
 
-    answer = planned([pod("p", cpu=3)], groups, manner=manner)
+    result = run_plan([pod("p", cpu=3)], groups, options=options)
 
-    assert answer.sizes == (("g", 0, 1), ("low", 1, 3))
-    assert [step.is_raise for step in answer.steps] == [False, True]
-    assert answer.steps[1].nodes == ()
+    assert result.sizes == (("g", 0, 1), ("low", 1, 3))
+    assert [step.is_min_size for step in result.steps] == [False, True]
+    assert result.steps[1].nodes == ()
 
 
 def test_pods_that_no_expander_helps_run_on_nodes_that_are_raised_anyway() -> None:
     groups = [sized(name, SMALL, min_size=1) for name in ("a", "b")]
-    manner = ScaleUpOptions(raises_to_minimum=True)
+    options = ScaleUpOptions(raises_to_minimum=True)
 
-    answer = planned([pod("p", cpu=3)], groups, chain=[PriceExpander(PriceModel())], manner=manner)
-
-    assert answer.stuck == ()
-    assert answer.sizes == (("a", 0, 1), ("b", 0, 1))
-    assert [names(each.pods) for step in answer.steps for each in step.nodes] == [["p"]]
-
-
-def test_a_group_that_limits_keep_below_its_minimum_is_told() -> None:
-    manner = ScaleUpOptions(raises_to_minimum=True)
-
-    answer = planned(
-        [], [sized("g", SMALL, min_size=2)], bounds=ScaleUpLimits(nodes_total_max=1), manner=manner
+    result = run_plan(
+        [pod("p", cpu=3)], groups, chain=[PriceExpander(PriceModel())], options=options
     )
 
-    assert answer.sizes == (("g", 0, 1),)
-    assert [(name, each.text) for name, each in answer.short] == [
+    assert result.unschedulable == ()
+    assert result.sizes == (("a", 0, 1), ("b", 0, 1))
+    assert [names(new_node.pods) for step in result.steps for new_node in step.nodes] == [["p"]]
+
+
+def test_group_kept_below_its_minimum_by_limits_is_reported() -> None:
+    options = ScaleUpOptions(raises_to_minimum=True)
+
+    result = run_plan(
+        [],
+        [sized("g", SMALL, min_size=2)],
+        bounds=ScaleUpLimits(nodes_total_max=1),
+        options=options,
+    )
+
+    assert result.sizes == (("g", 0, 1),)
+    assert [(name, rejection.text) for name, rejection in result.below_min] == [
         ("g", "max total nodes in cluster reached")
     ]
 
 
-def test_a_full_group_is_told_to_be_full() -> None:
-    answer = planned(replicas(3, pod("p", cpu=3)), [sized("g", SMALL, max_size=1)])
+def test_full_group_is_reported_as_max_size_reached() -> None:
+    result = run_plan(replicas(3, pod("p", cpu=3)), [sized("g", SMALL, max_size=1)])
 
-    (stuck,) = answer.stuck
+    (stuck,) = result.unschedulable
     assert len(stuck.pods) == 2
     assert stuck.on_groups == (
         (
@@ -223,87 +233,87 @@ def test_a_full_group_is_told_to_be_full() -> None:
     )
 
 
-def test_a_full_cluster_is_told_to_be_full() -> None:
+def test_full_cluster_is_reported_as_max_total_nodes_reached() -> None:
     ledger = Ledger()
     ledger.add_node(node("old", cpu="10m"))
 
-    answer = planned(
+    result = run_plan(
         replicas(3, pod("p", cpu=3)),
         [sized("g", SMALL)],
         ledger=ledger,
         bounds=ScaleUpLimits(nodes_total_max=3),
     )
 
-    (stuck,) = answer.stuck
-    assert answer.sizes == (("g", 0, 2),)
+    (stuck,) = result.unschedulable
+    assert result.sizes == (("g", 0, 2),)
     assert stuck.on_groups[0][1].text == "max total nodes in cluster reached"
 
 
-def test_a_group_that_no_expander_takes_is_told_so() -> None:
+def test_group_rejected_by_an_expander_reports_the_reason() -> None:
     groups = [sized("a", SMALL), sized("b", SMALL)]
 
-    answer = planned([pod("p")], groups, chain=[PriceExpander(PriceModel())])
+    result = run_plan([pod("p")], groups, chain=[PriceExpander(PriceModel())])
 
-    assert answer.steps == ()
-    assert [(name, each.text) for name, each in answer.stuck[0].on_groups] == [
+    assert result.steps == ()
+    assert [(name, rejection.text) for name, rejection in result.unschedulable[0].on_groups] == [
         ("a", "price: the group has no price"),
         ("b", "price: the group has no price"),
     ]
 
 
-class HastyClock:
-    """A clock that is an hour later at every look."""
+class FastClock:
+    """A clock that advances by an hour at every read."""
 
     def __init__(self) -> None:
-        self.looks = 0
+        self.reads = 0
 
     def monotonic_s(self) -> float:
         """Return the seconds so far."""
-        self.looks += 1
-        return self.looks * 3600.0
+        self.reads += 1
+        return self.reads * 3600.0
 
 
-def test_running_out_of_time_is_told_so() -> None:
-    answer = planned([pod("p")], [sized("g", SMALL)], clock=HastyClock())
+def test_estimation_timeout_is_reported() -> None:
+    result = run_plan([pod("p")], [sized("g", SMALL)], clock=FastClock())
 
-    assert answer.stuck[0].on_groups[0][1].text == "estimation time limit reached"
+    assert result.unschedulable[0].on_groups[0][1].text == "estimation time limit reached"
 
 
 def test_every_group_takes_what_only_it_can_take() -> None:
     pending = [*replicas(2, pod("huge", cpu=12)), *replicas(2, pod("little", cpu=3))]
     groups = [sized("small", SMALL, max_size=1), sized("large", LARGE, max_size=1)]
 
-    answer = planned(pending, groups)
+    result = run_plan(pending, groups)
 
-    assert answer.sizes == (("small", 0, 1), ("large", 0, 1))
-    assert [names(each.pods) for each in answer.stuck] == [["huge-1"]]
-
-
-def test_a_group_without_template_says_why() -> None:
-    answer = planned([pod("p")], [sized("g", UNKNOWN)])
-
-    assert answer.stuck[0].on_groups == (("g", UNKNOWN),)
-    assert answer.objections == (("g", ((UNKNOWN, 1),)),)
+    assert result.sizes == (("small", 0, 1), ("large", 0, 1))
+    assert [names(stuck.pods) for stuck in result.unschedulable] == [["huge-1"]]
 
 
-def test_objections_count_the_pods_that_a_group_refuses() -> None:
+def test_group_without_template_reports_the_reason() -> None:
+    result = run_plan([pod("p")], [sized("g", UNKNOWN)])
+
+    assert result.unschedulable[0].on_groups == (("g", UNKNOWN),)
+    assert result.group_rejections == (("g", ((UNKNOWN, 1),)),)
+
+
+def test_group_rejections_count_the_rejected_pods() -> None:
     pending = [*replicas(3, pod("big", cpu=9)), *replicas(5, pod("bigger", cpu=10))]
 
-    answer = planned([*pending, pod("fine", cpu=1)], [sized("g", SMALL)])
+    result = run_plan([*pending, pod("fine", cpu=1)], [sized("g", SMALL)])
 
-    ((name, found),) = answer.objections
+    ((name, histogram),) = result.group_rejections
     assert name == "g"
-    assert [(refusal.text, refusal.detail, count) for refusal, count in found] == [
+    assert [(rejection.text, rejection.detail, count) for rejection, count in histogram] == [
         ("Insufficient cpu", "10 cpu requested, 4 free", 5),
         ("Insufficient cpu", "9 cpu requested, 4 free", 3),
     ]
 
 
-def test_the_closest_group_is_the_one_with_the_least_in_the_way() -> None:
+def test_closest_group_has_the_smallest_obstacle() -> None:
     selective = pod("p", gpu=1, gpumem=30000, selector={"pool": "a"})
     labelled = node(labels={"pool": "a"})
 
-    answer = planned(
+    result = run_plan(
         [selective],
         [
             sized("elsewhere", template(node(), devices=cards(1))),
@@ -314,76 +324,76 @@ def test_the_closest_group_is_the_one_with_the_least_in_the_way() -> None:
         ],
     )
 
-    assert answer.stuck[0].closest == "large"
+    assert result.unschedulable[0].closest == "large"
 
 
-def test_a_group_where_other_pods_are_in_the_way_is_closer_than_one_the_pod_avoids() -> None:
+def test_port_conflict_is_closer_than_a_selector_mismatch() -> None:
     listening = pod("p", ports=[80], selector={"pool": "a"})
     crowded = template(node(labels={"pool": "a"}), pods=[pod("daemon", ports=[80])])
 
-    answer = planned([listening], [sized("avoided", SMALL), sized("crowded", crowded)])
+    result = run_plan([listening], [sized("avoided", SMALL), sized("crowded", crowded)])
 
-    assert answer.stuck[0].closest == "crowded"
+    assert result.unschedulable[0].closest == "crowded"
 
 
-def test_refusals_of_existing_nodes_are_counted() -> None:
+def test_rejections_of_existing_nodes_are_counted() -> None:
     ledger = Ledger()
     for name in ("a", "b"):
         ledger.add_node(node(name, cpu=1))
 
-    answer = planned([pod("p", cpu=2)], [sized("g", SMALL, max_size=0)], ledger=ledger)
+    result = run_plan([pod("p", cpu=2)], [sized("g", SMALL, max_size=0)], ledger=ledger)
 
-    ((refusal, count),) = answer.stuck[0].on_nodes
-    assert (refusal.text, count) == ("Insufficient cpu", 2)
+    ((rejection, count),) = result.unschedulable[0].on_nodes
+    assert (rejection.text, count) == ("Insufficient cpu", 2)
 
 
-def test_pods_that_look_at_names_are_planned_in_later_rounds_too() -> None:
+def test_pods_with_hostname_affinity_are_planned_in_later_rounds() -> None:
     anywhere = (term("kubernetes.io/hostname", "NotIn", "nobody"),)
     first, second = replicas(2, pod("a", cpu=12)), replicas(5, pod("b", cpu=3, terms=anywhere))
 
-    answer = planned(
+    result = run_plan(
         [*first, *second], [sized("large", LARGE, max_size=2), sized("small", SMALL, max_size=9)]
     )
 
-    assert answer.stuck == ()
+    assert result.unschedulable == ()
 
 
 def test_no_more_nodes_are_added_in_one_step_than_permitted() -> None:
-    answer = planned(
+    result = run_plan(
         replicas(5, pod("p", cpu=3)),
         [sized("g", SMALL)],
         bounds=ScaleUpLimits(nodes_per_step_max=2),
     )
 
-    assert [each.size_after - each.size_before for each in answer.steps] == [2, 2, 1]
+    assert [step.size_after - step.size_before for step in result.steps] == [2, 2, 1]
 
 
-def test_groups_are_looked_up_by_their_first_of_equals() -> None:
-    answer = planned([pod("p", cpu=4)], [sized("b", SMALL), sized("a", SMALL)])
+def test_tie_goes_to_the_group_listed_first() -> None:
+    result = run_plan([pod("p", cpu=4)], [sized("b", SMALL), sized("a", SMALL)])
 
-    assert answer.sizes == (("b", 0, 1), ("a", 0, 0))
-    assert answer.steps[0].rejected == (("a", "tied with b, which is listed first"),)
+    assert result.sizes == (("b", 0, 1), ("a", 0, 0))
+    assert result.steps[0].rejected == (("a", "tied with b, which is listed first"),)
 
 
 def test_without_groups_everything_is_stuck() -> None:
-    answer = planned([pod("p")], [])
+    result = run_plan([pod("p")], [])
 
-    assert (answer.steps, answer.stuck[0].closest) == ((), "")
+    assert (result.steps, result.unschedulable[0].closest) == ((), "")
 
 
 BALANCING = ScaleUpOptions(similarity=GroupSimilarity())
 
 
-def test_similar_groups_grow_together() -> None:
+def test_similar_groups_are_balanced() -> None:
     pending = replicas(5, pod("p", cpu=3))
     groups = [sized("a", SMALL), sized("b", SMALL, size=1)]
 
-    answer = planned(pending, groups, manner=BALANCING)
+    result = run_plan(pending, groups, options=BALANCING)
 
-    assert answer.sizes == (("a", 0, 3), ("b", 1, 3))
-    assert answer.steps[1].why == "balanced with similar group a"
-    assert sum(len(each.pods) for step in answer.steps for each in step.nodes) == 5
-    assert answer.stuck == ()
+    assert result.sizes == (("a", 0, 3), ("b", 1, 3))
+    assert result.steps[1].reason == "balanced with similar group a"
+    assert sum(len(new_node.pods) for step in result.steps for new_node in step.nodes) == 5
+    assert result.unschedulable == ()
 
 
 def test_what_a_slightly_smaller_group_cannot_take_goes_into_the_next_round() -> None:
@@ -393,79 +403,79 @@ def test_what_a_slightly_smaller_group_cannot_take_goes_into_the_next_round() ->
     pending = replicas(4, pod("p", memory="31744Mi"))
     pending = (*pending, *replicas(2, pod("q", memory="64Gi")))
 
-    answer = planned(pending, groups, manner=BALANCING)
+    result = run_plan(pending, groups, options=BALANCING)
 
-    placed = [each.name for step in answer.steps for on in step.nodes for each in on.pods]
-    assert sorted(placed) == sorted(each.name for each in pending)
-    assert answer.stuck == ()
+    placed = [pod.name for step in result.steps for new_node in step.nodes for pod in new_node.pods]
+    assert sorted(placed) == sorted(pod.name for pod in pending)
+    assert result.unschedulable == ()
 
 
 def test_a_slightly_smaller_group_takes_a_part_of_what_was_meant_for_it() -> None:
     small = replace(SMALL.node, allocatable=node(cpu=4, memory="62Gi").allocatable)
     groups = [sized("a", SMALL), sized("b", replace(SMALL, node=small))]
 
-    answer = planned(replicas(4, pod("p", memory="32Gi")), groups, manner=BALANCING)
+    result = run_plan(replicas(4, pod("p", memory="32Gi")), groups, options=BALANCING)
 
-    assert [len(each.pods) for step in answer.steps for each in step.nodes] == [2, 1, 1]
-    assert answer.stuck == ()
+    assert [len(new_node.pods) for step in result.steps for new_node in step.nodes] == [2, 1, 1]
+    assert result.unschedulable == ()
 
 
-def test_a_quota_ends_the_plan_and_is_told() -> None:
+def test_quota_ends_the_plan_and_is_reported() -> None:
     ledger = Ledger()
     ledger.add_node(node("old", cpu=1, pods=0))
     bounds = ScaleUpLimits(quotas=(CapacityQuota(limits=(("cpu", 9),)),))
 
-    answer = planned(
+    result = run_plan(
         replicas(5, pod("p", cpu=3)), [sized("g", SMALL)], ledger=ledger, bounds=bounds
     )
 
-    (stuck,) = answer.stuck
-    assert answer.sizes == (("g", 0, 2),)
+    (stuck,) = result.unschedulable
+    assert result.sizes == (("g", 0, 2),)
     assert len(stuck.pods) == 3
-    assert [refusal.text for _, refusal in stuck.on_groups] == [
+    assert [rejection.text for _, rejection in stuck.on_groups] == [
         'exceeded quota: "cluster-wide", resources: cpu'
     ]
 
 
-def test_a_quota_holds_for_the_smallest_size_of_a_group_too() -> None:
+def test_quota_also_caps_the_minimum_size() -> None:
     bounds = ScaleUpLimits(quotas=(CapacityQuota(limits=(("cpu", 8),)),))
 
-    answer = planned([pod("p", cpu=3)], [sized("g", SMALL, min_size=3)], bounds=bounds)
+    result = run_plan([pod("p", cpu=3)], [sized("g", SMALL, min_size=3)], bounds=bounds)
 
-    assert answer.sizes == (("g", 0, 2),)
+    assert result.sizes == (("g", 0, 2),)
 
 
-def test_a_group_of_all_or_none_grows_to_all_and_its_spare_nodes_take_further_pods() -> None:
+def test_zero_or_max_group_scales_to_max_and_spare_nodes_take_further_pods() -> None:
     groups = [sized("all", LARGE, max_size=3, is_zero_or_max=True), sized("one", SMALL)]
     pending = [*replicas(1, pod("p", cpu=12)), *replicas(2, pod("q", cpu=16))]
 
-    answer = planned(pending, groups)
+    result = run_plan(pending, groups)
 
-    assert answer.sizes == (("all", 0, 3), ("one", 0, 0))
-    assert sum(len(step.nodes) for step in answer.steps) == 3
+    assert result.sizes == (("all", 0, 3), ("one", 0, 0))
+    assert sum(len(step.nodes) for step in result.steps) == 3
 
 
-def test_a_group_of_all_or_none_is_passed_over_where_fewer_nodes_would_do() -> None:
+def test_zero_or_max_group_is_passed_over_if_fewer_nodes_suffice() -> None:
     groups = [sized("all", SMALL, max_size=9, is_zero_or_max=True), sized("one", SMALL)]
 
-    answer = planned([pod("p", cpu=3)], groups)
+    result = run_plan([pod("p", cpu=3)], groups)
 
-    assert answer.sizes == (("all", 0, 0), ("one", 0, 1))
+    assert result.sizes == (("all", 0, 0), ("one", 0, 1))
 
 
 def in_zone(zone: str, *, pods: Sequence[Pod] = ()) -> NodeTemplate:
     return template(node(cpu=4, labels={"zone": zone}), pods=pods)
 
 
-def test_pods_that_keep_each_other_off_get_a_node_each() -> None:
-    apart = pod(
+def test_anti_affine_pods_get_a_node_each() -> None:
+    anti_affine = pod(
         "p", cpu=1, labels={"app": "a"}, neighbours=anti_affinity_to("kubernetes.io/hostname", "a")
     )
 
-    answer = planned(replicas(3, apart), [sized("g", SMALL)])
+    result = run_plan(replicas(3, anti_affine), [sized("g", SMALL)])
 
-    assert answer.sizes == (("g", 0, 3),)
-    assert [names(each.pods) for step in answer.steps for each in step.nodes] == [
+    assert result.sizes == (("g", 0, 3),)
+    assert [names(new_node.pods) for step in result.steps for new_node in step.nodes] == [
         ["p-0"],
         ["p-1"],
         ["p-2"],
@@ -478,51 +488,51 @@ def test_pods_that_are_spread_over_zones_need_a_group_in_each() -> None:
     for zone in ("a", "b"):
         ledger.add_node(node(f"full-{zone}", cpu=0, labels={"zone": zone}))
 
-    answer = planned(
+    result = run_plan(
         replicas(4, even), [sized("a", in_zone("a")), sized("b", in_zone("b"))], ledger=ledger
     )
-    alone = planned(replicas(4, even), [sized("a", in_zone("a"))], ledger=ledger)
+    alone = run_plan(replicas(4, even), [sized("a", in_zone("a"))], ledger=ledger)
 
-    assert answer.stuck == ()
-    assert sum(len(each.pods) for step in answer.steps for each in step.nodes) == 4
+    assert result.unschedulable == ()
+    assert sum(len(new_node.pods) for step in result.steps for new_node in step.nodes) == 4
     assert alone.sizes == (("a", 0, 1),)
-    (stuck,) = alone.stuck
+    (stuck,) = alone.unschedulable
     assert names(stuck.pods) == ["p-1", "p-2", "p-3"]
-    ((_, refusal),) = stuck.on_groups
-    assert refusal.reasons == ("node(s) didn't match pod topology spread constraints",)
+    ((_, rejection),) = stuck.on_groups
+    assert rejection.reasons == ("node(s) didn't match pod topology spread constraints",)
 
 
-def test_a_template_is_asked_without_its_neighbours() -> None:
+def test_pod_affinity_is_evaluated_per_template_in_isolation() -> None:
     cache = replace(pod("cache", daemon_of="cache"), labels={"app": "cache"})
-    wanting = pod("p", cpu=1, neighbours=affinity_to("zone", "cache"))
+    affine = pod("p", cpu=1, neighbours=affinity_to("zone", "cache"))
     groups = [sized("plain", in_zone("a")), sized("cached", in_zone("a", pods=[cache]))]
 
-    answer = planned([wanting], groups)
+    result = run_plan([affine], groups)
 
-    assert answer.sizes == (("plain", 0, 0), ("cached", 0, 1))
+    assert result.sizes == (("plain", 0, 0), ("cached", 0, 1))
 
 
-def test_a_plan_notices_what_it_has_placed_itself() -> None:
+def test_pod_affinity_sees_pods_placed_by_the_same_plan() -> None:
     first = pod("first", cpu=3, labels={"app": "first"}, neighbours=affinity_to("zone", "first"))
     second = pod("second", cpu=3, neighbours=affinity_to("zone", "first"))
 
-    answer = planned([second, first], [sized("g", in_zone("a"))])
+    result = run_plan([second, first], [sized("g", in_zone("a"))])
 
-    assert answer.stuck == ()
-    assert answer.sizes == (("g", 0, 2),)
+    assert result.unschedulable == ()
+    assert result.sizes == (("g", 0, 2),)
 
 
-def test_new_nodes_may_let_pods_onto_nodes_that_are_there() -> None:
+def test_new_nodes_may_make_existing_nodes_feasible() -> None:
     ledger = Ledger()
     ledger.add_node(node("old", cpu=3, labels={"kubernetes.io/hostname": "old"}))
     even = pod("p", cpu=1, labels={"app": "a"}, neighbours=spread("kubernetes.io/hostname"))
 
-    answer = planned(replicas(4, even), [sized("g", SMALL)], ledger=ledger)
+    result = run_plan(replicas(4, even), [sized("g", SMALL)], ledger=ledger)
 
-    assert answer.stuck == ()
-    assert {on for _, on in answer.fitting} == {"old"}
-    placed = [each for step in answer.steps for item in step.nodes for each in item.pods]
-    assert len(answer.fitting) + len(placed) == 4
+    assert result.unschedulable == ()
+    assert {node_name for _, node_name in result.on_existing} == {"old"}
+    placed = [pod for step in result.steps for new_node in step.nodes for pod in new_node.pods]
+    assert len(result.on_existing) + len(placed) == 4
     ledger.check()
 
 
@@ -531,10 +541,10 @@ def zones(*names: str, size: int = 4) -> list[SizedGroup]:
     return [sized(f"in-{name}", template(node(cpu=size, labels={"zone": name}))) for name in names]
 
 
-def in_zones(answer: ScaleUpPlan) -> Counter[str]:
+def in_zones(result: ScaleUpPlan) -> Counter[str]:
     counts: Counter[str] = Counter()
-    for step in answer.steps:
-        counts[step.group.name] += sum(len(each.pods) for each in step.nodes)
+    for step in result.steps:
+        counts[step.group.name] += sum(len(new_node.pods) for new_node in step.nodes)
     return counts
 
 
@@ -547,69 +557,69 @@ def test_nodes_of_earlier_steps_are_filled_as_pods_are_spread_further() -> None:
     for name in ("a", "b"):
         ledger.add_node(node(f"full-{name}", cpu=0, pods=0, labels={"zone": name}))
 
-    answer = planned(spread_pods(8), zones("a", "b"), ledger=ledger)
+    result = run_plan(spread_pods(8), zones("a", "b"), ledger=ledger)
 
-    assert answer.sizes == (("in-a", 0, 1), ("in-b", 0, 1))
-    assert in_zones(answer) == {"in-a": 4, "in-b": 4}
-    assert answer.stuck == ()
+    assert result.sizes == (("in-a", 0, 1), ("in-b", 0, 1))
+    assert in_zones(result) == {"in-a": 4, "in-b": 4}
+    assert result.unschedulable == ()
 
 
-def test_pods_that_are_spread_further_go_to_nodes_that_are_there_too() -> None:
+def test_spread_pods_also_use_existing_nodes() -> None:
     ledger = Ledger()
     ledger.add_node(node("roomy", cpu=4, labels={"zone": "a"}))
     ledger.add_node(node("full", cpu=0, pods=0, labels={"zone": "b"}))
 
-    answer = planned(spread_pods(8), zones("b"), ledger=ledger)
+    result = run_plan(spread_pods(8), zones("b"), ledger=ledger)
 
-    assert answer.sizes == (("in-b", 0, 1),)
-    assert [on for _, on in answer.fitting] == ["roomy"] * 4
+    assert result.sizes == (("in-b", 0, 1),)
+    assert [node_name for _, node_name in result.on_existing] == ["roomy"] * 4
 
 
-def test_groups_of_several_zones_that_grow_together_come_up_together() -> None:
+def test_balanced_zonal_groups_are_evaluated_together() -> None:
     groups = zones("a", "b", "c")
-    manner = ScaleUpOptions(similarity=GroupSimilarity(ignored_labels=frozenset({"zone"})))
+    options = ScaleUpOptions(similarity=GroupSimilarity(ignored_labels=frozenset({"zone"})))
 
-    answer = planned(spread_pods(14), groups, manner=manner)
+    result = run_plan(spread_pods(14), groups, options=options)
 
-    counts = in_zones(answer)
-    assert answer.stuck == ()
+    counts = in_zones(result)
+    assert result.unschedulable == ()
     assert sum(counts.values()) == 14
     assert max(counts.values()) - min(counts.values()) <= 1
 
 
-def test_nodes_that_shut_pods_out_once_they_are_there_together_are_not_planned() -> None:
+def test_nodes_that_are_infeasible_in_combination_are_not_planned() -> None:
     # Either group alone would do; together they open a new zone and a new rack, in different nodes.
     ledger = Ledger()
     row = ledger.add_node(node("old", cpu=0, pods=1, labels={"zone": "a", "rack": "1"}))
-    held = pod("held", labels={"app": "a"})
-    ledger.hold(bound_holding(held, row, presence=to_indexed_pod(held)))
+    running = pod("held", labels={"app": "a"})
+    ledger.hold(bound_holding(running, row, indexed_pod=to_indexed_pod(running)))
     both = replace(spread("zone"), spread=(*spread("zone").spread, *spread("rack").spread))
     groups = [
         sized("g", template(node(cpu=1, labels={"zone": "b", "rack": "1"}))),
         sized("h", template(node(cpu=1, labels={"zone": "a", "rack": "2"}))),
     ]
-    manner = ScaleUpOptions(similarity=GroupSimilarity(ignored_labels=frozenset({"zone", "rack"})))
+    options = ScaleUpOptions(similarity=GroupSimilarity(ignored_labels=frozenset({"zone", "rack"})))
 
-    answer = planned(
+    result = run_plan(
         replicas(2, pod("p", cpu=1, labels={"app": "a"}, neighbours=both)),
         groups,
         ledger=ledger,
-        manner=manner,
+        options=options,
     )
 
-    assert answer.sizes == (("g", 0, 0), ("h", 0, 0))
-    assert {refusal.text for _, refusal in answer.stuck[0].on_groups} == {
+    assert result.sizes == (("g", 0, 0), ("h", 0, 0))
+    assert {rejection.text for _, rejection in result.unschedulable[0].on_groups} == {
         "no pod fits when the new nodes are added together"
     }
 
 
-def test_a_plan_that_takes_too_many_steps_says_so() -> None:
-    answer = planned(
+def test_step_limit_is_reported() -> None:
+    result = run_plan(
         replicas(ROUNDS_MAX + 1, pod("p", cpu=3)),
         [sized("g", SMALL, max_size=2 * ROUNDS_MAX)],
         bounds=ScaleUpLimits(nodes_per_step_max=1),
     )
 
-    (left,) = answer.stuck
-    assert len(left.pods) == 1
-    assert left.on_groups[0][1].text == f"plan limit of {ROUNDS_MAX} steps reached"
+    (stuck,) = result.unschedulable
+    assert len(stuck.pods) == 1
+    assert stuck.on_groups[0][1].text == f"plan limit of {ROUNDS_MAX} steps reached"

@@ -19,17 +19,17 @@ TWO_CORES = template(node(cpu=2, memory=1000))
 
 
 def tracker(*limits: tuple[str, int], existing: int = 0) -> CapacityTracker:
-    made = CapacityTracker([CapacityQuota(limits=limits)])
+    capacity = CapacityTracker([CapacityQuota(limits=limits)])
     for _ in range(existing):
-        made.count(node(cpu=2, memory=1000))
-    return made
+        capacity.count(node(cpu=2, memory=1000))
+    return capacity
 
 
 def test_a_node_counts_whole_cores_bytes_itself_and_its_devices() -> None:
-    of = node(cpu="1500m", memory="1Ki", pods=10, others={"example.com/dongle": 2})
+    sample = node(cpu="1500m", memory="1Ki", pods=10, others={"example.com/dongle": 2})
     two_kinds = (*cards(3), card("GPU-3", model="NVIDIA-L4"))
 
-    counted = node_counts(of, [("NVIDIA", Inventory("NVIDIA", two_kinds))])
+    counted = node_counts(sample, [("NVIDIA", Inventory("NVIDIA", two_kinds))])
 
     assert counted == {
         "cpu": 2,
@@ -51,9 +51,7 @@ def test_a_virtual_node_counts_nothing() -> None:
     ("limit", "existing", "count"),
     [(100, 1, 5), (8, 1, 3), (8, 3, 1), (7, 3, 0), (2, 3, 0)],
 )
-def test_so_many_nodes_are_allowed_as_the_limit_leaves(
-    limit: int, existing: int, count: int
-) -> None:
+def test_allowed_count_is_what_the_limit_leaves(limit: int, existing: int, count: int) -> None:
     assert tracker(("cpu", limit), existing=existing).allowed(TWO_CORES, 5).count == count
 
 
@@ -61,8 +59,8 @@ def test_the_tightest_resource_decides_and_all_that_are_exceeded_are_named() -> 
     allowance = tracker(("memory", 2500), ("cpu", 2), ("nodes", 9)).allowed(TWO_CORES, 3)
 
     assert allowance.count == 1
-    assert allowance.refusal.text == 'exceeded quota: "cluster-wide", resources: cpu, memory'
-    assert allowance.refusal.detail == (
+    assert allowance.rejection.text == 'exceeded quota: "cluster-wide", resources: cpu, memory'
+    assert allowance.rejection.detail == (
         "cpu 2 of 2 left, a new node has 2; memory 2500 of 2500 left, a new node has 1k"
     )
 
@@ -71,7 +69,7 @@ def test_more_than_is_allowed_leaves_nothing() -> None:
     allowance = tracker(("memory", 1000), existing=3).allowed(TWO_CORES, 1)
 
     assert allowance.count == 0
-    assert allowance.refusal.detail == "0 of 1k left, a new node has 1k"
+    assert allowance.rejection.detail == "0 of 1k left, a new node has 1k"
 
 
 @pytest.mark.parametrize(
@@ -81,12 +79,12 @@ def test_more_than_is_allowed_leaves_nothing() -> None:
 def test_devices_count_by_family_and_by_type_and_other_resources_by_name(
     name: str, limit: int, count: int
 ) -> None:
-    of = template(node(others={"example.com/dongle": 1}), devices=cards(2))
+    sample = template(node(others={"example.com/dongle": 1}), devices=cards(2))
 
-    assert tracker((name, limit)).allowed(of, 9).count == count
+    assert tracker((name, limit)).allowed(sample, 9).count == count
 
 
-def test_what_is_consumed_is_gone_but_not_for_a_fork_made_before() -> None:
+def test_consume_does_not_affect_an_earlier_fork() -> None:
     first = tracker(("nodes", 3))
     fork = first.fork()
 
@@ -100,21 +98,21 @@ def test_a_quota_may_cover_a_part_of_the_nodes() -> None:
     quotas = [
         CapacityQuota(name="mine", limits=(("cpu", 2),), selector=parse_selector("team=mine"))
     ]
-    made = CapacityTracker(quotas)
-    made.count(node(cpu=2))
+    capacity = CapacityTracker(quotas)
+    capacity.count(node(cpu=2))
 
-    mine = template(node(cpu=2, labels={"team": "mine"}))
+    selected = template(node(cpu=2, labels={"team": "mine"}))
 
-    assert made.allowed(TWO_CORES, 5).count == 5
-    assert made.allowed(mine, 5).count == 1
+    assert capacity.allowed(TWO_CORES, 5).count == 5
+    assert capacity.allowed(selected, 5).count == 1
 
 
 def test_without_quotas_everything_is_allowed() -> None:
-    made = CapacityTracker([])
-    made.count(node())
-    made.consume(TWO_CORES, 10)
+    capacity = CapacityTracker([])
+    capacity.count(node())
+    capacity.consume(TWO_CORES, 10)
 
-    assert made.allowed(TWO_CORES, 10**6) == QuotaAllowance(count=10**6)
+    assert capacity.allowed(TWO_CORES, 10**6) == QuotaAllowance(count=10**6)
 
 
 def test_the_nodes_of_a_ledger_count_with_their_devices() -> None:
@@ -122,6 +120,6 @@ def test_the_nodes_of_a_ledger_count_with_their_devices() -> None:
     ledger.add_node(node("a"), {"NVIDIA": Inventory("NVIDIA", cards(2))})
     ledger.add_node(node("b"))
 
-    made = build_tracker(ledger, [CapacityQuota(limits=(("NVIDIA", 5),))])
+    capacity = build_tracker(ledger, [CapacityQuota(limits=(("NVIDIA", 5),))])
 
-    assert made.allowed(template(node(), devices=cards(2)), 9).count == 1
+    assert capacity.allowed(template(node(), devices=cards(2)), 9).count == 1

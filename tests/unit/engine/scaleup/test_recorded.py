@@ -18,23 +18,25 @@ def cases() -> list[Case]:
         return [json.loads(line) for line in lines]
 
 
-def test_we_estimate_as_recorded(cases: list[Case]) -> None:
-    wanted = [case for case in cases if skip_reason(case) is None]
+def test_estimates_match_the_recordings(cases: list[Case]) -> None:
+    eligible = [case for case in cases if skip_reason(case) is None]
     # Every ninth or so, so that all families of the recording take part.
-    chosen = wanted[:: len(wanted) // SLICE]
+    chosen = eligible[:: len(eligible) // SLICE]
 
-    found = {case["id"]: differences for case in chosen if (differences := replay_estimate(case))}
+    failures = {
+        case["id"]: differences for case in chosen if (differences := replay_estimate(case))
+    }
 
-    assert found == {}
+    assert failures == {}
     assert len(chosen) >= SLICE
 
 
-def test_nothing_is_left_out(cases: list[Case]) -> None:
+def test_no_recorded_case_is_skipped(cases: list[Case]) -> None:
     assert {skip_reason(case) for case in cases} == {None}
 
 
-def test_a_difference_is_told(cases: list[Case]) -> None:
-    case = next(each for each in cases if skip_reason(each) is None)
+def test_replay_reports_a_difference(cases: list[Case]) -> None:
+    case = next(entry for entry in cases if skip_reason(entry) is None)
     wrong = {**case, "result": {**case["result"], "nodeCount": -1}}
 
     (difference,) = replay_estimate(wrong)

@@ -8,9 +8,9 @@ import pytest
 
 from tools.replay.autoscaler import Case, skip_reason
 from tools.replay.autoscaler_scale_up import (
+    ALL_OR_NOTHING,
     EXISTING,
     QUOTAS,
-    WHOLE,
     listed_difference,
     replay_scale_up,
 )
@@ -22,45 +22,45 @@ SLICE = 120
 @pytest.fixture(scope="module")
 def cases() -> list[Case]:
     with gzip.open(RECORDING, "rt", encoding="utf-8") as lines:
-        found = [json.loads(line) for line in lines]
-    return [case for case in found if skip_reason(case) is None]
+        recorded = [json.loads(line) for line in lines]
+    return [case for case in recorded if skip_reason(case) is None]
 
 
-def test_we_decide_as_recorded(cases: list[Case]) -> None:
+def test_decisions_match_the_recordings(cases: list[Case]) -> None:
     chosen = cases[:: len(cases) // SLICE]
 
-    found = {
+    failures = {
         case["id"]: differences
         for case in chosen
         if (differences := replay_scale_up(case)) and not listed_difference(case)
     }
 
-    assert found == {}
+    assert failures == {}
     assert len(chosen) >= SLICE
 
 
 def test_a_node_of_another_size_is_counted_as_it_is(cases: list[Case]) -> None:
-    case = next(each for each in cases if each["id"] == "su-0031")
+    case = next(entry for entry in cases if entry["id"] == "su-0031")
 
     assert replay_scale_up(case)
     assert listed_difference(case) == QUOTAS
 
 
 def test_an_existing_node_that_takes_a_pod_is_no_new_one(cases: list[Case]) -> None:
-    case = next(each for each in cases if each["id"] == "su-0106")
+    case = next(entry for entry in cases if entry["id"] == "su-0106")
 
     assert replay_scale_up(case)
     assert listed_difference(case) == EXISTING
 
 
-def test_a_group_of_all_or_none_does_not_get_a_part(cases: list[Case]) -> None:
-    case = next(each for each in cases if each["id"] == "su-x291")
+def test_zero_or_max_group_gets_no_partial_scale_up(cases: list[Case]) -> None:
+    case = next(entry for entry in cases if entry["id"] == "su-x291")
 
     assert replay_scale_up(case)
-    assert listed_difference(case) == WHOLE
+    assert listed_difference(case) == ALL_OR_NOTHING
 
 
-def test_a_difference_is_told(cases: list[Case]) -> None:
+def test_replay_reports_a_difference(cases: list[Case]) -> None:
     case = cases[0]
     wrong = {**case, "result": {**case["result"], "bestOptions": ["none"]}}
 

@@ -28,17 +28,17 @@ HEADER = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeScheduler
 STRIDE = 3
 
 
-def started(**fields: Any) -> ConfiguredScheduler:
-    read = from_json(json.dumps({**HEADER, **fields}).encode())
-    return build_scheduler(read, CONSTRUCTION_VALIDATORS)
+def scheduler_with(**fields: Any) -> ConfiguredScheduler:
+    config = from_json(json.dumps({**HEADER, **fields}).encode())
+    return build_scheduler(config, CONSTRUCTION_VALIDATORS)
 
 
 def profile(**fields: Any) -> EffectiveProfile:
-    (only,) = started(profiles=[{"schedulerName": "a", **fields}]).profiles
+    (only,) = scheduler_with(profiles=[{"schedulerName": "a", **fields}]).profiles
     return only
 
 
-def tls_fault(missing: tuple[str, ...] = (), **tls: Any) -> str:
+def tls_error(missing: tuple[str, ...] = (), **tls: Any) -> str:
     extender = Extender(tls_config=ExtenderTLSConfig(**tls))
     with pytest.raises(SchedulerSetupError) as caught:
         build_scheduler(
@@ -61,12 +61,12 @@ def managing(*names: str) -> list[dict[str, Any]]:
 def recorded_profiles() -> Iterator[Any]:
     for path in sorted(FOLDER.glob("filters-*.jsonl.gz")):
         with gzip.open(path, "rt", encoding="utf-8") as lines:
-            told = (line for line in lines if '"filter_order"' in line)
-            yield from map(json.loads, islice(told, 0, None, STRIDE))
+            matching = (line for line in lines if '"filter_order"' in line)
+            yield from map(json.loads, islice(matching, 0, None, STRIDE))
 
 
 def test_filters_and_weights_of_recorded_profiles_are_as_recorded() -> None:
-    found = {
+    mismatches = {
         case["id"]: only.plugins
         for case in recorded_profiles()
         for only in build_scheduler(
@@ -76,18 +76,22 @@ def test_filters_and_weights_of_recorded_profiles_are_as_recorded() -> None:
         or dict(only.plugins.weights) != case["expect"].get("score_weights", {})
     }
 
-    assert found == {}
+    assert mismatches == {}
 
 
 # Profile plugins
 
 
 def test_a_profile_ignores_its_resources_and_groups() -> None:
-    found = profile(pluginConfig=fit(ignoredResources=["a.b/c"], ignoredResourceGroups=["d.e"]))
+    effective = profile(pluginConfig=fit(ignoredResources=["a.b/c"], ignoredResourceGroups=["d.e"]))
 
-    framework = Framework(found.framework)
+    framework = Framework(effective.framework)
 
-    assert [framework.counts(name) for name in ("a.b/c", "d.e/f", "g.h/i")] == [False, False, True]
+    assert [framework.checks_resource(name) for name in ("a.b/c", "d.e/f", "g.h/i")] == [
+        False,
+        False,
+        True,
+    ]
 
 
 def test_what_extenders_manage_replaces_what_a_profile_ignores() -> None:
@@ -96,69 +100,69 @@ def test_what_extenders_manage_replaces_what_a_profile_ignores() -> None:
         {"schedulerName": "b"},
     ]
 
-    found = started(profiles=profiles, extenders=managing("a.b/d", "a.b/e"))
+    scheduler = scheduler_with(profiles=profiles, extenders=managing("a.b/d", "a.b/e"))
 
-    assert [sorted(each.framework.ignored_resources) for each in found.profiles] == [
+    assert [sorted(effective.framework.ignored_resources) for effective in scheduler.profiles] == [
         ["a.b/d", "a.b/e"],
         ["a.b/d", "a.b/e"],
     ]
-    assert [each.replaced for each in found.profiles] == [("a.b/c",), ()]
+    assert [effective.replaced for effective in scheduler.profiles] == [("a.b/c",), ()]
 
 
-def test_rules_judge_in_the_order_of_the_profile() -> None:
+def test_filters_run_in_profile_order() -> None:
     plugins = {"filter": {"enabled": [{"name": "NodePorts"}]}}
-    wants = PodSpec(containers=(container({"cpu": "1Ti"}),), node_selector=(("a", "b"),))
+    spec = PodSpec(containers=(container({"cpu": "1Ti"}),), node_selector=(("a", "b"),))
 
-    found = profile(plugins=plugins)
-    by_default = filter_nodes(pod(wants), [large_node()])
+    effective = profile(plugins=plugins)
+    by_default = filter_nodes(pod(spec), [large_node()])
 
-    assert Framework(found.framework).rules[0].name == "NodePorts"
-    assert filter_nodes(pod(wants), [large_node()], config=found.framework) == by_default
+    assert Framework(effective.framework).plugins[0].name == "NodePorts"
+    assert filter_nodes(pod(spec), [large_node()], config=effective.framework) == by_default
 
 
-def test_a_rule_that_the_profile_leaves_out_refuses_nothing() -> None:
+def test_disabled_plugin_rejects_nothing() -> None:
     large = PodSpec(containers=(container({"cpu": "1Ti"}),))
     without = profile(plugins={"multiPoint": {"disabled": [{"name": "NodeResourcesFit"}]}})
 
-    (refused,) = filter_nodes(pod(large), [large_node()])
+    (rejection,) = filter_nodes(pod(large), [large_node()])
     (accepted,) = filter_nodes(pod(large), [large_node()], config=without.framework)
 
-    assert refused is not None
+    assert rejection is not None
     assert accepted is None
-    assert not Framework(without.framework).counts("cpu")
+    assert not Framework(without.framework).checks_resource("cpu")
 
 
-def test_without_its_preparation_a_rule_restricts_nothing_before_rows_are_looked_at() -> None:
+def test_node_affinity_still_filters_without_its_pre_filter() -> None:
     plugins = {"preFilter": {"disabled": [{"name": "NodeAffinity"}]}}
     chosen = PodSpec(node_selector=(("a", "b"),))
 
-    found = filter_nodes(
+    rejections = filter_nodes(
         pod(chosen),
         [large_node(), large_node("b", {"a": "b"})],
         config=profile(plugins=plugins).framework,
     )
 
-    assert [each and each.rule for each in found] == ["NodeAffinity", None]
+    assert [rejection and rejection.rule for rejection in rejections] == ["NodeAffinity", None]
 
 
 @pytest.mark.parametrize("name", ["VolumeZone", "NodeVolumeLimits", "NodeDeclaredFeatures"])
-def test_other_rules_let_pods_that_do_not_concern_them_pass_without_it(name: str) -> None:
+def test_plugins_without_pre_filter_pass_unrelated_pods(name: str) -> None:
     config = profile(plugins={"preFilter": {"disabled": [{"name": name}]}}).framework
 
     assert filter_nodes(pod(), [large_node()], config=config) == [None]
 
 
 @pytest.mark.parametrize("name", sorted(NEEDS_PRE_FILTER))
-def test_rules_that_need_their_preparation_fail_without_it(name: str) -> None:
+def test_plugins_that_need_pre_filter_fail_without_it(name: str) -> None:
     config = profile(plugins={"preFilter": {"disabled": [{"name": name}]}}).framework
 
-    (refused,) = filter_nodes(pod(), [large_node()], config=config)
+    (rejection,) = filter_nodes(pod(), [large_node()], config=config)
 
-    assert refused is not None
-    assert f'reading "PreFilter{name}" from cycleState: not found' in refused.text
+    assert rejection is not None
+    assert f'reading "PreFilter{name}" from cycleState: not found' in rejection.text
 
 
-def test_a_rule_left_out_altogether_needs_no_preparation() -> None:
+def test_fully_disabled_plugin_needs_no_pre_filter() -> None:
     point = {"disabled": [{"name": "NodePorts"}]}
     config = profile(plugins={"preFilter": point, "filter": point}).framework
     spec = PodSpec(containers=(Container(name="c", host_ports=(HostPort(port=80),)),))
@@ -177,7 +181,9 @@ def test_extenders_that_may_fail_are_called_last() -> None:
         {"urlPrefix": "d"},
     ]
 
-    assert [each.url_prefix for each in started(extenders=extenders).extenders] == list("bdac")
+    assert [
+        extender.url_prefix for extender in scheduler_with(extenders=extenders).extenders
+    ] == list("bdac")
 
 
 @pytest.mark.parametrize(
@@ -202,7 +208,7 @@ def test_extenders_that_may_fail_are_called_last() -> None:
         ),
     ],
 )
-def test_a_profile_that_cannot_be_is_told_with_its_place(
+def test_invalid_profile_is_reported_with_its_path(
     fields: dict[str, Any], text: str, path: tuple[str | int, ...]
 ) -> None:
     with pytest.raises(SchedulerSetupError) as caught:
@@ -211,27 +217,29 @@ def test_a_profile_that_cannot_be_is_told_with_its_place(
     assert (caught.value.text, caught.value.path) == (text, path)
 
 
-def test_extenders_cannot_ignore_resources_for_a_profile_without_the_rule() -> None:
+def test_extenders_cannot_ignore_resources_without_node_resources_fit() -> None:
     without = {"multiPoint": {"disabled": [{"name": "NodeResourcesFit"}]}}
 
     with pytest.raises(
         SchedulerSetupError, match="can't find NodeResourcesFitArgs in plugin config"
     ):
-        started(profiles=[{"schedulerName": "a", "plugins": without}], extenders=managing("a.b/c"))
+        scheduler_with(
+            profiles=[{"schedulerName": "a", "plugins": without}], extenders=managing("a.b/c")
+        )
 
 
-def test_an_extender_that_cannot_be_reached_safely_is_refused() -> None:
+def test_invalid_extender_tls_config_is_rejected() -> None:
     both = "specifying a root certificates file with the insecure flag is not allowed"
 
-    assert tls_fault(insecure=True, ca_file="/ca") == both
-    assert tls_fault(("/ca",), ca_file="/ca") == "open /ca: no such file or directory"
-    assert tls_fault(("/key",), cert_file="/cert", key_file="/key").startswith("open /key: ")
-    assert tls_fault(ca_data=b"foo").endswith("unable to parse bytes as PEM block")
-    assert tls_fault(cert_data=b"foo", key_file="/key").endswith("PEM data in certificate input")
-    assert tls_fault(cert_file="/cert", key_data=b"foo").endswith("PEM data in key input")
+    assert tls_error(insecure=True, ca_file="/ca") == both
+    assert tls_error(("/ca",), ca_file="/ca") == "open /ca: no such file or directory"
+    assert tls_error(("/key",), cert_file="/cert", key_file="/key").startswith("open /key: ")
+    assert tls_error(ca_data=b"foo").endswith("unable to parse bytes as PEM block")
+    assert tls_error(cert_data=b"foo", key_file="/key").endswith("PEM data in certificate input")
+    assert tls_error(cert_file="/cert", key_data=b"foo").endswith("PEM data in key input")
 
 
-def test_what_is_tried_where_nothing_fits_is_as_the_profile_says() -> None:
+def test_post_filters_and_preemption_args_follow_the_profile() -> None:
     plain = profile()
     args = {"minCandidateNodesPercentage": 1, "minCandidateNodesAbsolute": 2}
     few = profile(pluginConfig=[{"name": "DefaultPreemption", "args": args}])
@@ -244,7 +252,7 @@ def test_what_is_tried_where_nothing_fits_is_as_the_profile_says() -> None:
     assert without.framework.post_filters == ("DynamicResources",)
 
 
-def test_default_constraints_are_read_with_what_they_leave_out() -> None:
+def test_default_constraints_get_defaults_for_omitted_fields() -> None:
     args = {
         "defaultingType": "List",
         "defaultConstraints": [
@@ -259,9 +267,9 @@ def test_default_constraints_are_read_with_what_they_leave_out() -> None:
         ],
     }
 
-    found = profile(pluginConfig=[{"name": "PodTopologySpread", "args": args}])
+    effective = profile(pluginConfig=[{"name": "PodTopologySpread", "args": args}])
 
-    assert found.framework.default_spread == (
+    assert effective.framework.default_spread == (
         SpreadConstraint(max_skew=2, topology_key="zone"),
         SpreadConstraint(
             max_skew=1,
@@ -274,4 +282,4 @@ def test_default_constraints_are_read_with_what_they_leave_out() -> None:
 
 
 def test_the_built_in_default_constraints_exclude_no_node() -> None:
-    assert not any(each.is_hard for each in profile().framework.default_spread)
+    assert not any(constraint.is_hard for constraint in profile().framework.default_spread)

@@ -13,36 +13,39 @@ SCORES = "hami.io/node-nvidia-score"
 PAIR = (card("GPU-0"), card("GPU-1"))
 
 
-def supplied(supplier: InventoryResolver, *devices: Device, **notes: str) -> ResolvedInventory:
-    """What is found on a node with these cards."""
-    made = node(cards=devices, annotations=notes)
-    texts = tuple(each for each in made.annotations.items() if each[0] in supplier.annotations)
-    return supplier.supply(made, texts)
+def resolve(resolver: InventoryResolver, *devices: Device, **annotations: str) -> ResolvedInventory:
+    """Resolve the inventory of a node with these cards."""
+    live_node = node(cards=devices, annotations=annotations)
+    texts = tuple(item for item in live_node.annotations.items() if item[0] in resolver.annotations)
+    return resolver.resolve(live_node, texts)
 
 
-def supplier(*, parts: bool = True) -> InventoryResolver:
-    """One that parts registrations, or reads all of them."""
+def new_resolver(*, split: bool = True) -> InventoryResolver:
+    """Return a resolver that splits the IDs off registrations, or parses each one whole."""
     return InventoryResolver(
-        build_families(None, PlacementPolicies()), part=register.split_ids if parts else None
+        build_families(None, PlacementPolicies()), splitter=register.split_ids if split else None
     )
 
 
-def cards_of(supply: ResolvedInventory) -> tuple[Device, ...]:
-    """The cards that were found."""
-    found = dict(supply.found)["NVIDIA"]
-    assert isinstance(found, Inventory)
-    return found.devices
+def cards_of(resolved: ResolvedInventory) -> tuple[Device, ...]:
+    inventory = dict(resolved.by_family)["NVIDIA"]
+    assert isinstance(inventory, Inventory)
+    return inventory.devices
 
 
 def test_nodes_that_differ_in_ids_and_health_have_the_identical_devices() -> None:
-    asked = supplier()
+    resolver = new_resolver()
 
-    one = supplied(asked, *PAIR)
-    other = supplied(asked, *(replace(each, id=f"x{each.id}") for each in PAIR))
-    sick = supplied(asked, *(replace(each, is_healthy=False) for each in PAIR))
+    first = resolve(resolver, *PAIR)
+    second = resolve(resolver, *(replace(device, id=f"x{device.id}") for device in PAIR))
+    unhealthy = resolve(resolver, *(replace(device, is_healthy=False) for device in PAIR))
 
-    assert dict(one.found)["NVIDIA"] is dict(other.found)["NVIDIA"] is dict(sick.found)["NVIDIA"]
-    assert [each for each, _ in other.ids] == ["xGPU-0", "xGPU-1"]
+    assert (
+        dict(first.by_family)["NVIDIA"]
+        is dict(second.by_family)["NVIDIA"]
+        is dict(unhealthy.by_family)["NVIDIA"]
+    )
+    assert [device_id for device_id, _ in second.ids] == ["xGPU-0", "xGPU-1"]
 
 
 @pytest.mark.parametrize(
@@ -52,48 +55,50 @@ def test_nodes_that_differ_in_ids_and_health_have_the_identical_devices() -> Non
         {"index": 5}, {"id": "GPU-0"}, {"network": 3},
     ],
 )  # fmt: skip
-def test_whatever_else_differs_is_told_apart(change: dict[str, object]) -> None:
-    asked = supplier()
-    other = (PAIR[0], replace(PAIR[1], **change))
+def test_any_other_device_difference_gives_another_inventory(change: dict[str, object]) -> None:
+    resolver = new_resolver()
+    changed = (PAIR[0], replace(PAIR[1], **change))
 
-    found = [cards_of(supplied(asked, *devices)) for devices in (PAIR, other)]
-    read = [cards_of(supplied(supplier(parts=False), *devices)) for devices in (PAIR, other)]
+    with_split = [cards_of(resolve(resolver, *devices)) for devices in (PAIR, changed)]
+    without_split = [
+        cards_of(resolve(new_resolver(split=False), *devices)) for devices in (PAIR, changed)
+    ]
 
-    assert found[0] != found[1]
-    assert found == read
+    assert with_split[0] != with_split[1]
+    assert with_split == without_split
 
 
-def test_links_go_by_position() -> None:
-    def scored(one: str, two: str, *, score: int) -> ResolvedInventory:
+def test_links_are_keyed_by_device_position() -> None:
+    def scored(first: str, second: str, *, score: int) -> ResolvedInventory:
         text = (
-            f'[{{"uuid":"{one}","score":{{"{two}":{score}}}}},'
-            f'{{"uuid":"{two}","score":{{"{one}":{score}}}}}]'
+            f'[{{"uuid":"{first}","score":{{"{second}":{score}}}}},'
+            f'{{"uuid":"{second}","score":{{"{first}":{score}}}}}]'
         )
-        return supplied(asked, card(one), card(two), **{SCORES: text})
+        return resolve(resolver, card(first), card(second), **{SCORES: text})
 
-    asked = supplier()
+    resolver = new_resolver()
 
-    near, far, alike = (
-        cards_of(scored(one, two, score=score))
-        for one, two, score in (("a", "b", 100), ("a", "b", 10), ("x", "y", 100))
+    near, far, same_as_near = (
+        cards_of(scored(first, second, score=score))
+        for first, second, score in (("a", "b", 100), ("a", "b", 10), ("x", "y", 100))
     )
 
     assert near[0].links
     assert near != far
-    assert near is alike
+    assert near is same_as_near
 
 
-def test_what_merely_looks_like_an_id_is_read() -> None:
-    asked = supplier()
+def test_text_that_only_resembles_an_id_resolves_as_without_splitting() -> None:
+    resolver = new_resolver()
     texts = ['[{"type":"x\\"id\\":\\"","id":"a"}]', '[{"id":"a\\u0000"}]', '[{"id":"']
 
-    found = [
-        asked.supply(node(annotations={REGISTRATION: text}), ((REGISTRATION, text),))
+    results = [
+        resolver.resolve(node(annotations={REGISTRATION: text}), ((REGISTRATION, text),))
         for text in texts
     ]
 
-    read = supplier(parts=False)
-    assert [each.found for each in found] == [
-        read.supply(node(annotations={REGISTRATION: text}), ((REGISTRATION, text),)).found
+    unsplit = new_resolver(split=False)
+    assert [result.by_family for result in results] == [
+        unsplit.resolve(node(annotations={REGISTRATION: text}), ((REGISTRATION, text),)).by_family
         for text in texts
     ]

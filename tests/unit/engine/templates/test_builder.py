@@ -46,41 +46,41 @@ def profile(
 
 
 def built(
-    of: NodeGroup,
-    own: Sequence[Node] = (),
+    node_group: NodeGroup,
+    nodes: Sequence[Node] = (),
     *,
     pods_on: Mapping[str, Sequence[Pod]] | None = None,
     daemons: Sequence[DaemonSet] = (),
     profiles: Sequence[DeviceProfile] = (),
 ) -> NodeTemplate:
-    described = (of.template,) if of.template is not None else ()
+    described = (node_group.template,) if node_group.template is not None else ()
     registered = {
-        each.name: {"NVIDIA": found}
-        for each in (*own, *described)
-        if (found := NVIDIA.inventory(each)) is not None
+        source.name: {"NVIDIA": node_inventory}
+        for source in (*nodes, *described)
+        if (node_inventory := NVIDIA.inventory(source)) is not None
     }
-    answer = build_template(
-        of,
-        own,
+    result = build_template(
+        node_group,
+        nodes,
         TemplateInputs(
             registered=registered,
             pods_on=pods_on or {},
-            daemons=daemons,
+            daemon_sets=daemons,
             profiles=profiles,
             families=("NVIDIA",),
         ),
     )
-    assert isinstance(answer, NodeTemplate)
-    return answer
+    assert isinstance(result, NodeTemplate)
+    return result
 
 
-def inventory(of: NodeTemplate) -> Inventory:
-    return dict(of.inventories)["NVIDIA"]
+def inventory(template: NodeTemplate) -> Inventory:
+    return dict(template.inventories)["NVIDIA"]
 
 
-def refusal(of: NodeTemplate) -> Rejection:
-    assert of.inventories == ()
-    return dict(of.refusals)["NVIDIA"]
+def rejection(template: NodeTemplate) -> Rejection:
+    assert template.inventories == ()
+    return dict(template.rejections)["NVIDIA"]
 
 
 # The node
@@ -95,12 +95,12 @@ def test_members_are_found_by_provider_id_or_by_labels() -> None:
         node("c", labels={"pool": "g"}),
     ]
 
-    assert [each.name for each in group_nodes(by_id, nodes)] == ["a"]
-    assert [each.name for each in group_nodes(by_label, nodes)] == ["c"]
+    assert [member.name for member in group_nodes(by_id, nodes)] == ["a"]
+    assert [member.name for member in group_nodes(by_label, nodes)] == ["c"]
 
 
-def test_a_live_node_that_stays_is_copied() -> None:
-    own = [
+def test_healthy_live_node_is_copied() -> None:
+    nodes = [
         node("unready", is_ready=False),
         node("cordoned", is_unschedulable=True),
         node("leaving", taints=[Taint(key="ToBeDeletedByClusterAutoscaler")]),
@@ -109,18 +109,18 @@ def test_a_live_node_that_stays_is_copied() -> None:
         node("good", cpu=4),
     ]
 
-    template = built(group(template=node("described")), own)
+    template = built(group(template=node("described")), nodes)
 
-    assert template.source is TemplateSource.WARM
+    assert template.source is TemplateSource.LIVE
     assert template.origin == "good"
     assert template.node.name == "template-node-for-group"
-    assert template.node.allocatable == own[-1].allocatable
+    assert template.node.allocatable == nodes[-1].allocatable
 
 
-def test_the_described_node_comes_before_live_nodes_that_do_not_stay() -> None:
-    own = [node("cordoned", cpu=4, is_unschedulable=True)]
+def test_described_node_is_preferred_to_a_cordoned_live_node() -> None:
+    nodes = [node("cordoned", cpu=4, is_unschedulable=True)]
 
-    template = built(group(template=node("described", cpu=8)), own)
+    template = built(group(template=node("described", cpu=8)), nodes)
 
     assert template.source is TemplateSource.INPUT
     assert template.origin == ""
@@ -130,31 +130,33 @@ def test_the_described_node_comes_before_live_nodes_that_do_not_stay() -> None:
 def test_any_live_node_is_better_than_none() -> None:
     template = built(group(), [node("unready", cpu=4, is_ready=False)])
 
-    assert template.source is TemplateSource.WARM
+    assert template.source is TemplateSource.LIVE
     assert template.node.allocatable == node(cpu=4).allocatable
     assert template.node.is_ready
 
 
 def test_a_group_without_nodes_and_description_has_no_template() -> None:
-    answer = build_template(
-        group(), (), TemplateInputs(registered={}, pods_on={}, daemons=(), profiles=(), families=())
+    result = build_template(
+        group(),
+        (),
+        TemplateInputs(registered={}, pods_on={}, daemon_sets=(), profiles=(), families=()),
     )
 
-    assert isinstance(answer, Rejection)
-    assert answer.text == "no template: the group has no node and the input describes none"
+    assert isinstance(result, Rejection)
+    assert result.text == "no template: the group has no node and the input describes none"
 
 
 # Pods
 
 
-def test_daemons_and_mirrors_of_the_copied_node_come_along() -> None:
+def test_daemon_and_mirror_pods_of_the_live_node_are_copied() -> None:
     mirror = pod("static", annotations={"kubernetes.io/config.mirror": "x"})
-    leaving = replace(pod("leaving", daemon_of="agent"), is_terminating=True)
-    on = [pod("web"), pod("agent-x", daemon_of="agent"), mirror, leaving]
+    terminating = replace(pod("leaving", daemon_of="agent"), is_terminating=True)
+    pods = [pod("web"), pod("agent-x", daemon_of="agent"), mirror, terminating]
 
-    template = built(group(), [node("live")], pods_on={"live": on})
+    template = built(group(), [node("live")], pods_on={"live": pods})
 
-    assert [each.name for each in template.pods] == ["agent-x", "static"]
+    assert [daemon.name for daemon in template.pods] == ["agent-x", "static"]
 
 
 def test_a_described_node_runs_the_daemons_that_would_start_there() -> None:
@@ -165,19 +167,19 @@ def test_a_described_node_runs_the_daemons_that_would_start_there() -> None:
 
     template = built(group(template=node("described")), daemons=daemons)
 
-    assert [each.name for each in template.pods] == ["agent-on-template-node-for-group"]
+    assert [daemon.name for daemon in template.pods] == ["agent-on-template-node-for-group"]
 
 
-def test_a_daemon_that_pushes_others_away_runs_on_a_copied_node_before_it_is_there() -> None:
+def test_critical_daemon_set_is_added_to_a_copied_node_that_lacks_its_pod() -> None:
     daemons = [
         DaemonSet(namespace="default", name="agent", uid="a", spec=pod().spec),
         DaemonSet(namespace="default", name="driver", uid="d", spec=pod().spec, is_critical=True),
     ]
-    on = [pod("agent-x", daemon_of="agent")]
+    pods = [pod("agent-x", daemon_of="agent")]
 
-    template = built(group(), [node("live")], pods_on={"live": on}, daemons=daemons)
+    template = built(group(), [node("live")], pods_on={"live": pods}, daemons=daemons)
 
-    assert [each.name for each in template.pods] == [
+    assert [daemon.name for daemon in template.pods] == [
         "agent-x",
         "driver-on-template-node-for-group",
     ]
@@ -196,11 +198,11 @@ def test_a_described_node_has_labels_under_their_older_names_too() -> None:
 
 
 def test_what_ready_nodes_register_comes_first() -> None:
-    own = [node("live", cards=cards(1)), node("unready", cards=cards(3), is_ready=False)]
+    nodes = [node("live", cards=cards(1)), node("unready", cards=cards(3), is_ready=False)]
 
-    template = built(group(), own, profiles=[profile()])
+    template = built(group(), nodes, profiles=[profile()])
 
-    assert [each.id for each in inventory(template).devices] == ["template-group-0"]
+    assert [device.id for device in inventory(template).devices] == ["template-group-0"]
 
 
 def test_a_registration_on_the_described_node_comes_first() -> None:
@@ -208,7 +210,7 @@ def test_a_registration_on_the_described_node_comes_first() -> None:
 
     template = built(group(template=described), profiles=[profile()])
 
-    assert [each.id for each in inventory(template).devices] == [
+    assert [device.id for device in inventory(template).devices] == [
         f"template-group-{index}" for index in range(3)
     ]
 
@@ -236,21 +238,21 @@ def test_the_group_may_name_its_profile() -> None:
     assert inventory(template).devices == cards(4)
 
 
-def test_a_profile_that_is_named_but_missing_is_said_to_be() -> None:
+def test_missing_named_profile_is_reported() -> None:
     template = built(group(template=node("described"), profile="named"), profiles=[profile()])
 
     assert (
-        refusal(template).text
+        rejection(template).text
         == "device profile missing: named is referenced but is not in the input"
     )
 
 
-def test_a_profile_that_is_degraded_promises_nothing_for_a_group_without_nodes() -> None:
+def test_degraded_profile_gives_no_devices_to_a_group_without_nodes() -> None:
     degraded = replace(profile("bad"), degraded="Node n1: NVIDIA devices: count is 1, expected 2.")
 
     template = built(group(template=node("described")), profiles=[degraded])
 
-    assert refusal(template).text == (
+    assert rejection(template).text == (
         "device profile degraded: bad: Node n1: NVIDIA devices: count is 1, expected 2."
     )
 
@@ -271,11 +273,11 @@ def test_profiles_that_match_and_differ_are_ambiguous() -> None:
     template = built(group(template=node("described")), profiles=profiles)
 
     assert (
-        refusal(template).text == "device profile ambiguous: a, b all select this node and differ"
+        rejection(template).text == "device profile ambiguous: a, b all select this node and differ"
     )
 
 
-def test_profiles_that_match_and_agree_are_one() -> None:
+def test_equal_matching_profiles_are_not_ambiguous() -> None:
     profiles = [profile("a", devices=cards(1)), profile("b", devices=cards(1))]
 
     template = built(group(template=node("described")), profiles=profiles)
@@ -283,7 +285,7 @@ def test_profiles_that_match_and_agree_are_one() -> None:
     assert inventory(template).devices == cards(1)
 
 
-def test_what_real_nodes_last_registered_stands_for_a_group_that_dropped_to_zero() -> None:
+def test_last_verified_devices_are_used_for_a_group_scaled_to_zero() -> None:
     verified = profile(devices=cards(2), last_verified=cards(8))
 
     template = built(group(template=node("described")), profiles=[verified])
@@ -292,7 +294,7 @@ def test_what_real_nodes_last_registered_stands_for_a_group_that_dropped_to_zero
 
 
 @pytest.mark.parametrize(
-    ("own", "profiles", "why"),
+    ("nodes", "profiles", "detail"),
     [
         ([], [], "no node of the group is up, and no device profile matches it"),
         ([node("live")], [], "its node live has not registered devices of NVIDIA"),
@@ -303,49 +305,49 @@ def test_what_real_nodes_last_registered_stands_for_a_group_that_dropped_to_zero
         ),
     ],
 )
-def test_devices_never_come_from_nothing(
-    own: Sequence[Node], profiles: Sequence[DeviceProfile], why: str
+def test_devices_are_rejected_without_registration_or_profile(
+    nodes: Sequence[Node], profiles: Sequence[DeviceProfile], detail: str
 ) -> None:
-    template = built(group(template=node("described")), own, profiles=profiles)
+    template = built(group(template=node("described")), nodes, profiles=profiles)
 
-    assert refusal(template).text == "node unregistered"
-    assert refusal(template).detail == why
+    assert rejection(template).text == "node unregistered"
+    assert rejection(template).detail == detail
 
 
-def test_a_malformed_registration_is_told_if_there_is_nothing_better() -> None:
+def test_malformed_registration_is_reported_only_without_another_source() -> None:
     broken = node("live", annotations={"hami.io/node-nvidia-register": "{"})
 
     alone = built(group(), [broken])
-    helped = built(group(), [broken], profiles=[profile()])
-    outvoted = built(group(), [broken, node("other", cards=cards(1))])
+    with_profile = built(group(), [broken], profiles=[profile()])
+    with_valid_node = built(group(), [broken, node("other", cards=cards(1))])
 
-    assert refusal(alone).text.startswith("device registration malformed")
-    assert inventory(helped).devices == cards(2)
-    assert len(inventory(outvoted).devices) == 1
+    assert rejection(alone).text.startswith("device registration malformed")
+    assert inventory(with_profile).devices == cards(2)
+    assert len(inventory(with_valid_node).devices) == 1
 
 
 @pytest.mark.parametrize(
-    ("of", "profiles"),
+    ("node_group", "profiles"),
     [
         (group(homogeneity="Minimum"), [profile(homogeneity=Homogeneity.STRICT)]),
         (group(), [profile(homogeneity=Homogeneity.MINIMUM)]),
     ],
 )
-def test_the_group_or_else_its_profile_says_what_must_agree(
-    of: NodeGroup, profiles: Sequence[DeviceProfile]
+def test_homogeneity_comes_from_the_group_or_else_its_profile(
+    node_group: NodeGroup, profiles: Sequence[DeviceProfile]
 ) -> None:
-    own = [node("a", cards=[card(memory=10)]), node("b", cards=[card(memory=5)])]
+    nodes = [node("a", cards=[card(memory=10)]), node("b", cards=[card(memory=5)])]
 
-    template = built(of, own, profiles=profiles)
+    template = built(node_group, nodes, profiles=profiles)
 
     assert inventory(template).devices[0].memory_mib == 5
 
 
-def test_unequal_nodes_have_no_template_for_devices_if_nothing_else_is_said() -> None:
-    own = [node("a", cards=[card(memory=10)]), node("b", cards=[card(memory=5)])]
+def test_heterogeneous_nodes_have_no_device_template_by_default() -> None:
+    nodes = [node("a", cards=[card(memory=10)]), node("b", cards=[card(memory=5)])]
 
-    template = built(group(), own)
+    template = built(group(), nodes)
 
-    assert refusal(template).text == (
+    assert rejection(template).text == (
         "device profile heterogeneous: memory_mib of device 0 is 10 on a, 5 on b"
     )

@@ -16,27 +16,27 @@ def samples(*nodes: tuple[Device, ...]) -> list[tuple[str, Inventory]]:
     return [(f"n{index}", Inventory("NVIDIA", devices)) for index, devices in enumerate(nodes)]
 
 
-def devices(answer: Inventory | Rejection) -> tuple[Device, ...]:
-    assert isinstance(answer, Inventory)
-    return answer.devices
+def devices(result: Inventory | Rejection) -> tuple[Device, ...]:
+    assert isinstance(result, Inventory)
+    return result.devices
 
 
-def refusal(answer: Inventory | Rejection) -> str:
-    assert isinstance(answer, Rejection)
-    assert answer.rule == "NVIDIA"
-    assert answer.is_unresolvable
-    return answer.text
+def rejection_text(result: Inventory | Rejection) -> str:
+    assert isinstance(result, Rejection)
+    assert result.rule == "NVIDIA"
+    assert result.is_unresolvable
+    return result.text
 
 
 @pytest.mark.parametrize("policy", list(Homogeneity))
-def test_what_a_node_has_of_its_own_is_reset(policy: Homogeneity) -> None:
+def test_device_ids_health_and_cordons_are_reset(policy: Homogeneity) -> None:
     first = (card("GPU-a"), card("GPU-b", is_healthy=False))
     second = (replace(card("GPU-c"), is_cordoned=True), card("GPU-d"))
 
-    answer = devices(common_inventory("g", samples(first, second), policy))
+    result = devices(common_inventory("g", samples(first, second), policy))
 
-    assert [each.id for each in answer] == ["template-g-0", "template-g-1"]
-    assert all(each.is_healthy and not each.is_cordoned for each in answer)
+    assert [device.id for device in result] == ["template-g-0", "template-g-1"]
+    assert all(device.is_healthy and not device.is_cordoned for device in result)
 
 
 @pytest.mark.parametrize(
@@ -48,24 +48,27 @@ def test_what_a_node_has_of_its_own_is_reset(policy: Homogeneity) -> None:
         (card(model="NVIDIA-T4"), "type of device 0 is 'NVIDIA-A10' on n0, 'NVIDIA-T4' on n1"),
     ],
 )
-def test_strict_refuses_what_differs_and_says_where(other: Device, difference: str) -> None:
-    answer = common_inventory("g", samples((card(),), (other,)), STRICT)
+def test_strict_rejects_differences_and_names_them(other: Device, difference: str) -> None:
+    result = common_inventory("g", samples((card(),), (other,)), STRICT)
 
-    assert refusal(answer) == f"device profile heterogeneous: {difference}"
-
-
-def test_strict_refuses_other_numbers_of_devices() -> None:
-    answer = common_inventory("g", samples((card(),), (card(), card("GPU-1"))), STRICT)
-
-    assert refusal(answer) == "device profile heterogeneous: 1 devices on n0, 2 on n1"
+    assert rejection_text(result) == f"device profile heterogeneous: {difference}"
 
 
-def test_strict_refuses_other_mig_shapes() -> None:
+def test_strict_rejects_different_device_counts() -> None:
+    result = common_inventory("g", samples((card(),), (card(), card("GPU-1"))), STRICT)
+
+    assert rejection_text(result) == "device profile heterogeneous: 1 devices on n0, 2 on n1"
+
+
+def test_strict_rejects_different_mig_profiles() -> None:
     other = replace(mig_card(), mig_profiles=mig_card().mig_profiles[:1])
 
-    answer = common_inventory("g", samples((mig_card(),), (other,)), STRICT)
+    result = common_inventory("g", samples((mig_card(),), (other,)), STRICT)
 
-    assert refusal(answer) == "device profile heterogeneous: mig_profiles of device 0 on n0 and n1"
+    assert (
+        rejection_text(result)
+        == "device profile heterogeneous: mig_profiles of device 0 on n0 and n1"
+    )
 
 
 def linked(first: str, second: str, score: int) -> tuple[Device, ...]:
@@ -76,43 +79,43 @@ def linked(first: str, second: str, score: int) -> tuple[Device, ...]:
 
 
 def test_links_agree_by_position_whatever_the_ids() -> None:
-    answer = devices(
+    result = devices(
         common_inventory("g", samples(linked("a", "b", 9), linked("x", "c", 9)), STRICT)
     )
 
-    assert [each.links for each in answer] == [(("template-g-1", 9),), (("template-g-0", 9),)]
+    assert [device.links for device in result] == [(("template-g-1", 9),), (("template-g-0", 9),)]
 
 
-def test_strict_refuses_other_links() -> None:
-    answer = common_inventory("g", samples(linked("a", "b", 9), linked("a", "b", 5)), STRICT)
+def test_strict_rejects_different_links() -> None:
+    result = common_inventory("g", samples(linked("a", "b", 9), linked("a", "b", 5)), STRICT)
 
-    assert refusal(answer) == "device profile heterogeneous: links of device 0 on n0 and n1"
+    assert rejection_text(result) == "device profile heterogeneous: links of device 0 on n0 and n1"
 
 
 def test_links_to_devices_that_the_node_does_not_have_are_dropped() -> None:
-    lonely = replace(card("a"), links=(("elsewhere", 3),))
+    dangling = replace(card("a"), links=(("elsewhere", 3),))
 
-    assert devices(common_inventory("g", samples((lonely,)), STRICT))[0].links == ()
+    assert devices(common_inventory("g", samples((dangling,)), STRICT))[0].links == ()
 
 
 @pytest.mark.parametrize("policy", list(Homogeneity))
 def test_a_numa_node_that_samples_disagree_on_is_unknown(policy: Homogeneity) -> None:
-    one = (card("a", numa=0), card("b", numa=0), card("c", numa=1))
-    other = (card("a", numa=0), card("b", numa=1), card("c", numa=0))
+    node_a = (card("a", numa=0), card("b", numa=0), card("c", numa=1))
+    node_b = (card("a", numa=0), card("b", numa=1), card("c", numa=0))
 
-    answer = devices(common_inventory("g", samples(one, other), policy))
+    result = devices(common_inventory("g", samples(node_a, node_b), policy))
 
-    known, *unknown = [each.numa for each in answer]
+    known, *unknown = [device.numa for device in result]
     assert known == 0
-    assert all(each < 0 for each in unknown)
+    assert all(numa < 0 for numa in unknown)
     assert len(set(unknown)) == 2
 
 
 def test_minimum_takes_the_weakest_of_every_position() -> None:
-    one = (card(memory=24576, slots=4), card("GPU-1"), card("GPU-2"))
-    other = (card(memory=16384, slots=10, model="NVIDIA-T4"), card("GPU-1", cores=50))
+    node_a = (card(memory=24576, slots=4), card("GPU-1"), card("GPU-2"))
+    node_b = (card(memory=16384, slots=10, model="NVIDIA-T4"), card("GPU-1", cores=50))
 
-    first, second = devices(common_inventory("g", samples(one, other), MINIMUM))
+    first, second = devices(common_inventory("g", samples(node_a, node_b), MINIMUM))
 
     assert (first.memory_mib, first.slots, first.type) == (16384, 4, "NVIDIA-T4")
     assert (second.memory_mib, second.cores) == (24576, 50)
@@ -126,29 +129,31 @@ def test_minimum_links_only_to_devices_that_are_left() -> None:
     )
     narrow = (card("a"), card("b"))
 
-    answer = devices(common_inventory("g", samples(wide, narrow), MINIMUM))
+    result = devices(common_inventory("g", samples(wide, narrow), MINIMUM))
 
-    ids = {each.id for each in answer}
-    assert all(other in ids for each in answer for other, _ in each.links)
+    ids = {device.id for device in result}
+    assert all(peer in ids for device in result for peer, _ in device.links)
 
 
 def test_minimum_cannot_mix_modes() -> None:
-    answer = common_inventory("g", samples((card(),), (mig_card(),)), MINIMUM)
+    result = common_inventory("g", samples((card(),), (mig_card(),)), MINIMUM)
 
-    assert refusal(answer) == "device profile heterogeneous: mode of device 0 differs on n0, n1"
+    assert (
+        rejection_text(result) == "device profile heterogeneous: mode of device 0 differs on n0, n1"
+    )
 
 
 def test_majority_takes_what_more_than_half_of_the_nodes_have() -> None:
     common, rare = (card(memory=16384),), (card(memory=24576),)
 
-    answer = devices(common_inventory("g", samples(rare, common, common), MAJORITY))
+    result = devices(common_inventory("g", samples(rare, common, common), MAJORITY))
 
-    assert [each.memory_mib for each in answer] == [16384]
+    assert [device.memory_mib for device in result] == [16384]
 
 
 def test_half_is_no_majority() -> None:
-    answer = common_inventory("g", samples((card(memory=1),), (card(memory=2),)), MAJORITY)
+    result = common_inventory("g", samples((card(memory=1),), (card(memory=2),)), MAJORITY)
 
-    assert refusal(answer) == (
+    assert rejection_text(result) == (
         "device profile heterogeneous: no inventory is on more than half of the 2 nodes"
     )

@@ -16,7 +16,7 @@ from tests.support.builders.records import cards, node
         "ignore-taint.cluster-autoscaler.kubernetes.io/old",
     ],
 )
-def test_passing_taints_go(key: str) -> None:
+def test_transient_taints_are_removed(key: str) -> None:
     origin = node(taints=[Taint(key=key), Taint(key="gpu", value="a10")])
 
     assert sanitize_node(origin, "new").taints == (Taint(key="gpu", value="a10"),)
@@ -25,13 +25,13 @@ def test_passing_taints_go(key: str) -> None:
 @pytest.mark.parametrize(
     "key", ["gpu", "node.kubernetes.io/out-of-service", "my.startup-taint.example.com/x"]
 )
-def test_lasting_taints_stay(key: str) -> None:
+def test_permanent_taints_are_kept(key: str) -> None:
     origin = node(taints=[Taint(key=key, effect="NoExecute")])
 
     assert sanitize_node(origin, "new").taints == origin.taints
 
 
-def test_taints_that_operators_name_go() -> None:
+def test_ignored_taints_are_removed() -> None:
     origin = node(taints=[Taint(key="recycle"), Taint(key="recycle/x")])
 
     assert sanitize_node(origin, "new", ignored_taints=("recycle",)).taints == (
@@ -49,7 +49,7 @@ def test_labels_stay_but_for_the_hostname() -> None:
     }
 
 
-def test_a_new_node_is_nobodys_and_ready() -> None:
+def test_new_node_has_no_identity_and_is_ready() -> None:
     origin = node("old", provider_id="cloud://old", is_ready=False, is_unschedulable=True)
 
     fresh = sanitize_node(origin, "new")

@@ -26,12 +26,12 @@ from tests.support.builders.traces import in_order, openb_nodes, openb_pods, tra
 RNG = SplitMix64(1, RandomStream.POLICY)
 
 
-def placed(nodes: list[TraceNode], pods: list[TracePod]) -> TraceRun:
+def first_fit(nodes: list[TraceNode], pods: list[TracePod]) -> TraceRun:
     return replay_trace(in_order(nodes, pods), PUBLISHED["first-fit"], rng=RNG)
 
 
 @pytest.mark.parametrize(
-    ("asks", "fits"),
+    ("requests", "fits"),
     [
         ({"cpu": 4000}, True),
         ({"cpu": 4001}, False),
@@ -44,25 +44,25 @@ def placed(nodes: list[TraceNode], pods: list[TracePod]) -> TraceRun:
         ({"gpus": 0, "milli": 0, "models": ("P100",)}, True),
     ],
 )
-def test_a_node_takes_what_it_has_room_for(asks: dict[str, Any], fits: bool) -> None:  # noqa: FBT001
-    run = placed([trace_node(cpu=4000, memory=100, gpus=2)], [trace_pod(**asks)])
+def test_pod_is_placed_only_if_it_fits(requests: dict[str, Any], fits: bool) -> None:  # noqa: FBT001
+    run = first_fit([trace_node(cpu=4000, memory=100, gpus=2)], [trace_pod(**requests)])
 
     assert run.nodes.tolist() == [0 if fits else -1]
 
 
-def test_a_node_has_room_for_1001_pods() -> None:
+def test_node_holds_at_most_1001_pods() -> None:
     pods = [trace_pod(f"p{i:04}", cpu=0, memory=0, gpus=0, milli=0) for i in range(1002)]
 
-    run = placed([trace_node()], pods)
+    run = first_fit([trace_node()], pods)
 
     assert run.nodes.tolist() == [0] * 1001 + [-1]
     assert run.failed_by_class["cpu"] == 1
 
 
-def test_parts_of_two_gpus_are_no_whole_one() -> None:
+def test_free_fractions_of_two_gpus_are_not_combined() -> None:
     pods = [trace_pod("a", milli=600), trace_pod("b", milli=600), trace_pod("c", milli=500)]
 
-    run = placed([trace_node(gpus=2)], pods)
+    run = first_fit([trace_node(gpus=2)], pods)
 
     assert run.devices == ((0,), (1,), ())
     assert run.nodes.tolist() == [0, 0, -1]
@@ -78,7 +78,7 @@ def test_a_run_accounts_for_everything() -> None:
         trace_pod("p5", cpu=500),
     ]
 
-    run = placed(nodes, pods)
+    run = first_fit(nodes, pods)
 
     assert run.nodes.tolist() == [0, -1, -1, 0, 0]
     assert run.devices == ((0,), (), (), (), (1,))
@@ -112,8 +112,8 @@ def test_a_run_may_be_measured_before_its_end() -> None:
     assert run.used_milli.tolist() == [1000]
 
 
-def test_a_replay_of_nobody_leaves_all_idle() -> None:
-    run = placed([trace_node(gpus=2)], [])
+def test_replay_without_pods_leaves_all_gpus_idle() -> None:
+    run = first_fit([trace_node(gpus=2)], [])
 
     assert (run.arrived, run.failed, run.gpus_touched) == (0, 0, 0)
     assert np.isnan(allocation_pct(run)).all()
@@ -135,7 +135,7 @@ def test_a_measure_that_is_shared_changes_no_run() -> None:
 
 
 @pytest.mark.parametrize("devices", [(), (0, 1), (2,)])
-def test_placing_on_other_gpus_than_there_are_or_asked_for_is_a_bug(
+def test_placing_on_missing_gpus_or_the_wrong_number_raises(
     devices: tuple[int, ...],
 ) -> None:
     state = TraceCluster([trace_node(gpus=2)])
@@ -164,7 +164,7 @@ def test_placements_that_overfill_a_gpu_are_a_bug() -> None:
         (("", 4000, ()), {}),
     ],
 )
-def test_idle_gpus_are_labelled_by_what_ends_each_typical_pod_there(
+def test_idle_gpus_are_labelled_by_the_limiting_resource_of_each_typical_pod(
     node: tuple[str, int, tuple[int, ...]], expected: dict[str, float]
 ) -> None:
     pods = [
@@ -176,10 +176,12 @@ def test_idle_gpus_are_labelled_by_what_ends_each_typical_pod_there(
     measure = FragmentationMeasure(typical_pods(pods))
     model, cpu_milli, gpus = node
 
-    found = measure.labels(model, measure.level(cpu_milli), gpus)
+    amounts = measure.labels(model, measure.level(cpu_milli), gpus)
 
     names = ("q1", "q2", "q3", "q4", "xl", "xr", "no_access")
-    assert dict(zip(names, found, strict=True)) == pytest.approx(dict.fromkeys(names, 0) | expected)
+    assert dict(zip(names, amounts, strict=True)) == pytest.approx(
+        dict.fromkeys(names, 0) | expected
+    )
     amount = measure.amount(model, measure.level(cpu_milli), gpus)
     assert amount == pytest.approx(sum(gpus) - expected.get("q3", 0))
 
@@ -211,15 +213,15 @@ def test_curves_are_means_at_each_per_cent_of_arrival() -> None:
     assert frag_pct(run, last_pct=1).tolist() == pytest.approx([0, 0.6])
 
 
-def test_a_per_cent_without_values_takes_those_beside_it_only() -> None:
+def test_percent_without_samples_uses_only_adjacent_samples() -> None:
     run = run_of([1000, 1000, 3000], [3, 5, 10])
 
-    found = by_arrival(run, run.used_milli, last_pct=4)
+    amounts = by_arrival(run, run.used_milli, last_pct=4)
 
-    assert found.tolist() == pytest.approx([4, 4, 6, 10, 10])
+    assert amounts.tolist() == pytest.approx([4, 4, 6, 10, 10])
 
 
-def test_allocation_is_noted_with_two_decimals_as_published() -> None:
+def test_allocation_is_rounded_to_two_decimals_as_published() -> None:
     run = run_of([1000], [1004])
 
     assert allocation_pct(run, last_pct=1)[1] == 1.0

@@ -45,7 +45,7 @@ def test_chips_are_connected(layout, free, count, expected):
 
 
 @pytest.mark.parametrize(
-    ("held", "labels", "cores", "expected"),
+    ("templates", "labels", "cores", "expected"),
     [
         ([], {}, 4, "vir04_3c"),
         ([], {"level": "high"}, 4, "vir04"),
@@ -59,19 +59,21 @@ def test_chips_are_connected(layout, free, count, expected):
         (["unknown"], {}, 1, ""),
     ],
 )
-def test_vnpus_respect_cpus_the_video_unit_and_groups(held, labels, cores, expected):
-    grants = [ChipGrant((0,), name, is_created=True, vgroup=str(i)) for i, name in enumerate(held)]
+def test_vnpus_respect_cpus_the_video_unit_and_groups(templates, labels, cores, expected):
+    grants = [
+        ChipGrant((0,), name, is_created=True, vgroup=str(i)) for i, name in enumerate(templates)
+    ]
 
     fit = DynamicVnpu(**labels).fit(node([0], model="310P", cores_per_chip=8), grants, cores)
 
     assert grant_of(fit).template == expected
 
 
-def test_a_node_cuts_one_template_at_a_time():
-    npu, held = node([0, 1], model="310P", cores_per_chip=8), [ChipGrant((0,), "vir01")]
+def test_node_creates_one_vnpu_template_at_a_time():
+    npu, grants = node([0, 1], model="310P", cores_per_chip=8), [ChipGrant((0,), "vir01")]
 
-    assert DynamicVnpu().fit(npu, held, 1).grant == held[0]
-    assert "still being created" in DynamicVnpu().fit(npu, held, 2)
+    assert DynamicVnpu().fit(npu, grants, 1).grant == grants[0]
+    assert "still being created" in DynamicVnpu().fit(npu, grants, 2)
 
 
 @pytest.mark.parametrize(
@@ -85,7 +87,9 @@ def test_a_node_cuts_one_template_at_a_time():
 )
 def test_soft_shares_fill_a_chip_with_the_same_policy(cores_pct, memory_mib, policy, chip):
     used = SoftQuota(cores_pct=60, memory_mib=600, policy="elastic")
-    held = [ChipGrant((0,)), ChipGrant((2,), quota=used)]
+    grants = [ChipGrant((0,)), ChipGrant((2,), quota=used)]
     rule = SoftShare(SoftQuota(cores_pct=cores_pct, memory_mib=memory_mib, policy=policy))
 
-    assert rule.fit(node(range(3), shared_memory_mib=1000), held, cores_pct).grant.chips == (chip,)
+    assert rule.fit(node(range(3), shared_memory_mib=1000), grants, cores_pct).grant.chips == (
+        chip,
+    )

@@ -12,14 +12,16 @@ from tests.support.harness.gang_cluster import GangCluster
 def evicted(*previous, nodes="abcd", chips=8, **config):
     """Return a cluster with a pending job whose ranks ran on the `previous` nodes."""
     cluster = GangCluster(*nodes, **config)
-    cluster.scheduler.cache.restore("j", dict(enumerate(previous)), touched_s=0)
+    cluster.scheduler.cache.restore("j", dict(enumerate(previous)), last_seen_s=0)
     cluster.add_job("j", len(previous), chips)
     return cluster
 
 
 def occupy(cluster, node, chips=8, **metadata):
-    held = {ASCEND_910: ",".join(f"Ascend910-{chip}" for chip in range(chips))}
-    cluster.add_pod(f"on-{node}", chips, spec={"nodeName": node}, annotations=held, **metadata)
+    annotations = {ASCEND_910: ",".join(f"Ascend910-{chip}" for chip in range(chips))}
+    cluster.add_pod(
+        f"on-{node}", chips, spec={"nodeName": node}, annotations=annotations, **metadata
+    )
 
 
 @pytest.mark.parametrize(
@@ -52,7 +54,7 @@ def test_a_deployment_returns_after_scale_in_and_a_new_revision():
         owner = {"kind": "ReplicaSet", "name": f"d-{revision}", "uid": revision, "controller": True}
         for name in names:
             cluster.add_pod(name, ownerReferences=[owner], labels={"pod-template-hash": revision})
-        return sorted(each.node for each in cluster.cycle().assignments)
+        return sorted(assignment.node for assignment in cluster.cycle().assignments)
 
     create("v1", "d-k", "d-l", "d-m")
     cluster.add_node("a")
@@ -82,7 +84,7 @@ def test_fc_064_r3_r7_r44_r45_losing_a_node_moves_only_its_rank(change, miss):
     result = cluster.cycle()
 
     assert cluster.nodes_of("j") == ["c", "d", "a"]
-    assert {each.previous_node: each.miss for each in result.assignments} == {
+    assert {assignment.previous_node: assignment.miss for assignment in result.assignments} == {
         "a": None,
         "b": miss,
         "c": None,
@@ -130,7 +132,7 @@ def test_r22_scores_decide_if_the_node_is_no_candidate():
 @pytest.mark.parametrize(("nodes", "expected"), [("ab", "b"), ("a", "a")])
 def test_r24_the_node_of_a_scaled_in_rank_is_taken_last(nodes, expected):
     cluster = evicted("gone", nodes=nodes)
-    cluster.scheduler.cache.restore("j", {1: "a"}, touched_s=0)
+    cluster.scheduler.cache.restore("j", {1: "a"}, last_seen_s=0)
 
     assert cluster.cycle().assignments[0].node == expected
 
@@ -161,7 +163,7 @@ def test_a_displaced_rank_prefers_a_node_with_its_image():
     assert cluster.cycle().assignments[0].node == "z"
 
 
-def test_other_jobs_avoid_nodes_that_a_waiting_job_wants_back():
+def test_other_jobs_avoid_the_previous_nodes_of_a_pending_job():
     cluster = evicted("a", "b")
     cluster.add_job("first", 2, spec={"priority": 1})
 

@@ -95,7 +95,7 @@ def test_nodes_outside_the_topology_are_reported(pairs):
 )
 def test_ranks_return(pairs, previous, lost, expected):
     cluster = TopologyCluster(2, 5)
-    cluster.remember(previous)
+    cluster.restore_ranks(previous)
     cluster.cordon(*lost.split())
 
     assert cluster.place(len(previous.split()), pairs) == expected
@@ -104,17 +104,17 @@ def test_ranks_return(pairs, previous, lost, expected):
 @pytest.mark.parametrize(("size", "expected"), [(3, "a02 a01"), (2, "a00 a01")])
 def test_r31_a_subhealthy_previous_node_is_the_last_choice(size, expected):
     cluster = TopologyCluster(size)
-    cluster.remember("a00 a01")
+    cluster.restore_ranks("a00 a01")
     cluster.set_health("a00", switch="SubHealthy")
 
     assert cluster.place(2, super_pods(2)) == expected
 
 
 @each_policy
-def test_r32_an_older_job_leaves_another_its_nodes(pairs):
+def test_r32_an_older_job_avoids_the_previous_nodes_of_another(pairs):
     cluster = TopologyCluster(2, 4)
-    cluster.remember("a01 a00")
-    cluster.remember("a00 gone", "first")
+    cluster.restore_ranks("a01 a00")
+    cluster.restore_ranks("a00 gone", "first")
     cluster.add_job("first", 2, annotations=pairs)
 
     assert cluster.place(2, pairs) == "a01 a00"
@@ -123,7 +123,7 @@ def test_r32_an_older_job_leaves_another_its_nodes(pairs):
 
 def test_r34_a_window_is_completed_in_its_rack():
     cluster = TopologyCluster((3, 3))
-    cluster.remember("a00 a01 a10 a11")
+    cluster.restore_ranks("a00 a01 a10 a11")
     cluster.cordon("a01")
 
     assert cluster.place(4, racks(4, 2)) == "a00 a02 a10 a11"
@@ -131,7 +131,7 @@ def test_r34_a_window_is_completed_in_its_rack():
 
 def test_r39_a_gap_does_not_shift_a_remembered_rank():
     cluster = TopologyCluster(4)
-    cluster.remember("a02 - - a00")
+    cluster.restore_ranks("a02 - - a00")
 
     assert cluster.place(4, levels(4)) == "a02 a01 a03 a00"
 
@@ -148,7 +148,7 @@ def test_r43_node_scores_do_not_override_the_topology(pairs):
 @each_policy
 def test_a_displaced_block_goes_where_the_image_is(pairs):
     cluster = TopologyCluster(4, 7)
-    cluster.remember("gone lost")
+    cluster.restore_ranks("gone lost")
     for name in ("b03", "b05"):
         cluster.nodes[name]["status"]["images"] = [{"names": ["job:1"], "sizeBytes": 1 << 30}]
 
@@ -192,7 +192,7 @@ def test_an_elastic_job_is_preempted_by_whole_blocks(pairs):
 def test_a_rank_waits_for_the_node_that_its_job_frees_anyway(annotations):
     cluster = TopologyCluster(3, scheduler=GangScheduler(policy_for, (FairShare(),)))
     cluster.place(2, {}, name="train")
-    cluster.remember("a01 a00")
+    cluster.restore_ranks("a01 a00")
     cluster.place(2, annotations, spec={"priority": 9}, minMember=1)
 
     cluster.cycle()
@@ -213,7 +213,7 @@ def test_a_master_with_its_own_selector_takes_its_block_along(pairs):
 @pytest.mark.parametrize(("size", "expected"), [(3, "a02"), (2, None)])
 def test_a_hot_switch_backup_stays_in_the_domain_of_its_source(annotations, size, expected):
     cluster = TopologyCluster(size, 3)
-    cluster.remember("a00 a01")
+    cluster.restore_ranks("a00 a01")
     cluster.place(2, annotations)
     link = {"scheduling.k8s.io/group-name": "job", "backupSourcePodName": "job-0"}
     cluster.add_pod("backup-0", annotations=link | {"hccl/rankIndex": "0"})
@@ -225,14 +225,19 @@ def test_a_hot_switch_backup_stays_in_the_domain_of_its_source(annotations, size
 
 def test_a_soft_job_is_split_into_logical_super_pods_that_survive_a_replacement():
     cluster, annotations = TopologyCluster(3, 2, 1), super_pods(4, "chip2-node8-sp")
-    cluster.remember("a00 a01 b00 b01")
+    cluster.restore_ranks("a00 a01 b00 b01")
     cluster.place(4, annotations, labels=SOFT)
     del cluster.pods["job-1"]
     cluster.cordon("a01")
 
     assert cluster.place(4, annotations, labels=SOFT) == "a00 a02 b00 b01"
     written = [cluster.pods[f"job-{rank}"]["metadata"]["annotations"] for rank in range(4)]
-    assert [each["super-pod-rank"] for each in written] == ["0", "0", "1", "1"]
+    assert [pod_annotations["super-pod-rank"] for pod_annotations in written] == [
+        "0",
+        "0",
+        "1",
+        "1",
+    ]
 
 
 @pytest.mark.parametrize(

@@ -30,7 +30,7 @@ class Cluster:
 
     def __init__(self, policy: str, *nodes: TraceNode, typical: tuple[TracePod, ...] = ()) -> None:
         self.state = TraceCluster(nodes)
-        self.placing: TracePlacer = PUBLISHED[policy](
+        self.placer: TracePlacer = PUBLISHED[policy](
             TraceContext(
                 state=self.state,
                 fragmentation=FragmentationMeasure(typical_pods(typical)),
@@ -40,18 +40,18 @@ class Cluster:
 
     def hold(self, pod: TracePod, *devices: int, row: int = 0) -> "Cluster":
         self.state.take(row, shape_of(pod), devices)
-        self.placing.moved(row)
+        self.placer.moved(row)
         return self
 
     def score(self, pod: TracePod) -> dict[int, float]:
         shape = shape_of(pod)
         scores: dict[int, float] = {}
         rows = self.state.feasible(shape, range(len(self.state.models)))
-        self.placing.score(shape, rows, scores)
+        self.placer.score(shape, rows, scores)
         return scores
 
     def devices(self, pod: TracePod, row: int = 0) -> tuple[int, ...]:
-        return self.placing.devices(shape_of(pod), row)
+        return self.placer.devices(shape_of(pod), row)
 
 
 def test_best_fit_prefers_what_leaves_least() -> None:
@@ -62,7 +62,7 @@ def test_best_fit_prefers_what_leaves_least() -> None:
     assert cluster.score(WHOLE) == {0: 6, 1: 69}
 
 
-def test_the_dot_product_prefers_what_points_elsewhere() -> None:
+def test_dot_product_prefers_the_smaller_product() -> None:
     nodes = trace_node("a", cpu=128_000, gpus=8), trace_node("b", cpu=64_000, gpus=2)
     pod = trace_pod(cpu=64_000, gpus=2)
 
@@ -70,7 +70,7 @@ def test_the_dot_product_prefers_what_points_elsewhere() -> None:
 
 
 @pytest.mark.parametrize(
-    ("gpus", "held", "pod", "score"),
+    ("gpus", "running", "pod", "score"),
     [
         (1, [], WHOLE, 32),
         (8, [], WHOLE, 25),
@@ -83,17 +83,17 @@ def test_the_dot_product_prefers_what_points_elsewhere() -> None:
     ],
 )
 def test_packing_prefers_gpus_in_use_then_nodes_in_use(
-    gpus: int, held: list[tuple[TracePod, int]], pod: TracePod, score: int
+    gpus: int, running: list[tuple[TracePod, int]], pod: TracePod, score: int
 ) -> None:
     cluster = Cluster("gpu-packing", trace_node(gpus=gpus))
-    for each, device in held:
-        cluster.hold(each, device)
+    for running_pod, device in running:
+        cluster.hold(running_pod, device)
 
     assert cluster.score(pod) == {0: score}
 
 
 @pytest.mark.parametrize(
-    ("held", "pod", "score"),
+    ("running", "pod", "score"),
     [
         ([], WHOLE, 25),
         ([(CPU_POD,)], WHOLE, 25),
@@ -104,16 +104,16 @@ def test_packing_prefers_gpus_in_use_then_nodes_in_use(
     ],
 )
 def test_clustering_prefers_nodes_of_the_same_kind(
-    held: list[tuple[TracePod, *tuple[int, ...]]], pod: TracePod, score: int
+    running: list[tuple[TracePod, *tuple[int, ...]]], pod: TracePod, score: int
 ) -> None:
     cluster = Cluster("gpu-clustering", trace_node(gpus=8))
-    for each, *devices in held:
-        cluster.hold(each, *devices)
+    for running_pod, *devices in running:
+        cluster.hold(running_pod, *devices)
 
     assert cluster.score(pod) == {0: score}
 
 
-def test_parts_go_to_the_smallest_free_part_that_suffices() -> None:
+def test_fractional_pod_takes_the_gpu_with_the_least_sufficient_free_share() -> None:
     cluster = Cluster("bestfit", trace_node(gpus=4)).hold(HALF, 1).hold(HALF, 3)
     cluster.hold(trace_pod(milli=600), 2)
 
@@ -129,7 +129,7 @@ def test_whole_gpus_are_the_lowest_idle_ones() -> None:
     assert cluster.devices(trace_pod(gpus=2)) == (0, 2)
 
 
-def test_descent_prefers_a_node_whose_idle_parts_nobody_could_use() -> None:
+def test_fgd_prefers_a_node_with_an_already_fragmented_gpu() -> None:
     typical = (WHOLE, WHOLE, WHOLE, HALF)
     cluster = Cluster("fgd", trace_node("a"), trace_node("b"), typical=typical)
     cluster.hold(HALF, 1, row=1)
@@ -140,20 +140,20 @@ def test_descent_prefers_a_node_whose_idle_parts_nobody_could_use() -> None:
     assert cluster.devices(HALF, row=1) == (1,)
 
 
-def test_descent_takes_the_lowest_of_equal_gpus() -> None:
+def test_fgd_takes_the_lowest_of_equal_gpus() -> None:
     cluster = Cluster("fgd", trace_node(gpus=4), typical=(WHOLE, HALF)).hold(HALF, 1).hold(HALF, 2)
 
     assert cluster.devices(HALF) == (1,)
 
 
-def test_a_pod_that_no_typical_one_notices_changes_nothing() -> None:
+def test_fgd_score_is_neutral_when_fragmentation_does_not_change() -> None:
     assert Cluster("fgd", trace_node(), typical=(WHOLE,)).score(CPU_POD) == {0: 50}
 
 
-def test_what_descent_remembers_is_bounded_and_changes_nothing() -> None:
+def test_bounded_fgd_cache_does_not_change_results() -> None:
     pods = [trace_pod(f"p{index:02}", milli=100 + index, cpu=index) for index in range(40)]
     workload = in_order([trace_node("a"), trace_node("b", gpus=8)], pods)
-    free = replay_trace(workload, PUBLISHED["fgd"], rng=SplitMix64(1, RandomStream.POLICY))
+    unbounded = replay_trace(workload, PUBLISHED["fgd"], rng=SplitMix64(1, RandomStream.POLICY))
 
     bounded = replay_trace(
         workload,
@@ -162,9 +162,9 @@ def test_what_descent_remembers_is_bounded_and_changes_nothing() -> None:
         fragmentation=FragmentationMeasure(workload.typical, entries_max=3),
     )
 
-    assert bounded.nodes.tolist() == free.nodes.tolist()
-    assert bounded.devices == free.devices
-    assert bounded.frag_milli.tolist() == free.frag_milli.tolist()
+    assert bounded.nodes.tolist() == unbounded.nodes.tolist()
+    assert bounded.devices == unbounded.devices
+    assert bounded.frag_milli.tolist() == unbounded.frag_milli.tolist()
 
 
 def test_random_draws_nodes_and_gpus_that_take_the_pod() -> None:

@@ -21,19 +21,19 @@ def table(
     ]
     return SampleTable(
         samples={("chat",): samples},
-        names=tuple(f"name_{each}" for each in range(names)),
+        names=tuple(f"name_{number}" for number in range(names)),
         unix_s=NOW_S,
         seen_s=0,
         is_partial=is_partial,
     )
 
 
-def wished(
+def desired_of(
     expected: SampleTable | None = None,
     index: SampleTable | None = None,
     generation: SampleTable | None = None,
 ) -> DesiredState:
-    """Return what is wanted where all else is well."""
+    """Return the desired state, with valid samples for the tables that are not given."""
     return desired_from_samples(
         WorkloadSamples(
             expected=expected or table({"a": "3"}),
@@ -44,16 +44,18 @@ def wished(
     )
 
 
-def test_the_largest_count_and_members_that_said_zero_have_spoken() -> None:
-    found = wished(table({"leader": "2.2", "before": "1"}), generation=table({"a": "7", "b": "8"}))
+def test_largest_sample_wins_and_members_with_index_zero_count_as_reporting() -> None:
+    desired = desired_of(
+        table({"leader": "2.2", "before": "1"}), generation=table({"a": "7", "b": "8"})
+    )
 
-    assert found == DesiredState(
+    assert desired == DesiredState(
         generation=8, expect=3, floor=2, ready=frozenset({1, 2}), spoken=3, why=""
     )
 
 
 @pytest.mark.parametrize(
-    ("bad", "words"),
+    ("bad", "reason"),
     [
         (table({}), "no fresh numeric sample"),
         (table({"a": "3"}, age_s=61), "no fresh numeric sample"),
@@ -65,19 +67,23 @@ def test_the_largest_count_and_members_that_said_zero_have_spoken() -> None:
         (table({"a": "3"}, is_partial=True), "incomplete"),
     ],
 )
-def test_what_does_not_count_is_unknown_and_says_why(bad: SampleTable, words: str) -> None:
+def test_invalid_samples_give_unknown_with_a_reason(bad: SampleTable, reason: str) -> None:
     """Covers R-12 in part, R-46 in part."""
-    expect, index, generation = wished(expected=bad), wished(index=bad), wished(generation=bad)
+    expect, index, generation = (
+        desired_of(expected=bad),
+        desired_of(index=bad),
+        desired_of(generation=bad),
+    )
 
     assert (expect.expect, expect.floor) == (None, 2)
     assert (index.floor, index.ready, index.spoken, index.expect) == (None, None, None, 3)
     assert (generation.generation, generation.expect) == (None, 3)
-    assert all(words in each.why for each in (expect, index, generation))
+    assert all(reason in desired.why for desired in (expect, index, generation))
 
 
-def test_no_number_of_members_is_zero() -> None:
-    found = wished(table({"a": "0"}), table({"a": "0"}))
+def test_zero_is_not_a_valid_expected_count() -> None:
+    desired = desired_of(table({"a": "0"}), table({"a": "0"}))
 
-    assert found.expect is None
-    assert "not a valid member count" in found.why
-    assert found.floor == 0
+    assert desired.expect is None
+    assert "not a valid member count" in desired.why
+    assert desired.floor == 0

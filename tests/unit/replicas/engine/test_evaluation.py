@@ -42,42 +42,42 @@ ROWS = {
 
 
 @pytest.mark.parametrize(("readings", "limits", "replicas"), ROWS.values(), ids=ROWS)
-def test_metrics_become_one_number(
+def test_readings_combine_into_one_replica_count(
     readings: list[PolicyReading], limits: ReplicaLimits, replicas: int
 ) -> None:
     """Covers R-8, R-9."""
-    found = evaluate(
+    result = evaluate(
         combine(readings), FIVE, limits=limits, windows=StabilizationWindows(), now_ms=1000
     )
 
-    assert found.replicas == replicas
+    assert result.replicas == replicas
 
 
 def test_c_7_between_the_thresholds_nothing_moves() -> None:
     """Covers R-10."""
     eight = ReplicaCounts(expect=8, current=8)
 
-    found = evaluate(
+    result = evaluate(
         ReplicaSuggestion(7, 9), eight, limits=LIMITS, windows=StabilizationWindows(), now_ms=0
     )
 
-    assert found.replicas == 8
-    assert "between the thresholds" in found.why
+    assert result.replicas == 8
+    assert "between the thresholds" in result.why
 
 
 @pytest.mark.parametrize(("cpu", "external", "replicas"), [(1, None, 3), (5, None, 5), (1, 2, 2)])
-def test_fc_067_a_metric_that_is_away_blocks_shrinking_and_not_growing(
+def test_fc_067_missing_metric_blocks_scale_down_but_not_scale_up(
     cpu: int, external: int | None, replicas: int
 ) -> None:
     readings = [up(cpu, "cpu"), down(cpu, "cpu"), up(external, "ext"), down(external, "ext")]
     three = ReplicaCounts(expect=3, current=3)
     limits = ReplicaLimits(replicas_min=1, replicas_max=5)
 
-    found = evaluate(
+    result = evaluate(
         combine(readings), three, limits=limits, windows=StabilizationWindows(), now_ms=0
     )
 
-    assert found.replicas == replicas
+    assert result.replicas == replicas
 
 
 def test_a_metric_that_is_not_required_does_not_hold_others_back() -> None:
@@ -86,54 +86,54 @@ def test_a_metric_that_is_not_required_does_not_hold_others_back() -> None:
     assert combine([down(3), optional]) == ReplicaSuggestion(None, 3)
 
 
-def test_an_operator_goes_before_the_load_but_not_past_the_bounds() -> None:
-    ordered = ReplicaCounts(expect=5, current=5, ordered=30)
+def test_override_wins_over_the_load_but_not_over_the_bounds() -> None:
+    counts = ReplicaCounts(expect=5, current=5, override=30)
 
-    found = evaluate(
-        ReplicaSuggestion(7, 7), ordered, limits=LIMITS, windows=StabilizationWindows(), now_ms=0
+    result = evaluate(
+        ReplicaSuggestion(7, 7), counts, limits=LIMITS, windows=StabilizationWindows(), now_ms=0
     )
 
-    assert found.replicas == 20
+    assert result.replicas == 20
 
 
-def test_a_forced_order_does_not_wait_for_a_window() -> None:
-    ordered = ReplicaCounts(expect=5, current=5, ordered=3, is_forced=True)
+def test_forced_override_does_not_wait_for_a_window() -> None:
+    counts = ReplicaCounts(expect=5, current=5, override=3, is_forced=True)
     windows = StabilizationWindows(down_ms=60_000)
 
-    found = evaluate(ReplicaSuggestion(), ordered, limits=LIMITS, windows=windows, now_ms=0)
+    result = evaluate(ReplicaSuggestion(), counts, limits=LIMITS, windows=windows, now_ms=0)
 
-    assert found.replicas == 3
+    assert result.replicas == 3
 
 
 def test_a_floor_holds_against_a_small_load() -> None:
-    standing = ReplicaCounts(expect=5, current=5, floor=4)
+    counts = ReplicaCounts(expect=5, current=5, floor=4)
 
-    found = evaluate(
+    result = evaluate(
         ReplicaSuggestion(None, 2),
-        standing,
+        counts,
         limits=LIMITS,
         windows=StabilizationWindows(),
         now_ms=0,
     )
 
-    assert found.replicas == 4
-    assert found.stages[2].words == "Raised to the floor of 4."
+    assert result.replicas == 4
+    assert result.stages[2].message == "Raised to the floor of 4."
 
 
-def test_every_stage_is_told_in_order() -> None:
+def test_every_stage_is_reported_in_order() -> None:
     """Covers R-9."""
-    found = evaluate(
+    result = evaluate(
         ReplicaSuggestion(None, 1), FIVE, limits=LIMITS, windows=StabilizationWindows(), now_ms=0
     )
 
-    assert [each.stage for each in found.stages] == list(EvaluationStage)
-    assert found.why == (
+    assert [entry.stage for entry in result.stages] == list(EvaluationStage)
+    assert result.why == (
         "The load needs 1 replicas; the desired count was 5. Within the step limit. Raised to the "
         "minimum of 2. Result: 2."
     )
 
 
-def test_older_fleets_take_a_truncated_zero_for_unknown() -> None:
-    nothing = PolicyReading(policy="a", down_total=Decimal(0), down_per_replica=1)
+def test_legacy_profile_treats_a_truncated_zero_as_unknown() -> None:
+    zero = PolicyReading(policy="a", down_total=Decimal(0), down_per_replica=1)
 
-    assert combine([nothing], is_truncated=True) == ReplicaSuggestion(None, None)
+    assert combine([zero], is_truncated=True) == ReplicaSuggestion(None, None)

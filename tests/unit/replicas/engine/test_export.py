@@ -23,21 +23,21 @@ ROUND = ScalingStatus(
     current=12, expect=10, start_ms=60_000, end_ms=120_000, scaling_ms=180_000, generation=8
 )
 SERVING = LabelState(
-    plan=LabelPlan(booted_ms=0, index=3), is_target=True, is_ready=True, protected=3
+    plan=LabelPlan(booted_ms=0, index=3), is_target=True, is_ready=True, protected_index=3
 )
 STOPPING = LabelState(plan=LabelPlan(booted_ms=0, index=3, stop_target_ms=0, stop_ready_ms=0))
 RULES = ExportRules()
-OLD = ExportRules(knobs=LEGACY)
+LEGACY_RULES = ExportRules(knobs=LEGACY)
 
 
-def seat(at_s: int = 0, **fields: Any) -> ExportInput:
+def input_at(at_s: int = 0, **fields: Any) -> ExportInput:
     """Return what a member knows at this second."""
     return replace(ExportInput(now_ms=at_s * 1000, labels=SERVING, status=ROUND), **fields)
 
 
-def test_a_follower_shows_what_it_heard_of_lately() -> None:
+def test_follower_exports_a_fresh_status() -> None:
     """Covers R-4 in part."""
-    assert exported_values(RULES, seat(180, status_age_ms=7)) == ExportedValues(
+    assert exported_values(RULES, input_at(180, status_age_ms=7)) == ExportedValues(
         expect=10, stateful_index=3, mask=0x830, generation=8, phase=4, status_age_ms=7
     )
 
@@ -50,28 +50,32 @@ def test_a_follower_shows_what_it_heard_of_lately() -> None:
         (RULES, {"status_age_ms": 60_001, "holds_lock": True}, 12),
         (RULES, {"status_age_ms": 60_001, "has_led": True}, None),
         (RULES, {"status": None, "holds_lock": True}, None),
-        (OLD, {}, None),
-        (OLD, {"has_led": True}, 12),
-        (OLD, {"has_led": True, "status_age_ms": 60_001}, None),
-        (OLD, {"holds_lock": True}, 12),
+        (LEGACY_RULES, {}, None),
+        (LEGACY_RULES, {"has_led": True}, 12),
+        (LEGACY_RULES, {"has_led": True, "status_age_ms": 60_001}, None),
+        (LEGACY_RULES, {"holds_lock": True}, 12),
         (ExportRules(is_enabled=False), {"holds_lock": True}, None),
     ],
 )
-def test_f_8_only_who_holds_the_lock_shows_an_old_status(
+def test_f_8_only_the_lock_holder_exports_an_old_status(
     rules: ExportRules, fields: dict[str, Any], expect: int | None
 ) -> None:
-    assert exported_values(rules, seat(**fields)).expect == expect
+    assert exported_values(rules, input_at(**fields)).expect == expect
 
 
-def test_f_28_a_former_leader_takes_its_number_back_after_a_while() -> None:
+def test_f_28_former_leader_stops_exporting_its_count_once_it_is_stale() -> None:
     higher = replace(ROUND, current=14, expect=14)
 
-    former = [seat(at_s, status=higher, status_age_ms=at_s * 1000) for at_s in (20, 60, 80)]
+    former = [input_at(at_s, status=higher, status_age_ms=at_s * 1000) for at_s in (20, 60, 80)]
 
-    assert [exported_values(RULES, each).expect for each in former] == [14, 14, None]
+    assert [exported_values(RULES, export_input).expect for export_input in former] == [
+        14,
+        14,
+        None,
+    ]
 
 
-def test_l_20_what_is_only_observed_has_a_name_of_its_own() -> None:
+def test_l_20_observe_mode_exports_under_another_metric_name() -> None:
     """Covers R-42 in part."""
     assert expect_name(SAFE) == EXPECT
     assert expect_name(replace(SAFE, mode=ControllerMode.OBSERVE)) == EXPECT_OBSERVED
@@ -89,11 +93,11 @@ def test_l_20_what_is_only_observed_has_a_name_of_its_own() -> None:
         ({"labels": replace(SERVING, is_ready=False), "stateful_count": 11}, 11),
     ],
 )
-def test_the_floor_is_shown_until_everybody_has_seen_that_it_is_gone(
+def test_stateful_index_is_exported_as_zero_for_a_while_after_draining(
     fields: dict[str, Any], index: int | None
 ) -> None:
     """Covers R-31 in part."""
-    assert exported_values(RULES, seat(**fields)).stateful_index == index
+    assert exported_values(RULES, input_at(**fields)).stateful_index == index
 
 
 @pytest.mark.parametrize(
@@ -106,10 +110,10 @@ def test_the_floor_is_shown_until_everybody_has_seen_that_it_is_gone(
         (180, {"labels": STOPPING, "status": None}, 0, 0),
     ],
 )
-def test_a_mask_shows_who_a_member_is_and_the_phase(
+def test_mask_encodes_the_member_flags_and_the_phase(
     at_s: int, fields: dict[str, Any], mask: int, phase: int
 ) -> None:
     """Covers R-4 in part."""
-    found = exported_values(RULES, seat(at_s, **fields))
+    values = exported_values(RULES, input_at(at_s, **fields))
 
-    assert (found.mask, found.phase) == (mask, phase)
+    assert (values.mask, values.phase) == (mask, phase)

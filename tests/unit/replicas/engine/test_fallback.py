@@ -26,45 +26,45 @@ def known(replicas: int) -> PolicyReading:
 
 
 @pytest.mark.parametrize(
-    ("before", "suggestion"),
+    ("failures", "suggestion"),
     [
         (0, ReplicaSuggestion(3, None)),
         (1, ReplicaSuggestion(3, None)),
         (2, ReplicaSuggestion(5, 5)),
     ],
 )
-def test_it_stands_for_a_metric_once_that_failed_so_often(
-    before: int, suggestion: ReplicaSuggestion
+def test_fallback_replaces_a_metric_after_enough_failures(
+    failures: int, suggestion: ReplicaSuggestion
 ) -> None:
-    found = apply_fallbacks([FIVE], [FAILED, known(3)], {"a": before})
+    result = apply_fallbacks([FIVE], [FAILED, known(3)], {"a": failures})
 
-    assert combine(found.readings) == suggestion
-    assert found.failures == {"a": before + 1}
-
-
-def test_one_answer_ends_it() -> None:
-    answered = PolicyReading(policy="a", up_total=Decimal(20), down_total=Decimal(20))
-
-    found = apply_fallbacks([FIVE], [answered], {"a": 7})
-
-    assert (found.readings, found.failures, found.words) == ((answered,), {}, ())
+    assert combine(result.readings) == suggestion
+    assert result.failures == {"a": failures + 1}
 
 
-def test_a_part_of_a_sum_is_no_failure() -> None:
-    found = apply_fallbacks([FIVE], [PARTIAL, known(3)], {"a": 7})
+def test_one_successful_reading_ends_the_fallback() -> None:
+    succeeded = PolicyReading(policy="a", up_total=Decimal(20), down_total=Decimal(20))
 
-    assert (found.readings[0], found.failures) == (PARTIAL, {})
+    result = apply_fallbacks([FIVE], [succeeded], {"a": 7})
+
+    assert (result.readings, result.failures, result.messages) == ((succeeded,), {}, ())
 
 
-def test_alone_it_makes_grow_and_never_shrink() -> None:
+def test_partial_reading_is_not_a_failure() -> None:
+    result = apply_fallbacks([FIVE], [PARTIAL, known(3)], {"a": 7})
+
+    assert (result.readings[0], result.failures) == (PARTIAL, {})
+
+
+def test_fallback_alone_scales_up_but_never_down() -> None:
     """Covers R-12 in part."""
-    found = apply_fallbacks([FIVE], [FAILED], {"a": 2})
+    result = apply_fallbacks([FIVE], [FAILED], {"a": 2})
 
-    assert combine(found.readings) == ReplicaSuggestion(5, None)
-    assert found.words == ("a failed 3 times in a row; using its fallback of 5 replicas.",)
+    assert combine(result.readings) == ReplicaSuggestion(5, None)
+    assert result.messages == ("a failed 3 times in a row; using its fallback of 5 replicas.",)
 
 
-def test_without_a_number_nothing_is_counted() -> None:
-    found = apply_fallbacks([MetricPolicy(name="a")], [FAILED], {})
+def test_failures_are_not_counted_without_a_fallback() -> None:
+    result = apply_fallbacks([MetricPolicy(name="a")], [FAILED], {})
 
-    assert (found.readings, found.failures, found.words) == ((FAILED,), {}, ())
+    assert (result.readings, result.failures, result.messages) == ((FAILED,), {}, ())

@@ -8,7 +8,7 @@ from springtide.replicas.engine.members import allocate_index
 
 
 @pytest.mark.parametrize(
-    ("taken", "index"),
+    ("holders", "index"),
     [
         ({}, 1),
         ({1: "a", 2: "b"}, 3),
@@ -18,25 +18,25 @@ from springtide.replicas.engine.members import allocate_index
         ({5: "own", 3: "own"}, 3),
     ],
 )
-def test_a_member_keeps_its_number_or_takes_the_lowest_that_is_free(
-    taken: dict[int, str], index: int
+def test_member_keeps_its_index_or_takes_the_lowest_free_one(
+    holders: dict[int, str], index: int
 ) -> None:
     """Covers R-33 in part."""
-    assert allocate_index(taken, "own") == index
+    assert allocate_index(holders, "own") == index
 
 
 @given(st.lists(st.sampled_from("abcdef"), max_size=30))
-def test_nobody_moves_and_no_number_has_two_holders(turns: list[str]) -> None:
-    """A turn starts a member that is away, and stops one that is there."""
-    held: dict[str, int] = {}
-    for name in turns:
-        if name in held:
-            del held[name]
+def test_allocated_index_is_always_the_lowest_unused_one(toggles: list[str]) -> None:
+    """Each toggle starts a member that is stopped, or stops one that is running."""
+    indexes: dict[str, int] = {}
+    for name in toggles:
+        if name in indexes:
+            del indexes[name]
             continue
-        taken = {index: holder for holder, index in held.items()}
+        holders = {index: holder for holder, index in indexes.items()}
 
-        index = allocate_index(taken, name)
+        index = allocate_index(holders, name)
 
-        assert index not in taken
-        assert set(range(1, index)) <= taken.keys()
-        held[name] = index
+        assert index not in holders
+        assert set(range(1, index)) <= holders.keys()
+        indexes[name] = index

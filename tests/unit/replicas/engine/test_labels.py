@@ -40,28 +40,27 @@ TO_TWELVE = replace(
 )
 PLAN = LabelPlan(booted_ms=0, index=12, status=TO_TEN, is_status_known=True)
 BOOTING = LabelState(plan=LabelPlan(booted_ms=0, index=12))
-SERVING = LabelState(plan=PLAN, is_target=True, is_ready=True, protected=12)
-LEAVING = LabelState(plan=PLAN, is_ready=True, protected=12)
-GONE = LabelState(plan=PLAN)
+SERVING = LabelState(plan=PLAN, is_target=True, is_ready=True, protected_index=12)
+LEAVING = LabelState(plan=PLAN, is_ready=True, protected_index=12)
+DRAINED = LabelState(plan=PLAN)
 
 
-def look(
+def poll(
     at_s: int,
     *,
     ready: CheckResult = CheckResult.ABSENT,
     stateful: CheckResult = CheckResult.ABSENT,
     ms: int = 0,
 ) -> ChecksPolled:
-    """Return a look at this second."""
+    """Return a poll of the checks at this second."""
     return ChecksPolled(now_ms=at_s * 1000 + ms, cause="tick", ready=ready, stateful=stateful)
 
 
 def known(status: ScalingStatus) -> StatusKnown:
-    """Return the news of a status."""
     return StatusKnown(status=status, cause="watch")
 
 
-def ran(
+def apply_events(
     state: LabelState, *events: Event, rules: LabelRules = RULES
 ) -> tuple[LabelState, tuple[Command, ...]]:
     """Return the state after events, and all that they led to."""
@@ -72,46 +71,46 @@ def ran(
     return state, tuple(commands)
 
 
-def shown(state: LabelState, *events: Event, rules: LabelRules = RULES) -> str:
+def labels(state: LabelState, *events: Event, rules: LabelRules = RULES) -> str:
     """Return the labels after events."""
-    state, _ = ran(state, *events, rules=rules)
+    state, _ = apply_events(state, *events, rules=rules)
     return f"{int(state.is_target)}/{int(state.is_ready)}"
 
 
-def test_the_labels_have_the_names_that_others_select_by() -> None:
+def test_label_names_are_stable() -> None:
     """Covers R-17 in part."""
     assert (TARGET_LABEL, READY_LABEL) == ("hpa_scaling_target", "hpa_scaling_ready")
 
 
 def test_l_1_without_a_status_a_member_serves_after_a_minute() -> None:
     """Covers R-25."""
-    looks = [look(at_s) for at_s in (0, 1, 59, 60)]
+    polls = [poll(at_s) for at_s in (0, 1, 59, 60)]
 
-    assert [shown(BOOTING, *looks[:count]) for count in (1, 2, 3, 4)] == [
+    assert [labels(BOOTING, *polls[:count]) for count in (1, 2, 3, 4)] == [
         "0/0", "1/0", "1/0", "1/1",
     ]  # fmt: skip
 
 
-def test_l_1_an_older_fleet_is_a_second_later() -> None:
-    older = replace(RULES, is_strict_time=True)
-    looks = [look(at_s) for at_s in (1, 2, 60, 61)]
+def test_l_1_legacy_profile_is_a_second_later() -> None:
+    legacy = replace(RULES, is_strict_time=True)
+    polls = [poll(at_s) for at_s in (1, 2, 60, 61)]
 
-    assert [shown(BOOTING, *looks[:count], rules=older) for count in (1, 2, 3, 4)] == [
+    assert [labels(BOOTING, *polls[:count], rules=legacy) for count in (1, 2, 3, 4)] == [
         "0/0", "1/0", "1/0", "1/1",
     ]  # fmt: skip
 
 
 def test_l_2_a_member_serves_when_its_application_is_ready() -> None:
     """Covers R-24."""
-    waiting = [look(1), look(99, ready=CheckResult.NO), look(99, ready=CheckResult.UNKNOWN)]
+    waiting = [poll(1), poll(99, ready=CheckResult.NO), poll(99, ready=CheckResult.UNKNOWN)]
 
-    assert shown(BOOTING, *waiting) == "1/0"
-    assert shown(BOOTING, *waiting, look(100, ready=CheckResult.YES)) == "1/1"
+    assert labels(BOOTING, *waiting) == "1/0"
+    assert labels(BOOTING, *waiting, poll(100, ready=CheckResult.YES)) == "1/1"
 
 
 def test_l_3_a_leaving_member_is_no_target_from_the_start_on() -> None:
     """Covers R-21, R-26 in part."""
-    state, commands = ran(SERVING, look(1060, stateful=CheckResult.YES))
+    state, commands = apply_events(SERVING, poll(1060, stateful=CheckResult.YES))
 
     assert (state.is_target, state.is_ready) == (False, True)
     assert commands == (
@@ -122,7 +121,7 @@ def test_l_3_a_leaving_member_is_no_target_from_the_start_on() -> None:
 
 def test_l_4_a_member_that_holds_state_keeps_serving() -> None:
     """Covers R-22, R-48 in part."""
-    state, commands = ran(LEAVING, look(1120, stateful=CheckResult.YES))
+    state, commands = apply_events(LEAVING, poll(1120, stateful=CheckResult.YES))
 
     assert state.is_ready
     assert commands == ()
@@ -130,9 +129,9 @@ def test_l_4_a_member_that_holds_state_keeps_serving() -> None:
 
 
 def test_l_5_a_member_that_is_empty_stops_serving() -> None:
-    late = (look(1200, stateful=CheckResult.YES), look(1500, stateful=CheckResult.NO))
+    late = (poll(1200, stateful=CheckResult.YES), poll(1500, stateful=CheckResult.NO))
 
-    state, commands = ran(LEAVING, *late)
+    state, commands = apply_events(LEAVING, *late)
 
     assert (state.is_target, state.is_ready) == (False, False)
     assert commands == (
@@ -143,11 +142,11 @@ def test_l_5_a_member_that_is_empty_stops_serving() -> None:
     assert state.overdue_ms(1_600_000) == 0
 
 
-def test_l_6_without_a_check_nothing_protects_and_that_is_told_once() -> None:
+def test_l_6_member_without_a_stateful_check_is_unprotected_and_warns_once() -> None:
     """Covers R-23 in part."""
-    rounds = (look(1120), known(TO_TWELVE), look(1320), look(1320), known(TO_TEN), look(1330))
+    rounds = (poll(1120), known(TO_TWELVE), poll(1320), poll(1320), known(TO_TEN), poll(1330))
 
-    _, commands = ran(LEAVING, *rounds, look(1330))
+    _, commands = apply_events(LEAVING, *rounds, poll(1330))
 
     assert commands[0] == WarnUnprotected()
     assert commands.count(WarnUnprotected()) == 1
@@ -155,45 +154,45 @@ def test_l_6_without_a_check_nothing_protects_and_that_is_told_once() -> None:
 
 
 def test_l_7_a_new_round_takes_a_leaving_member_back() -> None:
-    state, _ = ran(LEAVING, look(1200, stateful=CheckResult.YES), known(TO_TWELVE))
+    state, _ = apply_events(LEAVING, poll(1200, stateful=CheckResult.YES), known(TO_TWELVE))
 
-    assert shown(state, look(1259, stateful=CheckResult.YES)) == "0/1"
-    assert shown(state, look(1260, stateful=CheckResult.YES)) == "1/1"
-
-
-def test_l_8_a_new_round_takes_a_member_in() -> None:
-    start = (known(TO_TWELVE), look(1260, ready=CheckResult.YES))
-
-    assert shown(GONE, known(TO_TWELVE), look(1259)) == "0/0"
-    assert shown(GONE, *start) == "1/0"
-    assert shown(GONE, *start, look(1319, ready=CheckResult.YES)) == "1/0"
-    assert shown(GONE, *start, look(1320, ready=CheckResult.NO)) == "1/0"
-    assert shown(GONE, *start, look(1320, ready=CheckResult.YES)) == "1/1"
+    assert labels(state, poll(1259, stateful=CheckResult.YES)) == "0/1"
+    assert labels(state, poll(1260, stateful=CheckResult.YES)) == "1/1"
 
 
-def test_a_member_with_a_check_may_serve_before_the_end_where_that_is_chosen() -> None:
+def test_l_8_new_round_makes_a_drained_member_target_and_then_ready() -> None:
+    start = (known(TO_TWELVE), poll(1260, ready=CheckResult.YES))
+
+    assert labels(DRAINED, known(TO_TWELVE), poll(1259)) == "0/0"
+    assert labels(DRAINED, *start) == "1/0"
+    assert labels(DRAINED, *start, poll(1319, ready=CheckResult.YES)) == "1/0"
+    assert labels(DRAINED, *start, poll(1320, ready=CheckResult.NO)) == "1/0"
+    assert labels(DRAINED, *start, poll(1320, ready=CheckResult.YES)) == "1/1"
+
+
+def test_member_with_a_check_is_ready_before_the_round_ends_if_configured() -> None:
     early = replace(RULES, is_ready_early=True)
-    start = (known(TO_TWELVE), look(1260, ready=CheckResult.YES))
+    start = (known(TO_TWELVE), poll(1260, ready=CheckResult.YES))
 
-    assert shown(GONE, *start, look(1261, ready=CheckResult.YES), rules=early) == "1/1"
+    assert labels(DRAINED, *start, poll(1261, ready=CheckResult.YES), rules=early) == "1/1"
 
 
 def test_a_member_without_a_check_waits_its_minute_although_the_round_is_over() -> None:
     late = LabelState(plan=replace(PLAN, booted_ms=2_000_000, status=TO_TWELVE))
 
-    assert shown(late, look(2000), look(2059)) == "1/0"
-    assert shown(late, look(2000), look(2060)) == "1/1"
+    assert labels(late, poll(2000), poll(2059)) == "1/0"
+    assert labels(late, poll(2000), poll(2060)) == "1/1"
 
 
-def test_l_9_a_member_with_a_place_stays() -> None:
+def test_l_9_member_within_the_desired_count_stays() -> None:
     staying = replace(SERVING, plan=replace(PLAN, index=10))
 
-    assert shown(staying, look(1060), look(1120), look(1180)) == "1/1"
+    assert labels(staying, poll(1060), poll(1120), poll(1180)) == "1/1"
 
 
 def test_l_10_no_event_carries_the_readiness_of_kubernetes() -> None:
     """Covers R-19 in part."""
-    fields = {name for each in Event.__args__ for name in each.__struct_fields__}
+    fields = {name for event_type in Event.__args__ for name in event_type.__struct_fields__}
 
     assert fields == {
         "is_available",
@@ -204,119 +203,122 @@ def test_l_10_no_event_carries_the_readiness_of_kubernetes() -> None:
 
 def test_l_11_before_a_stop_a_member_drains() -> None:
     staying = replace(SERVING, plan=replace(PLAN, index=10))
-    stop = StopRequested(now_ms=2_000_000, cause="preStop", is_ahead=True)
+    stop = StopRequested(now_ms=2_000_000, cause="preStop", is_prestop=True)
     full, empty = CheckResult.YES, CheckResult.NO
 
-    assert shown(staying, stop, look(2059, stateful=full)) == "1/1"
-    assert shown(staying, stop, look(2060, stateful=full)) == "0/1"
-    assert shown(staying, stop, look(2060), look(2119, stateful=empty)) == "0/1"
-    assert shown(staying, stop, look(2060), look(2120, stateful=full)) == "0/1"
-    assert shown(staying, stop, look(2060), look(2121, stateful=empty)) == "0/0"
+    assert labels(staying, stop, poll(2059, stateful=full)) == "1/1"
+    assert labels(staying, stop, poll(2060, stateful=full)) == "0/1"
+    assert labels(staying, stop, poll(2060), poll(2119, stateful=empty)) == "0/1"
+    assert labels(staying, stop, poll(2060), poll(2120, stateful=full)) == "0/1"
+    assert labels(staying, stop, poll(2060), poll(2121, stateful=empty)) == "0/0"
 
 
 def test_a_stop_that_is_not_announced_is_at_once() -> None:
     stop = StopRequested(now_ms=500_000, cause="SIGTERM")
 
-    assert shown(SERVING, stop, look(500), look(500, stateful=CheckResult.NO)) == "0/0"
+    assert labels(SERVING, stop, poll(500), poll(500, stateful=CheckResult.NO)) == "0/0"
 
 
-def test_l_12_a_member_whose_module_is_off_serves_after_a_second() -> None:
+def test_l_12_member_serves_after_a_second_when_disabled() -> None:
     """Covers R-5."""
     off = replace(RULES, is_enabled=False)
 
-    assert shown(BOOTING, look(0), rules=off) == "0/0"
-    assert shown(BOOTING, look(1), look(1, ms=100), rules=off) == "1/1"
+    assert labels(BOOTING, poll(0), rules=off) == "0/0"
+    assert labels(BOOTING, poll(1), poll(1, ms=100), rules=off) == "1/1"
 
 
 def test_l_13_a_planned_shutdown_ends_serving_too() -> None:
     planned = ShutdownPlanned(at_ms=530_000, cause="operator")
     empty = CheckResult.NO
 
-    assert shown(SERVING, planned, look(529)) == "1/1"
-    assert shown(SERVING, planned, look(530)) == "0/1"
-    assert shown(SERVING, planned, look(530), look(589, stateful=empty)) == "0/1"
-    assert shown(SERVING, planned, look(530), look(590, stateful=empty)) == "0/0"
+    assert labels(SERVING, planned, poll(529)) == "1/1"
+    assert labels(SERVING, planned, poll(530)) == "0/1"
+    assert labels(SERVING, planned, poll(530), poll(589, stateful=empty)) == "0/1"
+    assert labels(SERVING, planned, poll(530), poll(590, stateful=empty)) == "0/0"
 
 
 def test_l_14_without_the_store_nothing_changes() -> None:
     """Covers R-46 in part."""
     lost = StatusLost(cause="store")
 
-    assert shown(SERVING, lost, look(1060), look(1700)) == "1/1"
-    assert shown(LEAVING, lost, look(1700)) == "0/1"
-    assert shown(GONE, known(TO_TWELVE), lost, look(1400)) == "0/0"
+    assert labels(SERVING, lost, poll(1060), poll(1700)) == "1/1"
+    assert labels(LEAVING, lost, poll(1700)) == "0/1"
+    assert labels(DRAINED, known(TO_TWELVE), lost, poll(1400)) == "0/0"
 
 
 def test_without_the_store_a_member_can_stop() -> None:
     stop = StopRequested(now_ms=500_000, cause="SIGTERM")
     lost = StatusLost(cause="store")
 
-    assert shown(SERVING, lost, stop, look(500), look(500, stateful=CheckResult.NO)) == "0/0"
+    assert labels(SERVING, lost, stop, poll(500), poll(500, stateful=CheckResult.NO)) == "0/0"
 
 
 def test_l_15_a_check_that_fails_protects() -> None:
-    assert shown(LEAVING, look(1500, stateful=CheckResult.UNKNOWN)) == "0/1"
+    assert labels(LEAVING, poll(1500, stateful=CheckResult.UNKNOWN)) == "0/1"
 
 
-def test_l_16_where_labels_are_not_led_everybody_has_a_place() -> None:
-    free = replace(RULES, is_led=False)
-    one = replace(TO_TEN, expect=1)
+def test_l_16_every_member_serves_when_labels_ignore_the_desired_count() -> None:
+    unmanaged = replace(RULES, follows_desired_count=False)
+    to_one = replace(TO_TEN, expect=1)
 
-    assert shown(SERVING, known(one), look(1500), rules=free) == "1/1"
-    assert shown(BOOTING, known(one), look(1060), look(1120), rules=free) == "1/1"
+    assert labels(SERVING, known(to_one), poll(1500), rules=unmanaged) == "1/1"
+    assert labels(BOOTING, known(to_one), poll(1060), poll(1120), rules=unmanaged) == "1/1"
 
 
 def test_where_all_are_to_drain_every_member_leaves_and_keeps_its_state() -> None:
-    draining = replace(RULES, do_all_drain=True)
+    draining = replace(RULES, drains_all=True)
     first = LabelState(
-        plan=replace(PLAN, index=1, status=TO_TWELVE), is_target=True, is_ready=True, protected=1
+        plan=replace(PLAN, index=1, status=TO_TWELVE),
+        is_target=True,
+        is_ready=True,
+        protected_index=1,
     )
-    holding, empty = look(1320, stateful=CheckResult.YES), look(1330, stateful=CheckResult.NO)
+    holding, empty = poll(1320, stateful=CheckResult.YES), poll(1330, stateful=CheckResult.NO)
 
-    assert shown(first, look(1260), rules=draining) == "0/1"
-    assert shown(first, look(1260), holding, rules=draining) == "0/1"
-    assert shown(first, look(1260), holding, empty, rules=draining) == "0/0"
-    assert shown(BOOTING, known(TO_TWELVE), look(1260), empty, rules=draining) == "0/0"
+    assert labels(first, poll(1260), rules=draining) == "0/1"
+    assert labels(first, poll(1260), holding, rules=draining) == "0/1"
+    assert labels(first, poll(1260), holding, empty, rules=draining) == "0/0"
+    assert labels(BOOTING, known(TO_TWELVE), poll(1260), empty, rules=draining) == "0/0"
 
 
-def test_l_17_a_rank_behind_the_last_leaves() -> None:
+def test_l_17_index_above_the_desired_count_leaves() -> None:
     four = replace(TO_TEN, expect=4)
     fifth = LabelState(plan=replace(PLAN, index=5, status=four), is_target=True, is_ready=True)
-    older = replace(RULES, slack=1)
+    legacy = replace(RULES, slack=1)
 
-    assert shown(fifth, look(1060)) == "0/1"
-    assert shown(fifth, look(1060), rules=older) == "1/1"
+    assert labels(fifth, poll(1060)) == "0/1"
+    assert labels(fifth, poll(1060), rules=legacy) == "1/1"
 
 
 def test_l_18_of_two_stops_the_earlier_times_hold() -> None:
-    first = StopRequested(now_ms=100_000, cause="preStop", is_ahead=True)
+    first = StopRequested(now_ms=100_000, cause="preStop", is_prestop=True)
     second = StopRequested(
         now_ms=101_000, cause="operator", target_offset_ms=4_000, ready_offset_ms=5_000
     )
 
     for stops in ((first, second), (second, first)):
-        state, _ = ran(SERVING, *stops)
+        state, _ = apply_events(SERVING, *stops)
 
         assert state.plan.stop_target_ms == 105_000
         assert state.plan.stop_ready_ms == 110_000
 
 
 def test_l_19_a_clock_that_is_ahead_does_not_lose_state() -> None:
-    assert shown(SERVING, look(1040 + 20)) == "0/1"
-    assert shown(LEAVING, look(1100 + 20, stateful=CheckResult.YES)) == "0/1"
+    assert labels(SERVING, poll(1040 + 20)) == "0/1"
+    assert labels(LEAVING, poll(1100 + 20, stateful=CheckResult.YES)) == "0/1"
 
 
-def test_a_member_without_a_place_among_the_members_never_serves() -> None:
-    nowhere = IndexKnown(index=None, cause="members")
+def test_member_without_an_index_never_serves() -> None:
+    no_index = IndexKnown(index=None, cause="members")
 
-    assert shown(BOOTING, nowhere, look(1), look(60)) == "0/0"
+    assert labels(BOOTING, no_index, poll(1), poll(60)) == "0/0"
 
 
-def test_serving_is_written_down_before_it_is_shown() -> None:
+def test_protection_is_recorded_before_ready_is_published() -> None:
     """Covers R-58 in part."""
-    state, _ = ran(BOOTING, look(1))
+    state, _ = apply_events(BOOTING, poll(1))
 
-    state, commands = ran(state, look(60))
+    state, commands = apply_events(state, poll(60))
 
     assert commands == (
         Protect(12),
@@ -326,28 +328,30 @@ def test_serving_is_written_down_before_it_is_shown() -> None:
     assert state.stateful_index == 12
 
 
-def test_a_member_with_a_new_number_is_written_down_by_it_before_the_old_one_goes() -> None:
+def test_new_index_is_protected_before_the_old_one_is_released() -> None:
     moved = IndexKnown(index=9, cause="members")
     same = IndexKnown(index=12, cause="members")
 
-    state, commands = ran(SERVING, moved)
+    state, commands = apply_events(SERVING, moved)
 
     assert commands == (Protect(9), Drained(12))
     assert state.stateful_index == 9
-    assert ran(SERVING, same)[1] == ()
-    assert ran(GONE, moved)[1] == ()
+    assert apply_events(SERVING, same)[1] == ()
+    assert apply_events(DRAINED, moved)[1] == ()
 
 
-def test_a_member_that_lost_its_place_stays_written_down() -> None:
-    nowhere = IndexKnown(index=None, cause="members")
+def test_member_that_lost_its_index_stays_protected() -> None:
+    no_index = IndexKnown(index=None, cause="members")
 
-    state, commands = ran(SERVING, nowhere)
+    state, commands = apply_events(SERVING, no_index)
 
     assert commands == ()
     assert state.stateful_index == 12
-    assert ran(state, look(1060), look(1120, stateful=CheckResult.NO))[1][-1] == Drained(12)
+    assert apply_events(state, poll(1060), poll(1120, stateful=CheckResult.NO))[1][-1] == Drained(
+        12
+    )
 
 
-def test_the_floor_goes_only_with_ready() -> None:
+def test_stateful_index_drops_only_with_ready() -> None:
     """Covers R-31 in part, R-34."""
-    assert [LEAVING.stateful_index, GONE.stateful_index] == [12, 0]
+    assert [LEAVING.stateful_index, DRAINED.stateful_index] == [12, 0]

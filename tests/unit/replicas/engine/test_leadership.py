@@ -25,17 +25,15 @@ from springtide.replicas.engine.leadership import (
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.store.fencing import FenceReason, StatusWrite, StoredStatus, check_fence
 
-TERMS = LeadershipTiming(pull_interval_ms=20_000)
+TIMING = LeadershipTiming(pull_interval_ms=20_000)
 TWELVE = ScalingStatus(current=12, expect=12, start_ms=0, end_ms=0, scaling_ms=0, generation=7)
 
 
-def standing(place: int = 0, *, is_eligible: bool = True, at_ms: int = 0) -> EligibilitySeen:
-    """Return the news of this member's place."""
-    return EligibilitySeen(is_eligible=is_eligible, place=place, now_ms=at_ms, cause="members")
+def eligibility(rank: int = 0, *, is_eligible: bool = True, at_ms: int = 0) -> EligibilitySeen:
+    return EligibilitySeen(is_eligible=is_eligible, rank=rank, now_ms=at_ms, cause="members")
 
 
 def lock(*, is_free: bool, at_ms: int = 0) -> LockSeen:
-    """Return the news of the lock."""
     return LockSeen(is_free=is_free, now_ms=at_ms, cause="watch")
 
 
@@ -45,28 +43,28 @@ def tick(at_ms: int) -> Tick:
 
 
 FREE = lock(is_free=True)
-WON = Won(token=9, asked_ms=0, now_ms=100, cause="lock")
-WARM = (standing(), FREE, WON)
+WON = Won(token=9, requested_ms=0, now_ms=100, cause="lock")
+WARM = (eligibility(), FREE, WON)
 
 
 def renewed(at_ms: int) -> Renewed:
     """Return a renewal."""
-    return Renewed(asked_ms=at_ms, cause="lock")
+    return Renewed(requested_ms=at_ms, cause="lock")
 
 
 def after(*events: Event) -> tuple[LeadershipState, tuple[Command, ...]]:
-    """Return where a member stands after events, and what the last one led to."""
+    """Return the state after the events, and the commands of the last one."""
     state = LeadershipState()
     commands: tuple[Command, ...] = ()
     for event in events:
-        state, commands = step(TERMS, state, event)
+        state, commands = step(TIMING, state, event)
     return state, commands
 
 
 def test_n_1_the_first_in_the_order_tries_first() -> None:
-    _, first = after(standing(0), FREE)
-    _, third = after(standing(2), FREE)
-    _, later = after(standing(2), FREE, tick(2000))
+    _, first = after(eligibility(0), FREE)
+    _, third = after(eligibility(2), FREE)
+    _, later = after(eligibility(2), FREE, tick(2000))
 
     assert first == (TryLock(),)
     assert third == (WakeAt(2000),)
@@ -74,13 +72,13 @@ def test_n_1_the_first_in_the_order_tries_first() -> None:
 
 
 def test_a_lock_that_is_taken_meanwhile_is_not_tried() -> None:
-    state, _ = after(standing(2), FREE, lock(is_free=False, at_ms=500))
+    state, _ = after(eligibility(2), FREE, lock(is_free=False, at_ms=500))
 
-    assert step(TERMS, state, tick(2000)) == (state, ())
+    assert step(TIMING, state, tick(2000)) == (state, ())
 
 
-def test_who_comes_too_late_follows_until_the_lock_is_free_again() -> None:
-    lost = (standing(), FREE, NotWon(cause="lock"))
+def test_member_that_loses_the_race_follows_until_the_lock_is_free_again() -> None:
+    lost = (eligibility(), FREE, NotWon(cause="lock"))
 
     state, _ = after(*lost)
     _, again = after(*lost, lock(is_free=True, at_ms=9000))
@@ -117,18 +115,18 @@ def test_winning_begins_with_the_status_and_fresh_windows() -> None:
 
 
 def test_n_4_a_member_that_stops_does_not_try() -> None:
-    assert after(standing(is_eligible=False), FREE)[1] == ()
+    assert after(eligibility(is_eligible=False), FREE)[1] == ()
 
 
 def test_n_6_a_leader_that_stops_releases_at_once() -> None:
-    state, commands = after(*WARM, standing(is_eligible=False, at_ms=300))
+    state, commands = after(*WARM, eligibility(is_eligible=False, at_ms=300))
 
     assert not state.holds_lock
     assert commands == (EndLeading(), ReleaseLock(9))
 
 
-def test_a_lock_that_comes_after_the_stop_is_given_back() -> None:
-    stopped = (standing(), FREE, standing(is_eligible=False))
+def test_lock_won_after_the_stop_is_released() -> None:
+    stopped = (eligibility(), FREE, eligibility(is_eligible=False))
 
     state, commands = after(*stopped, WON)
 
@@ -136,41 +134,41 @@ def test_a_lock_that_comes_after_the_stop_is_given_back() -> None:
     assert commands == (ReleaseLock(9),)
 
 
-def test_a_lock_that_comes_too_late_is_given_back() -> None:
+def test_lock_won_too_late_is_released() -> None:
     late = replace(WON, now_ms=10_000)
 
-    assert after(standing(), FREE, late)[1] == (ReleaseLock(9),)
+    assert after(eligibility(), FREE, late)[1] == (ReleaseLock(9),)
 
 
-def test_renewals_count_from_when_they_were_asked_for() -> None:
+def test_renewals_count_from_their_request_time() -> None:
     state, commands = after(*WARM, renewed(5_000))
 
     assert commands == (WakeAt(15_000),)
-    assert step(TERMS, state, renewed(4_000)) == (state, ())
-    assert step(TERMS, state, tick(14_999)) == (state, ())
+    assert step(TIMING, state, renewed(4_000)) == (state, ())
+    assert step(TIMING, state, tick(14_999)) == (state, ())
     assert after(renewed(1)) == (LeadershipState(), ())
 
 
 def test_a_member_that_waits_and_stops_follows() -> None:
-    state, commands = after(standing(2), FREE, standing(2, is_eligible=False))
+    state, commands = after(eligibility(2), FREE, eligibility(2, is_eligible=False))
 
     assert (state.stage, commands) == (LeadershipStage.FOLLOWER, ())
 
 
-def test_an_answer_that_nobody_waits_for_changes_nothing() -> None:
+def test_unexpected_lock_result_is_ignored() -> None:
     assert after(NotWon(cause="lock")) == (LeadershipState(), ())
 
 
-def test_a_write_is_taken_only_from_who_holds_the_lock_over_what_it_saw() -> None:
+def test_fence_requires_the_current_token_revision_and_a_newer_generation() -> None:
     stored = StoredStatus(token=9, revision=4, status=TWELVE)
     to_ten = replace(TWELVE, expect=10, generation=8)
 
-    def answer(token: int, revision: int, status: ScalingStatus) -> FenceReason | None:
+    def fence(token: int, revision: int, status: ScalingStatus) -> FenceReason | None:
         return check_fence(stored, StatusWrite(token=token, revision=revision, status=status))
 
-    assert answer(9, 4, to_ten) is None
-    assert answer(8, 4, to_ten) is FenceReason.DEPOSED
-    assert answer(9, 3, to_ten) is FenceReason.CHANGED
-    assert answer(9, 4, replace(to_ten, generation=7)) is FenceReason.GENERATION_NOT_GROWN
-    assert answer(9, 4, replace(TWELVE, generation=6)) is FenceReason.GENERATION_NOT_GROWN
-    assert answer(9, 4, TWELVE) is None
+    assert fence(9, 4, to_ten) is None
+    assert fence(8, 4, to_ten) is FenceReason.DEPOSED
+    assert fence(9, 3, to_ten) is FenceReason.CHANGED
+    assert fence(9, 4, replace(to_ten, generation=7)) is FenceReason.GENERATION_NOT_GROWN
+    assert fence(9, 4, replace(TWELVE, generation=6)) is FenceReason.GENERATION_NOT_GROWN
+    assert fence(9, 4, TWELVE) is None

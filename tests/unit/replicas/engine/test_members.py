@@ -20,12 +20,14 @@ PODS = {
 
 
 @pytest.mark.parametrize(("name", "start", "label", "index"), PODS.values(), ids=PODS)
-def test_a_pod_has_the_number(name: str, start: int, label: str, index: int | None) -> None:
+def test_pod_index_comes_from_the_label_or_the_name(
+    name: str, start: int, label: str, index: int | None
+) -> None:
     """Covers R-32 in part."""
     assert pod_index(name, ordinals_start=start, pod_index_label=label) == index
 
 
-def test_a_14_elsewhere_the_place_in_the_order_counts() -> None:
+def test_a_14_rank_is_the_position_by_id_and_name() -> None:
     """Covers R-33."""
     assert rank(THREE, 7, "b") == 3
     assert rank(THREE, 7, "c") is None
@@ -48,9 +50,7 @@ def test_members_that_just_started_are_not_yet_expected() -> None:
     assert expected_reporters(members, now_ms=61_000) == 1
 
 
-def test_f_14_a_killed_run_is_over_though_its_pod_is_there_and_one_that_is_deleted_hands_over() -> (
-    None
-):
+def test_f_14_live_boots_exclude_killed_members_but_include_stopping_ones() -> None:
     """Covers R-49 in part."""
     serving = Member(id=0, name="chat-0", boot="a")
     killed = Member(id=1, name="chat-1", boot="b", is_alive=False)

@@ -16,7 +16,7 @@ from springtide.replicas.model.policy import MetricPolicy
 STEPS = MetricPolicy(name="rooms", step_up_max=4, step_down_max=2)
 UP_MINUTE = MetricPolicy(name="rooms", window_up_ms=60_000)
 DOWN_MINUTE = MetricPolicy(name="rooms", window_down_ms=60_000)
-FREE = MetricPolicy(name="cpu")
+UNLIMITED = MetricPolicy(name="cpu")
 
 
 def reading(name: str, replicas: int | None, *, is_required: bool = True) -> PolicyReading:
@@ -32,21 +32,21 @@ def reading(name: str, replicas: int | None, *, is_required: bool = True) -> Pol
     )
 
 
-def walked(policy: MetricPolicy, wishes: list[int | None]) -> list[PolicyLimitResult]:
+def evaluate_all(policy: MetricPolicy, demands: list[int | None]) -> list[PolicyLimitResult]:
     """Return the limits after each evaluation, starting at 20 s."""
-    windows, found = PolicyWindows(), []
-    for turn, wish in enumerate(wishes, start=1):
-        moment = PolicyLimitInput(expect=10, current=10, steady_ms=turn * 20_000)
-        answer = apply_policy_limits(
-            [policy], [reading("rooms", wish)], windows=windows, moment=moment
+    windows, results = PolicyWindows(), []
+    for number, demand in enumerate(demands, start=1):
+        limit_input = PolicyLimitInput(expect=10, current=10, monotonic_ms=number * 20_000)
+        result = apply_policy_limits(
+            [policy], [reading("rooms", demand)], windows=windows, limit_input=limit_input
         )
-        windows = answer.windows
-        found.append(answer)
-    return found
+        windows = result.windows
+        results.append(result)
+    return results
 
 
 @pytest.mark.parametrize(
-    ("wish", "suggestion"),
+    ("demand", "suggestion"),
     [
         (20, ReplicaSuggestion(14, 20)),
         (13, ReplicaSuggestion(13, 13)),
@@ -54,76 +54,84 @@ def walked(policy: MetricPolicy, wishes: list[int | None]) -> list[PolicyLimitRe
         (3, ReplicaSuggestion(3, 8)),
     ],
 )
-def test_a_policy_asks_for_one_step_and_keeps_what_it_needs(
-    wish: int, suggestion: ReplicaSuggestion
+def test_policy_suggestion_is_limited_to_one_step(
+    demand: int, suggestion: ReplicaSuggestion
 ) -> None:
     """Covers R-14."""
-    (found,) = walked(STEPS, [wish])
+    (result,) = evaluate_all(STEPS, [demand])
 
-    assert found.suggestion == suggestion
+    assert result.suggestion == suggestion
 
 
-def test_a_step_begins_where_replicas_run_and_never_turns_around() -> None:
-    running = PolicyLimitInput(expect=10, current=4, steady_ms=0)
+def test_step_counts_from_current_replicas_and_never_reverses_direction() -> None:
+    running = PolicyLimitInput(expect=10, current=4, monotonic_ms=0)
 
-    found = apply_policy_limits(
-        [STEPS], [reading("rooms", 20)], windows=PolicyWindows(), moment=running
+    result = apply_policy_limits(
+        [STEPS], [reading("rooms", 20)], windows=PolicyWindows(), limit_input=running
     )
 
-    assert found.suggestion.up == 10
+    assert result.suggestion.up == 10
 
 
-def test_growth_is_asked_for_through_the_window_of_its_policy() -> None:
+def test_scale_up_waits_for_the_window_of_its_policy() -> None:
     """Covers R-14."""
-    found = walked(UP_MINUTE, [16, 14, 15, 15, 15])
+    results = evaluate_all(UP_MINUTE, [16, 14, 15, 15, 15])
 
-    assert [each.suggestion.up for each in found] == [10, 10, 10, 14, 15]
+    assert [result.suggestion.up for result in results] == [10, 10, 10, 14, 15]
 
 
-def test_shrinking_is_asked_for_through_the_window_of_its_policy() -> None:
+def test_scale_down_waits_for_the_window_of_its_policy() -> None:
     """Covers R-14."""
-    found = walked(DOWN_MINUTE, [4, 4, 6, 4, 4, 4])
+    results = evaluate_all(DOWN_MINUTE, [4, 4, 6, 4, 4, 4])
 
-    assert [each.suggestion.down for each in found] == [10, 10, 10, 6, 6, 4]
-
-
-def test_an_unknown_asks_for_nothing_and_blocks_a_whole_window() -> None:
-    found = walked(DOWN_MINUTE, [4, None, 4, 4, 4])
-
-    assert [each.suggestion.down for each in found] == [10, None, 10, 10, 4]
+    assert [result.suggestion.down for result in results] == [10, 10, 10, 6, 6, 4]
 
 
-def test_what_is_held_back_is_told_with_its_policy() -> None:
-    found = walked(STEPS, [20])
+def test_unknown_reading_suggests_nothing_and_blocks_a_whole_window() -> None:
+    results = evaluate_all(DOWN_MINUTE, [4, None, 4, 4, 4])
 
-    assert found[0].words == ("rooms suggests 20, but its own limits allow 14.",)
+    assert [result.suggestion.down for result in results] == [10, None, 10, 10, 4]
+
+
+def test_limited_suggestion_is_reported_with_its_policy() -> None:
+    results = evaluate_all(STEPS, [20])
+
+    assert results[0].messages == ("rooms suggests 20, but its own limits allow 14.",)
 
 
 def test_another_policy_is_not_held_back() -> None:
-    moment = PolicyLimitInput(expect=10, current=10, steady_ms=0)
-    metrics = [reading("rooms", 30), reading("cpu", 20)]
+    limit_input = PolicyLimitInput(expect=10, current=10, monotonic_ms=0)
+    readings = [reading("rooms", 30), reading("cpu", 20)]
 
-    found = apply_policy_limits([STEPS, FREE], metrics, windows=PolicyWindows(), moment=moment)
-
-    assert found.suggestion.up == 20
-    assert set(found.windows.ups) == {"rooms"}
-
-
-def test_a_required_metric_that_is_unknown_still_holds_everybody() -> None:
-    moment = PolicyLimitInput(expect=10, current=10, steady_ms=0)
-    metrics = [reading("rooms", 3), reading("cpu", None)]
-
-    found = apply_policy_limits([STEPS, FREE], metrics, windows=PolicyWindows(), moment=moment)
-
-    assert found.suggestion == ReplicaSuggestion(3, None)
-
-
-def test_the_zero_of_older_fleets_is_no_wish() -> None:
-    moment = PolicyLimitInput(expect=10, current=10, steady_ms=0)
-    none_needed = PolicyReading(policy="rooms", down_total=Decimal(0), down_per_replica=1)
-
-    found = apply_policy_limits(
-        [DOWN_MINUTE], [none_needed], windows=PolicyWindows(), moment=moment, is_truncated=True
+    result = apply_policy_limits(
+        [STEPS, UNLIMITED], readings, windows=PolicyWindows(), limit_input=limit_input
     )
 
-    assert found.suggestion == ReplicaSuggestion(None, None)
+    assert result.suggestion.up == 20
+    assert set(result.windows.ups) == {"rooms"}
+
+
+def test_unknown_required_metric_still_blocks_scale_down() -> None:
+    limit_input = PolicyLimitInput(expect=10, current=10, monotonic_ms=0)
+    readings = [reading("rooms", 3), reading("cpu", None)]
+
+    result = apply_policy_limits(
+        [STEPS, UNLIMITED], readings, windows=PolicyWindows(), limit_input=limit_input
+    )
+
+    assert result.suggestion == ReplicaSuggestion(3, None)
+
+
+def test_legacy_truncated_zero_is_no_suggestion() -> None:
+    limit_input = PolicyLimitInput(expect=10, current=10, monotonic_ms=0)
+    none_needed = PolicyReading(policy="rooms", down_total=Decimal(0), down_per_replica=1)
+
+    result = apply_policy_limits(
+        [DOWN_MINUTE],
+        [none_needed],
+        windows=PolicyWindows(),
+        limit_input=limit_input,
+        is_truncated=True,
+    )
+
+    assert result.suggestion == ReplicaSuggestion(None, None)

@@ -55,24 +55,24 @@ def test_a_built_in_policy_sums_what_was_exported_last(name: str, unit: str, ser
     )
 
 
-def test_an_aggregation_of_ones_own_gains_only_the_look_back() -> None:
+def test_custom_aggregation_gains_only_the_look_back() -> None:
     policy = MetricPolicy(name="x", aggregation=Aggregation(operator=AggregationOperator.MAX))
 
-    found = value_query(with_defaults(policy, DEPLOYED), DEPLOYED)
+    query = value_query(with_defaults(policy, DEPLOYED), DEPLOYED)
 
-    assert found == f"max(last_over_time(x{SCOPE}[50s]))"
+    assert query == f"max(last_over_time(x{SCOPE}[50s]))"
 
 
-def test_functions_of_ones_own_stay_alone() -> None:
+def test_custom_functions_get_no_look_back() -> None:
     policy = MetricPolicy(
         name="x",
         functions=(RangeCall(RangeFunction.MAX, 3600),),
         aggregation=Aggregation(operator=AggregationOperator.SUM, without=("pod",)),
     )
 
-    found = value_query(with_defaults(policy, BARE), BARE)
+    query = value_query(with_defaults(policy, BARE), BARE)
 
-    assert found == "sum without (pod) (max_over_time(x[1h]))"
+    assert query == "sum without (pod) (max_over_time(x[1h]))"
 
 
 def test_a_built_in_policy_is_summed_without_grouping_labels() -> None:
@@ -82,7 +82,7 @@ def test_a_built_in_policy_is_summed_without_grouping_labels() -> None:
     )
 
 
-def test_a_query_of_ones_own_is_taken_as_it_stands() -> None:
+def test_custom_query_is_used_verbatim() -> None:
     policy = MetricPolicy(name="x", query="sum(rooms) + 1")
 
     assert value_query(with_defaults(policy, DEPLOYED), DEPLOYED) == "sum(rooms) + 1"
@@ -94,7 +94,7 @@ def test_a_custom_policy_is_raw() -> None:
     assert value_query(MetricPolicy(name="rooms", unit="open"), BARE) == "rooms_open"
 
 
-def test_z_13_a_second_function_looks_at_a_subquery() -> None:
+def test_z_13_second_function_uses_a_subquery() -> None:
     """Covers R-15 in part."""
     functions = (RangeCall(RangeFunction.RATE, 60), RangeCall(RangeFunction.AVG, 300))
     policy = MetricPolicy(name="x", functions=(*functions, RangeCall(RangeFunction.SUM, 0)))
@@ -120,17 +120,17 @@ AGGREGATED = {
 
 
 @pytest.mark.parametrize(("aggregation", "query"), AGGREGATED.values(), ids=AGGREGATED)
-def test_an_aggregation_reads(aggregation: Aggregation, query: str) -> None:
+def test_aggregation_is_rendered_as_promql(aggregation: Aggregation, query: str) -> None:
     assert value_query(MetricPolicy(name="x", aggregation=aggregation), BARE) == query
 
 
-def test_value_count_and_age_are_asked_for_together() -> None:
-    asking = QueryConfig(workload=WorkloadIdentity(name="W"))
+def test_joint_query_selects_value_count_and_age() -> None:
+    config = QueryConfig(workload=WorkloadIdentity(name="W"))
     scope = '{hpa_target_name="W"}'
     heartbeat = f"hpa_heartbeat_timestamp_seconds{scope}"
     alive, member = f"{heartbeat} > (time()-60)", "(service_instance_id)"
 
-    assert joint_query(MetricPolicy(name="x"), asking) == (
+    assert joint_query(MetricPolicy(name="x"), config) == (
         f'label_replace(x{scope},"hpa_q","v","","") or '
         f"label_replace(count(count by {member}({alive} and on {member} x{scope})) or "
         f"clamp_max(count(count by {member}({alive})),"
@@ -142,14 +142,14 @@ def test_value_count_and_age_are_asked_for_together() -> None:
     )
 
 
-def test_what_members_left_who_have_ended_is_not_looked_back_at() -> None:
-    asking = QueryConfig(workload=WorkloadIdentity(name="W"))
+def test_look_back_excludes_samples_of_terminated_members() -> None:
+    config = QueryConfig(workload=WorkloadIdentity(name="W"))
     policy = with_defaults(
-        MetricPolicy(name="x", aggregation=Aggregation(operator=AggregationOperator.SUM)), asking
+        MetricPolicy(name="x", aggregation=Aggregation(operator=AggregationOperator.SUM)), config
     )
     heartbeat = 'hpa_heartbeat_timestamp_seconds{hpa_target_name="W"}'
 
-    assert joint_query(policy, asking).startswith(
+    assert joint_query(policy, config).startswith(
         'label_replace(sum(last_over_time(x{hpa_target_name="W"}[45s]) unless on (service_instance_id) '
         f"(last_over_time({heartbeat}[45s]) unless on (service_instance_id) {heartbeat})),"
     )
@@ -167,15 +167,15 @@ def test_a_foreign_metric_is_checked_by_its_own_samples() -> None:
     )
 
 
-def test_later_matchers_take_the_place_of_earlier_ones_and_some_are_left_out() -> None:
+def test_added_matchers_override_defaults_and_excluded_labels_are_dropped() -> None:
     added = (
         LabelMatcher(label="service.name", value="chat-.*", operator=MatchOperator.REGEX),
         LabelMatcher(label="zone", value="b", operator=MatchOperator.NOT_EQUAL),
     )
 
-    found = selectors(CHAT, added=added, without=("deployment.environment.name",))
+    matchers = selectors(CHAT, added=added, without=("deployment.environment.name",))
 
-    assert [(each.label, each.operator.value, each.value) for each in found] == [
+    assert [(matcher.label, matcher.operator.value, matcher.value) for matcher in matchers] == [
         ("hpa_target_api_version", "=", "apps/v1"),
         ("hpa_target_kind", "=", "StatefulSet"),
         ("hpa_target_name", "=", "W"),
@@ -206,7 +206,9 @@ NAMES = {
 
 
 @pytest.mark.parametrize(("name", "unit", "kind", "series"), NAMES.values(), ids=NAMES)
-def test_a_metric_is_exported_as(name: str, unit: str, kind: MetricKind, series: str) -> None:
+def test_metric_name_is_sanitized_and_suffixed(
+    name: str, unit: str, kind: MetricKind, series: str
+) -> None:
     assert metric_name(name, unit=unit, kind=kind) == series
 
 

@@ -21,90 +21,90 @@ from springtide.replicas.model.behavior import SAFE, ControllerMode
 from springtide.replicas.model.status import ScalingStatus
 
 FOUR = ScalingStatus(current=4, expect=4, start_ms=0, end_ms=0, scaling_ms=0, generation=3)
-SHRINKING = ScalingStatus(
+SCALING_DOWN = ScalingStatus(
     current=4, expect=2, start_ms=60_000, end_ms=120_000, scaling_ms=180_000, generation=4
 )
-CHECKING = RecoveryConfig(window_down_ms=60_000)
+CONFIG = RecoveryConfig(window_down_ms=60_000)
 ALL = frozenset({1, 2, 3, 4})
 
 
-def survey(at_s: int = 0, **fields: Any) -> DistributionSeen:
-    """Return what is there at this second: four members that agree with the status."""
-    seen = DistributionSeen(
+def observed(at_s: int = 0, **fields: Any) -> DistributionSeen:
+    """Return an observation at this second: four members that agree with the status."""
+    event = DistributionSeen(
         status=FOUR,
         members=ALL,
         owners=ALL,
         now_ms=at_s * 1000,
-        steady_ms=at_s * 1000,
+        monotonic_ms=at_s * 1000,
         cause="look",
         replicas=4,
     )
-    return replace(seen, **fields)
+    return replace(event, **fields)
 
 
-def away(at_s: int, source: OutageSource = OutageSource.STORE) -> SourceUnavailable:
-    """Return news that a source is away."""
-    return SourceUnavailable(source=source, steady_ms=at_s * 1000, cause="store")
+def down(at_s: int, source: OutageSource = OutageSource.STORE) -> SourceUnavailable:
+    """Return the event that a source became unavailable."""
+    return SourceUnavailable(source=source, monotonic_ms=at_s * 1000, cause="store")
 
 
-def back(at_s: int, source: OutageSource = OutageSource.STORE) -> SourceAvailable:
-    """Return news that a source is back."""
-    return SourceAvailable(source=source, steady_ms=at_s * 1000, cause="store")
+def up(at_s: int, source: OutageSource = OutageSource.STORE) -> SourceAvailable:
+    """Return the event that a source became available."""
+    return SourceAvailable(source=source, monotonic_ms=at_s * 1000, cause="store")
 
 
 def after(*events: Event) -> tuple[RecoveryState, list[DistributionMismatch]]:
     """Return the state after the events, and the reported mismatches."""
-    state, told = RecoveryState(), list[DistributionMismatch]()
+    state, mismatches = RecoveryState(), list[DistributionMismatch]()
     for event in events:
-        state, commands = step(CHECKING, state, event)
-        told += commands
-    return state, told
+        state, commands = step(CONFIG, state, event)
+        mismatches += commands
+    return state, mismatches
 
 
-def test_f_21_after_an_outage_nothing_shrinks_until_all_agrees_for_a_window() -> None:
+def test_f_21_outage_blocks_scale_down_until_consistent_for_a_window() -> None:
     """Covers R-50 in part."""
-    outage = (away(0), back(31))
+    outage = (down(0), up(31))
 
     assert len(after(*outage)[0].holds) == 1
-    assert len(after(*outage, survey(40), survey(99))[0].holds) == 1
-    assert after(*outage, survey(40), survey(100))[0] == RecoveryState()
+    assert len(after(*outage, observed(40), observed(99))[0].holds) == 1
+    assert after(*outage, observed(40), observed(100))[0] == RecoveryState()
 
 
-def test_f_21_a_member_that_is_gone_is_told_once_and_holds() -> None:
+def test_f_21_missing_member_is_reported_once_and_blocks_scale_down() -> None:
     """Covers R-50 in part."""
-    gone = {"members": ALL - {3}, "owners": ALL - {3}}
-    events = (away(0), back(40), survey(40, **gone), survey(60, **gone))
+    missing = {"members": ALL - {3}, "owners": ALL - {3}}
+    events = (down(0), up(40), observed(40, **missing), observed(60, **missing))
 
-    state, told = after(*events)
+    state, mismatches = after(*events)
 
-    assert told == [DistributionMismatch("Indexes without a live member: 3.")]
+    assert mismatches == [DistributionMismatch("Indexes without a live member: 3.")]
     assert state.holds == ("Indexes without a live member: 3.",)
 
 
-def test_a_difference_begins_the_window_anew() -> None:
-    events = (away(0), back(40), survey(40), survey(90, replicas=5), survey(95))
+def test_mismatch_restarts_the_window() -> None:
+    events = (down(0), up(40), observed(40), observed(90, replicas=5), observed(95))
 
-    assert after(*events, survey(154))[0].holds != ()
-    assert after(*events, survey(155))[0].holds == ()
+    assert after(*events, observed(154))[0].holds != ()
+    assert after(*events, observed(155))[0].holds == ()
 
 
-def test_a_short_outage_is_none() -> None:
-    assert after(away(0), away(20), back(30)) == (RecoveryState(), [])
+def test_short_outage_is_ignored() -> None:
+    assert after(down(0), down(20), up(30)) == (RecoveryState(), [])
 
 
 def test_an_outage_counts_from_when_it_began_and_by_its_source() -> None:
-    metrics = away(25, OutageSource.METRICS)
+    metrics = down(25, OutageSource.METRICS)
 
-    assert after(away(0), metrics, away(30), back(31))[0].is_due
-    assert not after(metrics, back(40), back(50, OutageSource.METRICS))[0].is_due
+    assert after(down(0), metrics, down(30), up(31))[0].is_due
+    assert not after(metrics, up(40), up(50, OutageSource.METRICS))[0].is_due
 
 
 def test_without_an_outage_nothing_is_compared() -> None:
-    assert after(survey(0, replicas=9)) == (RecoveryState(), [])
+    assert after(observed(0, replicas=9)) == (RecoveryState(), [])
 
 
 @pytest.mark.parametrize(
-    ("fields", "words"),
+    ("fields", "messages"),
     [
         ({}, ()),
         ({"replicas": None}, ()),
@@ -112,25 +112,25 @@ def test_without_an_outage_nothing_is_compared() -> None:
         ({"replicas": 6, "floor": 6}, ()),
         ({"owners": ALL | {5}}, ("Indexes that are Target but should not be: 5.",)),
         ({"owners": ALL - {2}}, ("Indexes that should be Target but are not: 2.",)),
-        ({"status": SHRINKING}, ()),
+        ({"status": SCALING_DOWN}, ()),
         (
-            {"status": SHRINKING, "now_ms": 60_000},
+            {"status": SCALING_DOWN, "now_ms": 60_000},
             ("Indexes that are Target but should not be: 3, 4.",),
         ),
-        ({"status": SHRINKING, "now_ms": 120_000, "owners": frozenset({1, 2})}, ()),
+        ({"status": SCALING_DOWN, "now_ms": 120_000, "owners": frozenset({1, 2})}, ()),
     ],
 )
-def test_what_is_there_differs_from_the_status(
-    fields: dict[str, Any], words: tuple[str, ...]
+def test_differences_between_observation_and_status_are_listed(
+    fields: dict[str, Any], messages: tuple[str, ...]
 ) -> None:
-    assert differences(CHECKING, survey(**fields)) == words
+    assert differences(CONFIG, observed(**fields)) == messages
 
 
-def test_owners_are_those_who_should_be_and_none_where_all_drain() -> None:
-    nobody = survey(owners=frozenset())
-    draining = replace(CHECKING, knobs=replace(SAFE, mode=ControllerMode.DRAIN_ALL))
-    free = replace(CHECKING, are_labels_led=False)
+def test_no_targets_is_a_mismatch_unless_all_drain_or_labels_are_ignored() -> None:
+    no_owners = observed(owners=frozenset())
+    draining = replace(CONFIG, knobs=replace(SAFE, mode=ControllerMode.DRAIN_ALL))
+    ignoring_labels = replace(CONFIG, compares_labels=False)
 
-    assert differences(CHECKING, nobody) != ()
-    assert differences(draining, nobody) == ()
-    assert differences(free, nobody) == ()
+    assert differences(CONFIG, no_owners) != ()
+    assert differences(draining, no_owners) == ()
+    assert differences(ignoring_labels, no_owners) == ()

@@ -25,7 +25,7 @@ from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
 from springtide.replicas.model.status import ScalingStatus
 
 MINUTES = RoundSchedule(start_delay_ms=60_000, period_ms=60_000, scaling_delay_ms=60_000)
-COURSE = RoundConfig(
+CONFIG = RoundConfig(
     schedule=MINUTES, limits=ReplicaLimits(replicas_max=40), cancel_after_ms=30_000
 )
 TWELVE = ScalingStatus(
@@ -61,18 +61,18 @@ def seen(status: ScalingStatus | None, revision: int = 5, at_s: int = 1000) -> S
     return StatusSeen(status=status, revision=revision, now_ms=at_s * 1000, cause="watch")
 
 
-def after(*events: Event, course: RoundConfig = COURSE) -> tuple[RoundState, tuple[Command, ...]]:
+def after(*events: Event, config: RoundConfig = CONFIG) -> tuple[RoundState, tuple[Command, ...]]:
     """Return the state after events, and what the last one led to."""
     state = RoundState()
     commands: tuple[Command, ...] = ()
     for event in events:
-        state, commands = step(course, state, event)
+        state, commands = step(config, state, event)
     return state, commands
 
 
-def put(commands: tuple[Command, ...]) -> ScalingStatus:
+def written_status(commands: tuple[Command, ...]) -> ScalingStatus:
     """Return the status that is to be written."""
-    return next(each.status for each in commands if isinstance(each, PutStatus))
+    return next(command.status for command in commands if isinstance(command, PutStatus))
 
 
 def test_w_1_a_round_has_three_times() -> None:
@@ -96,12 +96,12 @@ E_ROWS = {
 }
 
 
-@pytest.mark.parametrize(("status", "knobs", "at_s", "shown"), E_ROWS.values(), ids=E_ROWS)
-def test_others_are_shown(
-    status: ScalingStatus, knobs: ScalingBehavior, at_s: int, shown: int
+@pytest.mark.parametrize(("status", "knobs", "at_s", "exported"), E_ROWS.values(), ids=E_ROWS)
+def test_exported_replicas_follow_the_round_and_the_profile(
+    status: ScalingStatus, knobs: ScalingBehavior, at_s: int, exported: int
 ) -> None:
     """Covers R-4 in part."""
-    assert exported_replicas(status, at_s * 1000, knobs=knobs) == shown
+    assert exported_replicas(status, at_s * 1000, knobs=knobs) == exported
 
 
 def test_a_round_passes_its_phases() -> None:
@@ -110,39 +110,39 @@ def test_a_round_passes_its_phases() -> None:
     phases = [phase(TO_TEN, at_s * 1000) for at_s in times_s]
 
     assert phases == list(RoundPhase)
-    assert [PHASE_BITS[each] for each in phases] == [0x100, 0x200, 0x400, 0x800]
+    assert [PHASE_BITS[round_phase] for round_phase in phases] == [0x100, 0x200, 0x400, 0x800]
 
 
-def test_w_4_growing_takes_the_place_of_a_running_round() -> None:
+def test_w_4_scale_up_replaces_a_running_round() -> None:
     _, commands = after(seen(TO_TEN), decided(13, 1080))
 
-    status = put(commands)
+    status = written_status(commands)
     assert (status.current, status.expect, status.start_ms) == (12, 13, 1_140_000)
     assert status.generation == 9
 
 
-def test_an_older_fleet_lets_a_round_finish_first() -> None:
-    older = replace(COURSE, knobs=LEGACY)
+def test_legacy_profile_lets_a_round_finish_first() -> None:
+    legacy = replace(CONFIG, knobs=LEGACY)
 
-    _, commands = after(seen(TO_TEN), decided(13, 1080), course=older)
+    _, commands = after(seen(TO_TEN), decided(13, 1080), config=legacy)
 
     assert commands == ()
 
 
-def test_w_5_shrinking_further_waits_for_the_end() -> None:
+def test_w_5_further_scale_down_waits_for_the_round_to_end() -> None:
     _, waiting = after(seen(TO_TEN), decided(9, 1130))
     _, done = after(seen(TO_TEN), decided(9, 1180))
 
     assert waiting == ()
-    assert (put(done).current, put(done).expect) == (10, 9)
+    assert (written_status(done).current, written_status(done).expect) == (10, 9)
 
 
-def test_w_6_a_round_that_shrinks_is_called_off_when_inputs_stay_unknown() -> None:
+def test_w_6_scale_down_round_is_cancelled_when_inputs_stay_unknown() -> None:
     unknown = [decided(10, at_s, is_unknown=True) for at_s in (1010, 1030, 1041)]
 
     _, commands = after(seen(TO_TEN), *unknown)
 
-    status = put(commands)
+    status = written_status(commands)
     assert (status.current, status.expect, status.generation) == (12, 12, 9)
     assert status.reason == "Scale-down cancelled because its inputs stayed unknown; keeping 12."
 
@@ -157,7 +157,7 @@ def test_an_input_that_is_known_again_keeps_the_round() -> None:
     assert after(seen(TO_TEN), *events)[1] == ()
 
 
-def test_a_round_that_has_started_is_not_called_off() -> None:
+def test_started_round_is_not_cancelled() -> None:
     unknown = [decided(10, at_s, is_unknown=True) for at_s in (1010, 1061)]
 
     assert after(seen(TO_TEN), *unknown)[1] == ()
@@ -167,7 +167,7 @@ def test_w_7_the_same_number_is_not_written_again() -> None:
     assert after(seen(TWELVE), decided(12, 1000))[1] == ()
 
 
-def test_w_8_who_loses_reads_again_and_does_not_push() -> None:
+def test_w_8_write_conflict_causes_a_read_instead_of_a_retry() -> None:
     """Covers R-55 in part."""
     lost = (seen(TWELVE), decided(10, 1000), NotWritten(cause="put"))
 
@@ -181,7 +181,7 @@ def test_w_8_who_loses_reads_again_and_does_not_push() -> None:
     assert state.revision == 6
 
 
-def test_a_new_leader_reads_the_status_and_begins_its_windows_anew() -> None:
+def test_new_leader_reads_the_status_and_resets_its_windows() -> None:
     begun = (seen(TWELVE), LeadershipStarted(cause="lock"))
 
     assert after(*begun)[1] == (ReadStatus(),)
@@ -191,17 +191,17 @@ def test_a_new_leader_reads_the_status_and_begins_its_windows_anew() -> None:
 
 
 def test_w_9_an_operator_delays_a_round_and_never_hastens_it() -> None:
-    def wanted(seconds: int) -> Rescheduled:
+    def rescheduled(seconds: int) -> Rescheduled:
         ms = seconds * 1000
         schedule = RoundSchedule(start_delay_ms=ms, period_ms=ms, scaling_delay_ms=ms)
-        return Rescheduled(wanted=schedule, now_ms=1_010_000, cause="operator")
+        return Rescheduled(schedule=schedule, now_ms=1_010_000, cause="operator")
 
-    _, shorter = after(seen(TO_TEN), wanted(30))
-    _, longer = after(seen(TO_TEN), wanted(90))
+    _, shorter = after(seen(TO_TEN), rescheduled(30))
+    _, longer = after(seen(TO_TEN), rescheduled(90))
 
-    assert put(shorter) == replace(TO_TEN, written_ms=1_010_000)
-    assert put(longer).start_ms == 1_100_000
-    assert put(longer).scaling_ms == 1_280_000
+    assert written_status(shorter) == replace(TO_TEN, written_ms=1_010_000)
+    assert written_status(longer).start_ms == 1_100_000
+    assert written_status(longer).scaling_ms == 1_280_000
 
 
 def test_w_11_a_round_that_is_over_is_settled_once() -> None:
@@ -210,16 +210,16 @@ def test_w_11_a_round_that_is_over_is_settled_once() -> None:
     state, commands = after(*over)
     _, again = after(*over, Written(revision=6, cause="put"), decided(10, 1200))
 
-    assert put(commands).current == 10
-    assert put(commands).generation == 8
-    assert state.writing == put(commands)
+    assert written_status(commands).current == 10
+    assert written_status(commands).generation == 8
+    assert state.writing == written_status(commands)
     assert again == ()
 
 
-def test_w_12_the_first_status_says_how_many_there_are() -> None:
+def test_w_12_first_status_has_the_observed_count() -> None:
     _, commands = after(seen(None, 0), decided(2, 1000, observed=10))
 
-    status = put(commands)
+    status = written_status(commands)
     assert (status.current, status.expect, status.generation) == (10, 10, 1000)
     assert commands[1] == PrimeWindows(10)
 
@@ -235,12 +235,12 @@ BAD = {
 
 
 @pytest.mark.parametrize("bad", BAD.values(), ids=BAD)
-def test_a_bad_status_is_told_and_not_followed(bad: ScalingStatus) -> None:
+def test_invalid_status_is_reported_and_ignored(bad: ScalingStatus) -> None:
     state, commands = after(seen(TWELVE), seen(bad, 6))
 
     assert state.status == TWELVE
     assert isinstance(commands[0], ReportProblem)
-    assert commands[0].words.endswith("Using the last valid one.")
+    assert commands[0].message.endswith("Using the last valid one.")
 
 
 @pytest.mark.parametrize("generation", [6, 7, 8, 50])
@@ -252,11 +252,11 @@ def test_a_bad_status_is_written_over_under_a_later_generation(generation: int) 
     assert commands == (PutStatus(replace(TO_TEN, generation=max(8, generation + 1)), 6),)
 
 
-def test_a_first_status_that_is_bad_is_written_over_by_what_is_there() -> None:
+def test_invalid_first_status_is_overwritten_with_the_observed_count() -> None:
     _, commands = after(seen(BAD["W-13 expect 0"]), decided(2, 1000, observed=10))
 
-    assert put(commands).expect == 10
-    assert put(commands).generation == 1000
+    assert written_status(commands).expect == 10
+    assert written_status(commands).generation == 1000
 
 
 def test_an_old_event_of_a_watch_changes_nothing() -> None:
@@ -271,16 +271,16 @@ def test_a_status_that_is_gone_is_written_again_from_memory() -> None:
     assert commands == (PutStatus(replace(TO_TEN, generation=1070, written_ms=1_070_000), 0),)
 
 
-def test_a_generation_is_later_than_any_that_a_lost_store_held_whoever_remembers_what() -> None:
+def test_generation_after_store_loss_exceeds_all_earlier_ones() -> None:
     _, first = after(seen(None, 0), decided(2, 1000, observed=10))
-    begun = put(first)
+    initial = written_status(first)
     _, unaware = after(seen(None, 0), decided(2, 1100, observed=10))
-    _, behind = after(seen(begun), seen(None, 0), decided(2, 1100))
-    _, ahead = after(seen(replace(begun, generation=5000)), seen(None, 0), decided(2, 1100))
+    _, behind = after(seen(initial), seen(None, 0), decided(2, 1100))
+    _, ahead = after(seen(replace(initial, generation=5000)), seen(None, 0), decided(2, 1100))
 
-    assert put(unaware).generation == 1100
-    assert put(behind).generation == 1100
-    assert put(ahead).generation == 5001
+    assert written_status(unaware).generation == 1100
+    assert written_status(behind).generation == 1100
+    assert written_status(ahead).generation == 5001
 
 
 def test_nothing_is_decided_while_a_status_is_being_written() -> None:
@@ -289,26 +289,26 @@ def test_nothing_is_decided_while_a_status_is_being_written() -> None:
     assert after(*writing, decided(14, 1001))[1] == ()
 
 
-def test_a_delay_of_no_round_is_no_round() -> None:
-    late = Rescheduled(wanted=MINUTES, now_ms=0, cause="operator")
+def test_reschedule_without_a_round_is_ignored() -> None:
+    late = Rescheduled(schedule=MINUTES, now_ms=0, cause="operator")
 
     assert after(late) == (RoundState(), ())
 
 
-def test_the_story_of_a_round_can_be_replayed_from_its_events() -> None:
-    story: list[Event] = [seen(TWELVE), decided(10, 1000), Written(revision=6, cause="put")]
+def test_round_can_be_replayed_from_serialized_events() -> None:
+    events: list[Event] = [seen(TWELVE), decided(10, 1000), Written(revision=6, cause="put")]
 
-    text = msgspec.json.encode(story)
+    text = msgspec.json.encode(events)
     replayed = msgspec.json.decode(text, type=list[Event])
 
-    assert after(*replayed) == after(*story)
+    assert after(*replayed) == after(*events)
 
 
 WAITING = ScalingBehavior(waits_for_drain=True)
-PATIENT = replace(COURSE, knobs=WAITING)
+WAITING_CONFIG = replace(CONFIG, knobs=WAITING)
 
 
-def test_fewer_are_shown_only_once_those_who_leave_have_drained() -> None:
+def test_lower_count_is_exported_only_after_leaving_members_have_drained() -> None:
     """Covers R-38 in part."""
     assert phase(TO_TEN, 9_000_000, knobs=WAITING) is RoundPhase.WAITING
     assert exported_replicas(TO_TEN, 9_000_000, knobs=WAITING) == 12
@@ -326,21 +326,21 @@ def test_fewer_are_shown_only_once_those_who_leave_have_drained() -> None:
         (1180, 11, True, (12, 11, 9)),
     ],
 )
-def test_a_round_that_waits_ends_with_the_drain_unless_it_grows(
+def test_waiting_round_ends_with_the_drain_unless_it_scales_up(
     at_s: int, replicas: int, *, is_drained: bool, written: tuple[int, int, int] | None
 ) -> None:
     event = replace(decided(replicas, at_s), are_victims_drained=is_drained)
 
-    _, commands = after(seen(TO_TEN), event, course=PATIENT)
+    _, commands = after(seen(TO_TEN), event, config=WAITING_CONFIG)
 
-    puts = [each.status for each in commands if isinstance(each, PutStatus)]
-    found = [(each.current, each.expect, each.generation) for each in puts]
-    assert found == ([written] if written else [])
+    puts = [command.status for command in commands if isinstance(command, PutStatus)]
+    summary = [(status.current, status.expect, status.generation) for status in puts]
+    assert summary == ([written] if written else [])
 
 
 def test_a_drain_ends_no_round_that_does_not_wait_for_it() -> None:
     event = replace(decided(9, 1180), are_victims_drained=True)
 
-    status = put(after(seen(TO_TEN), event)[1])
+    status = written_status(after(seen(TO_TEN), event)[1])
 
     assert (status.current, status.expect, status.generation) == (10, 9, 9)

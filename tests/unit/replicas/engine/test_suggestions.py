@@ -32,7 +32,7 @@ TRUNCATED = {
 
 
 @pytest.mark.parametrize(("total", "per_replica", "replicas"), EXACT.values(), ids=EXACT)
-def test_a_total_is_carried_by_so_many_replicas(
+def test_suggestion_is_the_total_per_replica_rounded_up(
     total: str, per_replica: int, replicas: int
 ) -> None:
     """Covers R-7."""
@@ -40,5 +40,5 @@ def test_a_total_is_carried_by_so_many_replicas(
 
 
 @pytest.mark.parametrize(("total", "per_replica", "replicas"), TRUNCATED.values(), ids=TRUNCATED)
-def test_an_older_fleet_truncates(total: str, per_replica: int, replicas: int) -> None:
+def test_legacy_suggestion_truncates_the_total(total: str, per_replica: int, replicas: int) -> None:
     assert suggest_truncated(Decimal(total), per_replica) == replicas

@@ -31,17 +31,17 @@ def seen(
 ) -> PodsSeen:
     """Return which pods live at this second."""
     return PodsSeen(
-        pods=pods, expect=expect, steady_ms=at_s * 1000, cause="look", replicas=replicas
+        pods=pods, expect=expect, monotonic_ms=at_s * 1000, cause="look", replicas=replicas
     )
 
 
 def after(*events: Event) -> tuple[VictimState, list[SetCost | WrongVictim]]:
-    """Return the coordination after events, and all that it wanted done."""
-    state, done = VictimState(), list[SetCost | WrongVictim]()
+    """Return the state after the events, and all their commands."""
+    state, issued = VictimState(), list[SetCost | WrongVictim]()
     for event in events:
         state, commands = step(state, event)
-        done += commands
-    return state, done
+        issued += commands
+    return state, issued
 
 
 def test_the_floor_is_how_many_serve() -> None:
@@ -49,7 +49,7 @@ def test_the_floor_is_how_many_serve() -> None:
     assert stateful_count([A, B, replace(C, is_target=False), DRAINED_D]) == 3
 
 
-def test_those_without_a_place_go_from_the_last_on() -> None:
+def test_victims_are_the_excess_members_highest_first() -> None:
     assert victims(SERVING, 2) == (D, C)
 
 
@@ -75,9 +75,9 @@ def test_replicas_go_down_once_only_drained_members_would_be_picked(
     assert after(seen(*pods))[0].are_drained is is_drained
 
 
-def test_drained_members_are_cheap_and_serving_ones_dear() -> None:
+def test_deletion_cost_is_low_for_drained_and_high_for_serving_members() -> None:
     """Covers R-38 in part."""
-    fresh = [replace(each, cost=0) for each in (A, B, C, DRAINED_D)]
+    fresh = [replace(pod, cost=0) for pod in (A, B, C, DRAINED_D)]
     starting = DeploymentPod(name="chat-e", index=2)
 
     _, costs = after(seen(*fresh, starting))
@@ -102,22 +102,22 @@ def test_a_cost_is_written_on_a_change_and_once_a_minute() -> None:
     ]
 
 
-def test_drained_members_that_went_are_no_wrong_victims() -> None:
-    state, done = after(seen(A, B, DRAINED_C, DRAINED_D), seen(A, B, at_s=10, replicas=2))
+def test_deleted_drained_members_are_not_wrong_victims() -> None:
+    state, issued = after(seen(A, B, DRAINED_C, DRAINED_D), seen(A, B, at_s=10, replicas=2))
 
-    assert done == []
+    assert issued == []
     assert state.holds == ()
-    assert state.leaving == 0
+    assert state.expected_deletions == 0
 
 
-def test_a_wrong_victim_is_told_and_nothing_shrinks_until_somebody_knows_why() -> None:
+def test_wrong_victim_is_reported_and_freezes_scale_down_until_thawed() -> None:
     """Covers R-38 in part."""
     events = (seen(A, B, DRAINED_C, DRAINED_D), seen(A, DRAINED_C, at_s=10, replicas=2))
 
-    state, done = after(*events)
+    state, issued = after(*events)
 
-    words = "chat-b was deleted while serving; scale-down is now frozen."
-    assert done == [WrongVictim("chat-b", words)]
+    message = "chat-b was deleted while serving; scale-down is now frozen."
+    assert issued == [WrongVictim("chat-b", message)]
     assert not state.are_drained
     assert state.holds == (
         "chat-b was deleted while serving; investigate, then run `springtide replicas thaw`.",
@@ -125,8 +125,8 @@ def test_a_wrong_victim_is_told_and_nothing_shrinks_until_somebody_knows_why() -
     assert after(*events, Thawed(cause="operator"))[0].holds == ()
 
 
-def test_a_pod_that_goes_by_itself_is_no_victim() -> None:
-    """A node that fails, or a new version, takes pods away and sets no other number."""
+def test_pod_deleted_without_a_scale_down_is_not_a_victim() -> None:
+    """A node failure or a rollout deletes pods without changing the replica count."""
     fewer = seen(A, B, C, at_s=10)
     unread = seen(A, B, C, at_s=10, replicas=None)
 
@@ -134,38 +134,38 @@ def test_a_pod_that_goes_by_itself_is_no_victim() -> None:
     assert after(seen(*SERVING), unread)[1] == []
 
 
-def test_pods_that_go_late_are_still_verified() -> None:
+def test_pods_deleted_late_are_still_verified() -> None:
     early, late = seen(*SERVING, at_s=10, replicas=3), seen(A, C, D, at_s=20, replicas=3)
 
-    _, done = after(seen(*SERVING), early, late)
+    _, issued = after(seen(*SERVING), early, late)
 
-    assert [each for each in done if isinstance(each, WrongVictim)] != []
+    assert [command for command in issued if isinstance(command, WrongVictim)] != []
 
 
-def test_growth_takes_back_what_was_to_go() -> None:
+def test_scale_up_cancels_expected_deletions() -> None:
     state, _ = after(
         seen(*SERVING), seen(*SERVING, at_s=10, replicas=2), seen(*SERVING, at_s=20, replicas=4)
     )
 
-    assert state.leaving == 0
+    assert state.expected_deletions == 0
 
 
-def test_whoever_follows_marks_nobody_and_knows_of_a_wrong_victim_when_it_leads() -> None:
+def test_follower_sets_no_costs_but_tracks_wrong_victims() -> None:
     """Covers R-38 in part."""
 
-    def followed(*pods: DeploymentPod, at_s: int, replicas: int, expect: int = 4) -> PodsSeen:
-        found = seen(*pods, at_s=at_s, expect=expect, replicas=replicas)
-        return replace(found, is_leader=False)
+    def as_follower(*pods: DeploymentPod, at_s: int, replicas: int, expect: int = 4) -> PodsSeen:
+        event = seen(*pods, at_s=at_s, expect=expect, replicas=replicas)
+        return replace(event, is_leader=False)
 
-    # The leader itself was taken.
-    state, done = after(
-        followed(replace(A, cost=0), B, C, D, at_s=0, replicas=4),
-        followed(B, C, D, at_s=5, replicas=3),
+    # The leader itself was deleted.
+    state, issued = after(
+        as_follower(replace(A, cost=0), B, C, D, at_s=0, replicas=4),
+        as_follower(B, C, D, at_s=5, replicas=3),
     )
-    thawed, _ = step(state, followed(B, C, D, at_s=10, replicas=3, expect=3))
+    thawed, _ = step(state, as_follower(B, C, D, at_s=10, replicas=3, expect=3))
 
-    assert [each for each in done if isinstance(each, SetCost)] == []
-    assert state.wrong == ("chat-a",)
+    assert [command for command in issued if isinstance(command, SetCost)] == []
+    assert state.wrong_victims == ("chat-a",)
     assert state.holds
     assert state.patched_ms == {}
     assert not thawed.holds

@@ -13,34 +13,34 @@ from springtide.replicas.member.exporter import BUILT_IN
 from springtide.replicas.model.settings import ReplicaSettings
 from tests.support.harness.member_metrics import LEADER, SETTINGS, ManualTime
 
-WHO = Identity(name="chat-0", index=1, service="talk", labels={"zone.name": "b", "rack": "r1"})
+IDENTITY = Identity(name="chat-0", index=1, service="talk", labels={"zone.name": "b", "rack": "r1"})
 
 
 def samples(
     settings: ReplicaSettings = SETTINGS, *, observers: Observers | None = None, suffix: str = ""
 ) -> Iterator[tuple[str, dict[str, str], float]]:
     """Yield what a scrape reads."""
-    shown = build_registry(
+    registry = build_registry(
         settings,
-        WHO,
+        IDENTITY,
         snapshot=lambda: LEADER,
         observers=observers,
         calendar=ManualTime(),
         suffix=suffix,
     )
-    for family in text_string_to_metric_families(render_metrics(shown).decode()):
-        for each in family.samples:
-            yield each.name, each.labels, each.value
+    for family in text_string_to_metric_families(render_metrics(registry).decode()):
+        for sample in family.samples:
+            yield sample.name, sample.labels, sample.value
 
 
-def test_a_process_beside_the_application_says_nothing_of_its_load() -> None:
-    found = {name: value for name, _, value in samples()}
+def test_sidecar_does_not_export_built_in_load_metrics() -> None:
+    values = {name: value for name, _, value in samples()}
 
-    assert found["hpa_expect_replicas"] == 5
-    assert found["hpa_leader"] == 1
-    assert "hpa_rule_controller_status" in found
-    assert not found.keys() & BUILT_IN.keys()
-    assert "hpa_observer_skipped_total" not in found
+    assert values["hpa_expect_replicas"] == 5
+    assert values["hpa_leader"] == 1
+    assert "hpa_rule_controller_status" in values
+    assert not values.keys() & BUILT_IN.keys()
+    assert "hpa_observer_skipped_total" not in values
 
 
 def test_labels_of_the_identity_are_those_of_discovery() -> None:
@@ -59,16 +59,16 @@ def test_a_workload_without_a_service_has_that_of_the_identity() -> None:
 
     assert names == {"talk"}
     assert all(
-        "talk" not in joint_query(each, query_config(settings)) for each in policies(settings)
+        "talk" not in joint_query(policy, query_config(settings)) for policy in policies(settings)
     )
 
 
-def test_observers_and_a_suffix_are_taken() -> None:
+def test_registry_includes_observers_and_applies_the_suffix() -> None:
     observers = Observers(ManualTime())
     observers.add("rooms", lambda: 12)
 
-    found = {name: value for name, _, value in samples(observers=observers, suffix="_count")}
+    values = {name: value for name, _, value in samples(observers=observers, suffix="_count")}
 
-    assert found["rooms"] == 12
-    assert found["hpa_expect_replicas_count"] == 5
-    assert "hpa_expect_replicas" not in found
+    assert values["rooms"] == 12
+    assert values["hpa_expect_replicas_count"] == 5
+    assert "hpa_expect_replicas" not in values

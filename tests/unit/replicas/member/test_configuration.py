@@ -37,14 +37,14 @@ def policy(**fields):
 
 def test_a_reload_reports_what_needs_a_restart_and_shows_the_values_in_use(write):
     path = write(prometheus={"url": URL})
-    initial, shown = read_configuration(path), []
+    initial, reloaded = read_configuration(path), []
 
     async def work():
-        async with fleet(1, initial.settings) as found:
-            member = found.members["chat-0"]
-            watching = asyncio.create_task(
+        async with fleet(1, initial.settings) as group:
+            member = group.members["chat-0"]
+            watcher = asyncio.create_task(
                 watch_configuration(
-                    path, initial, member.controller, on_reload=shown.append, log=member.lines
+                    path, initial, member.controller, on_reload=reloaded.append, log=member.log
                 )
             )
             write(
@@ -53,22 +53,22 @@ def test_a_reload_reports_what_needs_a_restart_and_shows_the_values_in_use(write
                 replicas={"max": 7},
             )
             await asyncio.sleep(16)
-            watching.cancel()
-            return member.lines
+            watcher.cancel()
+            return member.log
 
     lines = run(work())
 
-    assert [each.value for each in shown] == [{**initial.value, "replicas": {"max": 7}}]
+    assert [config.value for config in reloaded] == [{**initial.value, "replicas": {"max": 7}}]
     assert len(lines.named("reloaded")) == 1
-    (complaint,) = lines.named("complaint")
-    assert "prometheus, application, controller.stopGrace were not applied" in complaint["message"]
+    (problem,) = lines.named("complaint")
+    assert "prometheus, application, controller.stopGrace were not applied" in problem["message"]
 
 
-@pytest.mark.parametrize(("given", "timeout"), [({}, "10s"), ({"timeout": "3s"}, "3s")])
-def test_the_prometheus_timeout_defaults_to_the_pull_timeout(write, given, timeout):
-    found = read_configuration(write(prometheus={"url": URL, **given}))
+@pytest.mark.parametrize(("fields", "timeout"), [({}, "10s"), ({"timeout": "3s"}, "3s")])
+def test_the_prometheus_timeout_defaults_to_the_pull_timeout(write, fields, timeout):
+    config = read_configuration(write(prometheus={"url": URL, **fields}))
 
-    assert found.document.prometheus.timeout == timeout
+    assert config.document.prometheus.timeout == timeout
 
 
 @pytest.mark.parametrize(
@@ -105,7 +105,7 @@ def test_secrets_are_redacted():
 
 
 def test_only_restarts_of_the_configured_container_count(write):
-    found = read_configuration(
+    config = read_configuration(
         write(store={"kubernetes": {"selector": "a=b", "container": "replicas"}})
     )
     status = {
@@ -115,15 +115,15 @@ def test_only_restarts_of_the_configured_container_count(write):
     pod = json.dumps({"metadata": {"name": "chat-0"}, "status": status}).encode()
 
     assert (
-        decode_replica_pod(pod, container=found.document.store.kubernetes.container).restarts == 1
+        decode_replica_pod(pod, container=config.document.store.kubernetes.container).restarts == 1
     )
 
 
 @pytest.mark.parametrize("formula", [suggest, suggest_truncated])
 def test_fractional_thresholds_are_exact(formula):
-    (found,) = settings(**policy(thresholds={"up": 0.7, "down": 0.5})).custom
+    (custom,) = settings(**policy(thresholds={"up": 0.7, "down": 0.5})).custom
 
-    assert [formula(Decimal(each), found.up_per_replica) for each in ("2.1", "2.2")] == [3, 4]
+    assert [formula(Decimal(total), custom.up_per_replica) for total in ("2.1", "2.2")] == [3, 4]
 
 
 def test_manifests_are_generated_for_a_ratio(capsys):

@@ -25,15 +25,13 @@ MATCHES: Final = ValueFolder(name="matches")
 SESSIONS: Final = replace(ROOMS, name="sessions", up_per_replica=10, down_per_replica=5)
 
 
-class Doubling:
-    """A provider that wants twice as many."""
+class DoublingProvider:
+    """A provider that doubles the scale-up suggestion."""
 
     def up(self, replicas: int | None) -> int | None:
-        """Return twice as many."""
         return None if replicas is None else 2 * replicas
 
     def down(self, replicas: int | None) -> int | None:
-        """Return as many."""
         return replicas
 
 
@@ -47,14 +45,14 @@ def with_policy(policy: MetricPolicy = SESSIONS) -> Callable[[Discovery], None]:
     return setup
 
 
-def nothing(discovery: Discovery) -> None:
+def empty_setup(discovery: Discovery) -> None:
     """Set nothing up: there are only values."""
     discovery.reset()
 
 
-def values_at(found: MemberFleet, folder: ValueFolder = MATCHES) -> dict[str, str]:
-    """Return what the site holds."""
-    return found.site.values(folder)
+def values_at(group: MemberFleet, folder: ValueFolder = MATCHES) -> dict[str, str]:
+    """Return the values in the store."""
+    return group.backend.values(folder)
 
 
 # -- by name
@@ -62,48 +60,48 @@ def values_at(found: MemberFleet, folder: ValueFolder = MATCHES) -> dict[str, st
 
 def test_b_8_discoveries_are_found_by_the_name_that_they_were_made_with() -> None:
     async def work() -> None:
-        async with fleet(1) as found:
-            controller = found.members["chat-0"].controller
-            matches = controller.create_discovery("matches", nothing)
-            ranks = controller.create_discovery("ranks", nothing)
+        async with fleet(1) as group:
+            controller = group.members["chat-0"].controller
+            matches = controller.create_discovery("matches", empty_setup)
+            ranks = controller.create_discovery("ranks", empty_setup)
             await matches.set_value("m").durable()
             await ranks.set_value("r").durable()
 
             assert controller.find_discovery("matches") is matches
             assert controller.find_discovery("ranks") is ranks
             assert controller.find_discovery("rank") is None
-            assert values_at(found) == {"": "m"}
+            assert values_at(group) == {"": "m"}
 
     run(work())
 
 
-def test_a_discovery_that_was_removed_is_not_found_and_hears_nothing() -> None:
+def test_removed_discovery_is_not_found_and_notifies_no_listener() -> None:
     async def work() -> None:
-        async with fleet(1) as found:
-            told = RecordingListener()
-            controller = found.members["chat-0"].controller
+        async with fleet(1) as group:
+            listener = RecordingListener()
+            controller = group.members["chat-0"].controller
             discovery = controller.create_discovery("matches", with_policy())
-            discovery.on_changed(None, told)
+            discovery.on_changed(None, listener)
             await asyncio.sleep(1)
 
             assert controller.remove_discovery("matches")
             assert not controller.remove_discovery("matches")
             assert controller.find_discovery("matches") is None
-            found.site.put_value(ValueKey(MATCHES), "8")
+            group.backend.put_value(ValueKey(MATCHES), "8")
             await asyncio.sleep(1)
-            assert told.all == []
+            assert listener.calls == []
 
     run(work())
 
 
 @pytest.mark.parametrize("name", ["", "a/b", ".leader", "x" * 100])
-def test_a_name_that_makes_no_path_is_refused(name: str) -> None:
+def test_name_that_is_not_a_valid_path_is_rejected(name: str) -> None:
     async def work() -> None:
-        async with fleet(1) as found:
-            controller = found.members["chat-0"].controller
+        async with fleet(1) as group:
+            controller = group.members["chat-0"].controller
 
             with pytest.raises(ValueError, match=r"must be non-empty|shorten"):
-                controller.create_discovery(name, nothing)
+                controller.create_discovery(name, empty_setup)
             assert controller.find_discovery(name) is None
 
     run(work())
@@ -112,17 +110,17 @@ def test_a_name_that_makes_no_path_is_refused(name: str) -> None:
 # -- the suggestion
 
 
-def test_a_suggestion_comes_of_its_own_policies_and_providers() -> None:
+def test_suggestion_uses_the_policies_and_providers_of_the_discovery() -> None:
     """Covers R-13."""
 
     async def work() -> None:
-        async with fleet(3, load=45) as found:
-            controller = found.members["chat-1"].controller
+        async with fleet(3, load=45) as group:
+            controller = group.members["chat-1"].controller
             discovery = controller.create_discovery("matches", with_policy())
             plain = await discovery.suggestion()
-            end = discovery.add_provider("double", Doubling())
+            remove = discovery.add_provider("double", DoublingProvider())
             doubled = await discovery.suggestion()
-            end()
+            remove()
 
             assert plain == ReplicaSuggestion(5, 9)
             assert doubled == ReplicaSuggestion(10, 10)
@@ -131,61 +129,61 @@ def test_a_suggestion_comes_of_its_own_policies_and_providers() -> None:
     run(work())
 
 
-def test_policies_are_pulled_only_while_somebody_wants_to_know() -> None:
+def test_policies_are_polled_only_on_demand_or_with_an_active_callback() -> None:
     async def work() -> None:
-        async with fleet(2, load=45) as found:
+        async with fleet(2, load=45) as group:
             await asyncio.sleep(120)
-            discovery = found.members["chat-1"].controller.create_discovery(
+            discovery = group.members["chat-1"].controller.create_discovery(
                 "matches", with_policy()
             )
-            pull = discovery.pulls.pulls["sessions"]
+            pull = discovery.poller.pulls["sessions"]
             await asyncio.sleep(120)
-            assert pull.came is None
+            assert pull.last_poll is None
 
             await discovery.suggestion()
-            first = pull.came
+            first = pull.last_poll
             await asyncio.sleep(30)
-            second = pull.came
+            second = pull.last_poll
             await asyncio.sleep(60)
-            third = pull.came
+            third = pull.last_poll
             await asyncio.sleep(120)
 
             assert first is not None
             assert second is not first
-            assert pull.came is third
+            assert pull.last_poll is third
 
-            end = pull.on("instant", Callback(lambda _: None), is_active=True)
+            remove = pull.on("instant", Callback(lambda _: None), is_active=True)
             await asyncio.sleep(60)
-            assert pull.came is not third
-            end()
+            assert pull.last_poll is not third
+            remove()
 
     run(work())
 
 
-def test_readiness_is_told_once_policies_were_answered_and_again_after_a_reload() -> None:
+def test_ready_is_notified_after_the_first_poll_and_again_after_a_reload() -> None:
     async def work() -> None:
-        async with fleet(1, load=45) as found:
-            told = RecordingListener()
-            found.load.total = None
-            controller = found.members["chat-0"].controller
+        async with fleet(1, load=45) as group:
+            listener = RecordingListener()
+            group.load.total = None
+            controller = group.members["chat-0"].controller
             discovery = controller.create_discovery("matches", with_policy())
             assert not discovery.is_ready
-            discovery.on_ready(told)
-            await seconds_until(lambda: bool(told.all))
-            found.load.total = 45
+            discovery.on_ready(listener)
+            await seconds_until(lambda: bool(listener.calls))
+            group.load.total = 45
             await asyncio.sleep(60)
 
-            assert told.all == [()]
+            assert listener.calls == [()]
             await controller.reload(SETTINGS)
             await asyncio.sleep(30)
-            assert told.all == [(), ()]
+            assert listener.calls == [(), ()]
 
     run(work())
 
 
-def test_b_7_a_reload_sets_up_anew_and_drops_what_was_before() -> None:
+def test_b_7_reload_reruns_setup_and_drops_earlier_callbacks() -> None:
     async def work() -> None:
-        async with fleet(1, load=45) as found:
+        async with fleet(1, load=45) as group:
             calls: list[str] = []
 
             def setup(discovery: Discovery) -> None:
@@ -193,7 +191,7 @@ def test_b_7_a_reload_sets_up_anew_and_drops_what_was_before() -> None:
                 pull = discovery.add_policy(SESSIONS)
                 pull.on("instant", Callback(lambda _: calls.append("instant")), is_active=True)
 
-            controller = found.members["chat-0"].controller
+            controller = group.members["chat-0"].controller
             discovery = controller.create_discovery("matches", setup)
             await asyncio.sleep(5)
             calls.clear()
@@ -201,14 +199,14 @@ def test_b_7_a_reload_sets_up_anew_and_drops_what_was_before() -> None:
             await asyncio.sleep(5)
 
             assert calls == ["instant"]
-            assert list(discovery.pulls.pulls) == ["sessions"]
+            assert list(discovery.poller.pulls) == ["sessions"]
 
     run(work())
 
 
-def test_a_setup_that_fails_at_a_reload_leaves_what_was_before() -> None:
+def test_setup_failure_on_reload_keeps_the_earlier_policies() -> None:
     async def work() -> None:
-        async with fleet(1, load=45) as found:
+        async with fleet(1, load=45) as group:
             is_broken = False
 
             def setup(discovery: Discovery) -> None:
@@ -217,15 +215,15 @@ def test_a_setup_that_fails_at_a_reload_leaves_what_was_before() -> None:
                     raise RuntimeError("no")
                 discovery.add_policy(SESSIONS)
 
-            one = found.members["chat-0"]
-            discovery = one.controller.create_discovery("matches", setup)
+            member = group.members["chat-0"]
+            discovery = member.controller.create_discovery("matches", setup)
             is_broken = True
-            await one.controller.reload(SETTINGS)
+            await member.controller.reload(SETTINGS)
 
-            assert list(discovery.pulls.pulls) == ["sessions"]
-            assert any("matches" in str(each) for each in one.lines.named("complaint"))
+            assert list(discovery.poller.pulls) == ["sessions"]
+            assert any("matches" in str(entry) for entry in member.log.named("complaint"))
             with pytest.raises(RuntimeError):
-                one.controller.create_discovery("ranks", setup)
-            assert one.controller.find_discovery("ranks") is None
+                member.controller.create_discovery("ranks", setup)
+            assert member.controller.find_discovery("ranks") is None
 
     run(work())

@@ -16,8 +16,8 @@ from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.policy import MetricKind
 from tests.support.harness.member_metrics import LEADER, NOW_MS, SETTINGS, ScrapedMember
 
-PAGE: Final = Path(__file__).resolve().parents[4] / "docs" / "reference/metrics.md"
-DEMANDED: Final = {
+METRICS_DOC: Final = Path(__file__).resolve().parents[4] / "docs" / "reference/metrics.md"
+REQUIRED: Final = {
     "hpa_expect_replicas", "hpa_stateful_index", "hpa_rule_cpu_permillage",
     "hpa_rule_main_thread_cpu_permillage", "hpa_rule_memory_bytes", "hpa_rule_recent_max_task_count",
     "hpa_rule_controller_status", "hpa_heartbeat_timestamp_seconds", "hpa_status_generation",
@@ -27,39 +27,39 @@ DEMANDED: Final = {
     "hpa_backend_errors_total", "hpa_clock_offset_seconds", "hpa_exit_total",
 }  # fmt: skip
 """What a member exports; those of executors are the executor's own."""
-EXECUTED: Final = {
+EXECUTOR_METRICS: Final = {
     "hpa_executor_desired", "hpa_executor_observed", "hpa_executor_forced_kills_total",
     "hpa_executor_unknown_outcome_total",
 }  # fmt: skip
 
 
-def test_every_metric_that_is_asked_for_is_exported() -> None:
+def test_every_required_metric_is_exported() -> None:
     """Covers R-4 and R-6."""
     scraped = ScrapedMember()
-    scraped.hand.passed_s = 10
-    scraped.tasks.seen(4)
+    scraped.clock.elapsed_s = 10
+    scraped.tasks.set_count(4)
 
     names = {
         sample.name
-        for family in text_string_to_metric_families(scraped.page())
+        for family in text_string_to_metric_families(scraped.scrape())
         for sample in family.samples
     }
 
-    assert names >= DEMANDED
-    assert names <= DEMANDED | {each.name for each in MEMBER_METRICS}
+    assert names >= REQUIRED
+    assert names <= REQUIRED | {metric.name for metric in MEMBER_METRICS}
 
 
 def test_member_and_executor_metrics_are_documented() -> None:
-    text = PAGE.read_text(encoding="utf-8")
+    text = METRICS_DOC.read_text(encoding="utf-8")
 
-    assert all(f"| `{name}` |" in text for name in DEMANDED | EXECUTED)
+    assert all(f"| `{name}` |" in text for name in REQUIRED | EXECUTOR_METRICS)
 
 
-def test_every_sample_says_whose_it_is() -> None:
+def test_every_sample_has_the_identity_labels() -> None:
     scraped = ScrapedMember()
-    scraped.hand.passed_s = 10
+    scraped.clock.elapsed_s = 10
 
-    for family in text_string_to_metric_families(scraped.page()):
+    for family in text_string_to_metric_families(scraped.scrape()):
         for sample in family.samples:
             assert (
                 sample.labels.items()
@@ -88,24 +88,24 @@ def test_labels_of_discovery_are_on_replicas_and_index_alone() -> None:
 def test_a_workload_without_a_service_is_of_an_unknown_one() -> None:
     workload = replace(SETTINGS.workload, service="", environment="")
 
-    labels = ScrapedMember(settings=replace(SETTINGS, workload=workload)).exported.labels()
+    labels = ScrapedMember(settings=replace(SETTINGS, workload=workload)).exporter.labels()
 
     assert labels["service_name"] == "UNKNOWN"
     assert "deployment_environment_name" not in labels
 
 
-def test_what_nobody_knows_has_no_row() -> None:
+def test_unknown_values_have_no_sample() -> None:
     """Covers B-16: the index is exported until the member withdraws it."""
     scraped = ScrapedMember(Snapshot(name="chat-0", stateful_index=None))
 
-    page = scraped.page()
+    text = scraped.scrape()
 
     for name in (
         "hpa_expect_replicas", "hpa_stateful_index", "hpa_status_generation", "hpa_status_age_seconds",
         "hpa_clock_offset_seconds", "hpa_suggestion", "hpa_policy_value", "hpa_exit_total",
         "hpa_rule_recent_max_task_count", "hpa_rule_cpu_permillage",
     ):  # fmt: skip
-        assert name not in page, name
+        assert name not in text, name
     assert scraped.value("hpa_round_phase") == 0
     assert scraped.value("hpa_rule_controller_status") == 0
 
@@ -117,7 +117,7 @@ def test_l_20_replicas_that_are_only_observed_have_another_name() -> None:
     assert scraped.value("hpa_expect_replicas_observed") == 5
 
 
-def test_other_fleets_suffix_replicas_and_index() -> None:
+def test_suffix_applies_only_to_replicas_and_index() -> None:
     scraped = ScrapedMember(suffix="_count")
 
     assert scraped.value("hpa_expect_replicas_count") == 5
@@ -128,7 +128,7 @@ def test_other_fleets_suffix_replicas_and_index() -> None:
 
 def test_times_are_those_of_the_collection() -> None:
     scraped = ScrapedMember()
-    scraped.hand.passed_s = 2
+    scraped.clock.elapsed_s = 2
 
     assert scraped.value("hpa_heartbeat_timestamp_seconds") == NOW_MS / 1000 + 2
     assert scraped.value("hpa_status_age_seconds") == 3.5
@@ -136,7 +136,7 @@ def test_times_are_those_of_the_collection() -> None:
     assert scraped.value("hpa_clock_offset_seconds") == -0.25
 
 
-def test_the_leader_says_what_counts_and_why_not() -> None:
+def test_leader_exports_policy_validity_values_and_unknown_reasons() -> None:
     scraped = ScrapedMember()
 
     assert scraped.samples("hpa_policy_valid") == [
@@ -150,9 +150,9 @@ def test_the_leader_says_what_counts_and_why_not() -> None:
     assert scraped.samples("hpa_suggestion") == [({"direction": "up"}, 5)]
 
 
-def test_who_led_once_does_not_repeat_old_answers_for_good() -> None:
+def test_former_leader_stops_exporting_old_policy_results() -> None:
     scraped = ScrapedMember(replace(LEADER, is_leader=False))
-    scraped.hand.passed_s = 50
+    scraped.clock.elapsed_s = 50
 
     assert scraped.samples("hpa_policy_valid") == []
     assert scraped.samples("hpa_policy_value") == []
@@ -166,12 +166,12 @@ def test_a_phase_is_a_number(phase: RoundPhase, number: int) -> None:
 
 
 def test_counters_begin_at_zero_where_all_their_labels_are_known() -> None:
-    found = {
+    values = {
         (labels["label"], labels["to"]): value
         for labels, value in ScrapedMember().samples("hpa_label_transitions_total")
     }
 
-    assert found == {
+    assert values == {
         ("hpa_scaling_target", "0"): 0,
         ("hpa_scaling_target", "1"): 1,
         ("hpa_scaling_ready", "0"): 0,
@@ -179,15 +179,15 @@ def test_counters_begin_at_zero_where_all_their_labels_are_known() -> None:
     }
 
 
-def test_counters_are_told_to_be_counters() -> None:
-    page = ScrapedMember().page()
+def test_counters_have_the_counter_type() -> None:
+    text = ScrapedMember().scrape()
 
-    for figure in MEMBER_METRICS:
-        if figure.kind is MetricKind.COUNTER and figure.name in page:
-            assert f"# TYPE {figure.name} counter" in page
+    for metric in MEMBER_METRICS:
+        if metric.kind is MetricKind.COUNTER and metric.name in text:
+            assert f"# TYPE {metric.name} counter" in text
 
 
-def test_observers_of_policies_are_metrics_by_the_names_that_are_asked_for() -> None:
+def test_observers_are_exported_under_the_names_that_policies_query() -> None:
     scraped = ScrapedMember()
     scraped.observers.add("rooms", lambda: 12, labels={"map": "moon"})
     scraped.observers.add("sent", lambda: 5.5)
@@ -196,27 +196,27 @@ def test_observers_of_policies_are_metrics_by_the_names_that_are_asked_for() -> 
     assert scraped.samples("sent_bytes_total") == [({}, 5.5)]
 
 
-def test_an_observer_cannot_speak_for_another_member() -> None:
+def test_observer_cannot_override_identity_labels() -> None:
     scraped = ScrapedMember()
     scraped.observers.add("rooms", lambda: 1, labels={"hpa_target_name": "lobby"})
 
-    assert "rooms{" in scraped.page()
-    assert "lobby" not in scraped.page()
+    assert "rooms{" in scraped.scrape()
+    assert "lobby" not in scraped.scrape()
 
 
-def test_an_observer_of_a_built_in_policy_takes_its_place() -> None:
+def test_observer_replaces_a_built_in_metric() -> None:
     scraped = ScrapedMember()
-    scraped.tasks.seen(3)
+    scraped.tasks.set_count(3)
     scraped.observers.add("hpa_rule_recent_max_task_count", lambda: 99)
 
     assert scraped.value("hpa_rule_recent_max_task_count") == 99
 
 
-def test_a_process_beside_the_application_says_nothing_of_its_own_load() -> None:
+def test_sidecar_does_not_export_its_own_load() -> None:
     scraped = ScrapedMember(has_load=False)
-    scraped.hand.passed_s = 10
+    scraped.clock.elapsed_s = 10
 
-    assert not any(name in scraped.page() for name in BUILT_IN)
+    assert not any(name in scraped.scrape() for name in BUILT_IN)
     assert scraped.value("hpa_rule_controller_status") == 0x833
 
 
@@ -227,11 +227,11 @@ def test_the_load_of_this_process_is_that_of_its_export_interval() -> None:
     assert (load.process.memory_bytes() or 0) > 1 << 20
 
 
-def test_what_no_policy_is_called_is_not_exported() -> None:
+def test_observer_without_a_policy_is_not_exported() -> None:
     scraped = ScrapedMember()
     scraped.observers.add("stray", lambda: 1)
 
-    assert "stray" not in scraped.page()
+    assert "stray" not in scraped.scrape()
 
 
 def test_a_reload_takes_other_policies_and_labels() -> None:
@@ -239,13 +239,13 @@ def test_a_reload_takes_other_policies_and_labels() -> None:
     scraped.observers.add("rooms", lambda: 1)
     settings = replace(SETTINGS, custom=(), pull=replace(SETTINGS.pull, labels={"rack": "r1"}))
 
-    scraped.exported.reload(settings)
+    scraped.exporter.reload(settings)
 
     assert scraped.samples("rooms") == []
-    assert 'rack="r1"' in scraped.page()
+    assert 'rack="r1"' in scraped.scrape()
 
 
-def test_a_page_does_not_grow_with_the_members() -> None:
-    alone = ScrapedMember().page()
+def test_scrape_size_is_bounded() -> None:
+    text = ScrapedMember().scrape()
 
-    assert len(alone.splitlines()) < 150
+    assert len(text.splitlines()) < 150

@@ -20,64 +20,64 @@ MEMBERS = tuple(
     for index in range(1, 5)
 )
 OWNER = MEMBERS[owner_of("lobby", 4) - 1]
-OTHER = next(each for each in MEMBERS if each is not OWNER)
+OTHER = next(member for member in MEMBERS if member is not OWNER)
 
 
-def test_what_is_here_is_served_however_often_it_was_forwarded() -> None:
-    found = Forwarding(name="chat-0").decide(
+def test_local_object_is_served_whatever_the_hop_count() -> None:
+    decision = Forwarding(name="chat-0").decide(
         "lobby", holds=True, hops=HOPS_MAX, count=4, members=MEMBERS
     )
 
-    assert found == Serve()
+    assert decision == Serve()
 
 
-def test_what_is_elsewhere_goes_to_its_owner_with_one_hop_more() -> None:
-    found = Forwarding(name=OTHER.name).decide(
+def test_remote_object_is_forwarded_to_its_owner_with_one_more_hop() -> None:
+    decision = Forwarding(name=OTHER.name).decide(
         "lobby", holds=False, hops=1, count=4, members=MEMBERS
     )
 
-    assert found == Forward(OWNER, 2)
+    assert decision == Forward(OWNER, 2)
 
 
-def test_what_was_given_away_goes_where_it_went() -> None:
-    found = Forwarding(name=OWNER.name).decide(
+def test_transferred_object_is_forwarded_to_its_recipient() -> None:
+    decision = Forwarding(name=OWNER.name).decide(
         "lobby", holds=False, hops=0, count=4, members=MEMBERS, given_to=OTHER.name
     )
 
-    assert found == Forward(OTHER, 1)
+    assert decision == Forward(OTHER, 1)
 
 
-def test_nobody_forwards_in_a_circle() -> None:
+def test_forwarding_stops_at_the_hop_limit() -> None:
     """Covers R-27 in part."""
-    found = Forwarding(name=OTHER.name).decide(
+    decision = Forwarding(name=OTHER.name).decide(
         "lobby", holds=False, hops=HOPS_MAX, count=4, members=MEMBERS
     )
 
-    assert found == Unavailable(1, "lobby is migrating: the request was forwarded 3 times.")
+    assert decision == Unavailable(1, "lobby is migrating: the request was forwarded 3 times.")
 
 
-def test_an_owner_that_waits_for_its_object_asks_for_patience() -> None:
-    found = Forwarding(name=OWNER.name).decide(
+def test_owner_is_unavailable_until_its_object_arrives() -> None:
+    decision = Forwarding(name=OWNER.name).decide(
         "lobby", holds=False, hops=0, count=4, members=MEMBERS
     )
 
-    assert found == Unavailable(1, "lobby has not been transferred to this member yet.")
+    assert decision == Unavailable(1, "lobby has not been transferred to this member yet.")
 
 
-def test_an_owner_that_is_not_there_and_a_number_that_nobody_knows_ask_for_patience() -> None:
-    alone = Forwarding(name=OTHER.name)
+def test_absent_owner_or_unknown_count_is_unavailable() -> None:
+    forwarding = Forwarding(name=OTHER.name)
 
-    absent = alone.decide("lobby", holds=False, hops=0, count=4, members=(OTHER,))
-    unknown = alone.decide("lobby", holds=False, hops=0, count=0, members=MEMBERS)
+    absent = forwarding.decide("lobby", holds=False, hops=0, count=4, members=(OTHER,))
+    unknown = forwarding.decide("lobby", holds=False, hops=0, count=0, members=MEMBERS)
 
     assert absent == Unavailable(1, "The owner of lobby is unavailable.")
     assert unknown == Unavailable(1, "The desired member count is not known yet.")
 
 
-def test_members_without_numbers_are_numbered_in_the_order_of_all() -> None:
-    named = [replace(each, index=None) for each in reversed(MEMBERS)]
+def test_members_without_indexes_are_indexed_in_sorted_order() -> None:
+    named = [replace(member, index=None) for member in reversed(MEMBERS)]
 
-    assert {index: each.name for index, each in members_by_index(named).items()} == {
+    assert {index: member.name for index, member in members_by_index(named).items()} == {
         1: "chat-0",
         2: "chat-1",
         3: "chat-2",
@@ -88,5 +88,5 @@ def test_members_without_numbers_are_numbered_in_the_order_of_all() -> None:
 @pytest.mark.parametrize(
     ("header", "hops"), [(None, 0), ("", 0), ("0", 0), ("2", 2), ("-1", 3), ("x", 3), ("9" * 40, 3)]
 )
-def test_a_header_that_makes_no_sense_ends_the_journey(header: str | None, hops: int) -> None:
+def test_invalid_hops_header_counts_as_the_limit(header: str | None, hops: int) -> None:
     assert hops_of(header) == hops

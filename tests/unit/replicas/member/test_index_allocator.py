@@ -18,213 +18,211 @@ from tests.support.harness.members import (
 
 
 async def started(*names: str, settings: ReplicaSettings = ALLOCATED) -> MemberFleet:
-    """Return a fleet of members that came in this order."""
-    found = MemberFleet(settings)
+    """Return a fleet whose members joined in this order."""
+    group = MemberFleet(settings)
     for name in names:
-        await found.add(None, name=name)
+        await group.add(None, name=name)
         await asyncio.sleep(1)
-    return found
+    return group
 
 
-def number(one: FleetMember) -> int | None:
-    """Return the number by which a member goes."""
-    return one.controller.snapshot().index
+def index_of(member: FleetMember) -> int | None:
+    return member.controller.snapshot().index
 
 
-def numbers(found: MemberFleet) -> dict[str, int | None]:
-    """Return the numbers of all."""
-    return {name: number(each) for name, each in found.members.items()}
+def indexes(group: MemberFleet) -> dict[str, int | None]:
+    return {name: index_of(member) for name, member in group.members.items()}
 
 
-def test_members_take_the_lowest_number_that_is_free_whatever_their_names() -> None:
+def test_members_claim_the_lowest_free_index_whatever_their_names() -> None:
     """Covers R-33."""
 
     async def work() -> None:
-        found = await started("zoe", "max", "ann")
+        group = await started("zoe", "max", "ann")
 
-        assert numbers(found) == {"zoe": 1, "max": 2, "ann": 3}
-        await found.close()
+        assert indexes(group) == {"zoe": 1, "max": 2, "ann": 3}
+        await group.close()
 
     run(work())
 
 
-def test_numbers_stay_when_others_leave_and_the_next_one_fills_the_gap() -> None:
+def test_indexes_are_stable_and_a_new_member_fills_the_gap() -> None:
     """Covers R-33. B-17."""
 
     async def work() -> None:
-        found = await started("zoe", "max", "ann")
-        left = found.members.pop("zoe")
-        await left.controller.close()
+        group = await started("zoe", "max", "ann")
+        leaver = group.members.pop("zoe")
+        await leaver.controller.close()
         await asyncio.sleep(5)
-        assert numbers(found) == {"max": 2, "ann": 3}
+        assert indexes(group) == {"max": 2, "ann": 3}
 
-        await found.add(None, name="bob")
+        await group.add(None, name="bob")
         await asyncio.sleep(1)
 
-        assert numbers(found) == {"max": 2, "ann": 3, "bob": 1}
-        await found.close()
+        assert indexes(group) == {"max": 2, "ann": 3, "bob": 1}
+        await group.close()
 
     run(work())
 
 
-def test_the_number_of_a_member_that_was_killed_is_free_once_its_lease_ran_out() -> None:
+def test_index_of_a_killed_member_is_free_after_its_lease_expires() -> None:
     async def work() -> None:
-        found = await started("zoe", "max")
-        killed = found.members.pop("zoe")
+        group = await started("zoe", "max")
+        killed = group.members.pop("zoe")
         await killed.kill()
         await asyncio.sleep(1)
-        await found.add(None, name="ann")
+        await group.add(None, name="ann")
         await asyncio.sleep(1)
-        assert numbers(found) == {"max": 2, "ann": 3}
+        assert indexes(group) == {"max": 2, "ann": 3}
 
         await asyncio.sleep(20)
-        await found.add(None, name="bob")
+        await group.add(None, name="bob")
         await asyncio.sleep(1)
 
-        assert numbers(found) == {"max": 2, "ann": 3, "bob": 1}
-        await found.close()
+        assert indexes(group) == {"max": 2, "ann": 3, "bob": 1}
+        await group.close()
 
     run(work())
 
 
-def test_one_that_was_cut_off_takes_another_number_if_its_own_was_taken_meanwhile() -> None:
+def test_partitioned_member_claims_another_index_if_its_own_was_taken() -> None:
     """F-8."""
 
     async def work() -> None:
-        found = await started("zoe", "max")
-        zoe = found.members["zoe"]
-        zoe.store.is_cut = True
+        group = await started("zoe", "max")
+        zoe = group.members["zoe"]
+        zoe.store.is_partitioned = True
         await asyncio.sleep(30)
-        assert number(zoe) == 1
-        await found.add(None, name="ann")
+        assert index_of(zoe) == 1
+        await group.add(None, name="ann")
         await asyncio.sleep(1)
-        zoe.store.is_cut = False
+        zoe.store.is_partitioned = False
         await asyncio.sleep(5)
 
-        assert numbers(found) == {"zoe": 3, "max": 2, "ann": 1}
-        await found.close()
+        assert indexes(group) == {"zoe": 3, "max": 2, "ann": 1}
+        await group.close()
 
     run(work())
 
 
-def test_after_an_outage_all_have_the_numbers_that_they_had() -> None:
+def test_members_keep_their_indexes_after_an_outage() -> None:
     """F-17."""
 
     async def work() -> None:
-        found = await started("zoe", "max", "ann")
-        first = found.members.pop("zoe")
+        group = await started("zoe", "max", "ann")
+        first = group.members.pop("zoe")
         await first.controller.close()
-        found.site.is_down = True
+        group.backend.is_down = True
         await asyncio.sleep(120)
-        found.site.is_down = False
+        group.backend.is_down = False
         await asyncio.sleep(10)
 
-        assert numbers(found) == {"max": 2, "ann": 3}
-        assert found.site.numbers == {2: "max", 3: "ann"}
-        await found.close()
+        assert indexes(group) == {"max": 2, "ann": 3}
+        assert group.backend.numbers == {2: "max", 3: "ann"}
+        await group.close()
 
     run(work())
 
 
-def test_a_store_that_lost_everything_gives_all_their_numbers_again() -> None:
+def test_members_reclaim_their_indexes_after_a_store_wipe() -> None:
     """F-18."""
 
     async def work() -> None:
-        found = await started("zoe", "max", "ann")
-        found.site.wipe()
+        group = await started("zoe", "max", "ann")
+        group.backend.wipe()
         await asyncio.sleep(30)
 
-        assert numbers(found) == {"zoe": 1, "max": 2, "ann": 3}
-        assert found.site.numbers == {1: "zoe", 2: "max", 3: "ann"}
-        await found.close()
+        assert indexes(group) == {"zoe": 1, "max": 2, "ann": 3}
+        assert group.backend.numbers == {1: "zoe", 2: "max", 3: "ann"}
+        await group.close()
 
     run(work())
 
 
-def test_others_see_the_number_that_a_member_claimed() -> None:
+def test_claimed_index_is_visible_to_other_members() -> None:
     async def work() -> None:
-        found = await started("zoe", "max")
+        group = await started("zoe", "max")
 
-        seen = found.members["zoe"].controller.everybody()
-        assert {each.name: each.index for each in seen} == {"zoe": 1, "max": 2}
-        assert not any(each.has_ordinal for each in seen)
-        await found.close()
+        members = group.members["zoe"].controller.all_members()
+        assert {member.name: member.index for member in members} == {"zoe": 1, "max": 2}
+        assert not any(member.has_ordinal for member in members)
+        await group.close()
 
     run(work())
 
 
-def test_who_has_a_number_above_what_is_expected_leaves_and_no_other() -> None:
+def test_only_members_with_an_index_above_the_expected_count_leave() -> None:
     """B-17: it is not the name that decides."""
 
     async def work() -> None:
-        found = await started("zoe", "max", "ann")
-        found.load.total = 150
-        await until(found, 2)
-        for each in found.members.values():
-            each.holds_state = False
+        group = await started("zoe", "max", "ann")
+        group.load.total = 150
+        await until(group, 2)
+        for member in group.members.values():
+            member.holds_state = False
         await asyncio.sleep(300)
 
-        assert {name: each.labels[0] for name, each in found.members.items()} == {
+        assert {name: member.labels[0] for name, member in group.members.items()} == {
             "zoe": True,
             "max": True,
             "ann": False,
         }
-        await found.close()
+        await group.close()
 
     run(work())
 
 
-def test_nothing_shrinks_while_a_number_below_another_is_free() -> None:
-    """Else the one above would leave, and fewer stay than are expected."""
+def test_gap_in_the_indexes_blocks_scale_down() -> None:
+    """Otherwise the member above the gap would leave, and fewer than expected would remain."""
 
     async def work() -> None:
-        found = await started("zoe", "max", "ann")
-        found.load.total = 230
+        group = await started("zoe", "max", "ann")
+        group.load.total = 230
         await asyncio.sleep(120)
-        left = found.members.pop("zoe")
-        left.holds_state = False
-        await left.controller.stop()
+        leaver = group.members.pop("zoe")
+        leaver.holds_state = False
+        await leaver.controller.stop()
         await asyncio.sleep(60)
-        await left.controller.close()
-        found.load.total = 150
+        await leaver.controller.close()
+        group.load.total = 150
         await asyncio.sleep(600)
-        before = status_of(found)
-        await found.add(None, name="bob")
-        await until(found, 2)
+        before = status_of(group)
+        await group.add(None, name="bob")
+        await until(group, 2)
 
         assert before is not None
         assert before.expect == 3
-        assert numbers(found) == {"max": 2, "ann": 3, "bob": 1}
-        await found.close()
+        assert indexes(group) == {"max": 2, "ann": 3, "bob": 1}
+        await group.close()
 
     run(work())
 
 
-def test_the_way_of_numbers_is_not_changed_by_a_reload() -> None:
+def test_reload_cannot_change_the_index_mode() -> None:
     async def work() -> None:
-        found = await started("zoe")
+        group = await started("zoe")
 
         with pytest.raises(ValueError, match="restart the member"):
-            await found.members["zoe"].controller.reload(SETTINGS)
-        await found.close()
+            await group.members["zoe"].controller.reload(SETTINGS)
+        await group.close()
 
     run(work())
 
 
-def test_a_member_whose_store_has_no_numbers_says_so_and_has_none() -> None:
+def test_denied_index_claim_is_counted_and_leaves_no_index() -> None:
     async def work() -> None:
-        found = MemberFleet(ALLOCATED)
-        one = FleetMember(found, None, name="zoe")
+        group = MemberFleet(ALLOCATED)
+        member = FleetMember(group, None, name="zoe")
 
-        async def refuses(index: int) -> bool:
+        async def deny(index: int) -> bool:
             raise StoreDeniedError(f"there is no number {index}")
 
-        one.store.claim_index = refuses  # type: ignore[method-assign]
-        await one.controller.start()
+        member.store.claim_index = deny  # type: ignore[method-assign]
+        await member.controller.start()
         await asyncio.sleep(60)
 
-        assert number(one) is None
-        assert one.controller.snapshot().tally.backend_errors["claim_index"] > 1
-        await one.controller.close()
+        assert index_of(member) is None
+        assert member.controller.snapshot().tally.backend_errors["claim_index"] > 1
+        await member.controller.close()
 
     run(work())

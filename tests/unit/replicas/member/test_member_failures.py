@@ -14,33 +14,37 @@ from tests.support.harness.members import fleet
 
 
 def losses(member):
-    return [each.index for each in member.told if isinstance(each, MemberLost)]
+    return [event.index for event in member.events if isinstance(event, MemberLost)]
 
 
 def test_a_record_that_arrives_before_its_member_is_no_loss():
     async def work():
-        async with fleet(1, load=90) as found:
+        async with fleet(1, load=90) as group:
             await asyncio.sleep(80)
-            found.site.record(2, replace(found.site.records[1], member="chat-1", boot="new"))
+            group.backend.record(2, replace(group.backend.records[1], member="chat-1", boot="new"))
             await asyncio.sleep(0.3)
-            found.site.enter(replace(found.site.members[0], name="chat-1", index=2, boot="new"))
+            group.backend.register(
+                replace(group.backend.members[0], name="chat-1", index=2, boot="new")
+            )
             await asyncio.sleep(5)
 
-            assert losses(found.members["chat-0"]) == []
+            assert losses(group.members["chat-0"]) == []
 
     run(work())
 
 
 def test_after_an_outage_only_members_that_stay_away_are_lost():
     async def work():
-        async with fleet(3, load=250) as found:
+        async with fleet(3, load=250) as group:
             await asyncio.sleep(80)
-            first, slow, dead = found.members.values()
-            first.store.is_cut = slow.store.is_cut = dead.store.is_cut = True
+            first, slow, dead = group.members.values()
+            first.store.is_partitioned = slow.store.is_partitioned = dead.store.is_partitioned = (
+                True
+            )
             await asyncio.sleep(30)
-            first.store.is_cut = False
+            first.store.is_partitioned = False
             await asyncio.sleep(10)
-            slow.store.is_cut = False
+            slow.store.is_partitioned = False
             await asyncio.sleep(40)
 
             assert losses(first) == losses(slow) == [3]
@@ -50,10 +54,10 @@ def test_after_an_outage_only_members_that_stay_away_are_lost():
 
 def test_releasing_a_running_member_is_rejected_with_a_remedy():
     async def work():
-        async with fleet(2, load=150) as found:
+        async with fleet(2, load=150) as group:
             await asyncio.sleep(80)
             with pytest.raises(ValueError, match=r"chat-1 is still.*stateful check return false"):
-                await found.members["chat-0"].controller.orders.release(2, operator="ada")
+                await group.members["chat-0"].controller.overrides.release(2, operator="ada")
 
     run(work())
 
@@ -69,27 +73,25 @@ class FakeApplication:
 
 def test_a_dead_application_loses_target_and_keeps_its_floor():
     async def work():
-        async with fleet(2, load=170) as found:
-            member, fake = found.members["chat-1"], FakeApplication()
-            application = ApplicationClient(
-                ApplicationEntry(ready="/ready"), fake, log=member.lines
-            )
+        async with fleet(2, load=170) as group:
+            member, fake = group.members["chat-1"], FakeApplication()
+            application = ApplicationClient(ApplicationEntry(ready="/ready"), fake, log=member.log)
             probing = asyncio.create_task(application.probe(member.controller))
             await asyncio.sleep(80)
-            for answer, seconds, is_target in (
+            for response, seconds, is_target in (
                 (None, 4, True),
                 (False, 12, True),
                 (None, 12, False),
                 (False, 12, False),
                 (True, 5, True),
             ):
-                fake.answer = answer
+                fake.answer = response
                 await asyncio.sleep(seconds)
                 assert member.labels == (is_target, True)
-                assert set(found.site.records) == {1, 2}
+                assert set(group.backend.records) == {1, 2}
             probing.cancel()
 
-            (complaint,) = member.lines.named("complaint")
-            assert "unreachable" in complaint["message"]
+            (problem,) = member.log.named("complaint")
+            assert "unreachable" in problem["message"]
 
     run(work())

@@ -5,30 +5,30 @@ import pytest
 from springtide.replicas.member.migration import Draining, InFlight, OutdatedVersionError, Versions
 
 
-def test_a_transfer_is_taken_once_and_an_older_one_never() -> None:
+def test_versions_reject_duplicate_and_older_transfers() -> None:
     """Covers R-27 in part, F-16 in part."""
     versions = Versions()
-    versions.take("lobby", 5)
+    versions.record("lobby", 5)
 
     assert not versions.accepts("lobby", 5)
     assert not versions.accepts("lobby", 4)
     assert versions.accepts("lobby", 6)
     with pytest.raises(OutdatedVersionError, match="lobby is at version 5, but got version 4"):
-        versions.take("lobby", 4)
+        versions.record("lobby", 4)
 
 
 def test_of_two_writers_who_saw_the_same_version_one_loses() -> None:
     versions = Versions({"lobby": 7})
 
     assert versions.write("lobby", 7) == 8
-    with pytest.raises(OutdatedVersionError) as refused:
+    with pytest.raises(OutdatedVersionError) as caught:
         versions.write("lobby", 7)
 
-    assert refused.value.known == 8
+    assert caught.value.known == 8
     assert versions.of("lobby") == 8
 
 
-def test_what_is_forgotten_may_come_at_any_version() -> None:
+def test_forgotten_key_accepts_any_version() -> None:
     versions = Versions({"lobby": 7})
 
     versions.forget("lobby")
@@ -36,7 +36,7 @@ def test_what_is_forgotten_may_come_at_any_version() -> None:
     assert versions.accepts("lobby", 1)
 
 
-def test_whoever_holds_anything_holds_state() -> None:
+def test_objects_requests_and_sessions_each_count_as_state() -> None:
     """Covers R-27 in part."""
     rooms: list[str] = []
     requests, sessions = InFlight(), InFlight()
@@ -49,7 +49,7 @@ def test_whoever_holds_anything_holds_state() -> None:
     with requests:
         assert draining.holds_state()
     with sessions:
-        assert str(draining.left()) == "0 objects, 0 requests in flight, 1 sessions"
+        assert str(draining.remaining()) == "0 objects, 0 requests in flight, 1 sessions"
         assert draining.holds_state()
 
     assert not draining.holds_state()

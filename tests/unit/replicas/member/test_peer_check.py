@@ -8,10 +8,10 @@ from springtide.replicas.member.peer_check import PeerCheck
 from springtide.replicas.model.member import Member
 from tests.support.fakes.virtual_time import run
 
-MEMBERS = tuple(Member(id=0, name=f"chat-{each}", is_target=True) for each in range(3))
+MEMBERS = tuple(Member(id=0, name=f"chat-{ordinal}", is_target=True) for ordinal in range(3))
 
 
-async def _answer(member: Member) -> bool:
+async def _probe(member: Member) -> bool:
     if member.name == "chat-1":
         await asyncio.sleep(3_600)
     if member.name == "chat-2":
@@ -19,28 +19,28 @@ async def _answer(member: Member) -> bool:
     return True
 
 
-def test_one_that_answers_is_enough_and_the_others_are_named() -> None:
-    reaching = PeerCheck("new", _answer)
+def test_one_reachable_peer_is_enough_and_the_unreachable_are_listed() -> None:
+    peers = PeerCheck("new", _probe)
 
-    assert run(reaching.check(MEMBERS))
-    assert reaching.unreached == ("chat-1", "chat-2")
+    assert run(peers.check(MEMBERS))
+    assert peers.unreached == ("chat-1", "chat-2")
 
 
-def test_whoever_reaches_nobody_of_several_is_not_ready() -> None:
+def test_check_fails_when_no_peer_is_reachable() -> None:
     """Covers R-27 in part."""
-    reaching = PeerCheck("chat-0", _answer)
+    peers = PeerCheck("chat-0", _probe)
 
-    assert not run(reaching.check(MEMBERS))
-
-
-def test_whoever_is_alone_or_waits_for_those_who_leave_is_ready() -> None:
-    leaving = [replace(each, is_target=False) for each in MEMBERS]
-
-    assert run(PeerCheck("chat-0", _answer).check(MEMBERS[:1]))
-    assert run(PeerCheck("new", _answer).check(leaving))
+    assert not run(peers.check(MEMBERS))
 
 
-def test_more_may_be_asked_for_than_one() -> None:
-    reaching = PeerCheck("new", _answer)
+def test_check_passes_when_alone_or_all_peers_are_leaving() -> None:
+    leaving = [replace(member, is_target=False) for member in MEMBERS]
 
-    assert not run(reaching.check(MEMBERS, least=2))
+    assert run(PeerCheck("chat-0", _probe).check(MEMBERS[:1]))
+    assert run(PeerCheck("new", _probe).check(leaving))
+
+
+def test_check_can_require_several_peers() -> None:
+    peers = PeerCheck("new", _probe)
+
+    assert not run(peers.check(MEMBERS, least=2))

@@ -11,32 +11,32 @@ from springtide.replicas.member.process_load import (
 from tests.support.harness.member_metrics import EXPORT_S, FakeUsage, ManualTime, ScrapedMember
 
 
-def busy(hand: ManualTime, *, permille: int) -> ProcessLoad:
+def busy(clock: ManualTime, *, permille: int) -> ProcessLoad:
     """Return the load of a process that has used so much for one export interval."""
-    used = FakeUsage()
-    load = ProcessLoad(used, hand, export_interval_s=EXPORT_S)
-    hand.passed_s = EXPORT_S
-    used.processor = EXPORT_S * permille / 1000
+    usage = FakeUsage()
+    load = ProcessLoad(usage, clock, export_interval_s=EXPORT_S)
+    clock.elapsed_s = EXPORT_S
+    usage.processor = EXPORT_S * permille / 1000
     assert load.cpu_permillage() == permille
     return load
 
 
-def test_a_faked_processor_is_shown_at_once_and_only_for_a_while() -> None:
-    hand = ManualTime()
-    load = busy(hand, permille=200)
+def test_fake_cpu_applies_at_once_and_expires() -> None:
+    clock = ManualTime()
+    load = busy(clock, permille=200)
     load.fake_cpu(300)
 
     at_once = load.cpu_permillage()
-    hand.passed_s += 8
+    clock.elapsed_s += 8
     later = load.cpu_permillage()
-    hand.passed_s += FAKE_S
+    clock.elapsed_s += FAKE_S
     afterwards = load.cpu_permillage()
 
     assert (at_once, later) == (500, 500)
     assert afterwards == 0
 
 
-def test_less_than_nothing_is_never_used() -> None:
+def test_fake_cpu_never_makes_the_load_negative() -> None:
     load = busy(ManualTime(), permille=200)
 
     load.fake_cpu(-500)
@@ -44,7 +44,7 @@ def test_less_than_nothing_is_never_used() -> None:
     assert load.cpu_permillage() == 0
 
 
-def test_no_time_at_all_ends_it() -> None:
+def test_zero_duration_ends_fake_cpu() -> None:
     load = busy(ManualTime(), permille=200)
     load.fake_cpu(300)
 
@@ -53,7 +53,7 @@ def test_no_time_at_all_ends_it() -> None:
     assert load.cpu_permillage() == 200
 
 
-def test_only_the_processor_is_faked() -> None:
+def test_fake_cpu_does_not_affect_the_main_thread_load() -> None:
     load = busy(ManualTime(), permille=200)
 
     load.fake_cpu(300)
@@ -61,9 +61,9 @@ def test_only_the_processor_is_faked() -> None:
     assert load.main_thread_permillage() == 0
 
 
-def test_a_faked_processor_is_exported() -> None:
+def test_fake_cpu_is_exported() -> None:
     scraped = ScrapedMember()
-    load = scraped.exported.load
+    load = scraped.exporter.load
     assert load is not None
 
     load.process.fake_cpu(700)
@@ -80,7 +80,9 @@ def test_a_faked_processor_is_exported() -> None:
         (100, float("nan"), "for_s: "),
     ],
 )
-def test_what_cannot_be_is_refused(permillage: int, for_s: float, field: str) -> None:
+def test_out_of_range_fake_cpu_arguments_are_rejected(
+    permillage: int, for_s: float, field: str
+) -> None:
     load = ProcessLoad(FakeUsage(), ManualTime(), export_interval_s=EXPORT_S)
 
     with pytest.raises(ValueError, match=field):

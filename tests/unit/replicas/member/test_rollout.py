@@ -17,58 +17,58 @@ QUICK: Final = replace(
 )
 OBSERVING: Final = replace(QUICK, knobs=replace(SAFE, mode=ControllerMode.OBSERVE))
 DRAINING: Final = replace(QUICK, knobs=replace(SAFE, mode=ControllerMode.DRAIN_ALL))
-BOTH: Final = (True, True)
+SERVING: Final = (True, True)
 
 
-def test_who_observes_decides_and_sends_nobody_away() -> None:
+def test_observe_mode_decides_but_drains_no_member() -> None:
     """Covers R-42."""
 
     async def work() -> None:
-        async with fleet(4, OBSERVING, load=350) as found:
-            await seconds_until(lambda: all(x.labels == BOTH for x in found.members.values()))
-            await seconds_until(lambda: status_of(found) is not None)
-            found.load.total = 100
-            for each in found.members.values():
-                each.holds_state = False
-            await until(found, 2)
+        async with fleet(4, OBSERVING, load=350) as group:
+            await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
+            await seconds_until(lambda: status_of(group) is not None)
+            group.load.total = 100
+            for member in group.members.values():
+                member.holds_state = False
+            await until(group, 2)
             await asyncio.sleep(60)
 
-            assert [each.labels for each in found.members.values()] == [BOTH] * 4
+            assert [member.labels for member in group.members.values()] == [SERVING] * 4
 
     run(work())
 
 
 @pytest.mark.parametrize(("before", "after"), [(OBSERVING, QUICK), (QUICK, OBSERVING)])
-def test_who_observes_starts_anew_to_follow(
+def test_switching_observe_mode_requires_a_restart(
     before: ReplicaSettings, after: ReplicaSettings
 ) -> None:
-    """The two meet at different places, so a fleet that only reloads would be two."""
+    """The two modes use different store keys, so a reload alone would split the fleet."""
 
     async def work() -> None:
-        async with fleet(1, before, load=50) as found:
-            one = found.members["chat-0"]
+        async with fleet(1, before, load=50) as group:
+            member = group.members["chat-0"]
             with pytest.raises(ValueError, match="restart the member to change it"):
-                await one.controller.reload(after)
+                await member.controller.reload(after)
 
     run(work())
 
 
-def test_a_workload_that_is_drained_keeps_whoever_holds_state() -> None:
+def test_drain_all_keeps_members_ready_while_they_hold_state() -> None:
     """Every member leaves Target at once, and Ready with its state; at least one replica stays expected."""
 
     async def work() -> None:
-        async with fleet(3, QUICK, load=250) as found:
-            await seconds_until(lambda: all(x.labels == BOTH for x in found.members.values()))
-            await seconds_until(lambda: status_of(found) is not None)
-            for each in found.members.values():
-                await each.controller.reload(DRAINING)
+        async with fleet(3, QUICK, load=250) as group:
+            await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
+            await seconds_until(lambda: status_of(group) is not None)
+            for member in group.members.values():
+                await member.controller.reload(DRAINING)
             await asyncio.sleep(30)
-            moving = [each.labels for each in found.members.values()]
-            for each in found.members.values():
-                each.holds_state = False
+            moving = [member.labels for member in group.members.values()]
+            for member in group.members.values():
+                member.holds_state = False
             await asyncio.sleep(5)
-            drained = [each.labels for each in found.members.values()]
-            status = status_of(found)
+            drained = [member.labels for member in group.members.values()]
+            status = status_of(group)
 
             assert moving == [(False, True)] * 3
             assert drained == [(False, False)] * 3
@@ -78,19 +78,19 @@ def test_a_workload_that_is_drained_keeps_whoever_holds_state() -> None:
     run(work())
 
 
-def test_whoever_leaves_serves_until_its_state_has_moved() -> None:
+def test_leaving_member_serves_until_its_state_has_moved() -> None:
     """Covers R-43 in part, R-18: seen by others, it is no Target, and still Ready."""
 
     async def work() -> None:
-        async with fleet(3, QUICK, load=250) as found:
-            await seconds_until(lambda: all(x.labels == BOTH for x in found.members.values()))
-            await seconds_until(lambda: status_of(found) is not None)
-            found.load.total = 100
-            last, other = found.members["chat-2"], found.members["chat-0"]
+        async with fleet(3, QUICK, load=250) as group:
+            await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
+            await seconds_until(lambda: status_of(group) is not None)
+            group.load.total = 100
+            last, other = group.members["chat-2"], group.members["chat-0"]
             await seconds_until(lambda: last.labels == (False, True))
             await asyncio.sleep(120)
-            ready = {each.name for each in other.controller.select("chat")}
-            target = {each.name for each in other.controller.select("chat", "target")}
+            ready = {member.name for member in other.controller.select("chat")}
+            target = {member.name for member in other.controller.select("chat", "target")}
 
             assert ready - target == {"chat-2"}
 

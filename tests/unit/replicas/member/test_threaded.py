@@ -26,7 +26,7 @@ QUICK: Final = replace(
 
 @asynccontextmanager
 async def opened(
-    holds: Callable[[], bool], listened: Callable[[object], None]
+    holds_state: Callable[[], bool], listener: Callable[[object], None]
 ) -> AsyncIterator[ReplicaController]:
     """A controller whose checks and listeners block."""
     controller = ReplicaController(
@@ -38,22 +38,22 @@ async def opened(
         log=MemberLog(),
     )
     controller.set_ready_check(lambda: True)
-    controller.set_stateful_check(holds, is_blocking=True)
-    controller.subscribe("ready_changed", listened, is_blocking=True)
+    controller.set_stateful_check(holds_state, is_blocking=True)
+    controller.subscribe("ready_changed", listener, is_blocking=True)
     yield controller
 
 
-def test_a_program_without_a_loop_asks_orders_and_drains() -> None:
-    holding, told, seen = threading.Event(), threading.Event(), []
+def test_threaded_controller_snapshots_stops_and_drains_without_a_loop() -> None:
+    holding, notified, threads = threading.Event(), threading.Event(), []
     holding.set()
 
-    def listened(news: object) -> None:
+    def listener(event: object) -> None:
         time.sleep(0.05)
-        seen.append(threading.current_thread())
-        told.set()
+        threads.append(threading.current_thread())
+        notified.set()
 
-    with ThreadedController(lambda: opened(holding.is_set, listened)) as threaded:
-        assert told.wait(10)
+    with ThreadedController(lambda: opened(holding.is_set, listener)) as threaded:
+        assert notified.wait(10)
         assert threaded.snapshot().is_ready
         assert threaded.stop() == 1
         assert not threaded.drain(timeout_s=0.5)
@@ -61,11 +61,11 @@ def test_a_program_without_a_loop_asks_orders_and_drains() -> None:
 
         assert threaded.drain(timeout_s=10)
         assert threaded.stop() == 0
-    assert threading.current_thread() not in seen
-    assert not [each for each in threading.enumerate() if each.name == "springtide-replicas"]
+    assert threading.current_thread() not in threads
+    assert not [thread for thread in threading.enumerate() if thread.name == "springtide-replicas"]
 
 
-def test_what_fails_at_the_start_fails_in_the_program() -> None:
+def test_startup_error_is_raised_in_the_calling_thread() -> None:
     @asynccontextmanager
     async def broken() -> AsyncIterator[ReplicaController]:
         raise OSError("no store")

@@ -32,7 +32,7 @@ def test_a_name_may_be_anything_that_makes_a_path(key: ValueKey) -> None:
 
 
 @pytest.mark.parametrize(
-    ("key", "words"),
+    ("key", "message"),
     [
         (ValueKey(ValueFolder(name="")), "is not a valid discovery name"),
         (ValueKey(ValueFolder(name=".index")), "is not a valid discovery name"),
@@ -44,11 +44,11 @@ def test_a_name_may_be_anything_that_makes_a_path(key: ValueKey) -> None:
         (ValueKey(ROOMS, "ä" * 40), "shorten them to 80"),
     ],
 )
-def test_a_name_that_makes_no_path_is_told_with_the_remedy(key: ValueKey, words: str) -> None:
-    assert words in key_problem(key)
+def test_invalid_key_is_reported_with_the_remedy(key: ValueKey, message: str) -> None:
+    assert message in key_problem(key)
 
 
-def test_a_text_is_as_long_as_its_bytes() -> None:
+def test_value_size_is_measured_in_bytes() -> None:
     key = ValueKey(ROOMS, "eu")
 
     assert size_problem(key, "x" * VALUE_BYTES_MAX) == ""
@@ -56,9 +56,9 @@ def test_a_text_is_as_long_as_its_bytes() -> None:
     assert "delete one" in folder_full_message(key)
 
 
-def test_what_others_wrote_beyond_the_bounds_is_left_out() -> None:
+def test_stored_values_beyond_the_limits_are_dropped() -> None:
     many = {f"{number:04}": "1" for number in range(VALUES_MAX + 5)}
 
-    kept = limit_values({**many, "0000": "x" * (VALUE_BYTES_MAX + 1), "0001": ""})
+    limited = limit_values({**many, "0000": "x" * (VALUE_BYTES_MAX + 1), "0001": ""})
 
-    assert list(kept) == [f"{number:04}" for number in range(2, VALUES_MAX + 2)]
+    assert list(limited) == [f"{number:04}" for number in range(2, VALUES_MAX + 2)]

@@ -28,71 +28,73 @@ STATUS = ScalingStatus(current=3, expect=2, start_ms=1, end_ms=2, scaling_ms=3, 
 RECORD = ProtectionRecord(member="chat-1", boot="b", at_ms=5)
 
 
-def over(before: ConfigMap, data: dict[str, str | None], version: str) -> ConfigMap:
+def patched(before: ConfigMap, data: dict[str, str | None], version: str) -> ConfigMap:
     """Return the object after these texts were merged into it."""
     merged = {**before.data, **data}
-    kept = {key: text for key, text in merged.items() if text is not None}
-    return replace(before, data=kept, version=version)
+    non_null = {key: text for key, text in merged.items() if text is not None}
+    return replace(before, data=non_null, version=version)
 
 
-def test_nothing_is_kept_where_there_is_nothing() -> None:
+def test_missing_or_empty_config_map_has_no_status_or_records() -> None:
     assert read_status_map(None) == read_status_map(EMPTY) == StatusMapData()
     assert read_records(None) == read_records(EMPTY) == {}
 
 
-def test_a_status_is_kept_with_its_revision_whatever_changes_beside_it() -> None:
+def test_status_keeps_its_revision_when_other_keys_change() -> None:
     data, revision = status_data(STATUS, over=EMPTY)
-    written = over(EMPTY, data, "45")
-    claimed = over(written, token_data(7), "50")
+    written = patched(EMPTY, data, "45")
+    claimed = patched(written, token_data(7), "50")
 
     assert revision == 42
     assert read_status_map(written) == StatusMapData(revision=42, status=STATUS)
     assert read_status_map(claimed) == StatusMapData(token=7, revision=42, status=STATUS)
 
 
-def test_revisions_grow_also_when_somebody_writes_by_hand() -> None:
-    first, at_first = status_data(STATUS, over=EMPTY)
-    ours = over(EMPTY, first, "42")
-    by_hand = over(ours, {"status": "{"}, "43")
-    _, at_last = status_data(STATUS, over=by_hand)
+def test_revision_increases_across_a_manual_edit() -> None:
+    first, first_revision = status_data(STATUS, over=EMPTY)
+    written = patched(EMPTY, first, "42")
+    edited = patched(written, {"status": "{"}, "43")
+    _, last_revision = status_data(STATUS, over=edited)
 
-    kept = read_status_map(by_hand)
-    assert kept.status is None
-    assert "not valid JSON" in kept.why
-    assert at_first < kept.revision < at_last
+    stored = read_status_map(edited)
+    assert stored.status is None
+    assert "not valid JSON" in stored.error
+    assert first_revision < stored.revision < last_revision
 
 
-def test_a_revision_without_its_sum_is_none() -> None:
+def test_revision_without_a_valid_checksum_falls_back_to_the_resource_version() -> None:
     data, _ = status_data(STATUS, over=EMPTY)
 
     for revision in ("", "99", "99 00000000", "x y z"):
-        assert read_status_map(over(EMPTY, {**data, "revision": revision}, "60")).revision == 60
+        assert read_status_map(patched(EMPTY, {**data, "revision": revision}, "60")).revision == 60
 
 
-def test_versions_that_are_no_numbers_are_told_apart() -> None:
-    found = {status_data(STATUS, over=replace(EMPTY, version=each))[1] for each in ("a", "b", "1")}
+def test_non_numeric_resource_versions_give_distinct_revisions() -> None:
+    revisions = {
+        status_data(STATUS, over=replace(EMPTY, version=version))[1] for version in ("a", "b", "1")
+    }
 
-    assert len(found) == 3
-    assert min(found) > 0
+    assert len(revisions) == 3
+    assert min(revisions) > 0
 
 
-def test_a_token_that_is_no_number_is_none() -> None:
+def test_invalid_token_reads_as_zero() -> None:
     for text in ("", "-1", "many", "9" * 40):
-        assert read_status_map(over(EMPTY, {"token": text}, "42")).token == 0
+        assert read_status_map(patched(EMPTY, {"token": text}, "42")).token == 0
 
 
-def test_a_record_is_kept_under_its_number_and_deleted() -> None:
-    written = over(EMPTY, record_data(12, RECORD), "42")
+def test_record_is_stored_and_deleted_by_index() -> None:
+    written = patched(EMPTY, record_data(12, RECORD), "42")
 
     assert read_records(written) == {12: RECORD}
-    assert read_records(over(written, record_data(12, None), "43")) == {}
+    assert read_records(patched(written, record_data(12, None), "43")) == {}
 
 
-def test_a_record_that_cannot_be_read_protects_its_number() -> None:
+def test_unreadable_record_still_protects_its_index() -> None:
     data: dict[str, str | None] = {"3": "{", "4": "null", "note": "by hand", "0": "{}"}
 
     unknown = ProtectionRecord(member="", boot="", at_ms=0)
-    assert read_records(over(EMPTY, data, "42")) == {3: unknown, 4: unknown}
+    assert read_records(patched(EMPTY, data, "42")) == {3: unknown, 4: unknown}
 
 
 @pytest.mark.parametrize(
@@ -103,21 +105,21 @@ def test_a_record_that_cannot_be_read_protects_its_number() -> None:
         (ValueKey(ValueFolder(name="a_b.c", domain="x"), "ä"), "x.a_5fb_2ec._c3_a4"),
     ],
 )
-def test_a_value_stands_under_a_name_that_a_config_map_takes(key: ValueKey, name: str) -> None:
+def test_value_key_is_escaped_to_a_valid_config_map_key(key: ValueKey, name: str) -> None:
     assert value_name(key) == name
-    assert read_values(over(EMPTY, value_data(key, "8"), "42"), key.folder) == {key.subkey: "8"}
+    assert read_values(patched(EMPTY, value_data(key, "8"), "42"), key.folder) == {key.subkey: "8"}
 
 
 @given(st.dictionaries(st.text(max_size=20), st.text(min_size=1, max_size=5), max_size=6))
-def test_values_are_read_as_they_were_written_and_no_others(texts: dict[str, str]) -> None:
-    folder, others = ValueFolder(name="rooms"), ValueFolder(name="rooms2")
-    named = {each: text for each, text in texts.items() if not key_problem(ValueKey(folder, each))}
+def test_values_round_trip_within_their_folder(texts: dict[str, str]) -> None:
+    folder, other_folder = ValueFolder(name="rooms"), ValueFolder(name="rooms2")
+    valid = {key: text for key, text in texts.items() if not key_problem(ValueKey(folder, key))}
     written = EMPTY
-    for subkey, text in named.items():
-        written = over(written, value_data(ValueKey(folder, subkey), text), "42")
-    written = over(written, value_data(ValueKey(others, "x"), "8"), "43")
+    for subkey, text in valid.items():
+        written = patched(written, value_data(ValueKey(folder, subkey), text), "42")
+    written = patched(written, value_data(ValueKey(other_folder, "x"), "8"), "43")
 
-    assert read_values(written, folder) == named
-    assert read_values(written, others) == {"x": "8"}
+    assert read_values(written, folder) == valid
+    assert read_values(written, other_folder) == {"x": "8"}
     for name in written.data:
         assert re.fullmatch(r"[-._a-zA-Z0-9]{1,253}", name)

@@ -20,12 +20,12 @@ CHAT = WorkloadIdentity(
 BASE = "/atapp/hpa/prod/default/StatefulSet/apps/v1/chat-v7"
 
 
-def test_the_layout_is_that_of_older_members() -> None:
-    found = workload_keys(KeyScope(workload=CHAT))
+def test_layout_matches_legacy_members() -> None:
+    keys = workload_keys(KeyScope(workload=CHAT))
 
-    assert found.status == BASE
-    assert found.leader == f"{BASE}/.leader"
-    assert found.record(12) == f"{BASE}/.ready/12"
+    assert keys.status == BASE
+    assert keys.leader == f"{BASE}/.leader"
+    assert keys.record(12) == f"{BASE}/.ready/12"
 
 
 @pytest.mark.parametrize("prefix", ["/atapp/hpa", "/atapp/hpa/", "/atapp/hpa//"])
@@ -46,18 +46,20 @@ def test_slashes_are_not_doubled(prefix: str) -> None:
         ),
     ],
 )
-def test_what_is_unsaid_or_said_already_is_left_out(workload: WorkloadIdentity, path: str) -> None:
+def test_empty_and_repeated_path_segments_are_omitted(
+    workload: WorkloadIdentity, path: str
+) -> None:
     assert workload_keys(KeyScope(workload=workload, prefix="/p")).status == f"/p/{path}"
 
 
-def test_discoveries_of_an_application_have_keys_of_their_own() -> None:
+def test_each_discovery_has_its_own_status_key() -> None:
     """B-8."""
-    found = {
-        workload_keys(KeyScope(workload=CHAT, discovery=each)).status
-        for each in ("", "rooms", "ranks")
+    status_keys = {
+        workload_keys(KeyScope(workload=CHAT, discovery=discovery)).status
+        for discovery in ("", "rooms", "ranks")
     }
 
-    assert found == {
+    assert status_keys == {
         BASE,
         f"{BASE.replace('default', 'custom')}/rooms",
         f"{BASE.replace('default', 'custom')}/ranks",
@@ -72,25 +74,25 @@ def test_discoveries_of_an_application_have_keys_of_their_own() -> None:
         (ValueFolder(name="rooms", has_target=False), "prod/custom/rooms"),
     ],
 )
-def test_values_lie_under_the_name_of_their_discovery(folder: ValueFolder, path: str) -> None:
+def test_value_keys_are_under_their_discovery_name(folder: ValueFolder, path: str) -> None:
     """B-8."""
-    place = KeyScope(workload=CHAT, prefix="/p/")
+    scope = KeyScope(workload=CHAT, prefix="/p/")
 
-    assert folder_key(place, folder) == f"/p/{path}"
-    assert value_key(place, ValueKey(folder)) == f"/p/{path}"
-    assert value_key(place, ValueKey(folder, "eu/limit")) == f"/p/{path}/eu/limit"
-
-
-def test_a_number_that_is_claimed_lies_beside_the_status() -> None:
-    found = workload_keys(KeyScope(workload=CHAT, is_observing=True))
-
-    assert found.number(3) == f"{BASE}/.index/3"
-    assert found.claimed(f"{BASE}/.index/3") == 3
-    assert found.claimed(found.record(3)) is None
-    assert found.claimed(f"{BASE}/.index/03") is None
+    assert folder_key(scope, folder) == f"/p/{path}"
+    assert value_key(scope, ValueKey(folder)) == f"/p/{path}"
+    assert value_key(scope, ValueKey(folder, "eu/limit")) == f"/p/{path}/eu/limit"
 
 
-def test_who_only_observes_decides_apart_and_shares_the_records() -> None:
+def test_index_claim_key_is_under_the_workload_key() -> None:
+    keys = workload_keys(KeyScope(workload=CHAT, is_observing=True))
+
+    assert keys.claim(3) == f"{BASE}/.index/3"
+    assert keys.claim_index(f"{BASE}/.index/3") == 3
+    assert keys.claim_index(keys.record(3)) is None
+    assert keys.claim_index(f"{BASE}/.index/03") is None
+
+
+def test_observe_mode_has_its_own_status_and_leader_but_shares_records() -> None:
     acting = workload_keys(KeyScope(workload=CHAT))
     observing = workload_keys(KeyScope(workload=CHAT, is_observing=True))
 
@@ -112,18 +114,18 @@ def test_who_only_observes_decides_apart_and_shares_the_records() -> None:
         ("12", None),
     ],
 )
-def test_the_number_of_a_record_is_in_its_key(key: str, index: int | None) -> None:
-    assert WorkloadKeys(base=BASE, status=BASE).index(key) == index
+def test_record_index_is_parsed_from_its_key(key: str, index: int | None) -> None:
+    assert WorkloadKeys(base=BASE, status=BASE).record_index(key) == index
 
 
-def test_a_member_is_found_by_all_that_it_has() -> None:
-    found = member_keys("/services/", name="chat-3", id=77, type_id=9, type_name="chat")
+def test_member_has_keys_by_id_name_and_type() -> None:
+    keys = member_keys("/services/", name="chat-3", id=77, type_id=9, type_name="chat")
 
-    assert found == [
+    assert keys == [
         "/services/by_id/chat-3-77",
         "/services/by_name/chat-3-77",
         "/services/by_type_id/9/chat-3-77",
         "/services/by_type_name/chat/chat-3-77",
     ]
     assert len(member_keys("/services", name="a", id=1, type_id=0, type_name="")) == 2
-    assert found[1].startswith(members_prefix("/services/"))
+    assert keys[1].startswith(members_prefix("/services/"))

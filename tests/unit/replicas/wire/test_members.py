@@ -19,7 +19,7 @@ from springtide.wire.errors import MalformedObjectError
 CHAT = WorkloadIdentity(
     name="chat", kind="StatefulSet", api_version="apps/v1", service_namespace="games"
 )
-OLDER = b"""{
+LEGACY_MEMBER = b"""{
   "id": "18446744073709551615", "name": "chat-2", "hostname": "node-7", "pid": 4242,
   "listen": ["ipv4://10.0.0.2:8080", "unix:///run/chat"], "hash_code": "77aa", "type_id": "65",
   "type_name": "chat", "area": {"zone_id": 1}, "version": "1.2", "identity": "4fe1",
@@ -48,17 +48,17 @@ MEMBERS = st.builds(
 
 
 @given(MEMBERS)
-def test_what_is_written_of_a_member_is_read_again(member: Member) -> None:
+def test_member_round_trips(member: Member) -> None:
     assert read_member(write_member(member, CHAT, type_id=65)) == member
 
 
 @given(st.builds(ProtectionRecord, member=st.text(), boot=st.text(), at_ms=st.integers(0, 2**53)))
-def test_what_is_written_of_a_record_is_read_again(record: ProtectionRecord) -> None:
+def test_record_round_trips(record: ProtectionRecord) -> None:
     assert read_record(write_record(record)) == record
 
 
-def test_a_member_that_is_older_is_read() -> None:
-    assert read_member(OLDER) == Member(
+def test_legacy_member_is_decoded() -> None:
+    assert read_member(LEGACY_MEMBER) == Member(
         id=2**64 - 1,
         name="chat-2",
         has_ordinal=True,
@@ -71,7 +71,7 @@ def test_a_member_that_is_older_is_read() -> None:
     )
 
 
-def test_older_members_find_all_fields_that_they_look_for() -> None:
+def test_encoded_member_has_all_legacy_fields() -> None:
     """Covers R-17."""
 
     member = Member(id=7, name="chat-7", service="chat", has_ordinal=True, is_ready=True)
@@ -92,13 +92,13 @@ def test_older_members_find_all_fields_that_they_look_for() -> None:
     }
 
 
-def test_labels_that_are_ours_do_not_come_from_the_application() -> None:
-    said = {"hpa_scaling_ready": "1", "hpa_target_name": "other", "tier": "gold"}
-    member = Member(id=7, name="chat-7", target="chat", labels=said)
+def test_application_cannot_override_reserved_labels() -> None:
+    labels = {"hpa_scaling_ready": "1", "hpa_target_name": "other", "tier": "gold"}
+    member = Member(id=7, name="chat-7", target="chat", labels=labels)
 
-    read = read_member(write_member(member, CHAT))
+    decoded = read_member(write_member(member, CHAT))
 
-    assert (read.is_ready, read.target, read.labels) == (False, "chat", {"tier": "gold"})
+    assert (decoded.is_ready, decoded.target, decoded.labels) == (False, "chat", {"tier": "gold"})
 
 
 @pytest.mark.parametrize(
@@ -118,7 +118,7 @@ def test_labels_that_are_ours_do_not_come_from_the_application() -> None:
         ),
     ],
 )
-def test_what_cannot_be_read_is_named(data: bytes, field: str) -> None:
+def test_malformed_member_error_names_the_field(data: bytes, field: str) -> None:
     with pytest.raises(MalformedObjectError) as caught:
         read_member(data)
 
@@ -126,5 +126,5 @@ def test_what_cannot_be_read_is_named(data: bytes, field: str) -> None:
 
 
 @pytest.mark.parametrize("data", [b"", b"{", b"[]", b'{"at_ms": "soon"}', b"\xff"])
-def test_a_record_that_cannot_be_read_protects_still(data: bytes) -> None:
+def test_unreadable_record_still_protects(data: bytes) -> None:
     assert read_record(data) == ProtectionRecord(member="", boot="", at_ms=0)

@@ -7,11 +7,11 @@ from springtide.replicas.wire.observations import BYTES_MAX, read_observation
 from springtide.wire.errors import MalformedObjectError
 
 
-def test_a_number_alone_is_enough() -> None:
-    found = read_observation(b" 2\n")
+def test_bare_replica_count_is_a_valid_observation() -> None:
+    observation = read_observation(b" 2\n")
 
-    assert found == MemberObservation(replicas=2)
-    assert [each.index for each in found.members] == [1, 2]
+    assert observation == MemberObservation(replicas=2)
+    assert [member.index for member in observation.members] == [1, 2]
 
 
 def test_members_may_be_listed_in_any_order() -> None:
@@ -24,7 +24,7 @@ def test_members_may_be_listed_in_any_order() -> None:
 
 
 @pytest.mark.parametrize(
-    ("body", "words"),
+    ("body", "message"),
     [
         (b"", "invalid JSON"),
         (b"\xff", "invalid JSON"),
@@ -40,6 +40,6 @@ def test_members_may_be_listed_in_any_order() -> None:
         (b" " * (BYTES_MAX + 1), "the limit is"),
     ],
 )
-def test_what_is_no_observation_is_told(body: bytes, words: str) -> None:
-    with pytest.raises(MalformedObjectError, match=words):
+def test_malformed_observation_is_rejected(body: bytes, message: str) -> None:
+    with pytest.raises(MalformedObjectError, match=message):
         read_observation(body)

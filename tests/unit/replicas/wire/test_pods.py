@@ -17,8 +17,8 @@ from springtide.replicas.wire.pods import (
 )
 from springtide.wire.errors import MalformedObjectError
 
-NUMBERING = PodIndexing(target="chat", ordinals_start=5, port=8080)
-OF_DEPLOYMENT = PodIndexing(target="chat", has_ordinal_names=False)
+INDEXING = PodIndexing(target="chat", ordinals_start=5, port=8080)
+DEPLOYMENT_INDEXING = PodIndexing(target="chat", has_ordinal_names=False)
 MEMBER = Member(
     id=7,
     name="chat-7",
@@ -34,7 +34,7 @@ MEMBER = Member(
 )
 
 
-def decoded(container: str = "", /, **parts: Any) -> ReplicaPod:
+def make_pod(container: str = "", /, **parts: Any) -> ReplicaPod:
     metadata = {"name": "chat-7", "uid": "u", **parts.get("metadata", {})}
     ready = {"type": "Ready", "status": "True"}
     status = {"phase": "Running", "conditions": [ready], **parts.get("status", {})}
@@ -42,32 +42,32 @@ def decoded(container: str = "", /, **parts: Any) -> ReplicaPod:
     return decode_replica_pod(data, container=container)
 
 
-def written(member: Member = MEMBER, *, has_left: bool = False, **status: Any) -> ReplicaPod:
-    """Return a pod on which a member has written before its status became this."""
-    labels, annotations = metadata_changes(decoded(), member, has_left=has_left)
-    return decoded(metadata={"labels": labels, "annotations": annotations}, status=status)
+def annotated_pod(member: Member = MEMBER, *, has_left: bool = False, **status: Any) -> ReplicaPod:
+    """Return a pod with a member's labels and annotations, and this status."""
+    labels, annotations = metadata_changes(make_pod(), member, has_left=has_left)
+    return make_pod(metadata={"labels": labels, "annotations": annotations}, status=status)
 
 
 def containers(**restarts: int) -> dict[str, Any]:
     """Return the status of containers that run."""
-    listed = [
+    statuses = [
         {"name": name, "restartCount": count, "state": {"running": {"startedAt": "x"}}}
         for name, count in restarts.items()
     ]
-    return {"containerStatuses": listed}
+    return {"containerStatuses": statuses}
 
 
-def of(pod: ReplicaPod, numbering: PodIndexing = NUMBERING) -> Member:
+def member_in(pod: ReplicaPod, indexing: PodIndexing = INDEXING) -> Member:
     """Return the member in a pod."""
-    found = member_of(pod, numbering)
-    assert found is not None
-    return found
+    member = member_of(pod, indexing)
+    assert member is not None
+    return member
 
 
-def test_a_pod_that_says_nothing_is_a_member_by_its_name() -> None:
-    found = of(decoded(status={"podIP": "10.0.0.7"}))
+def test_unannotated_pod_is_a_member_identified_by_its_name() -> None:
+    member = member_in(make_pod(status={"podIP": "10.0.0.7"}))
 
-    assert found == Member(
+    assert member == Member(
         id=7,
         name="chat-7",
         has_ordinal=True,
@@ -78,75 +78,80 @@ def test_a_pod_that_says_nothing_is_a_member_by_its_name() -> None:
     )
 
 
-def test_the_label_of_the_ordinal_goes_before_the_name() -> None:
-    found = of(decoded(metadata={"labels": {"apps.kubernetes.io/pod-index": "9"}}))
+def test_pod_index_label_takes_precedence_over_the_name() -> None:
+    member = member_in(make_pod(metadata={"labels": {"apps.kubernetes.io/pod-index": "9"}}))
 
-    assert (found.id, found.index) == (9, 5)
-
-
-def test_a_name_that_ends_in_digits_by_chance_has_no_ordinal() -> None:
-    found = of(decoded(), OF_DEPLOYMENT)
-
-    assert (found.has_ordinal, found.index) == (False, None)
-    assert found.id == member_id("chat-7", None) != 7
+    assert (member.id, member.index) == (9, 5)
 
 
-def test_an_address_of_the_newer_kind_is_put_in_brackets() -> None:
-    assert of(decoded(status={"podIP": "fd00::7"})).address == "[fd00::7]:8080"
+def test_deployment_pod_name_ending_in_digits_has_no_ordinal() -> None:
+    member = member_in(make_pod(), DEPLOYMENT_INDEXING)
+
+    assert (member.has_ordinal, member.index) == (False, None)
+    assert member.id == member_id("chat-7", None) != 7
 
 
-def test_what_a_member_has_written_is_read_as_it_was() -> None:
-    assert of(written()) == MEMBER
+def test_ipv6_address_is_bracketed() -> None:
+    assert member_in(make_pod(status={"podIP": "fd00::7"})).address == "[fd00::7]:8080"
 
 
-def test_nothing_has_to_be_written_twice() -> None:
-    assert metadata_changes(written(), MEMBER) == ({}, {})
+def test_member_round_trips_through_pod_metadata() -> None:
+    assert member_in(annotated_pod()) == MEMBER
 
 
-def test_only_what_differs_has_to_be_written() -> None:
-    served = msgspec.structs.replace(MEMBER, is_ready=True)
-
-    assert metadata_changes(written(), served) == ({"hpa_scaling_ready": "1"}, {})
+def test_unchanged_member_needs_no_metadata_changes() -> None:
+    assert metadata_changes(annotated_pod(), MEMBER) == ({}, {})
 
 
-def test_what_an_earlier_run_of_the_container_has_written_counts_no_longer() -> None:
-    found = of(written(**containers(main=1)))
+def test_metadata_changes_contain_only_changed_labels() -> None:
+    ready = msgspec.structs.replace(MEMBER, is_ready=True)
 
-    assert (found.boot, found.is_target, found.labels) == ("u/1", False, {})
-    assert found.index == 3
+    assert metadata_changes(annotated_pod(), ready) == ({"hpa_scaling_ready": "1"}, {})
 
 
-def test_a_restart_beside_the_container_that_is_named_means_nothing() -> None:
-    labels, annotations = metadata_changes(decoded(), MEMBER)
+def test_metadata_from_before_a_container_restart_is_ignored() -> None:
+    member = member_in(annotated_pod(**containers(main=1)))
+
+    assert (member.boot, member.is_target, member.labels) == ("u/1", False, {})
+    assert member.index == 3
+
+
+def test_sidecar_restart_is_ignored() -> None:
+    labels, annotations = metadata_changes(make_pod(), MEMBER)
     metadata = {"labels": labels, "annotations": annotations}
-    pod = decoded("main", metadata=metadata, status=containers(main=0, mesh=4))
+    pod = make_pod("main", metadata=metadata, status=containers(main=0, mesh=4))
 
-    assert of(pod) == MEMBER
+    assert member_in(pod) == MEMBER
 
 
-def test_who_has_left_is_no_member_until_the_container_starts_again() -> None:
-    assert member_of(written(has_left=True), NUMBERING) is None
-    assert of(written(has_left=True, **containers(main=1))).boot == "u/1"
-    assert written(has_left=True).labels == {"hpa_scaling_target": "0", "hpa_scaling_ready": "0"}
+def test_departed_pod_is_not_a_member_until_its_container_restarts() -> None:
+    assert member_of(annotated_pod(has_left=True), INDEXING) is None
+    assert member_in(annotated_pod(has_left=True, **containers(main=1))).boot == "u/1"
+    assert annotated_pod(has_left=True).labels == {
+        "hpa_scaling_target": "0",
+        "hpa_scaling_ready": "0",
+    }
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-def test_nobody_is_in_a_pod_that_has_ended(phase: str) -> None:
-    assert member_of(written(phase=phase), NUMBERING) is None
+def test_terminated_pod_is_not_a_member(phase: str) -> None:
+    assert member_of(annotated_pod(phase=phase), INDEXING) is None
 
 
-def test_nobody_is_in_a_pod_that_has_not_begun_unless_somebody_writes() -> None:
-    assert member_of(decoded(status={"phase": "Pending"}), NUMBERING) is None
-    assert of(written(phase="Pending")).is_alive
+def test_pending_pod_is_a_member_only_if_annotated() -> None:
+    assert member_of(make_pod(status={"phase": "Pending"}), INDEXING) is None
+    assert member_in(annotated_pod(phase="Pending")).is_alive
 
 
-def test_a_pod_that_is_about_to_end_stays_ready_while_its_label_says_so() -> None:
+def test_terminating_pod_stays_ready_while_labelled_ready() -> None:
     serving = msgspec.structs.replace(MEMBER, is_ready=True)
-    labels, annotations = metadata_changes(decoded(), serving)
-    ending = {"deletionTimestamp": "2026-11-30T20:00:00Z"}
-    found = of(decoded(metadata={"labels": labels, "annotations": annotations, **ending}))
+    labels, annotations = metadata_changes(make_pod(), serving)
+    deletion = {"deletionTimestamp": "2026-11-30T20:00:00Z"}
+    member = member_in(
+        make_pod(metadata={"labels": labels, "annotations": annotations, **deletion})
+    )
 
-    assert (found.is_stopping, found.is_alive, found.is_ready) == (True, False, True)
+    assert (member.is_stopping, member.is_alive, member.is_ready) == (True, False, True)
 
 
 def test_a_container_that_does_not_run_is_not_alive() -> None:
@@ -156,40 +161,40 @@ def test_a_container_that_does_not_run_is_not_alive() -> None:
         "state": {"waiting": {"reason": "CrashLoopBackOff"}},
     }
 
-    assert not of(written(containerStatuses=[waiting])).is_alive
+    assert not member_in(annotated_pod(containerStatuses=[waiting])).is_alive
 
 
-def test_labels_that_others_wrote_count_where_no_run_is_named() -> None:
+def test_labels_apply_without_a_member_annotation() -> None:
     labels = {"hpa_scaling_target": "1", "hpa_scaling_ready": "1"}
 
-    found = of(decoded(metadata={"labels": labels}))
-    assert (found.is_target, found.is_ready) == (True, True)
+    member = member_in(make_pod(metadata={"labels": labels}))
+    assert (member.is_target, member.is_ready) == (True, True)
 
 
 @pytest.mark.parametrize("text", ["{", '{"restarts": "many"}', "null", "1"])
-def test_an_annotation_that_cannot_be_read_is_none(text: str) -> None:
-    pod = decoded(metadata={"annotations": {ANNOTATION: text}})
+def test_malformed_annotation_is_ignored(text: str) -> None:
+    pod = make_pod(metadata={"annotations": {ANNOTATION: text}})
 
-    assert pod.written is None
-    assert of(pod).boot == "u/0"
+    assert pod.member_annotation is None
+    assert member_in(pod).boot == "u/0"
 
 
-def test_a_pod_without_a_name_is_none() -> None:
+def test_pod_without_a_name_is_rejected() -> None:
     with pytest.raises(MalformedObjectError, match=r"metadata\.name"):
         decode_replica_pod(b"{}")
 
 
 @pytest.mark.parametrize(("text", "cost"), [("-1000", -1000), ("7", 7), ("much", 0), ("", 0)])
-def test_what_its_deletion_costs_is_what_its_annotation_says(text: str, cost: int) -> None:
-    pod = decoded(metadata={"annotations": {"controller.kubernetes.io/pod-deletion-cost": text}})
+def test_deletion_cost_is_read_from_the_annotation(text: str, cost: int) -> None:
+    pod = make_pod(metadata={"annotations": {"controller.kubernetes.io/pod-deletion-cost": text}})
 
-    assert of(pod).deletion_cost == cost
+    assert member_in(pod).deletion_cost == cost
 
 
-def test_a_pod_is_ready_when_its_condition_says_so() -> None:
+def test_pod_readiness_follows_the_ready_condition() -> None:
     """Covers R-19 in part. Labels have no effect."""
     unready = [{"type": "Ready", "status": "False"}, {"type": "Initialized", "status": "True"}]
 
-    assert of(written()).is_pod_ready
-    assert not of(written(conditions=unready)).is_pod_ready
-    assert of(written(conditions=unready)).is_target
+    assert member_in(annotated_pod()).is_pod_ready
+    assert not member_in(annotated_pod(conditions=unready)).is_pod_ready
+    assert member_in(annotated_pod(conditions=unready)).is_target

@@ -17,10 +17,10 @@ from springtide.replicas.model.query_result import (
 from springtide.replicas.wire.prometheus import BODY_BYTES_MAX, read_query_result
 
 
-def body(kind: str, result: object, **more: object) -> bytes:
+def body(kind: str, result: object, **extra: object) -> bytes:
     """Return an envelope of success."""
     data = {"resultType": kind, "result": result}
-    return msgspec.json.encode({"status": "success", "data": data, **more})
+    return msgspec.json.encode({"status": "success", "data": data, **extra})
 
 
 def vector(value: object) -> bytes:
@@ -28,34 +28,34 @@ def vector(value: object) -> bytes:
     return body("vector", [{"metric": {"service_name": "chat"}, "value": [1000.5, value]}])
 
 
-def one(value: str) -> QuerySucceeded:
+def single_sample(value: str) -> QuerySucceeded:
     return QuerySucceeded(
         series=(TimeSeries({"service_name": "chat"}, (TimedSample(1_000_500, Decimal(value)),)),)
     )
 
 
-REFUSED = b'{"status":"error","errorType":"execution","error":"many-to-many","data":{"x":1}}'
+ERROR_BODY = b'{"status":"error","errorType":"execution","error":"many-to-many","data":{"x":1}}'
 ROWS: dict[str, tuple[int, bytes, QueryResult]] = {
-    "Z-1": (200, vector("4800"), one("4800")),
+    "Z-1": (200, vector("4800"), single_sample("4800")),
     "Z-2": (200, body("vector", []), QuerySucceeded(series=())),
-    "Z-3 Inf": (200, vector("+Inf"), one("Infinity")),
+    "Z-3 Inf": (200, vector("+Inf"), single_sample("Infinity")),
     "Z-4": (
         200, body("scalar", [1, "3"]), QuerySucceeded(series=(TimeSeries({}, (TimedSample(1000, Decimal(3)),)),))
     ),
-    "Z-6": (422, REFUSED, QueryRejected(kind="execution", message="many-to-many")),
+    "Z-6": (422, ERROR_BODY, QueryRejected(kind="execution", message="many-to-many")),
     "Z-7": (200, b"<html>log in</html>", Unreadable("it is not a Prometheus API response")),
     "Z-8": (
         200,
         body("vector", [{"metric": {}, "histogram": [1, {"count": "3"}]}]),
         Unreadable("expected a number, got a histogram"),
     ),
-    "Z-9": (200, vector("1e-07"), one("1e-07")),
+    "Z-9": (200, vector("1e-07"), single_sample("1e-07")),
     "Z-10": (
         200,
         body("vector", [], warnings=["a store is away"]),
         QuerySucceeded(series=(), warnings=("a store is away",)),
     ),
-    "a number in JSON": (200, vector(42), one("42")),
+    "a number in JSON": (200, vector(42), single_sample("42")),
     "a log-in": (302, b"", HttpFailed(302)),
     "a proxy without a backend": (503, b"no backend", HttpFailed(503)),
     "a text": (200, body("string", [1, "x"]), Unreadable("expected a numeric result, got a string")),
@@ -83,29 +83,29 @@ ROWS: dict[str, tuple[int, bytes, QueryResult]] = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize(("status", "sent", "answer"), ROWS.values(), ids=ROWS)
-def test_a_body_says(status: int, sent: bytes, answer: QueryResult) -> None:
-    assert read_query_result(status, sent) == answer
+@pytest.mark.parametrize(("status", "data", "expected"), ROWS.values(), ids=ROWS)
+def test_response_body_is_decoded(status: int, data: bytes, expected: QueryResult) -> None:
+    assert read_query_result(status, data) == expected
 
 
-def test_z_3_nan_stays_what_it_is() -> None:
-    answer = read_query_result(200, vector("NaN"))
+def test_z_3_nan_is_preserved() -> None:
+    result = read_query_result(200, vector("NaN"))
 
-    assert isinstance(answer, QuerySucceeded)
-    assert answer.series[0].samples[0].value.is_nan()
+    assert isinstance(result, QuerySucceeded)
+    assert result.series[0].samples[0].value.is_nan()
 
 
 def test_z_5_a_matrix_keeps_its_times() -> None:
     values = [[1, "1"], [2, "2"], [3, "3"]]
 
-    answer = read_query_result(200, body("matrix", [{"metric": {}, "values": values}]))
+    result = read_query_result(200, body("matrix", [{"metric": {}, "values": values}]))
 
-    assert isinstance(answer, QuerySucceeded)
-    assert [each.value for each in answer.series[0].samples] == [1, 2, 3]
+    assert isinstance(result, QuerySucceeded)
+    assert [sample.value for sample in result.series[0].samples] == [1, 2, 3]
 
 
-def test_a_body_beyond_the_bound_is_not_decoded() -> None:
-    answer = read_query_result(200, b" " * (BODY_BYTES_MAX + 1))
+def test_oversized_body_is_not_decoded() -> None:
+    result = read_query_result(200, b" " * (BODY_BYTES_MAX + 1))
 
-    assert isinstance(answer, Unreadable)
-    assert str(BODY_BYTES_MAX) in answer.why
+    assert isinstance(result, Unreadable)
+    assert str(BODY_BYTES_MAX) in result.why

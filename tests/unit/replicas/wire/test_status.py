@@ -9,7 +9,7 @@ from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.wire.status import BYTES_MAX, has_object_times, read_status, write_status
 from springtide.wire.errors import MalformedObjectError
 
-OLDER = (
+LEGACY_STATUS = (
     b'{"current_replicas":12,"expect_replicas":10,'
     b'"expect_replicate_start_timepoint":{"seconds":"1060","nanos":5000000},'
     b'"expect_replicate_end_timepoint":"1970-01-01T00:18:40Z",'
@@ -32,8 +32,8 @@ STATUSES = st.builds(
 )
 
 
-def test_w_10_what_older_members_write_is_read_and_what_is_missing_stays_so() -> None:
-    assert read_status(OLDER) == ScalingStatus(
+def test_w_10_legacy_status_is_decoded_and_missing_fields_stay_unset() -> None:
+    assert read_status(LEGACY_STATUS) == ScalingStatus(
         current=12,
         expect=10,
         start_ms=1_060_005,
@@ -44,23 +44,23 @@ def test_w_10_what_older_members_write_is_read_and_what_is_missing_stays_so() ->
 
 
 @given(STATUSES, st.booleans())
-def test_what_is_written_is_read_again(status: ScalingStatus, has_objects: bool) -> None:  # noqa: FBT001
+def test_status_round_trips(status: ScalingStatus, has_objects: bool) -> None:  # noqa: FBT001
     assert read_status(write_status(status, has_objects=has_objects)) == status
 
 
 @pytest.mark.parametrize("has_objects", [True, False])
-def test_how_times_are_written_shows_in_the_document(has_objects: bool) -> None:  # noqa: FBT001
+def test_timestamp_format_is_detected_from_the_document(has_objects: bool) -> None:  # noqa: FBT001
     status = ScalingStatus(current=1, expect=2, start_ms=1_500, end_ms=2_000, scaling_ms=3_000)
 
     assert has_object_times(write_status(status, has_objects=has_objects)) == has_objects
 
 
 @pytest.mark.parametrize("data", [b"", b"{}", b"[]", b'{"generation": "x"}'])
-def test_what_has_no_times_is_written_with_texts(data: bytes) -> None:
+def test_document_without_timestamps_defaults_to_string_format(data: bytes) -> None:
     assert not has_object_times(data)
 
 
-def test_times_are_written_as_texts() -> None:
+def test_timestamps_are_encoded_as_strings() -> None:
     status = ScalingStatus(current=1, expect=2, start_ms=1_500, end_ms=2_000, scaling_ms=3_000)
 
     document = msgspec.json.decode(write_status(status))
@@ -90,5 +90,5 @@ def test_a_damaged_status_names_its_field(data: bytes, field: str) -> None:
     assert caught.value.field == field
 
 
-def test_a_time_without_a_zone_is_of_greenwich() -> None:
+def test_timestamp_without_a_zone_is_utc() -> None:
     assert read_status(b'{"written_at":"1970-01-01T00:00:01"}').written_ms == 1000

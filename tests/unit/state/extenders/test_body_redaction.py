@@ -7,19 +7,19 @@ import pytest
 from springtide.state.extenders.http_filter import NOT_JSON, REDACTED, redact_body, without_password
 
 
-def seen(value: object) -> object:
+def logged(value: object) -> object:
     """Return the value as logged."""
     return json.loads(redact_body(json.dumps(value).encode()))
 
 
-def test_what_is_no_secret_stays() -> None:
+def test_non_secret_fields_are_preserved() -> None:
     body = {"Pod": {"metadata": {"name": "p"}, "spec": {"nodeName": None}}, "NodeNames": ["a", "b"]}
 
-    assert seen(body) == body
+    assert logged(body) == body
 
 
 @pytest.mark.parametrize(
-    ("given", "told"),
+    ("value", "expected"),
     [
         ({"env": [{"name": "A", "value": "x"}]}, {"env": [{"name": "A", "value": REDACTED}]}),
         ({"env": [{"name": "A", "valueFrom": {}}]}, {"env": [{"name": "A", "valueFrom": {}}]}),
@@ -34,21 +34,21 @@ def test_what_is_no_secret_stays() -> None:
         ),
     ],
 )
-def test_what_may_be_secret_is_left_out_wherever_it_stands(given: object, told: object) -> None:
-    assert seen([{"spec": [given]}]) == [{"spec": [told]}]
+def test_potential_secrets_are_redacted_at_any_depth(value: object, expected: object) -> None:
+    assert logged([{"spec": [value]}]) == [{"spec": [expected]}]
 
 
 @pytest.mark.parametrize("body", [b"{", b"\xff", b"password: x", b"[" * 100_000])
-def test_what_cannot_be_taken_apart_is_not_told(body: bytes) -> None:
+def test_unparsable_body_is_not_logged(body: bytes) -> None:
     assert redact_body(body) == NOT_JSON
 
 
 @pytest.mark.parametrize(
-    ("url", "told"),
+    ("url", "expected"),
     [
         ("http://me:secret@a.example:80/filter", "http://a.example:80/filter"),
         ("http://a.example/x@y", "http://a.example/x@y"),
     ],
 )
-def test_addresses_are_told_without_passwords(url: str, told: str) -> None:
-    assert without_password(url) == told
+def test_urls_are_logged_without_credentials(url: str, expected: str) -> None:
+    assert without_password(url) == expected

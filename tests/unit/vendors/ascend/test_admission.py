@@ -10,7 +10,7 @@ ONE_MODULE = "Ascend910C device request must be 1 or 2*n, got 3"
 
 
 @pytest.mark.parametrize(
-    ("word", "limits", "expected"),
+    ("chip_type", "limits", "expected"),
     [
         ("Ascend910A", {"count": 1, "memory": 5000}, 8738),
         ("Ascend910A", {"count": 1, "memory": 20000}, 32768),
@@ -23,45 +23,45 @@ ONE_MODULE = "Ascend910C device request must be 1 or 2*n, got 3"
     ],
 )  # fmt: skip
 def test_t104_t105_memory_is_rounded_up_to_a_template(
-    word: str, limits: Limits, expected: int | str
+    chip_type: str, limits: Limits, expected: int | str
 ) -> None:
-    answer = limits_after(container("main", word, **limits))
+    result = limits_after(container("main", chip_type, **limits))
 
     if isinstance(expected, int):
-        assert answer == resources(word, limits | {"memory": expected})
+        assert result == resources(chip_type, limits | {"memory": expected})
     else:
-        assert answer == expected
+        assert result == expected
 
 
 @pytest.mark.parametrize(("count", "expected"), [(1, 2), (2, 2), (4, 4), (3, ONE_MODULE)])
-def test_t106_modules_are_asked_whole(count: int, expected: int | str) -> None:
-    answer = limits_after(container("main", "Ascend910C", count=count))
+def test_t106_only_whole_modules_can_be_requested(count: int, expected: int | str) -> None:
+    result = limits_after(container("main", "Ascend910C", count=count))
 
     if isinstance(expected, int):
-        assert answer == resources("Ascend910C", {"count": expected, "memory": 65536})
+        assert result == resources("Ascend910C", {"count": expected, "memory": 65536})
     else:
-        assert answer == expected
+        assert result == expected
 
 
 def test_one_chip_of_a_module_with_a_template_becomes_two() -> None:
-    answer = limits_after(container("main", "Ascend910C", count=1, memory=16000))
+    result = limits_after(container("main", "Ascend910C", count=1, memory=16000))
 
-    assert answer == resources("Ascend910C", {"count": 2, "memory": 16384})
+    assert result == resources("Ascend910C", {"count": 2, "memory": 16384})
 
 
 def test_cores_are_for_the_soft_split_only() -> None:
-    cut = container(count=1, memory=16384, core=30)
+    split = container(count=1, memory=16384, core=30)
 
-    hard, soft = limits_after(cut), limits_after(cut, annotations=SOFT)
+    hard, soft = limits_after(split), limits_after(split, annotations=SOFT)
 
     assert hard == "huawei.com/Ascend910B3-core is only supported in hami-core (soft split) mode"
-    assert soft == cut.limits
+    assert soft == split.limits
 
 
 def test_memory_of_the_soft_split_is_left_as_it_is() -> None:
-    free = container(count=2, memory=5000)
+    soft = container(count=2, memory=5000)
 
-    assert limits_after(free, annotations=SOFT) == free.limits
+    assert limits_after(soft, annotations=SOFT) == soft.limits
 
 
 @pytest.mark.parametrize("limits", [{}, {"cpu": 4}, {"memory": 5000}])
@@ -77,7 +77,7 @@ def test_init_containers_are_admitted_too() -> None:
     assert spec != pod(container(), init=[container(count=1)]).spec
 
 
-def test_templates_count_from_the_smallest_whatever_their_order() -> None:
+def test_smallest_sufficient_template_is_chosen_in_any_order() -> None:
     chip = {
         "commonWord": "X",
         "resourceName": "x/npu",

@@ -22,16 +22,16 @@ def test_a_configuration_without_chips_has_none() -> None:
 def test_the_chips_are_a_list_of_their_own_or_the_whole_section(section: object) -> None:
     (chip,) = config_from({"vnpus": section}).chips
 
-    assert (chip.word, chip.count_name) == ("Ascend910A", "huawei.com/Ascend910A")
+    assert (chip.common_word, chip.count_name) == ("Ascend910A", "huawei.com/Ascend910A")
     assert chip.memory_factor == 1
 
 
-def test_a_value_of_another_type_is_named() -> None:
-    with pytest.raises(DeviceConfigError) as fault:
+def test_mistyped_value_is_rejected_with_its_field() -> None:
+    with pytest.raises(DeviceConfigError) as caught:
         config_from({"vnpus": {"configs": [CHIP | {"memoryFactor": "two"}]}})
 
-    assert str(fault.value).startswith("vnpus.configs[0].memoryFactor: expected `int`")
+    assert str(caught.value).startswith("vnpus.configs[0].memoryFactor: expected `int`")
 
 
-def test_the_soft_split_may_be_the_rule() -> None:
+def test_soft_split_can_be_enabled_by_default() -> None:
     assert config_from({"vnpus": {"hamiVnpuCore": True}}).has_soft_split

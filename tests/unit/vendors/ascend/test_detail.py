@@ -11,15 +11,15 @@ from tests.support.builders.ascend import SOFT, chip, chips, container, pod, pod
 C = "Ascend910C"
 
 
-def detail(wanted: Pod, node: DeviceView) -> str:
-    wish = pod_request(wanted)
-    answer = FAMILY.place(wish, node)
-    assert isinstance(answer, Rejection)
-    return FAMILY.detail(wish, node.inventory, answer)
+def detail(npu_pod: Pod, node: DeviceView) -> str:
+    request = pod_request(npu_pod)
+    rejection = FAMILY.place(request, node)
+    assert isinstance(rejection, Rejection)
+    return FAMILY.detail(request, node.inventory, rejection)
 
 
 @pytest.mark.parametrize(
-    ("wanted", "node", "expected"),
+    ("npu_pod", "node", "expected"),
     [
         (
             pod(container(count=1)),
@@ -38,7 +38,7 @@ def detail(wanted: Pod, node: DeviceView) -> str:
         ),
         (
             pod(container("main", C, count=2)),
-            view(chip("a", word=C), chip("b", word=C, index=2)),
+            view(chip("a", chip_type=C), chip("b", chip_type=C, index=2)),
             "2 cards requested, 2 on the node, in whole modules of two",
         ),
         (
@@ -59,5 +59,7 @@ def detail(wanted: Pod, node: DeviceView) -> str:
         (pod(container(count=1)), view(chip("a", is_healthy=False)), "unhealthy: a"),
     ],
 )
-def test_a_refusal_comes_with_its_numbers(wanted: Pod, node: DeviceView, expected: str) -> None:
-    assert detail(wanted, node) == expected
+def test_rejection_detail_compares_the_request_with_the_node(
+    npu_pod: Pod, node: DeviceView, expected: str
+) -> None:
+    assert detail(npu_pod, node) == expected

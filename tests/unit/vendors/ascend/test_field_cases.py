@@ -23,7 +23,7 @@ from tests.support.builders.ascend import (
     ids,
     limits_after,
     pod,
-    registered,
+    registered_node,
 )
 from tests.support.harness.device_cluster import admitted
 
@@ -70,18 +70,19 @@ PAIRED = Ascend(
 
 def modules(prefix: str, count: int) -> list[Device]:
     return [
-        chip(f"{prefix}{index}", word=C, index=index, slots=1, cores=100) for index in range(count)
+        chip(f"{prefix}{index}", chip_type=C, index=index, slots=1, cores=100)
+        for index in range(count)
     ]
 
 
 @pytest.mark.parametrize(
-    ("asked", "booked"), [(10000, 16384), (16384, 16384), (20000, 32768), (40000, 65536)]
+    ("requested", "reserved"), [(10000, 16384), (16384, 16384), (20000, 32768), (40000, 65536)]
 )
-def test_fc_026_slices_are_booked_at_template_size(asked: int, booked: int) -> None:
-    after = limits_after(container("main", B4, count=1, memory=asked), family=FC_026)
+def test_fc_026_slices_are_reserved_at_template_size(requested: int, reserved: int) -> None:
+    after = limits_after(container("main", B4, count=1, memory=requested), family=FC_026)
 
     assert not isinstance(after, str)
-    assert dict(after)[f"huawei.com/{B4}-memory"] == from_int(booked)
+    assert dict(after)[f"huawei.com/{B4}-memory"] == from_int(reserved)
 
 
 @pytest.mark.parametrize(
@@ -91,20 +92,22 @@ def test_fc_026_slices_are_booked_at_template_size(asked: int, booked: int) -> N
         (2, 16384, "vNPU not supported for multiple devices"),
     ],
 )
-def test_fc_026_what_no_template_serves_is_denied(count: int, memory: int, denial: str) -> None:
-    answer = limits_after(container("main", B4, count=count, memory=memory), family=FC_026)
+def test_fc_026_request_without_a_matching_template_is_denied(
+    count: int, memory: int, denial: str
+) -> None:
+    result = limits_after(container("main", B4, count=count, memory=memory), family=FC_026)
 
-    assert answer == denial
+    assert result == denial
 
 
 def test_fc_026_a_chip_takes_as_many_slices_as_its_memory_holds() -> None:
-    cluster = AscendCluster(registered(chip(word=B4, cores=100)), family=FC_026)
+    cluster = AscendCluster(registered_node(chip(chip_type=B4, cores=100)), family=FC_026)
     for number in range(4):
         cluster.schedule(pod(container("main", B4, count=1, memory=16384), name=f"p{number}"))
 
-    fifth = cluster.picks(pod(container("main", B4, count=1, memory=16384), name="fifth"))
+    fifth = cluster.placements(pod(container("main", B4, count=1, memory=16384), name="fifth"))
 
-    assert cluster.use("n1") == {"NPU-0": (4, 65536, 0)}
+    assert cluster.usage("n1") == {"NPU-0": (4, 65536, 0)}
     assert fifth == {"n1": "1/1 CardTimeSlicingExhausted"}
 
 
@@ -115,17 +118,17 @@ def test_fc_027_one_chip_of_a_module_is_raised_to_two() -> None:
 
 
 def test_fc_027_an_odd_number_of_chips_is_denied() -> None:
-    answer = limits_after(container("main", C, count=3), family=PAIRED)
+    result = limits_after(container("main", C, count=3), family=PAIRED)
 
-    assert answer == "Ascend910C device request must be 1 or 2*n, got 3"
+    assert result == "Ascend910C device request must be 1 or 2*n, got 3"
 
 
 @pytest.mark.parametrize(
     ("count", "possible"),
     [(2, [{"C0", "C1"}, {"C2", "C3"}]), (4, [{"C0", "C1", "C2", "C3"}])],
 )
-def test_fc_027_whole_modules_are_given(count: int, possible: list[set[str]]) -> None:
-    cluster = AscendCluster(registered(*modules("C", 4)), family=PAIRED)
+def test_fc_027_whole_modules_are_allocated(count: int, possible: list[set[str]]) -> None:
+    cluster = AscendCluster(registered_node(*modules("C", 4)), family=PAIRED)
 
     _, allocation = cluster.schedule(pod(container("main", C, count=count)))
 
@@ -134,16 +137,16 @@ def test_fc_027_whole_modules_are_given(count: int, possible: list[set[str]]) ->
 
 def test_fc_037_half_modules_are_never_mixed() -> None:
     cluster = AscendCluster(
-        registered(*modules("C", 6), name="n1"),
-        registered(*modules("D", 4), name="n2"),
+        registered_node(*modules("C", 6), name="n1"),
+        registered_node(*modules("D", 4), name="n2"),
         family=PAIRED,
     )
     for number, (node, device) in enumerate([("n1", 3), ("n1", 5), ("n2", 1), ("n2", 2)]):
         prefix = "C" if node == "n1" else "D"
         cluster.run(f"r{number}", node, C, f"{prefix}{device},{C},65536,0:;")
 
-    four = cluster.picks(pod(container("main", C, count=4), name="four"))
-    two = cluster.picks(pod(container("main", C, count=2), name="two"))
+    four = cluster.placements(pod(container("main", C, count=4), name="four"))
+    two = cluster.placements(pod(container("main", C, count=2), name="two"))
 
     assert isinstance(four["n1"], str)
     assert "2/4 AllocatedCardsInsufficientRequest" in four["n1"]
@@ -166,7 +169,7 @@ FC_031_PODS = {
 
 def several_families() -> ClassTables:
     """Return a cluster of three kinds of accelerator, as the planner sees it."""
-    known = build_families(None, PlacementPolicies())
+    families = build_families(None, PlacementPolicies())
     ledger = Ledger()
     for name, (key, device_id, memory_mib, model, mode) in FC_031_NODES.items():
         registration = (
@@ -178,16 +181,16 @@ def several_families() -> ClassTables:
             annotations={f"hami.io/{key}": registration},
             allocatable=(("cpu", from_int(8)), ("pods", from_int(10))),
         )
-        found = {each: family.inventory(node) for each, family in known.items()}
-        ledger.add_node(node, {k: v for k, v in found.items() if isinstance(v, Inventory)})
-    managed = frozenset(name for family in known.values() for name in family.resource_names())
-    return ClassTables(ledger, Framework(FrameworkConfig(ignored_resources=managed)), known)
+        inventories = {vendor: family.inventory(node) for vendor, family in families.items()}
+        ledger.add_node(node, {k: v for k, v in inventories.items() if isinstance(v, Inventory)})
+    managed = frozenset(name for family in families.values() for name in family.resource_names())
+    return ClassTables(ledger, Framework(FrameworkConfig(ignored_resources=managed)), families)
 
 
-def nodes_for(tables: ClassTables, wanted: Pod) -> list[str]:
+def nodes_for(tables: ClassTables, npu_pod: Pod) -> list[str]:
     for family in tables.families.values():
-        wanted = admitted(family, wanted)
-    pod_class = PodClassifier(tables.families).classify(wanted)
+        npu_pod = admitted(family, npu_pod)
+    pod_class = PodClassifier(tables.families).classify(npu_pod)
     rows = range(tables.ledger.count)
     return [
         tables.ledger.names[row]
@@ -197,19 +200,19 @@ def nodes_for(tables: ClassTables, wanted: Pod) -> list[str]:
 
 
 @pytest.mark.parametrize("order", list(permutations(FC_031_PODS)))
-def test_fc_031_families_do_not_get_in_each_others_way(order: tuple[str, ...]) -> None:
+def test_fc_031_device_families_do_not_interfere(order: tuple[str, ...]) -> None:
     tables = several_families()
 
-    found = {
+    nodes = {
         name: nodes_for(tables, pod(container(**FC_031_PODS[name]), name=name)) for name in order
     }
 
-    assert found == {"p3": ["b3"], "p4": ["b4"], "pg": ["g"]}
+    assert nodes == {"p3": ["b3"], "p4": ["b4"], "pg": ["g"]}
 
 
-def test_fc_031_what_others_wrote_is_not_ours() -> None:
-    theirs = pod(annotations={"hami.io/vgpu-devices-allocated": "GPU-a,NVIDIA,100,0:;"})
+def test_fc_031_allocations_of_other_families_are_ignored() -> None:
+    gpu_pod = pod(annotations={"hami.io/vgpu-devices-allocated": "GPU-a,NVIDIA,100,0:;"})
 
-    assert Ascend().decode(theirs) is None
-    ours = Ascend().decode(pod(annotations={allocated(C): f"C0,{C},65536,0:;"}))
-    assert isinstance(ours, Allocation)
+    assert Ascend().decode(gpu_pod) is None
+    allocation = Ascend().decode(pod(annotations={allocated(C): f"C0,{C},65536,0:;"}))
+    assert isinstance(allocation, Allocation)

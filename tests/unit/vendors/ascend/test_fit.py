@@ -16,7 +16,7 @@ from tests.support.builders.ascend import (
     place,
     pod,
     pod_request,
-    registered,
+    registered_node,
     view,
 )
 
@@ -24,7 +24,7 @@ C = "Ascend910C"
 Limits = dict[str, str | int]
 
 
-def test_t107_chips_of_one_network_are_given_together() -> None:
+def test_t107_chips_of_one_network_are_allocated_together() -> None:
     node = view(*chips("a", "b", "c", networks=[0, 1, 0]))
 
     assert place(pod(container(count=2)), node) == [["c", "a"]]
@@ -53,16 +53,16 @@ def test_t108_the_soft_split_needs_a_node_that_supports_it() -> None:
     ("indices", "expected"),
     [((0, 2), "0/2 AllocatedCardsInsufficientRequest"), ((0, 1, 2), [["c1", "c0"]])],
 )
-def test_t109_modules_are_given_whole(indices: tuple[int, ...], expected: object) -> None:
-    node = view(*(chip(f"c{index}", word=C, index=index) for index in indices))
+def test_t109_modules_are_allocated_whole(indices: tuple[int, ...], expected: object) -> None:
+    node = view(*(chip(f"c{index}", chip_type=C, index=index) for index in indices))
 
     assert place(pod(container("main", C, count=2)), node) == expected
 
 
-def test_a_module_with_a_busy_chip_tells_why() -> None:
+def test_rejection_of_a_module_names_its_busy_chip_reason() -> None:
     node = view(
-        chip("c0", word=C, slots=1),
-        chip("c1", word=C, slots=1, index=1),
+        chip("c0", chip_type=C, slots=1),
+        chip("c1", chip_type=C, slots=1, index=1),
         uses=[DeviceUsage(), DeviceUsage(slots=1, memory_mib=65536)],
     )
 
@@ -72,7 +72,7 @@ def test_a_module_with_a_busy_chip_tells_why() -> None:
 
 
 @pytest.mark.parametrize(
-    ("use", "limits", "reason"),
+    ("usage", "limits", "reason"),
     [
         (DeviceUsage(slots=4), {"count": 1, "memory": 16384}, "CardTimeSlicingExhausted"),
         (
@@ -88,14 +88,14 @@ def test_a_module_with_a_busy_chip_tells_why() -> None:
         ),
     ],
 )
-def test_a_chip_is_refused_for_the_first_check_that_fails(
-    use: DeviceUsage, limits: Limits, reason: str
+def test_chip_is_rejected_for_the_first_failed_check(
+    usage: DeviceUsage, limits: Limits, reason: str
 ) -> None:
-    assert place(pod(container(**limits)), view(chip(), uses=[use])) == f"1/1 {reason}"
+    assert place(pod(container(**limits)), view(chip(), uses=[usage])) == f"1/1 {reason}"
 
 
 @pytest.mark.parametrize(
-    ("use", "cores", "expected"),
+    ("usage", "cores", "expected"),
     [
         (DeviceUsage(slots=1, cores=60), 40, [["NPU-0"]]),
         (DeviceUsage(slots=1, cores=60), 41, "1/1 CardInsufficientCore"),
@@ -105,32 +105,32 @@ def test_a_chip_is_refused_for_the_first_check_that_fails(
     ],
 )
 def test_a_chip_counts_as_100_cores_under_the_soft_split(
-    use: DeviceUsage, cores: int, expected: object
+    usage: DeviceUsage, cores: int, expected: object
 ) -> None:
-    node = view(chip(mode="hami-core"), uses=[use])
+    node = view(chip(mode="hami-core"), uses=[usage])
 
     assert place(pod(container(count=1, memory=10, core=cores), annotations=SOFT), node) == expected
 
 
-def test_unhealthy_and_unwanted_chips_are_not_given() -> None:
+def test_unhealthy_and_excluded_chips_are_not_allocated() -> None:
     node = view(chip("a", is_healthy=False), chip("b", index=1), chip("c", index=2))
-    notes = {"hami.io/no-use-Ascend910B3-uuid": "c"}
+    annotations = {"hami.io/no-use-Ascend910B3-uuid": "c"}
 
-    assert place(pod(container(count=1), annotations=notes), node) == [["b"]]
-    assert place(pod(container(count=2), annotations=notes), node) == (
+    assert place(pod(container(count=1), annotations=annotations), node) == [["b"]]
+    assert place(pod(container(count=2), annotations=annotations), node) == (
         "1/3 AllocatedCardsInsufficientRequest, 1/3 CardNotHealth, 1/3 CardUuidMismatch"
     )
 
 
-def test_a_mutex_wants_chips_that_nobody_uses() -> None:
+def test_mutex_policy_requires_idle_chips() -> None:
     node = view(chip(), uses=[DeviceUsage(slots=1, memory_mib=16384)])
-    alone = pod(container(count=1, memory=16384), annotations={DEVICE_POLICY: "mutex"})
+    exclusive = pod(container(count=1, memory=16384), annotations={DEVICE_POLICY: "mutex"})
 
-    assert place(alone, node) == "1/1 ExclusiveDeviceAllocateConflict"
+    assert place(exclusive, node) == "1/1 ExclusiveDeviceAllocateConflict"
 
 
 def test_other_chips_are_no_candidates_but_longer_names_are() -> None:
-    longer = view(chip("b41", word="Ascend910B4-1", memory_mib=65536))
+    longer = view(chip("b41", chip_type="Ascend910B4-1", memory_mib=65536))
 
     assert place(pod(container("main", "Ascend910B3", count=1)), longer) == "NodeInsufficientDevice"
     assert place(pod(container("main", "Ascend910B4", count=1)), longer) == [["b41"]]
@@ -140,17 +140,17 @@ def test_grants_name_the_template_unless_split_softly() -> None:
     hard = pod(container(count=1, memory=10000))
     soft = pod(container(count=1, memory=16384), annotations=SOFT)
 
-    answers = [
-        FAMILY.place(pod_request(wanted), view(chip(mode="hami-core"))) for wanted in (hard, soft)
+    results = [
+        FAMILY.place(pod_request(npu_pod), view(chip(mode="hami-core"))) for npu_pod in (hard, soft)
     ]
 
     assert [
-        answer.containers[0][0].profile for answer in answers if isinstance(answer, Allocation)
+        result.containers[0][0].profile for result in results if isinstance(result, Allocation)
     ] == ["vir05_1c_16g", ""]
 
 
 def test_app_containers_see_each_other_and_init_containers_do_not() -> None:
-    cluster = AscendCluster(registered(chip()))
+    cluster = AscendCluster(registered_node(chip()))
     half = {"count": 1, "memory": 32768}
     three = pod(
         container("a", **half), container("b", **half), init=[container("i", count=1)], name="three"
@@ -159,25 +159,25 @@ def test_app_containers_see_each_other_and_init_containers_do_not() -> None:
     _, allocation = cluster.schedule(three)
 
     assert ids(allocation) == [["NPU-0"]] * 3
-    assert cluster.use("n1") == {"NPU-0": (2, 65536, 0)}
-    assert cluster.picks(pod(container(**half), name="late")) == {
+    assert cluster.usage("n1") == {"NPU-0": (2, 65536, 0)}
+    assert cluster.placements(pod(container(**half), name="late")) == {
         "n1": "1/1 CardInsufficientMemory"
     }
 
 
 def test_a_container_gets_several_kinds_of_chip() -> None:
-    node = registered(chip("b"), chip("p", word="Ascend310P", memory_mib=21527))
+    node = registered_node(chip("b"), chip("p", chip_type="Ascend310P", memory_mib=21527))
     both = pod(container(**{"huawei.com/Ascend910B3": 1, "huawei.com/Ascend310P": 1}))
 
-    answer = AscendCluster(node).picks(both)
+    placements = AscendCluster(node).placements(both)
 
-    assert answer == {"n1": [["b", "p"]]}
+    assert placements == {"n1": [["b", "p"]]}
 
 
 def test_soft_and_hard_pods_share_a_chip_that_supports_both() -> None:
-    cluster = AscendCluster(registered(chip(), annotations=SOFT_NODE))
+    cluster = AscendCluster(registered_node(chip(), annotations=SOFT_NODE))
     cluster.schedule(pod(container(count=1, memory=16384), name="hard"))
 
     cluster.schedule(pod(container(count=1, memory=1000, core=50), annotations=SOFT, name="soft"))
 
-    assert cluster.use("n1") == {"NPU-0": (2, 17384, 50)}
+    assert cluster.usage("n1") == {"NPU-0": (2, 17384, 50)}

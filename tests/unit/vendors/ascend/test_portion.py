@@ -8,33 +8,33 @@ FAMILY = Ascend()
 
 
 def test_whole_chips_are_taken_whole() -> None:
-    wanted = pod_request(pod(container(count=2)))
+    request = pod_request(pod(container(count=2)))
 
-    assert FAMILY.portion(wanted, chip(memory_mib=65536)) == DevicePortion(
+    assert FAMILY.portion(request, chip(memory_mib=65536)) == DevicePortion(
         count=2, memory_mib=65536
     )
 
 
-def test_a_part_of_a_chip_is_what_admission_made_of_it() -> None:
-    wanted = pod_request(pod(container(count=1, memory=10_000)))
+def test_partial_chip_is_rounded_up_to_its_template() -> None:
+    request = pod_request(pod(container(count=1, memory=10_000)))
 
-    assert FAMILY.portion(wanted, chip()) == DevicePortion(count=1, memory_mib=16_384)
-
-
-def test_chips_of_another_kind_give_nothing() -> None:
-    wanted = pod_request(pod(container(count=1)))
-
-    assert FAMILY.portion(wanted, chip(word="Ascend310P")) is None
+    assert FAMILY.portion(request, chip()) == DevicePortion(count=1, memory_mib=16_384)
 
 
-def test_a_broken_chip_gives_nothing() -> None:
+def test_chip_of_another_type_has_no_portion() -> None:
+    request = pod_request(pod(container(count=1)))
+
+    assert FAMILY.portion(request, chip(chip_type="Ascend310P")) is None
+
+
+def test_unhealthy_chip_has_no_portion() -> None:
     assert FAMILY.portion(pod_request(pod(container(count=1))), chip(is_healthy=False)) is None
 
 
 def test_cores_of_the_soft_split_are_left_out() -> None:
-    wanted = pod_request(pod(container(count=1, memory=8192, core=30), annotations=SOFT))
+    request = pod_request(pod(container(count=1, memory=8192, core=30), annotations=SOFT))
 
-    found = FAMILY.portion(wanted, chip())
+    portion = FAMILY.portion(request, chip())
 
-    assert found is not None
-    assert found.cores == 0
+    assert portion is not None
+    assert portion.cores == 0

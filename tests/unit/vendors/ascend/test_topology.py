@@ -27,7 +27,7 @@ def test_equal_networks_come_in_the_order_of_their_numbers() -> None:
     assert nearest(devices, [3, 2, 1, 0], 3) == [3, 1, 2]
 
 
-def test_closeness_is_the_part_in_the_most_frequent_network() -> None:
+def test_closeness_is_the_fraction_in_the_most_frequent_network() -> None:
     assert closeness([1, 1, 1, 2]) == 0.75
     assert closeness([1]) == 1
 

@@ -36,11 +36,11 @@ def test_defaults_are_filled_in(limits: Limits, added: Limits) -> None:
 
 @pytest.mark.parametrize("value", [150, -1, "100001m"])
 def test_a_percentage_outside_0_to_100_is_denied(value: str | int) -> None:
-    answer = limits_after({"pct": value})
+    rejection = limits_after({"pct": value})
 
-    assert isinstance(answer, Rejection)
-    assert answer.text.startswith("invalid nvidia.com/gpumem-percentage value ")
-    assert answer.text.endswith("in container main: must be an integer between 0 and 100")
+    assert isinstance(rejection, Rejection)
+    assert rejection.text.startswith("invalid nvidia.com/gpumem-percentage value ")
+    assert rejection.text.endswith("in container main: must be an integer between 0 and 100")
 
 
 def test_requests_mirror_what_is_added() -> None:

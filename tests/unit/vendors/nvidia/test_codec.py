@@ -18,32 +18,32 @@ from tests.support.builders.nvidia import (
     inventory,
     pod,
     pod_request,
-    registered,
+    registered_node,
     view,
 )
 
 
 def read(node: Node) -> Inventory:
-    found = FAMILY.inventory(node)
-    assert isinstance(found, Inventory), found
-    return found
+    result = FAMILY.inventory(node)
+    assert isinstance(result, Inventory), result
+    return result
 
 
 def decoded(allocated: str, *containers: str, init: int = 0, is_init_done: bool = False) -> object:
     """Return the IDs per container; only containers given as `gpu` request cards."""
-    made = [
+    specs = [
         container(f"c{i}", gpu=1) if kind == "gpu" else container(f"c{i}")
         for i, kind in enumerate(containers)
     ]
-    running = pod(*made[init:], init=made[:init], annotations={ALLOCATED: allocated})
-    answer = FAMILY.decode(structs.replace(running, is_init_done=is_init_done))
-    return ids(answer) if isinstance(answer, Allocation) else answer
+    running = pod(*specs[init:], init=specs[:init], annotations={ALLOCATED: allocated})
+    result = FAMILY.decode(structs.replace(running, is_init_done=is_init_done))
+    return ids(result) if isinstance(result, Allocation) else result
 
 
 def test_a_node_registers_its_cards() -> None:
     devices = cards("GPU-a", "GPU-b")
 
-    assert read(registered(devices)) == inventory(*devices)
+    assert read(registered_node(devices)) == inventory(*devices)
 
 
 @pytest.mark.parametrize("annotations", [{}, {REGISTER: "[]"}, {REGISTER: "null"}])
@@ -64,23 +64,23 @@ def test_a_node_without_cards_has_no_inventory(annotations: dict[str, str]) -> N
         ),
     ],
 )
-def test_t131_a_malformed_registration_is_a_refusal(annotations: dict[str, str], text: str) -> None:
-    refusal = FAMILY.inventory(Node(name="n", annotations=annotations))
+def test_t131_malformed_registration_is_rejected(annotations: dict[str, str], text: str) -> None:
+    rejection = FAMILY.inventory(Node(name="n", annotations=annotations))
 
-    assert isinstance(refusal, Rejection)
-    assert refusal.rule == "NVIDIA"
-    assert refusal.text == f"device registration malformed: {text}"
-    assert refusal.is_unresolvable
+    assert isinstance(rejection, Rejection)
+    assert rejection.rule == "NVIDIA"
+    assert rejection.text == f"device registration malformed: {text}"
+    assert rejection.is_unresolvable
 
 
 def test_cordoned_cards_are_marked() -> None:
-    node = registered(cards("a", "b", "c"), **{"hami.io/device-cordon": " b ,, c,"})
+    node = registered_node(cards("a", "b", "c"), **{"hami.io/device-cordon": " b ,, c,"})
 
     assert [device.is_cordoned for device in read(node).devices] == [False, True, True]
 
 
 def test_pair_scores_become_links_of_the_first_card_with_that_id() -> None:
-    node = registered(
+    node = registered_node(
         cards("a", "a", "b"), **{PAIR_SCORES: '[{"uuid":"a","score":{"b":7}},{"uuid":"z"}]'}
     )
 
@@ -88,15 +88,15 @@ def test_pair_scores_become_links_of_the_first_card_with_that_id() -> None:
 
 
 def test_both_annotations_are_written_alike() -> None:
-    answer = FAMILY.place(
+    allocation = FAMILY.place(
         pod_request(pod(container("s"), container("m", gpu=2, mem=3000, cores=30))),
         view(*cards("a", "b")),
     )
-    assert isinstance(answer, Allocation)
+    assert isinstance(allocation, Allocation)
 
-    written = FAMILY.encode(answer)
+    annotations = FAMILY.encode(allocation)
 
-    assert written == {
+    assert annotations == {
         TO_ALLOCATE: ";b,NVIDIA,3000,30:a,NVIDIA,3000,30:;",
         ALLOCATED: ";b,NVIDIA,3000,30:a,NVIDIA,3000,30:;",
     }
@@ -114,7 +114,7 @@ def test_both_annotations_are_written_alike() -> None:
         ("", ("-",), [[]]),
     ],
 )
-def test_short_lists_are_dealt_to_the_containers_that_ask(
+def test_short_lists_are_assigned_to_the_containers_that_request_cards(
     allocated: str, containers: tuple[str, ...], expected: list[list[str]]
 ) -> None:
     assert decoded(allocated, *containers) == expected
@@ -134,13 +134,13 @@ def test_ended_init_containers_hold_nothing() -> None:
     assert decoded(allocated, "gpu", "gpu", init=1, is_init_done=True) == [[], ["B"]]
 
 
-def test_a_pod_without_an_allocation_holds_nothing_that_is_known() -> None:
+def test_pod_without_allocation_annotations_decodes_to_none() -> None:
     assert FAMILY.decode(pod(container(gpu=1))) is None
 
 
 def test_unknown_cards_are_left_out_of_the_charge() -> None:
-    held = pod(container(gpu=1), annotations={ALLOCATED: "gone,NVIDIA,5,5:a,NVIDIA,7,7:;"})
-    allocation = FAMILY.decode(held)
+    running = pod(container(gpu=1), annotations={ALLOCATED: "gone,NVIDIA,5,5:a,NVIDIA,7,7:;"})
+    allocation = FAMILY.decode(running)
     assert isinstance(allocation, Allocation)
 
     (share,) = FAMILY.shares(allocation, inventory(*cards("a")))

@@ -20,15 +20,15 @@ from tests.support.builders.nvidia import (
 Limits = dict[str, str | int]
 
 
-def detail(limits: Limits, devices: list[Device], notes: dict[str, str] | None = None) -> str:
-    wish = pod_request(pod(container(**limits), annotations=notes))
-    answer = FAMILY.place(wish, view(*devices))
-    assert isinstance(answer, Rejection)
-    return FAMILY.detail(wish, inventory(*devices), answer)
+def detail(limits: Limits, devices: list[Device], annotations: dict[str, str] | None = None) -> str:
+    request = pod_request(pod(container(**limits), annotations=annotations))
+    rejection = FAMILY.place(request, view(*devices))
+    assert isinstance(rejection, Rejection)
+    return FAMILY.detail(request, inventory(*devices), rejection)
 
 
 @pytest.mark.parametrize(
-    ("limits", "notes", "text"),
+    ("limits", "annotations", "text"),
     [
         ({"gpu": 1, "mem": 12000}, {}, "12000 MiB requested, 11441 MiB per card"),
         ({"gpu": 9, "mem": 1}, {}, "9 cards requested, 2 on the node"),
@@ -44,13 +44,13 @@ def detail(limits: Limits, devices: list[Device], notes: dict[str, str] | None =
          "card GPU-a, GPU-b excluded; the node has GPU-a, GPU-b"),
     ],
 )  # fmt: skip
-def test_what_was_asked_stands_beside_what_there_is(
-    limits: Limits, notes: dict[str, str], text: str
+def test_detail_compares_the_request_with_the_node(
+    limits: Limits, annotations: dict[str, str], text: str
 ) -> None:
-    assert detail(limits, cards("GPU-a", "GPU-b", memory_mib=11441), notes) == text
+    assert detail(limits, cards("GPU-a", "GPU-b", memory_mib=11441), annotations) == text
 
 
-def test_cards_of_several_sizes_are_named_as_a_span() -> None:
+def test_mixed_card_sizes_are_shown_as_a_range() -> None:
     devices = [card("a", memory_mib=8192), card("b", memory_mib=11441)]
 
     assert (
@@ -59,17 +59,17 @@ def test_cards_of_several_sizes_are_named_as_a_span() -> None:
     )
 
 
-def test_too_few_cores_are_told() -> None:
+def test_detail_reports_insufficient_cores() -> None:
     assert detail({"gpu": 1, "mem": 1, "cores": 60}, [card(cores=50)]) == (
         "60 cores requested, 50 per card"
     )
 
 
-def test_sick_and_cordoned_cards_are_named() -> None:
-    sick = structs.replace(card("a"), is_healthy=False)
+def test_unhealthy_and_cordoned_cards_are_named() -> None:
+    unhealthy = structs.replace(card("a"), is_healthy=False)
     cordoned = structs.replace(card("b"), is_cordoned=True)
 
-    text = detail({"gpu": 1, "mem": 1}, [sick, cordoned])
+    text = detail({"gpu": 1, "mem": 1}, [unhealthy, cordoned])
 
     assert text == "unhealthy: a; cordoned: b"
 
@@ -84,31 +84,29 @@ def test_sick_and_cordoned_cards_are_named() -> None:
         ),
     ],
 )
-def test_memory_that_others_hold_is_told_apart_from_memory_that_is_not_there(
-    limits: Limits, text: str
-) -> None:
-    wish = pod_request(pod(container(**limits)))
-    answer = FAMILY.place(wish, view((card(), used(1, 24000))))
-    assert isinstance(answer, Rejection)
+def test_detail_distinguishes_used_memory_from_small_cards(limits: Limits, text: str) -> None:
+    request = pod_request(pod(container(**limits)))
+    rejection = FAMILY.place(request, view((card(), used(1, 24000))))
+    assert isinstance(rejection, Rejection)
 
-    assert FAMILY.detail(wish, inventory(card()), answer) == text
+    assert FAMILY.detail(request, inventory(card()), rejection) == text
 
 
-def test_taken_slots_and_cores_are_told() -> None:
-    wish = pod_request(pod(container(gpu=1, mem=1, cores=60)))
-    full = FAMILY.place(wish, view((card(), used(10))))
-    busy = FAMILY.place(wish, view((card(), used(1, 0, 50))))
+def test_detail_reports_exhausted_slots_and_cores() -> None:
+    request = pod_request(pod(container(gpu=1, mem=1, cores=60)))
+    full = FAMILY.place(request, view((card(), used(10))))
+    busy = FAMILY.place(request, view((card(), used(1, 0, 50))))
     assert isinstance(full, Rejection)
     assert isinstance(busy, Rejection)
 
-    assert FAMILY.detail(wish, inventory(card()), full) == "10 containers may share a card"
-    assert FAMILY.detail(wish, inventory(card()), busy) == (
+    assert FAMILY.detail(request, inventory(card()), full) == "10 containers may share a card"
+    assert FAMILY.detail(request, inventory(card()), busy) == (
         "60 cores requested, not enough free of 100 per card"
     )
 
 
-def test_a_refusal_that_explains_itself_is_left_alone() -> None:
-    wish = pod_request(pod(container(gpu=1)))
-    refusal = Rejection(rule="NVIDIA", reasons=("x",), detail="because")
+def test_existing_rejection_detail_is_preserved() -> None:
+    request = pod_request(pod(container(gpu=1)))
+    rejection = Rejection(rule="NVIDIA", reasons=("x",), detail="because")
 
-    assert FAMILY.detail(wish, inventory(card()), refusal) == "because"
+    assert FAMILY.detail(request, inventory(card()), rejection) == "because"

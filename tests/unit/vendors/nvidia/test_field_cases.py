@@ -21,36 +21,36 @@ from tests.support.builders.nvidia import (
     mig_card,
     pod,
     pod_request,
-    registered,
+    registered_node,
 )
 from tests.support.harness.device_cluster import VGPU_NODE, admitted
 from tests.support.harness.quotas import GPUCORES, GPUMEM, TEAM, QuotaCluster
 
 
-def test_fc_001_a_second_container_goes_to_the_card_that_still_has_room() -> None:
-    cluster = NvidiaCluster(registered(cards("GPU-a", "GPU-b", memory_mib=10240)))
+def test_fc_001_second_container_goes_to_the_card_with_free_memory() -> None:
+    cluster = NvidiaCluster(registered_node(cards("GPU-a", "GPU-b", memory_mib=10240)))
     duo = pod(container("trainer", gpu=1, mem=10240), container("helper", gpu=1, mem=1024))
 
     _, allocation = cluster.schedule(duo)
 
     (trainer,), (helper,) = ids(allocation)
     assert trainer != helper
-    assert sorted(mib for _, mib, _ in cluster.use("n1").values()) == [1024, 10240]
+    assert sorted(mib for _, mib, _ in cluster.usage("n1").values()) == [1024, 10240]
 
 
 def test_fc_002_positions_survive_containers_without_cards() -> None:
-    cluster = NvidiaCluster(registered([card(memory_mib=15360)]))
+    cluster = NvidiaCluster(registered_node([card(memory_mib=15360)]))
     mixed = pod(container("c1", gpu=1, pct=50), container("c2"), container("c3", gpu=1, mem=2000))
 
     _, allocation = cluster.schedule(mixed)
 
     assert FAMILY.encode(allocation)[ALLOCATED] == "GPU-a,NVIDIA,7680,0:;;GPU-a,NVIDIA,2000,0:;"
-    assert cluster.use("n1") == {"GPU-a": (2, 9680, 0)}
+    assert cluster.usage("n1") == {"GPU-a": (2, 9680, 0)}
 
 
-def test_fc_002_the_older_placeholder_is_no_card() -> None:
-    written = {ALLOCATED: ",,0,0:;GPU-a,NVIDIA,1000,0:;,,0,0:;"}
-    running = pod(container("a"), container("b"), container("c"), annotations=written)
+def test_fc_002_legacy_placeholder_is_not_a_card() -> None:
+    annotations = {ALLOCATED: ",,0,0:;GPU-a,NVIDIA,1000,0:;,,0,0:;"}
+    running = pod(container("a"), container("b"), container("c"), annotations=annotations)
 
     allocation = FAMILY.decode(running)
 
@@ -64,33 +64,35 @@ def test_fc_003_init_and_app_containers_cost_the_larger_of_both() -> None:
         container("app", gpu=1, mem=20480), init=[container("warm", gpu=1, mem=30720)], name="etl"
     )
     late = pod(container(gpu=1, mem=15000), name="late")
-    cluster = NvidiaCluster(registered([card(memory_mib=40960)]))
+    cluster = NvidiaCluster(registered_node([card(memory_mib=40960)]))
 
     _, allocation = cluster.schedule(etl)
-    assert cluster.use("n1") == {"GPU-a": (1, 30720, 0)}
+    assert cluster.usage("n1") == {"GPU-a": (1, 30720, 0)}
     assert cluster.texts(late) == {"n1": "1/1 CardInsufficientMemory"}
 
     cluster.ledger.release(etl.uid)
-    notes = FAMILY.encode(allocation) | {VGPU_NODE: "n1"}
-    cluster.hold(structs.replace(admitted(Nvidia(), etl), annotations=notes, is_init_done=True))
+    annotations = FAMILY.encode(allocation) | {VGPU_NODE: "n1"}
+    cluster.hold(
+        structs.replace(admitted(Nvidia(), etl), annotations=annotations, is_init_done=True)
+    )
 
-    assert cluster.use("n1") == {"GPU-a": (1, 20480, 0)}
+    assert cluster.usage("n1") == {"GPU-a": (1, 20480, 0)}
     assert cluster.texts(late) == {"n1": "GPU-a,NVIDIA,15000,0:;"}
 
 
 def test_fc_004_every_container_that_runs_takes_a_slot() -> None:
-    cluster = NvidiaCluster(registered([card(slots=2, memory_mib=40960)]))
+    cluster = NvidiaCluster(registered_node([card(slots=2, memory_mib=40960)]))
     both = pod(container("a", gpu=1, mem=1000), container("b", gpu=1, mem=1000), name="both")
 
     cluster.schedule(both)
 
-    assert cluster.use("n1") == {"GPU-a": (2, 2000, 0)}
+    assert cluster.usage("n1") == {"GPU-a": (2, 2000, 0)}
     third = pod(container(gpu=1, mem=1000), name="third")
     assert cluster.texts(third) == {"n1": "1/1 CardTimeSlicingExhausted"}
 
 
 def test_fc_005_a_bare_count_means_whole_exclusive_cards() -> None:
-    cluster = NvidiaCluster(registered(cards("GPU-a", "GPU-b")))
+    cluster = NvidiaCluster(registered_node(cards("GPU-a", "GPU-b")))
     cluster.run("tiny", "n1", "GPU-b,NVIDIA,1,0:;")
     whole, two = pod(container(gpu=1)), pod(container(gpu=2))
 
@@ -100,15 +102,15 @@ def test_fc_005_a_bare_count_means_whole_exclusive_cards() -> None:
     limits = {name: str(quantity) for name, quantity in spec.containers[0].limits}
     assert limits == {"nvidia.com/gpu": "1", "nvidia.com/gpucores": "100"}
     assert cluster.texts(whole) == {"n1": "GPU-a,NVIDIA,24576,100:;"}
-    refused = cluster.texts(two)["n1"]
-    assert "1/2 CardInsufficientMemory" in refused
-    assert "101" not in refused + repr(pod_request(two))
+    reason = cluster.texts(two)["n1"]
+    assert "1/2 CardInsufficientMemory" in reason
+    assert "101" not in reason + repr(pod_request(two))
 
 
 def test_fc_006_all_cores_are_exclusive_in_both_directions() -> None:
     cluster = NvidiaCluster(
-        registered([card("GPU-a", memory_mib=16384)], name="n1"),
-        registered([card("GPU-b", memory_mib=16384)], name="n2"),
+        registered_node([card("GPU-a", memory_mib=16384)], name="n1"),
+        registered_node([card("GPU-b", memory_mib=16384)], name="n2"),
     )
     cluster.run("owner", "n1", "GPU-a,NVIDIA,1000,100:;")
     cluster.run("guest", "n2", "GPU-b,NVIDIA,1000,0:;")
@@ -120,10 +122,10 @@ def test_fc_006_all_cores_are_exclusive_in_both_directions() -> None:
     assert with_all["n2"] == "1/1 ExclusiveDeviceAllocateConflict"
 
 
-def test_fc_007_a_percentage_of_0_is_no_free_pass() -> None:
+def test_fc_007_percentage_of_0_requests_all_card_memory() -> None:
     cluster = NvidiaCluster(
-        registered([card("GPU-a", memory_mib=81920)], name="full"),
-        registered([card("GPU-b", memory_mib=81920)], name="empty"),
+        registered_node([card("GPU-a", memory_mib=81920)], name="full"),
+        registered_node([card("GPU-b", memory_mib=81920)], name="empty"),
     )
     cluster.run("big", "full", "GPU-a,NVIDIA,80000,0:;")
 
@@ -148,27 +150,25 @@ def test_fc_007_a_percentage_of_0_is_no_free_pass() -> None:
         ({"gpu": 1, "pct": "12.5"}, "nvidia.com/gpumem-percentage"),
     ],
 )
-def test_fc_008_a_quantity_that_makes_no_sense_is_refused(
-    limits: dict[str, str | int], resource: str
-) -> None:
-    refusal = FAMILY.ask(pod(container("suffix", **limits)))
+def test_fc_008_invalid_quantity_is_rejected(limits: dict[str, str | int], resource: str) -> None:
+    rejection = FAMILY.parse_pod_request(pod(container("suffix", **limits)))
 
-    assert isinstance(refusal, Rejection)
-    assert f"container suffix requests {resource}: " in refusal.text
-    assert refusal.is_unresolvable
+    assert isinstance(rejection, Rejection)
+    assert f"container suffix requests {resource}: " in rejection.text
+    assert rejection.is_unresolvable
 
 
 def test_fc_008_the_remedy_is_named() -> None:
-    refusal = FAMILY.ask(pod(container(gpu=1, mem="16Gi")))
+    rejection = FAMILY.parse_pod_request(pod(container(gpu=1, mem="16Gi")))
 
-    assert isinstance(refusal, Rejection)
-    assert refusal.detail == "the unit is MiB; use 16384"
+    assert isinstance(rejection, Rejection)
+    assert rejection.detail == "the unit is MiB; use 16384"
 
 
 def test_fc_009_allow_and_deny_lists_of_types_apply_together() -> None:
     cluster = NvidiaCluster(
-        registered([card("GPU-a", model="NVIDIA-NVIDIA A10")], name="n1"),
-        registered([card("GPU-b", model="NVIDIA-NVIDIA A100-SXM4-80GB")], name="n2"),
+        registered_node([card("GPU-a", model="NVIDIA-NVIDIA A10")], name="n1"),
+        registered_node([card("GPU-b", model="NVIDIA-NVIDIA A100-SXM4-80GB")], name="n2"),
     )
     use, avoid = {"nvidia.com/use-gputype": "A10"}, {"nvidia.com/nouse-gputype": "A100"}
 
@@ -180,7 +180,7 @@ def test_fc_009_allow_and_deny_lists_of_types_apply_together() -> None:
 
 
 @pytest.mark.parametrize(
-    ("notes", "count", "expected"),
+    ("annotations", "count", "expected"),
     [
         ({"nvidia.com/use-gpuuuid": "GPU-b"}, 1, {"GPU-b"}),
         ({"nvidia.com/use-gpuuuid": "GPU-a, GPU-b ,GPU-c"}, 2, {"GPU-b", "GPU-c"}),
@@ -189,18 +189,18 @@ def test_fc_009_allow_and_deny_lists_of_types_apply_together() -> None:
     ],
 )
 def test_fc_010_cards_are_pinned_by_exact_id(
-    notes: dict[str, str], count: int, expected: set[str]
+    annotations: dict[str, str], count: int, expected: set[str]
 ) -> None:
-    cluster = NvidiaCluster(registered(cards("GPU-a", "GPU-b", "GPU-c")))
+    cluster = NvidiaCluster(registered_node(cards("GPU-a", "GPU-b", "GPU-c")))
 
-    _, allocation = cluster.schedule(pod(container(gpu=count, mem=1000), annotations=notes))
+    _, allocation = cluster.schedule(pod(container(gpu=count, mem=1000), annotations=annotations))
 
     assert set(ids(allocation)[0]) == expected
     assert len(ids(allocation)[0]) == count
 
 
 def test_fc_010_a_list_shorter_than_the_count_counts_the_other_cards() -> None:
-    cluster = NvidiaCluster(registered(cards("GPU-a", "GPU-b", "GPU-c")))
+    cluster = NvidiaCluster(registered_node(cards("GPU-a", "GPU-b", "GPU-c")))
     short = pod(container(gpu=2, mem=1000), annotations={"nvidia.com/use-gpuuuid": "GPU-b"})
 
     assert "2/3 CardUuidMismatch" in cluster.texts(short)["n1"]
@@ -208,7 +208,7 @@ def test_fc_010_a_list_shorter_than_the_count_counts_the_other_cards() -> None:
 
 
 def test_fc_011_n_gpus_are_n_different_cards() -> None:
-    cluster = NvidiaCluster(registered([card()]))
+    cluster = NvidiaCluster(registered_node([card()]))
 
     assert cluster.texts(pod(container(gpu=9, mem=500))) == {"n1": "NodeInsufficientDevice"}
 
@@ -216,27 +216,29 @@ def test_fc_011_n_gpus_are_n_different_cards() -> None:
 @pytest.mark.parametrize(("policy", "expected"), [("spread", "GPU-3"), ("binpack", "GPU-0")])
 def test_fc_012_load_comes_before_numa(policy: str, expected: str) -> None:
     devices = cards("GPU-0", "GPU-1", "GPU-2", "GPU-3", memory_mib=40960, numa=[0, 0, 1, 1])
-    cluster = NvidiaCluster(registered(devices))
+    cluster = NvidiaCluster(registered_node(devices))
     cluster.run("r0", "n1", "GPU-0,NVIDIA,36000,80:;")
     cluster.run("r1", "n1", "GPU-1,NVIDIA,28000,60:;")
     cluster.run("r2", "n1", "GPU-2,NVIDIA,12000,20:;")
 
-    wanted = pod(container(gpu=1, mem=4000), annotations={DEVICE_POLICY: policy})
+    gpu_pod = pod(container(gpu=1, mem=4000), annotations={DEVICE_POLICY: policy})
 
-    assert cluster.texts(wanted) == {"n1": f"{expected},NVIDIA,4000,0:;"}
+    assert cluster.texts(gpu_pod) == {"n1": f"{expected},NVIDIA,4000,0:;"}
 
 
-@pytest.mark.parametrize(("notes", "node"), [({}, "nodeB"), ({NODE_POLICY: "spread"}, "nodeA")])
-def test_fc_013_the_node_policy_packs_unless_told_to_spread(
-    notes: dict[str, str], node: str
+@pytest.mark.parametrize(
+    ("annotations", "node"), [({}, "nodeB"), ({NODE_POLICY: "spread"}, "nodeA")]
+)
+def test_fc_013_node_policy_is_binpack_unless_annotated_spread(
+    annotations: dict[str, str], node: str
 ) -> None:
     cluster = NvidiaCluster(
-        registered(cards("A0", "A1", "A2", "A3"), name="nodeA"),
-        registered(cards("B0", "B1", "B2", "B3"), name="nodeB"),
+        registered_node(cards("A0", "A1", "A2", "A3"), name="nodeA"),
+        registered_node(cards("B0", "B1", "B2", "B3"), name="nodeB"),
     )
     cluster.run("r", "nodeB", "B0,NVIDIA,24576,100:;")
 
-    chosen, _ = cluster.schedule(pod(container(gpu=1), annotations=notes))
+    chosen, _ = cluster.schedule(pod(container(gpu=1), annotations=annotations))
 
     assert chosen == node
 
@@ -253,7 +255,7 @@ def test_fc_014_linked_pairs_stay_together(count: int, expected: set[str]) -> No
         card(device_id, index=index, links=links)
         for index, (device_id, links) in enumerate(pairs.items())
     ]
-    cluster = NvidiaCluster(registered(devices))
+    cluster = NvidiaCluster(registered_node(devices))
     cluster.run("r", "n1", "GPU-a,NVIDIA,24576,100:;")
 
     _, allocation = cluster.schedule(
@@ -264,25 +266,25 @@ def test_fc_014_linked_pairs_stay_together(count: int, expected: set[str]) -> No
 
 
 def test_fc_015_two_instances_may_come_from_one_mig_card() -> None:
-    cluster = NvidiaCluster(registered([mig_card()]))
-    wanted = pod(container(gpu=2, mem=4000), annotations={"nvidia.com/vgpu-mode": "mig"})
+    cluster = NvidiaCluster(registered_node([mig_card()]))
+    gpu_pod = pod(container(gpu=2, mem=4000), annotations={"nvidia.com/vgpu-mode": "mig"})
 
-    _, allocation = cluster.schedule(wanted)
+    _, allocation = cluster.schedule(gpu_pod)
 
     first, second = allocation.containers[0]
     assert (first.memory_mib, second.memory_mib) == (5120, 5120)
     assert first.mig_placement is not None
     assert second.mig_placement is not None
     assert not first.mig_placement.overlaps(second.mig_placement)
-    assert cluster.use("n1") == {"GPU-m": (2, 10240, 28)}
-    plain = NvidiaCluster(registered([card()]))
+    assert cluster.usage("n1") == {"GPU-m": (2, 10240, 28)}
+    plain = NvidiaCluster(registered_node([card()]))
     assert plain.texts(pod(container(gpu=2, mem=4000))) == {"n1": "NodeInsufficientDevice"}
 
 
 def test_fc_020_a_pod_that_fell_back_to_pending_holds_nothing() -> None:
-    written = {VGPU_NODE: "n1", ALLOCATED: "GPU-a,NVIDIA,24000,0:;"}
-    stale = pod(name="stale", annotations=written | {"hami.io/bind-phase": "failed"})
-    inflight = pod(name="inflight", annotations=written | {"hami.io/bind-phase": "allocating"})
+    annotations = {VGPU_NODE: "n1", ALLOCATED: "GPU-a,NVIDIA,24000,0:;"}
+    stale = pod(name="stale", annotations=annotations | {"hami.io/bind-phase": "failed"})
+    inflight = pod(name="inflight", annotations=annotations | {"hami.io/bind-phase": "allocating"})
 
     assert FAMILY.decode(stale) is None
     assert isinstance(FAMILY.decode(inflight), Allocation)
@@ -291,39 +293,39 @@ def test_fc_020_a_pod_that_fell_back_to_pending_holds_nothing() -> None:
 def test_fc_028_a_missing_health_flag_means_unhealthy() -> None:
     devices = cards("GPU-a", "GPU-b", numa=[0, 1])
     devices[1] = structs.replace(devices[1], is_healthy=False)
-    cluster = NvidiaCluster(registered(devices))
+    cluster = NvidiaCluster(registered_node(devices))
     two = pod(container(gpu=2, mem=1000))
 
-    refused = cluster.texts(two)["n1"]
+    reason = cluster.texts(two)["n1"]
 
-    assert "1/2 CardNotHealth" in refused
+    assert "1/2 CardNotHealth" in reason
     assert cluster.texts(pod(container(gpu=1, mem=1000))) == {"n1": "GPU-a,NVIDIA,1000,0:;"}
-    healed = NvidiaCluster(registered(cards("GPU-a", "GPU-b", numa=[0, 1])))
+    healed = NvidiaCluster(registered_node(cards("GPU-a", "GPU-b", numa=[0, 1])))
     assert set(ids(healed.schedule(two)[1])[0]) == {"GPU-a", "GPU-b"}
 
 
 def test_fc_029_numa_binding_takes_all_cards_from_one_socket_or_none() -> None:
     cluster = NvidiaCluster(
-        registered(cards("GPU-a", "GPU-b", "GPU-c", "GPU-d", numa=[0, 0, 1, 1]), name="n1"),
-        registered(cards("GPU-e", "GPU-f", numa=[0, 1]), name="n2"),
+        registered_node(cards("GPU-a", "GPU-b", "GPU-c", "GPU-d", numa=[0, 0, 1, 1]), name="n1"),
+        registered_node(cards("GPU-e", "GPU-f", numa=[0, 1]), name="n2"),
     )
     cluster.run("r", "n1", "GPU-b,NVIDIA,22528,0:;")
     bound = pod(container(gpu=2, mem=6000), annotations={"nvidia.com/numa-bind": "true"})
 
-    answers = cluster.answers(bound)
-    free = cluster.answers(pod(container(gpu=2, mem=6000)))
+    results = cluster.place_on_nodes(bound)
+    unbound = cluster.place_on_nodes(pod(container(gpu=2, mem=6000)))
 
-    assert isinstance(answers["n1"], Allocation)
-    assert set(ids(answers["n1"])[0]) == {"GPU-c", "GPU-d"}
-    assert isinstance(answers["n2"], Rejection)
-    assert "1/2 NumaNotFit" in answers["n2"].text
-    assert isinstance(free["n2"], Allocation)
+    assert isinstance(results["n1"], Allocation)
+    assert set(ids(results["n1"])[0]) == {"GPU-c", "GPU-d"}
+    assert isinstance(results["n2"], Rejection)
+    assert "1/2 NumaNotFit" in results["n2"].text
+    assert isinstance(unbound["n2"], Allocation)
 
 
 def test_fc_030_a_percentage_is_resolved_per_card() -> None:
     devices = cards(*(f"GPU-{index}" for index in range(8)), memory_mib=81920)
     devices[7] = structs.replace(devices[7], memory_mib=79000)
-    cluster = NvidiaCluster(registered(devices))
+    cluster = NvidiaCluster(registered_node(devices))
 
     _, allocation = cluster.schedule(pod(container(gpu=8, pct=100, cores=50)))
 
@@ -331,113 +333,117 @@ def test_fc_030_a_percentage_is_resolved_per_card() -> None:
     assert sizes == [79000] + [81920] * 7
 
 
-def test_fc_031_other_families_are_not_ours() -> None:
-    other = registered([card("GPU-a", memory_mib=15360)], name="g")
+def test_fc_031_other_device_families_are_ignored() -> None:
+    other = registered_node([card("GPU-a", memory_mib=15360)], name="g")
     npu = structs.replace(other, annotations={"hami.io/node-register-Ascend910B3": "[]"})
     npu_pod = pod(container(**{"huawei.com/Ascend910B3": 1}))
 
     assert FAMILY.inventory(npu) is None
-    assert FAMILY.ask(npu_pod) is None
-    assert isinstance(FAMILY.ask(pod(container(gpu=1, mem=1000, cores=10))), NvidiaPodRequest)
+    assert FAMILY.parse_pod_request(npu_pod) is None
+    assert isinstance(
+        FAMILY.parse_pod_request(pod(container(gpu=1, mem=1000, cores=10))), NvidiaPodRequest
+    )
 
 
 def test_fc_032_cards_that_disappear_in_use_free_nothing() -> None:
-    cluster = NvidiaCluster(registered(cards(*(f"GPU-{i}" for i in range(6)), memory_mib=81920)))
-    held = "".join(f"GPU-{index},NVIDIA,81920,100:" for index in range(8))
-    cluster.run("pod0", "n1", f"{held};")
+    cluster = NvidiaCluster(
+        registered_node(cards(*(f"GPU-{i}" for i in range(6)), memory_mib=81920))
+    )
+    allocated = "".join(f"GPU-{index},NVIDIA,81920,100:" for index in range(8))
+    cluster.run("pod0", "n1", f"{allocated};")
 
     text = cluster.texts(pod(container(gpu=6)))["n1"]
 
     assert text == "6/6 CardInsufficientMemory"
-    assert set(cluster.use("n1").values()) == {(1, 81920, 100)}
+    assert set(cluster.usage("n1").values()) == {(1, 81920, 100)}
 
 
 def test_fc_033_an_init_container_without_cards_shifts_nothing() -> None:
-    cluster = NvidiaCluster(registered([card(memory_mib=40000)]))
+    cluster = NvidiaCluster(registered_node([card(memory_mib=40000)]))
     apps = (container("a", gpu=1, pct=40), container("b", gpu=1, pct=40))
 
     cluster.schedule(pod(*apps, init=[container("prep")]))
 
-    assert cluster.use("n1") == {"GPU-a": (2, 32000, 0)}
+    assert cluster.usage("n1") == {"GPU-a": (2, 32000, 0)}
 
 
 def test_fc_034_mig_cards_count_once_under_the_topology_policy() -> None:
     devices = [mig_card(f"GPU-{index}", index=index) for index in range(8)]
-    cluster = NvidiaCluster(registered(devices))
-    notes = {"nvidia.com/vgpu-mode": "mig", DEVICE_POLICY: "topology-aware"}
+    cluster = NvidiaCluster(registered_node(devices))
+    annotations = {"nvidia.com/vgpu-mode": "mig", DEVICE_POLICY: "topology-aware"}
 
-    _, allocation = cluster.schedule(pod(container(gpu=4, mem=5000), annotations=notes))
+    _, allocation = cluster.schedule(pod(container(gpu=4, mem=5000), annotations=annotations))
 
     assert len(set(ids(allocation)[0])) == 4
 
 
 def test_fc_034_instances_of_one_card_serve_where_cards_are_few() -> None:
-    cluster = NvidiaCluster(registered([mig_card()]))
-    notes = {"nvidia.com/vgpu-mode": "mig", DEVICE_POLICY: "topology-aware"}
+    cluster = NvidiaCluster(registered_node([mig_card()]))
+    annotations = {"nvidia.com/vgpu-mode": "mig", DEVICE_POLICY: "topology-aware"}
 
-    _, allocation = cluster.schedule(pod(container(gpu=3, mem=5000), annotations=notes))
+    _, allocation = cluster.schedule(pod(container(gpu=3, mem=5000), annotations=annotations))
 
     assert ids(allocation) == [["GPU-m"] * 3]
 
 
-def test_fc_036_an_unreadable_allocation_is_a_refusal_that_points_to_it() -> None:
-    odd = pod(name="odd", annotations={VGPU_NODE: "n1", ALLOCATED: "GPU-a,NVIDIA,abc,0:;"})
+def test_fc_036_unreadable_allocation_is_rejected_with_its_pod_and_annotation() -> None:
+    malformed = pod(name="odd", annotations={VGPU_NODE: "n1", ALLOCATED: "GPU-a,NVIDIA,abc,0:;"})
 
-    refusal = FAMILY.decode(odd)
+    rejection = FAMILY.decode(malformed)
 
-    assert isinstance(refusal, Rejection)
-    assert refusal.text == (
+    assert isinstance(rejection, Rejection)
+    assert rejection.text == (
         "device allocation of pod team-a/odd unreadable: hami.io/vgpu-devices-allocated: "
         'invalid memory field: strconv.ParseInt: parsing "abc": invalid syntax'
     )
 
 
 @pytest.mark.parametrize(
-    ("limits", "answer"),
+    ("limits", "expected"),
     [
         ({"gpu": 1, "mem": 300, "cores": 40}, "GPU-k1,NVIDIA,300,40:;"),
         ({"gpu": 1, "mem": 12000}, "2/2 CardInsufficientMemory"),
     ],
 )
-def test_fc_038_a_template_answers_fit_or_unfit_and_keeps_its_state(
-    limits: dict[str, str | int], answer: str
+def test_fc_038_evaluating_a_template_does_not_change_its_state(
+    limits: dict[str, str | int], expected: str
 ) -> None:
-    cluster = NvidiaCluster(registered(cards("GPU-k0", "GPU-k1", memory_mib=11441)))
+    cluster = NvidiaCluster(registered_node(cards("GPU-k0", "GPU-k1", memory_mib=11441)))
 
-    answers = [cluster.texts(pod(container(**limits))) for _ in range(3)]
+    results = [cluster.texts(pod(container(**limits))) for _ in range(3)]
 
-    assert answers == [{"n1": answer}] * 3
-    assert set(cluster.use("n1").values()) == {(0, 0, 0)}
+    assert results == [{"n1": expected}] * 3
+    assert set(cluster.usage("n1").values()) == {(0, 0, 0)}
 
 
 def test_fc_042_pods_of_one_session_see_each_other() -> None:
-    session = NvidiaCluster(registered([card()]))
-    wanted = [pod(container(gpu=1, mem=10240), name=f"p{index}") for index in range(3)]
+    session = NvidiaCluster(registered_node([card()]))
+    pods = [pod(container(gpu=1, mem=10240), name=f"p{index}") for index in range(3)]
 
-    session.schedule(wanted[0])
-    session.schedule(wanted[1])
+    session.schedule(pods[0])
+    session.schedule(pods[1])
 
-    assert session.texts(wanted[2]) == {"n1": "1/1 CardInsufficientMemory"}
+    assert session.texts(pods[2]) == {"n1": "1/1 CardInsufficientMemory"}
 
 
 def test_a_registration_with_a_null_is_malformed_not_a_crash() -> None:
-    node = structs.replace(registered([]), annotations={REGISTER: json.dumps([None])})
+    node = structs.replace(registered_node([]), annotations={REGISTER: json.dumps([None])})
 
-    refusal = FAMILY.inventory(node)
+    rejection = FAMILY.inventory(node)
 
-    assert isinstance(refusal, Rejection)
-    assert refusal.text == (
+    assert isinstance(rejection, Rejection)
+    assert rejection.text == (
         "device registration malformed: hami.io/node-nvidia-register: [0] is null, not an object"
     )
 
 
 def test_fc_016_every_card_counts_for_the_quota() -> None:
     cluster = QuotaCluster(
-        [registered(cards("GPU-a", "GPU-b"))], {TEAM: {GPUMEM: 4096, GPUCORES: 50}}
+        [registered_node(cards("GPU-a", "GPU-b"))], {TEAM: {GPUMEM: 4096, GPUCORES: 50}}
     )
 
     node = cluster.place(pod(container(gpu=2, mem=2048, cores=20), name="p1"))
-    denied = cluster.denied(pod(container(gpu=1, mem=1), name="p2"))
+    denied = cluster.denial(pod(container(gpu=1, mem=1), name="p2"))
 
     assert node == "n1"
     assert cluster.used() == {GPUMEM: 4096, GPUCORES: 40}
@@ -446,12 +452,14 @@ def test_fc_016_every_card_counts_for_the_quota() -> None:
 
 
 def test_fc_017_whole_cards_and_parts_of_them_count_for_the_quota() -> None:
-    n1 = registered([card(memory_mib=40960)])
+    n1 = registered_node([card(memory_mib=40960)])
     cluster = QuotaCluster([n1], {TEAM: {GPUMEM: 25600}})
     whole, seventy = pod(container(gpu=1)), pod(container(gpu=1, pct=70))
     small = pod(container(gpu=1, mem=1000), name="small")
 
-    assert [cluster.place(each) for each in (whole, seventy)] == ["1/1 ResourceQuotaNotFit"] * 2
+    assert [cluster.place(gpu_pod) for gpu_pod in (whole, seventy)] == [
+        "1/1 ResourceQuotaNotFit"
+    ] * 2
     assert cluster.used() == {}
     assert cluster.place(small) == "n1"
     assert cluster.used() == {GPUMEM: 1000}
@@ -460,7 +468,7 @@ def test_fc_017_whole_cards_and_parts_of_them_count_for_the_quota() -> None:
 
 
 def test_fc_033_an_init_container_without_cards_changes_nothing_about_the_quota() -> None:
-    cluster = QuotaCluster([registered([card(memory_mib=40000)])], {TEAM: {GPUMEM: 24000}})
+    cluster = QuotaCluster([registered_node([card(memory_mib=40000)])], {TEAM: {GPUMEM: 24000}})
     both = (container("a", gpu=1, pct=40), container("b", gpu=1, pct=40))
 
     texts = [cluster.place(pod(*both, init=init)) for init in ([], [container("prep")])]

@@ -19,7 +19,7 @@ from tests.support.builders.nvidia import (
     place,
     pod,
     pod_request,
-    registered,
+    registered_node,
     used,
     view,
 )
@@ -47,17 +47,17 @@ def dev(
 def fitted(
     node: DeviceView,
     request: GpuRequest,
-    notes: dict[str, str] | None = None,
+    annotations: dict[str, str] | None = None,
 ) -> tuple[list[str], list[tuple[int, int]]] | str:
-    """Fit one request as it stands, without counting candidates first."""
-    wish = structs.replace(
-        pod_request(pod(container(gpu=1, mem=1), annotations=notes)), requests=(request,)
+    """Fit one request directly, without counting candidates first."""
+    parsed = structs.replace(
+        pod_request(pod(container(gpu=1, mem=1), annotations=annotations)), requests=(request,)
     )
-    trial = CardTrial(node, wish, kind=node.inventory)
-    answer = fit_cards(wish, request, trial)
-    if isinstance(answer, Rejection):
-        return answer.text
-    return [g.device_id for g in answer], [(g.memory_mib, g.cores) for g in answer]
+    trial = CardTrial(node, parsed, kind=node.inventory)
+    result = fit_cards(parsed, request, trial)
+    if isinstance(result, Rejection):
+        return result.text
+    return [g.device_id for g in result], [(g.memory_mib, g.cores) for g in result]
 
 
 def request(
@@ -67,7 +67,7 @@ def request(
 
 
 @pytest.mark.parametrize(
-    ("states", "wanted", "notes", "expected"),
+    ("states", "gpu_request", "annotations", "expected"),
     [
         pytest.param(
             [dev(memory=(0, 128)), dev("dev-1", memory=(0, 128))],
@@ -166,13 +166,13 @@ def request(
         ),
     ],
 )
-def test_cards_are_taken_or_refused_as_hami_does(
+def test_cards_are_allocated_or_rejected_as_in_hami(
     states: list[tuple[Device, DeviceUsage]],
-    wanted: GpuRequest,
-    notes: dict[str, str],
+    gpu_request: GpuRequest,
+    annotations: dict[str, str],
     expected: tuple[list[str], list[tuple[int, int]]] | str,
 ) -> None:
-    assert fitted(view(*states), wanted, notes) == expected
+    assert fitted(view(*states), gpu_request, annotations) == expected
 
 
 def test_a_card_with_an_unknown_mig_instance_counts_as_unhealthy() -> None:
@@ -189,12 +189,12 @@ def test_a_card_with_an_unknown_mig_instance_counts_as_unhealthy() -> None:
     ],
 )
 def test_cordoned_cards_take_nothing(cordon: str, expected: dict[str, str]) -> None:
-    node = registered(cards("dev-0", "dev-1"), **{"hami.io/device-cordon": cordon})
+    node = registered_node(cards("dev-0", "dev-1"), **{"hami.io/device-cordon": cordon})
 
     assert NvidiaCluster(node).texts(pod(container(gpu=1, mem=10))) == expected
 
 
-def test_more_cards_than_there_are_candidates_is_told_at_once() -> None:
+def test_more_cards_than_candidates_is_rejected_early() -> None:
     foreign = card("other", model="Tesla T4")
 
     assert place(pod(container(gpu=2, mem=1)), view(card(), foreign)) == "NodeInsufficientDevice"
@@ -230,13 +230,13 @@ def test_t33_spread_takes_the_lowest_score_whatever_its_numa_node() -> None:
 )
 def test_mutex_takes_idle_cards_only(count: int, expected: list[list[str]] | str) -> None:
     node = view((card("used"), used(1)), card("idle"))
-    wanted = pod(container(gpu=count, mem=1), annotations={DEVICE_POLICY: "mutex"})
+    gpu_pod = pod(container(gpu=count, mem=1), annotations={DEVICE_POLICY: "mutex"})
 
-    assert place(wanted, node) == expected
+    assert place(gpu_pod, node) == expected
 
 
 @pytest.mark.parametrize(
-    ("mode_wanted", "expected"),
+    ("mode", "expected"),
     [
         ("hami-core", [["GPU-a"]]),
         ("mig,hami-core", [["GPU-a"]]),
@@ -245,11 +245,11 @@ def test_mutex_takes_idle_cards_only(count: int, expected: list[list[str]] | str
     ],
 )
 def test_the_mode_annotation_has_to_contain_the_cards_mode(
-    mode_wanted: str, expected: list[list[str]] | str
+    mode: str, expected: list[list[str]] | str
 ) -> None:
-    wanted = pod(container(gpu=1, mem=1), annotations={"nvidia.com/vgpu-mode": mode_wanted})
+    gpu_pod = pod(container(gpu=1, mem=1), annotations={"nvidia.com/vgpu-mode": mode})
 
-    assert place(wanted, view(card())) == expected
+    assert place(gpu_pod, view(card())) == expected
 
 
 def test_t50_a_fresh_node_gives_its_last_cards_first() -> None:
@@ -265,17 +265,17 @@ def test_t51_spread_prefers_the_idle_card() -> None:
     assert place(pod(container(gpu=1, mem=1)), node) == [["uuid1"]]
 
 
-def test_t52_an_init_container_that_does_not_fit_refuses_the_pod() -> None:
+def test_t52_pod_is_rejected_if_an_init_container_does_not_fit() -> None:
     node = view((card("a", memory_mib=8000), used(1, 7500)), (card("b", memory_mib=500)))
-    wanted = pod(container(gpu=1, mem=100), init=[container("warm", gpu=1, mem=4000)])
+    gpu_pod = pod(container(gpu=1, mem=100), init=[container("warm", gpu=1, mem=4000)])
 
-    assert place(wanted, node) == "2/2 CardInsufficientMemory"
+    assert place(gpu_pod, node) == "2/2 CardInsufficientMemory"
 
 
 def test_t53_every_container_has_its_list() -> None:
-    wanted = pod(container("a"), container("b", gpu=1, mem=1), container("c"))
+    gpu_pod = pod(container("a"), container("b", gpu=1, mem=1), container("c"))
 
-    assert place(wanted, view(card("x"))) == [[], ["x"], []]
+    assert place(gpu_pod, view(card("x"))) == [[], ["x"], []]
 
 
 @pytest.mark.parametrize(
@@ -287,22 +287,22 @@ def test_t53_every_container_has_its_list() -> None:
         pytest.param("spread", "slot=1,core=1,memory=3", "a", id="T46 spread by memory"),
     ],
 )
-def test_weights_turn_the_order_of_cards(policy: str, weights: str, expected: str) -> None:
+def test_weights_change_the_order_of_cards(policy: str, weights: str, expected: str) -> None:
     # Cards of the bare type, so that the request counts in their scores.
     node = view(
         (card("a", memory_mib=100, model="NVIDIA"), used(1, 10, 90)),
         (card("b", memory_mib=100, model="NVIDIA"), used(7, 20, 10)),
     )
-    notes = {DEVICE_POLICY: policy, "hami.io/device-scoring-weights": weights}
+    annotations = {DEVICE_POLICY: policy, "hami.io/device-scoring-weights": weights}
 
-    assert place(pod(container(gpu=1, pct=40), annotations=notes), node) == [[expected]]
+    assert place(pod(container(gpu=1, pct=40), annotations=annotations), node) == [[expected]]
 
 
 def test_cards_with_one_id_are_charged_at_the_first_of_them() -> None:
     node = view(card("twin", memory_mib=10), card("twin", index=1, memory_mib=10))
-    wanted = pod(container("a", gpu=1, mem=6), container("b", gpu=1, mem=6))
+    gpu_pod = pod(container("a", gpu=1, mem=6), container("b", gpu=1, mem=6))
 
-    assert place(wanted, node) == [["twin"], ["twin"]]
+    assert place(gpu_pod, node) == [["twin"], ["twin"]]
 
 
 @pytest.mark.parametrize(
@@ -315,22 +315,26 @@ def test_cards_with_one_id_are_charged_at_the_first_of_them() -> None:
         ([dev(slots=(100, 100)), dev("dev-1", memory=(0, 10))], False),
     ],
 )
-def test_a_refusal_says_whether_emptying_the_node_could_help(
+def test_rejection_is_unresolvable_if_emptying_the_node_cannot_help(
     states: list[tuple[Device, DeviceUsage]], *, is_unresolvable: bool
 ) -> None:
-    answer = FAMILY.place(pod_request(pod(container(gpu=1, mem=512, cores=20))), view(*states))
+    rejection = FAMILY.place(pod_request(pod(container(gpu=1, mem=512, cores=20))), view(*states))
 
-    assert isinstance(answer, Rejection)
-    assert answer.is_unresolvable is is_unresolvable
+    assert isinstance(rejection, Rejection)
+    assert rejection.is_unresolvable is is_unresolvable
 
 
-def test_a_placement_knows_its_init_containers() -> None:
-    wish: NvidiaPodRequest = pod_request(pod(container(gpu=1), init=[container("i")]))
+def test_allocation_records_its_init_container_count() -> None:
+    parsed: NvidiaPodRequest = pod_request(pod(container(gpu=1), init=[container("i")]))
 
-    answer = FAMILY.place(wish, view(card()))
+    allocation = FAMILY.place(parsed, view(card()))
 
-    assert isinstance(answer, Allocation)
-    assert (answer.family, answer.init_count, len(answer.containers)) == ("NVIDIA", 1, 2)
+    assert isinstance(allocation, Allocation)
+    assert (allocation.family, allocation.init_count, len(allocation.containers)) == (
+        "NVIDIA",
+        1,
+        2,
+    )
 
 
 @pytest.mark.parametrize("annotations", [{}, {NUMA_BIND: "true"}])

@@ -28,14 +28,14 @@ def requesting(memory_mib, **others):
 def schedule(*pods):
     """Place pods in turn, charging each by its annotations; yield allocations or rejections."""
     node = view(CARD)
-    for each in pods:
-        placed = FAMILY.place(pod_request(each, family=FAMILY), node)
+    for gpu_pod in pods:
+        placed = FAMILY.place(pod_request(gpu_pod, family=FAMILY), node)
         if isinstance(placed, Rejection):
             yield placed.text
             continue
         annotations = FAMILY.encode(placed)
         assert annotations.keys() == {ALLOCATED, TO_ALLOCATE}
-        assert FAMILY.decode(replace(each, annotations=annotations)) == placed
+        assert FAMILY.decode(replace(gpu_pod, annotations=annotations)) == placed
         node = node.plus(FAMILY.shares(placed, node.inventory))
         yield annotations[ALLOCATED]
 
@@ -65,9 +65,9 @@ def test_a_container_gets_a_whole_card_or_several_instances():
 
 
 def test_an_app_container_keeps_the_geometry_of_an_init_container():
-    wanted = requesting(4000, init=[container("init", gpu=1, mem=8000)])
+    gpu_pod = requesting(4000, init=[container("init", gpu=1, mem=8000)])
 
-    assert list(schedule(wanted)) == ["GPU-m[1-3],NVIDIA,10240,28:;GPU-m[1-0],NVIDIA,5120,14:;"]
+    assert list(schedule(gpu_pod)) == ["GPU-m[1-3],NVIDIA,10240,28:;GPU-m[1-0],NVIDIA,5120,14:;"]
 
 
 @pytest.mark.parametrize(
@@ -81,11 +81,13 @@ def test_an_app_container_keeps_the_geometry_of_an_init_container():
 )
 def test_an_instance_that_does_not_match_its_card_closes_the_card(card, suffix):
     node = view(card)
-    held = FAMILY.decode(requesting(1, annotations={ALLOCATED: f"GPU-m{suffix},NVIDIA,5120,0:;"}))
+    allocation = FAMILY.decode(
+        requesting(1, annotations={ALLOCATED: f"GPU-m{suffix},NVIDIA,5120,0:;"})
+    )
 
-    node = node.plus(FAMILY.shares(held, node.inventory))
+    node = node.plus(FAMILY.shares(allocation, node.inventory))
 
-    assert node.uses[0].memory_mib == 5120
+    assert node.usages[0].memory_mib == 5120
     assert isinstance(FAMILY.place(pod_request(requesting(1), family=FAMILY), node), Rejection)
 
 

@@ -14,16 +14,16 @@ NVIDIA = Nvidia()
 POLICY = "hami.io/gpu-scheduler-policy"
 
 
-def filling(asked: Pod, *devices: Device) -> DeviceHeadroom:
-    """Return how one empty node with these cards is filled."""
+def headroom_of(gpu_pod: Pod, *devices: Device) -> DeviceHeadroom:
+    """Return the headroom of one empty node with these cards."""
     ledger = ledger_of([(node(), devices)])
-    ask = NVIDIA.ask(asked)
-    assert isinstance(ask, NvidiaPodRequest)
-    return NVIDIA.fill(ask, ledger.devices["NVIDIA"], np.array([0]))
+    request = NVIDIA.parse_pod_request(gpu_pod)
+    assert isinstance(request, NvidiaPodRequest)
+    return NVIDIA.headroom(request, ledger.devices["NVIDIA"], np.array([0]))
 
 
 @pytest.mark.parametrize(
-    ("asked", "count"),
+    ("gpu_pod", "count"),
     [
         (pod(gpu=1, gpumem=8000), 2 * 3),
         (pod(gpu=1, gpumem=1000), 2 * 10),
@@ -34,15 +34,15 @@ def filling(asked: Pod, *devices: Device) -> DeviceHeadroom:
         (pod(gpu=2, gpumem=8000, annotations={POLICY: "binpack"}), 3),
     ],
 )
-def test_memory_slots_and_cores_end_a_card(asked: Pod, count: int) -> None:
-    answer = filling(asked, *cards(2))
+def test_memory_slots_and_cores_limit_headroom(gpu_pod: Pod, count: int) -> None:
+    headroom = headroom_of(gpu_pod, *cards(2))
 
-    assert answer.is_known.tolist() == [True]
-    assert answer.counts.tolist() == [count]
+    assert headroom.is_known.tolist() == [True]
+    assert headroom.counts.tolist() == [count]
 
 
 @pytest.mark.parametrize(
-    ("asked", "devices"),
+    ("gpu_pod", "devices"),
     [
         (pod(gpu=1, gpumem=5000), (mig_card(),)),
         (pod(gpu=2, gpumem=8000, annotations={POLICY: "numa,spread"}), cards(3)),
@@ -55,33 +55,33 @@ def test_memory_slots_and_cores_end_a_card(asked: Pod, count: int) -> None:
     ],
     ids=["a MIG card", "a chain of policies", "the topology policy", "one id twice", "NUMA nodes"],
 )
-def test_what_depends_on_the_order_of_cards_is_left_open(
-    asked: Pod, devices: tuple[Device, ...]
+def test_headroom_that_depends_on_card_order_is_unknown(
+    gpu_pod: Pod, devices: tuple[Device, ...]
 ) -> None:
-    answer = filling(asked, *devices)
+    headroom = headroom_of(gpu_pod, *devices)
 
-    assert answer.is_known.tolist() == [False]
+    assert headroom.is_known.tolist() == [False]
 
 
-def test_the_columns_that_were_given_stay_as_they_are() -> None:
+def test_input_columns_are_not_modified() -> None:
     ledger = ledger_of([(node(), cards(2))])
     columns = ledger.devices["NVIDIA"]
-    ask = NVIDIA.ask(pod(gpu=1, gpumem=8000))
-    assert isinstance(ask, NvidiaPodRequest)
+    request = NVIDIA.parse_pod_request(pod(gpu=1, gpumem=8000))
+    assert isinstance(request, NvidiaPodRequest)
 
-    answer = NVIDIA.fill(ask, columns, np.array([0]))
+    headroom = NVIDIA.headroom(request, columns, np.array([0]))
 
     assert columns.memory_used[0].tolist() == [0, 0]
-    assert answer.after.memory_used[0].tolist() == [24000, 24000]
-    assert answer.after.slots_used[0].tolist() == [3, 3]
+    assert headroom.after.memory_used[0].tolist() == [24000, 24000]
+    assert headroom.after.slots_used[0].tolist() == [3, 3]
 
 
-def test_an_inventory_that_names_an_id_twice_is_known_for_it() -> None:
+def test_rows_with_duplicate_device_ids_are_flagged() -> None:
     ledger = ledger_of([(node(), cards(2)), (node(), (card(), card()))])
     columns = ledger.devices["NVIDIA"]
 
     columns.copy_row(1, 0)
 
-    assert columns.repeats[:2].tolist() == [True, True]
+    assert columns.has_duplicate_ids[:2].tolist() == [True, True]
     columns.set_row(0, Inventory("NVIDIA", cards(2)))
-    assert columns.repeats[:2].tolist() == [False, True]
+    assert columns.has_duplicate_ids[:2].tolist() == [False, True]

@@ -18,7 +18,7 @@ from tests.support.builders.nvidia import (
     container,
     mig_card,
     pod,
-    registered,
+    registered_node,
 )
 from tests.support.harness.device_cluster import VGPU_NODE
 
@@ -26,27 +26,27 @@ MIG_POD = {"nvidia.com/vgpu-mode": "mig"}
 Change = Callable[[dict[str, object]], dict[str, object]]
 
 
-def wanted(name: str, mem: int = 10000, count: int = 1) -> Pod:
+def mig_pod(name: str, mem: int = 10000, count: int = 1) -> Pod:
     return pod(container(gpu=count, mem=mem), annotations=MIG_POD, name=name)
 
 
-def stored(asking: Pod, notes: dict[str, str]) -> Pod:
-    """Return the pod as it stands once it was placed on the node."""
-    return pod(*asking.spec.containers, annotations=MIG_POD | notes | {VGPU_NODE: "n1"})
+def stored(pending: Pod, annotations: dict[str, str]) -> Pod:
+    """Return the pod as it is stored after placement on the node."""
+    return pod(*pending.spec.containers, annotations=MIG_POD | annotations | {VGPU_NODE: "n1"})
 
 
-def reserved(cluster: NvidiaCluster, asking: Pod) -> dict[str, str]:
-    """Place a pod on the node, and return what is written of it."""
-    _, allocation = cluster.schedule(asking)
+def reserve(cluster: NvidiaCluster, pending: Pod) -> dict[str, str]:
+    """Place a pod on the node and return its allocation annotations."""
+    _, allocation = cluster.schedule(pending)
     return FAMILY.encode(allocation)
 
 
-def realised(notes: dict[str, str], change: Change = lambda entry: entry) -> dict[str, str]:
+def realised(annotations: dict[str, str], change: Change = lambda entry: entry) -> dict[str, str]:
     """Return the annotations as the plugin leaves them once the instances exist."""
-    entries = json.loads(notes[MIG_ALLOCATIONS])
+    entries = json.loads(annotations[MIG_ALLOCATIONS])
     for number, entry in enumerate(entries):
         entry |= {"migUUID": f"MIG-{number}", "gpuInstanceID": number, "computeInstanceID": 0}
-    return notes | {
+    return annotations | {
         MIG_ALLOCATIONS: json.dumps([change(entry) for entry in entries]),
         TO_ALLOCATE: ";",
     }
@@ -55,48 +55,48 @@ def realised(notes: dict[str, str], change: Change = lambda entry: entry) -> dic
 def starts(cluster: NvidiaCluster) -> list[int]:
     view = cluster.ledger.view(0, "NVIDIA")
     assert view is not None
-    return sorted(place.start for use in view.uses for place in use.occupied)
+    return sorted(placement.start for usage in view.usages for placement in usage.occupied)
 
 
 def is_closed(cluster: NvidiaCluster) -> bool:
     view = cluster.ledger.view(0, "NVIDIA")
     assert view is not None
-    return any(use.opaque for use in view.uses)
+    return any(usage.opaque for usage in view.usages)
 
 
 @pytest.fixture
 def cluster() -> NvidiaCluster:
-    return NvidiaCluster(registered([mig_card()]))
+    return NvidiaCluster(registered_node([mig_card()]))
 
 
 def test_a_free_slot_is_reserved_by_the_placement(cluster: NvidiaCluster) -> None:
-    notes = reserved(cluster, wanted("first"))
+    annotations = reserve(cluster, mig_pod("first"))
 
-    (entry,) = mig.decode(notes[MIG_ALLOCATIONS])
+    (entry,) = mig.decode(annotations[MIG_ALLOCATIONS])
 
-    assert (entry.profile, entry.placement.start, entry.is_realised) == ("2g.10gb", 0, False)
+    assert (entry.profile, entry.placement.start, entry.is_created) == ("2g.10gb", 0, False)
     assert starts(cluster) == [0]
 
 
-def test_what_is_reserved_and_what_exists_counts_alike(cluster: NvidiaCluster) -> None:
-    first = wanted("first", count=2)
-    notes = reserved(cluster, first)
+def test_reserved_and_created_instances_are_charged_alike(cluster: NvidiaCluster) -> None:
+    first = mig_pod("first", count=2)
+    annotations = reserve(cluster, first)
     before = cluster.ledger.view(0, "NVIDIA")
 
     cluster.ledger.release(first.uid)
-    cluster.hold(stored(first, realised(notes)))
+    cluster.hold(stored(first, realised(annotations)))
 
     assert cluster.ledger.view(0, "NVIDIA") == before
-    assert all(entry.is_realised for entry in mig.decode(realised(notes)[MIG_ALLOCATIONS]))
-    assert cluster.texts(wanted("next")) == {"n1": "GPU-m,NVIDIA,10240,28:;"}
+    assert all(entry.is_created for entry in mig.decode(realised(annotations)[MIG_ALLOCATIONS]))
+    assert cluster.texts(mig_pod("next")) == {"n1": "GPU-m,NVIDIA,10240,28:;"}
 
 
 def test_a_realised_instance_is_read_as_it_was_reserved(cluster: NvidiaCluster) -> None:
-    first = wanted("first")
-    notes = reserved(cluster, first)
+    first = mig_pod("first")
+    annotations = reserve(cluster, first)
 
     as_reserved, as_realised = (
-        FAMILY.decode(stored(first, each)) for each in (notes, realised(notes))
+        FAMILY.decode(stored(first, variant)) for variant in (annotations, realised(annotations))
     )
 
     assert isinstance(as_realised, Allocation)
@@ -104,16 +104,16 @@ def test_a_realised_instance_is_read_as_it_was_reserved(cluster: NvidiaCluster) 
 
 
 def test_an_instance_is_released_with_its_pod(cluster: NvidiaCluster) -> None:
-    first, second = wanted("first"), wanted("second")
-    reserved(cluster, first)
-    reserved(cluster, second)
+    first, second = mig_pod("first"), mig_pod("second")
+    reserve(cluster, first)
+    reserve(cluster, second)
     assert starts(cluster) == [0, 2]
 
     cluster.ledger.release(first.uid)
-    notes = reserved(cluster, wanted("third"))
+    annotations = reserve(cluster, mig_pod("third"))
 
     assert starts(cluster) == [0, 2]
-    assert json.loads(notes[MIG_ALLOCATIONS])[0]["placement"] == {"start": 0, "size": 2}
+    assert json.loads(annotations[MIG_ALLOCATIONS])[0]["placement"] == {"start": 0, "size": 2}
 
 
 def without(name: str) -> Change:
@@ -133,39 +133,39 @@ def without(name: str) -> Change:
 def test_t12_half_an_identity_closes_the_card_while_the_pod_holds_it(
     cluster: NvidiaCluster, change: Change
 ) -> None:
-    first = wanted("first")
-    notes = reserved(cluster, first)
+    first = mig_pod("first")
+    annotations = reserve(cluster, first)
     cluster.ledger.release(first.uid)
 
-    cluster.hold(stored(first, realised(notes, change)))
+    cluster.hold(stored(first, realised(annotations, change)))
 
     assert is_closed(cluster)
-    assert cluster.texts(wanted("next")) == {"n1": "1/1 CardNotHealth"}
+    assert cluster.texts(mig_pod("next")) == {"n1": "1/1 CardNotHealth"}
     cluster.ledger.release("uid-pod")
     assert not is_closed(cluster)
-    assert cluster.texts(wanted("next")) == {"n1": "GPU-m,NVIDIA,10240,28:;"}
+    assert cluster.texts(mig_pod("next")) == {"n1": "GPU-m,NVIDIA,10240,28:;"}
 
 
 def test_a_card_that_left_mig_mode_is_closed_for_what_is_still_reserved(
     cluster: NvidiaCluster,
 ) -> None:
-    first = wanted("first")
-    notes = reserved(cluster, first)
-    switched = NvidiaCluster(registered([card("GPU-m", memory_mib=40960)]))
+    first = mig_pod("first")
+    annotations = reserve(cluster, first)
+    switched = NvidiaCluster(registered_node([card("GPU-m", memory_mib=40960)]))
 
-    switched.hold(stored(first, realised(notes)))
+    switched.hold(stored(first, realised(annotations)))
 
     assert is_closed(switched)
-    answer = switched.answers(pod(container(gpu=1, mem=1000), name="next"))["n1"]
-    assert isinstance(answer, Rejection)
-    assert answer.text == "1/1 CardNotHealth"
+    rejection = switched.place_on_nodes(pod(container(gpu=1, mem=1000), name="next"))["n1"]
+    assert isinstance(rejection, Rejection)
+    assert rejection.text == "1/1 CardNotHealth"
 
 
-def test_the_whole_card_is_cut_into_as_many_instances_as_it_has_slots(
+def test_card_is_partitioned_into_as_many_instances_as_it_has_slots(
     cluster: NvidiaCluster,
 ) -> None:
     for number in range(7):
-        reserved(cluster, wanted(f"p{number}", mem=5000))
+        reserve(cluster, mig_pod(f"p{number}", mem=5000))
 
     assert starts(cluster) == list(range(7))
-    assert cluster.texts(wanted("eighth", mem=5000)) == {"n1": "1/1 CardTimeSlicingExhausted"}
+    assert cluster.texts(mig_pod("eighth", mem=5000)) == {"n1": "1/1 CardTimeSlicingExhausted"}

@@ -8,9 +8,9 @@ FAMILY = Nvidia()
 
 
 def portion(annotations: dict[str, str] | None = None, **amounts: int) -> DevicePortion | None:
-    ask = FAMILY.ask(pod(annotations=annotations, **amounts))  # type: ignore[arg-type]  # names of amounts
-    assert isinstance(ask, NvidiaPodRequest)
-    return FAMILY.portion(ask, card(memory=24_000, model="NVIDIA-A10"))
+    request = FAMILY.parse_pod_request(pod(annotations=annotations, **amounts))  # type: ignore[arg-type]  # names of amounts
+    assert isinstance(request, NvidiaPodRequest)
+    return FAMILY.portion(request, card(memory=24_000, model="NVIDIA-A10"))
 
 
 def test_memory_and_cores_are_of_each_card() -> None:
@@ -19,20 +19,20 @@ def test_memory_and_cores_are_of_each_card() -> None:
     )
 
 
-def test_whole_cards_are_asked_for_where_nothing_is_said() -> None:
+def test_memory_defaults_to_the_whole_card() -> None:
     assert portion(gpu=1) == DevicePortion(count=1, memory_mib=24_000)
 
 
-def test_a_card_of_another_type_gives_nothing() -> None:
+def test_card_of_another_type_has_no_portion() -> None:
     assert portion({"nvidia.com/use-gputype": "H100"}, gpu=1) is None
 
 
-def test_a_broken_card_gives_nothing() -> None:
-    ask = FAMILY.ask(pod(gpu=1))
-    assert isinstance(ask, NvidiaPodRequest)
+def test_unhealthy_card_has_no_portion() -> None:
+    request = FAMILY.parse_pod_request(pod(gpu=1))
+    assert isinstance(request, NvidiaPodRequest)
 
-    assert FAMILY.portion(ask, card(is_healthy=False)) is None
+    assert FAMILY.portion(request, card(is_healthy=False)) is None
 
 
-def test_ids_play_no_part() -> None:
+def test_id_annotations_are_ignored() -> None:
     assert portion({"nvidia.com/use-gpuuuid": "GPU-9"}, gpu=1) is not None

@@ -17,7 +17,7 @@ from tests.support.builders.nvidia import (
     mig_card,
     pod,
     pod_request,
-    registered,
+    registered_node,
     view,
 )
 from tests.support.harness.quotas import GPUCORES, GPUMEM, TEAM, QuotaCluster
@@ -26,9 +26,9 @@ LIMIT = GpuAllowance(memory_mib=2048)
 Mib = tuple[str, int]
 
 
-def grants(*each: Mib) -> tuple[DeviceGrant, ...]:
+def grants(*pairs: Mib) -> tuple[DeviceGrant, ...]:
     return tuple(
-        DeviceGrant(device_id=name, type="NVIDIA", memory_mib=mib, cores=0) for name, mib in each
+        DeviceGrant(device_id=name, type="NVIDIA", memory_mib=mib, cores=0) for name, mib in pairs
     )
 
 
@@ -51,18 +51,18 @@ def grants(*each: Mib) -> tuple[DeviceGrant, ...]:
         pytest.param(1, 1, [[("gpu-0", 2100)]], [("gpu-1", 100)], False, id="T40g"),
     ],
 )
-def test_what_containers_hold_is_summed_up_as_it_is_charged(
+def test_tracker_sums_container_grants_as_they_are_charged(
     init: int, app: int, allocated: list[list[Mib]], picked: list[Mib], *, fits: bool
 ) -> None:
-    asking = [container(f"c{index}", gpu=1, mem=1) for index in range(init + app)]
-    bound = PodQuotaTracker(pod_request(pod(*asking[init:], init=asking[:init])), LIMIT)
-    for each in allocated:
-        bound.note(grants(*each))
+    containers = [container(f"c{index}", gpu=1, mem=1) for index in range(init + app)]
+    tracker = PodQuotaTracker(pod_request(pod(*containers[init:], init=containers[:init])), LIMIT)
+    for pairs in allocated:
+        tracker.record(grants(*pairs))
 
-    assert bound.allows(grants(*picked)) is fits
+    assert tracker.allows(grants(*picked)) is fits
 
 
-FOUR = registered(
+FOUR_CARD_NODE = registered_node(
     [
         card(f"GPU-{index}", index=index, memory_mib=mib)
         for index, mib in enumerate((2000, 8000, 4000, 6000))
@@ -72,7 +72,7 @@ FOUR = registered(
 
 
 @pytest.mark.parametrize(
-    ("wanted", "cores", "memory", "expected"),
+    ("limits", "cores", "memory", "expected"),
     [
         pytest.param({"gpu": 2, "mem": 2000, "cores": 100}, 200, 4000, "node1", id="T65"),
         pytest.param(
@@ -86,16 +86,16 @@ FOUR = registered(
         pytest.param({"gpu": 1}, 100, 1500, "4/4 ResourceQuotaNotFit", id="T68"),
     ],
 )
-def test_a_filter_keeps_to_the_quota(
-    wanted: dict[str, int], cores: int, memory: int, expected: str
+def test_filter_respects_the_quota(
+    limits: dict[str, int], cores: int, memory: int, expected: str
 ) -> None:
-    cluster = QuotaCluster([FOUR], {TEAM: {GPUCORES: cores, GPUMEM: memory}})
+    cluster = QuotaCluster([FOUR_CARD_NODE], {TEAM: {GPUCORES: cores, GPUMEM: memory}})
 
-    assert cluster.place(pod(container(**wanted))) == expected
+    assert cluster.place(pod(container(**limits))) == expected
 
 
 def test_a_whole_card_is_taken_where_the_quota_covers_it() -> None:
-    cluster = QuotaCluster([FOUR], {TEAM: {GPUMEM: 2000}})
+    cluster = QuotaCluster([FOUR_CARD_NODE], {TEAM: {GPUMEM: 2000}})
 
     cluster.place(pod(container(gpu=1)))
 
@@ -103,7 +103,7 @@ def test_a_whole_card_is_taken_where_the_quota_covers_it() -> None:
 
 
 @pytest.mark.parametrize(
-    ("wanted", "is_denied"),
+    ("gpu_pod", "is_denied"),
     [
         pytest.param(pod(container(gpu=1, mem=100)), False, id="T96 small"),
         pytest.param(pod(container(gpu=1, mem=1024)), True, id="T96 large"),
@@ -127,37 +127,41 @@ def test_a_whole_card_is_taken_where_the_quota_covers_it() -> None:
         pytest.param(pod(container()), False, id="no card"),
     ],
 )
-def test_admission_holds_what_is_stated_against_the_quota(wanted: Pod, *, is_denied: bool) -> None:
-    cluster = QuotaCluster([FOUR], {TEAM: {GPUMEM: 2000}})
+def test_admission_checks_declared_requests_against_the_quota(
+    gpu_pod: Pod, *, is_denied: bool
+) -> None:
+    cluster = QuotaCluster([FOUR_CARD_NODE], {TEAM: {GPUMEM: 2000}})
     assert cluster.place(pod(container(gpu=1, mem=1000), name="there")) == "node1"
 
-    found = cluster.denied(wanted)
+    denial = cluster.denial(gpu_pod)
 
-    assert (found is not None) is is_denied
-    if found is not None:
-        assert found.text == "exceeding resource quota"
-        assert found.detail.endswith("requested, 1000 of 2000 used")
+    assert (denial is not None) is is_denied
+    if denial is not None:
+        assert denial.text == "exceeding resource quota"
+        assert denial.detail.endswith("requested, 1000 of 2000 used")
 
 
 def test_t70_an_init_container_that_has_ended_counts_no_longer() -> None:
-    written = {ALLOCATED: "GPU-0,NVIDIA,20000,10:;GPU-0,NVIDIA,10000,5:;"}
-    running = pod(container("app"), init=[container("init")], annotations=written)
+    annotations = {ALLOCATED: "GPU-0,NVIDIA,20000,10:;GPU-0,NVIDIA,10000,5:;"}
+    running = pod(container("app"), init=[container("init")], annotations=annotations)
 
-    held = [FAMILY.decode(structs.replace(running, is_init_done=done)) for done in (False, True)]
+    allocations = [
+        FAMILY.decode(structs.replace(running, is_init_done=done)) for done in (False, True)
+    ]
 
-    assert [FAMILY.charges(each) for each in held if isinstance(each, Allocation)] == [
+    assert [FAMILY.charges(item) for item in allocations if isinstance(item, Allocation)] == [
         ((GPUMEM, 20000), (GPUCORES, 10)),
         ((GPUMEM, 10000), (GPUCORES, 5)),
     ]
 
 
-def test_limits_of_memory_are_in_the_unit_of_users() -> None:
+def test_memory_quota_is_in_the_unit_of_pod_requests() -> None:
     family = Nvidia(NvidiaConfig(memory_factor=2))
 
-    wanted = pod_request(pod(container(gpu=1, mem=500)), family=family)
+    request = pod_request(pod(container(gpu=1, mem=500)), family=family)
 
     assert family.quota_factors() == {GPUMEM: 2, GPUCORES: 1}
-    assert family.most(wanted, QuotaCluster([FOUR]).ledger.devices["NVIDIA"]) == (
+    assert family.max_charges(request, QuotaCluster([FOUR_CARD_NODE]).ledger.devices["NVIDIA"]) == (
         (GPUMEM, 1000),
         (GPUCORES, 0),
     )
@@ -165,60 +169,60 @@ def test_limits_of_memory_are_in_the_unit_of_users() -> None:
 
 def test_resources_without_a_name_have_no_quota() -> None:
     family = Nvidia(NvidiaConfig(memory_name="", cores_name="x.com/cores"))
-    held = Allocation(family="NVIDIA", containers=(grants(("GPU-a", 5)),))
+    allocation = Allocation(family="NVIDIA", containers=(grants(("GPU-a", 5)),))
 
     assert family.quota_factors() == {"x.com/cores": 1}
-    assert family.charges(held) == (("x.com/cores", 0),)
+    assert family.charges(allocation) == (("x.com/cores", 0),)
 
 
-def test_an_instance_counts_for_what_it_is_cut_to() -> None:
-    cluster = QuotaCluster([registered([mig_card()])], {TEAM: {GPUMEM: 6000}})
+def test_mig_instance_is_charged_at_its_profile_size() -> None:
+    cluster = QuotaCluster([registered_node([mig_card()])], {TEAM: {GPUMEM: 6000}})
 
     assert cluster.place(pod(container(gpu=1, mem=1000), name="one")) == "n1"
     assert cluster.used() == {GPUMEM: 5120, GPUCORES: 14}
     assert cluster.place(pod(container(gpu=1, mem=1000), name="two")) == "1/1 ResourceQuotaNotFit"
 
 
-def test_an_ask_that_is_covered_whatever_it_gets_is_not_bound() -> None:
-    cluster = QuotaCluster([FOUR], {TEAM: {GPUMEM: 8000, GPUCORES: 100}})
+def test_request_is_capped_only_if_it_could_exceed_the_quota() -> None:
+    cluster = QuotaCluster([FOUR_CARD_NODE], {TEAM: {GPUMEM: 8000, GPUCORES: 100}})
 
-    whole, two = (cluster.classified(pod(container(gpu=count))) for count in (1, 2))
+    whole, two = (cluster.classify(pod(container(gpu=count))) for count in (1, 2))
 
-    assert cluster.tables.asks_of(whole) == whole.asks
-    (bound,) = cluster.tables.asks_of(two)
-    assert isinstance(bound, NvidiaPodRequest)
-    assert bound.allowance == GpuAllowance(memory_mib=8000, cores=100)
+    assert cluster.tables.capped_requests(whole) == whole.device_requests
+    (capped,) = cluster.tables.capped_requests(two)
+    assert isinstance(capped, NvidiaPodRequest)
+    assert capped.allowance == GpuAllowance(memory_mib=8000, cores=100)
 
 
-def test_what_is_less_than_one_card_takes_is_as_good_as_nothing() -> None:
-    wanted = pod_request(pod(container(gpu=1, mem=1000, cores=30)))
+def test_quota_below_the_charge_of_one_card_is_normalized_to_exhausted() -> None:
+    request = pod_request(pod(container(gpu=1, mem=1000, cores=30)))
 
-    short = [FAMILY.within(wanted, {GPUMEM: left, GPUCORES: 29}) for left in (0, 10, 999)]
+    capped = [FAMILY.with_quota(request, {GPUMEM: free, GPUCORES: 29}) for free in (0, 10, 999)]
 
-    assert short == [structs.replace(wanted, allowance=GpuAllowance(memory_mib=-1, cores=-1))] * 3
+    assert capped == [structs.replace(request, allowance=GpuAllowance(memory_mib=-1, cores=-1))] * 3
 
 
 def test_init_containers_of_one_card_do_not_add_up() -> None:
-    one = registered([card()])
-    wanted = pod(container(gpu=1, mem=1000), init=[container("i", gpu=1, mem=4000)])
+    node = registered_node([card()])
+    gpu_pod = pod(container(gpu=1, mem=1000), init=[container("i", gpu=1, mem=4000)])
 
-    fitting = QuotaCluster([one], {TEAM: {GPUMEM: 4000}})
-    tight = QuotaCluster([one], {TEAM: {GPUMEM: 3999}})
+    fitting = QuotaCluster([node], {TEAM: {GPUMEM: 4000}})
+    tight = QuotaCluster([node], {TEAM: {GPUMEM: 3999}})
 
-    assert fitting.place(wanted) == "n1"
+    assert fitting.place(gpu_pod) == "n1"
     assert fitting.used() == {GPUMEM: 4000}
-    assert tight.place(wanted) == "1/1 ResourceQuotaNotFit"
+    assert tight.place(gpu_pod) == "1/1 ResourceQuotaNotFit"
 
 
-def test_a_quota_that_is_overdrawn_refuses_even_who_asks_nothing_of_it() -> None:
-    cluster = QuotaCluster([registered(cards("GPU-a", "GPU-b"))], {TEAM: {GPUCORES: 50}})
-    cluster.ledger.quotas.stand(TEAM, ((GPUCORES, 60),))
+def test_overdrawn_quota_rejects_pods_that_do_not_request_the_resource() -> None:
+    cluster = QuotaCluster([registered_node(cards("GPU-a", "GPU-b"))], {TEAM: {GPUCORES: 50}})
+    cluster.ledger.quotas.add_on_unknown_node(TEAM, ((GPUCORES, 60),))
 
     assert cluster.place(pod(container(gpu=1, mem=1000))) == "2/2 ResourceQuotaNotFit"
 
 
 def test_without_quotas_nothing_is_counted() -> None:
-    cluster = QuotaCluster([FOUR])
+    cluster = QuotaCluster([FOUR_CARD_NODE])
 
     assert cluster.place(pod(container(gpu=2, mem=1000))) == "node1"
     assert cluster.ledger.quotas.counts() == {}
@@ -227,9 +231,9 @@ def test_without_quotas_nothing_is_counted() -> None:
     )
 
 
-def test_a_limit_of_0_lets_through_who_takes_nothing() -> None:
+def test_zero_limit_allows_pods_that_do_not_request_the_resource() -> None:
     quotas = QuotaTracker({TEAM: {GPUCORES: 0}})
-    cluster = QuotaCluster([registered([card()])], quotas.limits)
+    cluster = QuotaCluster([registered_node([card()])], quotas.limits)
 
     assert cluster.place(pod(container(gpu=1, mem=1, cores=1))) == "1/1 ResourceQuotaNotFit"
     assert cluster.place(pod(container(gpu=1, mem=1), name="free")) == "n1"

@@ -14,16 +14,16 @@ from tools.replay.hami import DIFFERENCES, ScenarioReport, load, replay
 from tools.replay.hami_families import Json
 
 FOLDER = Path(__file__).parents[3] / "recorded" / "hami"
-SHARES = 8
-EQUAL_LEAST = 1_050
-"""Steps that a share has to answer equally; an eighth falls under a listed difference."""
-MIXED_LEAST = 230
+SHARDS = 8
+REPRODUCED_MIN = 1_050
+"""Steps that a shard must reproduce; an eighth falls under a listed difference."""
+MIXED_REPRODUCED_MIN = 230
 """Of clusters with several families: most steps are about those that are not built yet."""
 
 
 def configs() -> dict[str, str]:
-    found: dict[str, str] = json.loads((FOLDER / "configs.json").read_text())
-    return found
+    by_name: dict[str, str] = json.loads((FOLDER / "configs.json").read_text())
+    return by_name
 
 
 @pytest.fixture(scope="module")
@@ -31,48 +31,48 @@ def recording() -> list[Json]:
     return load(FOLDER / "nvidia.jsonl.gz")
 
 
-def hold(reports: list[ScenarioReport], *, least: int) -> None:
-    """Hold reports to the rules of every replay."""
+def check_reports(reports: list[ScenarioReport], *, minimum: int) -> None:
+    """Assert what must be true of every replay."""
     assert [text for report in reports for text in report.differences] == []
-    assert [text for report in reports for text in report.unlike] == []
+    assert [text for report in reports for text in report.table_mismatches] == []
     skipped = sum((report.skipped for report in reports), Counter[str]())
     assert set(skipped) <= {difference.name for difference in DIFFERENCES}
     assert "after a skip" not in skipped
-    assert sum(report.reproduced for report in reports) >= least
+    assert sum(report.reproduced for report in reports) >= minimum
 
 
-@pytest.mark.parametrize("share", range(SHARES))
-def test_we_answer_as_hami_did(recording: list[Json], share: int) -> None:
-    reports = [replay(scenario, configs()) for scenario in recording[share::SHARES]]
+@pytest.mark.parametrize("shard", range(SHARDS))
+def test_replay_reproduces_hami_decisions(recording: list[Json], shard: int) -> None:
+    reports = [replay(scenario, configs()) for scenario in recording[shard::SHARDS]]
 
-    hold(reports, least=EQUAL_LEAST)
+    check_reports(reports, minimum=REPRODUCED_MIN)
 
 
 @pytest.mark.parametrize("is_strict", [False, True])
-def test_we_answer_as_hami_did_where_there_are_several_families(*, is_strict: bool) -> None:
+def test_replay_reproduces_hami_decisions_with_several_families(*, is_strict: bool) -> None:
     scenarios = load(FOLDER / "mixed.jsonl.gz")
 
     reports = [replay(scenario, configs(), is_strict=is_strict) for scenario in scenarios]
 
-    hold(reports, least=MIXED_LEAST)
+    check_reports(reports, minimum=MIXED_REPRODUCED_MIN)
 
 
-def test_strictly_we_answer_as_hami_did(recording: list[Json]) -> None:
-    topology = [each for each in recording if each["id"].startswith(("nvidia-mig", "nvidia-topo"))]
+def test_replay_reproduces_hami_decisions_in_strict_mode(recording: list[Json]) -> None:
+    topology = [item for item in recording if item["id"].startswith(("nvidia-mig", "nvidia-topo"))]
 
     reports = [replay(scenario, configs(), is_strict=True) for scenario in topology]
 
-    hold(reports, least=670)
+    check_reports(reports, minimum=670)
 
 
 def test_a_step_with_several_outcomes_charges_the_quota_once(recording):
-    scenario = deepcopy(next(each for each in recording if each["id"] == "nvidia-exclusive-022"))
+    scenario = deepcopy(next(item for item in recording if item["id"] == "nvidia-exclusive-022"))
     scenario["quotas"] = [
         {"namespace": "default", "name": "tight", "hard": {"limits.nvidia.com/gpucores": "1"}}
     ]
     first, second = scenario["steps"][0]["outcomes"]
-    for each in (first, second):
-        each["outcome"]["quota"]["default"]["nvidia.com/gpucores"]["limit"] = 1
+    for variant in (first, second):
+        variant["outcome"]["quota"]["default"]["nvidia.com/gpucores"]["limit"] = 1
 
     report = replay(scenario, configs())
 

@@ -6,45 +6,47 @@ from springtide.vendors.nvidia import Nvidia, config_from
 from tests.support.builders.records import pod
 
 
-def wishes(who: Pod, **config: object) -> dict[str, int]:
+def reducible(gpu_pod: Pod, **config: object) -> dict[str, int]:
     """Return the amounts by resource."""
-    found = Nvidia(config_from({"nvidia": config})).wishes(who)
-    return {each.resource.removeprefix("nvidia.com/"): each.asked for each in found}
+    requests = Nvidia(config_from({"nvidia": config})).reducible_requests(gpu_pod)
+    return {request.resource.removeprefix("nvidia.com/"): request.requested for request in requests}
 
 
-def test_memory_cores_and_cards_are_wishes() -> None:
-    found = wishes(pod(gpu=2, gpumem=500, gpucores=30))
+def test_memory_cores_and_card_count_are_reducible() -> None:
+    amounts = reducible(pod(gpu=2, gpumem=500, gpucores=30))
 
-    assert found == {"gpumem": 500, "gpucores": 30, "gpu": 2}
-
-
-def test_a_bare_number_of_cards_wishes_for_all_of_their_memory() -> None:
-    found = wishes(pod(gpu=1, gpucores=100))
-
-    assert found == {"gpumem-percentage": 100, "gpucores": 100, "gpu": 1}
+    assert amounts == {"gpumem": 500, "gpucores": 30, "gpu": 2}
 
 
-def test_a_part_of_the_memory_is_a_wish() -> None:
-    found = wishes(pod(gpu=1, others={"nvidia.com/gpumem-percentage": 40}))
+def test_bare_card_count_requests_all_card_memory() -> None:
+    amounts = reducible(pod(gpu=1, gpucores=100))
 
-    assert found == {"gpumem-percentage": 40, "gpu": 1}
-
-
-def test_the_defaults_of_the_configuration_are_wishes() -> None:
-    found = wishes(pod(gpu=1), defaultMemory=700, defaultCores=5)
-
-    assert found == {"gpumem": 700, "gpucores": 5, "gpu": 1}
+    assert amounts == {"gpumem-percentage": 100, "gpucores": 100, "gpu": 1}
 
 
-def test_a_pod_without_cards_wishes_for_nothing() -> None:
-    assert wishes(pod(cpu=1)) == {}
+def test_memory_percentage_is_reducible() -> None:
+    amounts = reducible(pod(gpu=1, others={"nvidia.com/gpumem-percentage": 40}))
+
+    assert amounts == {"gpumem-percentage": 40, "gpu": 1}
 
 
-def test_memory_is_told_in_the_unit_of_the_cards() -> None:
+def test_configured_defaults_are_reducible() -> None:
+    amounts = reducible(pod(gpu=1), defaultMemory=700, defaultCores=5)
+
+    assert amounts == {"gpumem": 700, "gpucores": 5, "gpu": 1}
+
+
+def test_pod_without_cards_has_no_reducible_requests() -> None:
+    assert reducible(pod(cpu=1)) == {}
+
+
+def test_memory_request_carries_the_memory_factor() -> None:
     family = Nvidia(config_from({"nvidia": {"memoryFactor": 2}}))
 
     (memory,) = (
-        each for each in family.wishes(pod(gpu=1, gpumem=5)) if each.kind is ReducibleKind.MEMORY
+        request
+        for request in family.reducible_requests(pod(gpu=1, gpumem=5))
+        if request.kind is ReducibleKind.MEMORY
     )
 
-    assert (memory.asked, memory.factor) == (5, 2)
+    assert (memory.requested, memory.factor) == (5, 2)

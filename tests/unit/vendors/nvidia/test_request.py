@@ -11,7 +11,7 @@ from tests.support.builders.nvidia import container, pod, pod_request
 DEFAULTS = NvidiaConfig()
 
 
-def asked(config: NvidiaConfig = DEFAULTS, /, **limits: str | int) -> tuple[object, ...] | None:
+def parsed(config: NvidiaConfig = DEFAULTS, /, **limits: str | int) -> tuple[object, ...] | None:
     request = request_of(container(**limits), config)
     if request is None:
         return None
@@ -39,20 +39,20 @@ def asked(config: NvidiaConfig = DEFAULTS, /, **limits: str | int) -> tuple[obje
 def test_quantities_become_a_request(
     limits: dict[str, str | int], expected: tuple[object, ...] | None
 ) -> None:
-    assert asked(**limits) == expected
+    assert parsed(**limits) == expected
 
 
 def test_memory_defaults_and_factors_come_from_the_configuration() -> None:
-    assert asked(NvidiaConfig(default_memory_mib=5000), gpu=1) == (1, 5000, None, 0)
-    assert asked(NvidiaConfig(memory_factor=2), gpu=1, mem=1000) == (1, 2000, None, 0)
-    assert asked(NvidiaConfig(default_cores=7), gpu=1, mem=1000) == (1, 1000, None, 7)
+    assert parsed(NvidiaConfig(default_memory_mib=5000), gpu=1) == (1, 5000, None, 0)
+    assert parsed(NvidiaConfig(memory_factor=2), gpu=1, mem=1000) == (1, 2000, None, 0)
+    assert parsed(NvidiaConfig(default_cores=7), gpu=1, mem=1000) == (1, 1000, None, 7)
 
 
-def test_memory_beyond_32_bits_after_the_factor_makes_no_sense() -> None:
-    answer = request_of(container(gpu=1, mem=1073741824), NvidiaConfig(memory_factor=2))
+def test_memory_beyond_32_bits_after_the_factor_is_rejected() -> None:
+    rejection = request_of(container(gpu=1, mem=1073741824), NvidiaConfig(memory_factor=2))
 
-    assert isinstance(answer, Rejection)
-    assert "from 0 to 1073741823" in answer.text
+    assert isinstance(rejection, Rejection)
+    assert "from 0 to 1073741823" in rejection.text
 
 
 def test_a_limit_wins_over_a_request() -> None:
@@ -68,11 +68,11 @@ def test_a_limit_wins_over_a_request() -> None:
 def test_resources_without_a_configured_name_do_not_count() -> None:
     nameless = NvidiaConfig(memory_name="", cores_name="")
 
-    assert asked(nameless, gpu=1, mem=1000, cores=30) == (1, 0, 100, 0)
+    assert parsed(nameless, gpu=1, mem=1000, cores=30) == (1, 0, 100, 0)
 
 
-def test_annotations_shape_the_ask() -> None:
-    notes = {
+def test_annotations_are_parsed_into_the_request() -> None:
+    annotations = {
         "nvidia.com/use-gputype": "A10, T4",
         "nvidia.com/nouse-gpuuuid": "GPU-x",
         "nvidia.com/numa-bind": "T",
@@ -82,28 +82,28 @@ def test_annotations_shape_the_ask() -> None:
         "hami.io/device-scoring-weights": "slot=1,core=2,memory=3",
     }
 
-    wish = pod_request(pod(container(gpu=1), init=[container("i")], annotations=notes))
+    request = pod_request(pod(container(gpu=1), init=[container("i")], annotations=annotations))
 
-    assert wish.requests[0] is None
-    assert wish.init_count == 1
-    assert wish.use_types == ("A10", "T4")
-    assert wish.avoid_ids == ("GPU-x",)
-    assert wish.numa_bind
-    assert wish.accepts_mig
-    assert (wish.node_policy, wish.device_policy) == ("spread", "")
-    assert wish.weights == ScoreWeights(slot=1, core=2, memory=3)
-    assert not wish.names_devices
-    assert set(notes) <= FAMILY.relevant_annotations()
+    assert request.requests[0] is None
+    assert request.init_count == 1
+    assert request.use_types == ("A10", "T4")
+    assert request.avoid_ids == ("GPU-x",)
+    assert request.numa_bind
+    assert request.accepts_mig
+    assert (request.node_policy, request.device_policy) == ("spread", "")
+    assert request.weights == ScoreWeights(slot=1, core=2, memory=3)
+    assert not request.names_devices
+    assert set(annotations) <= FAMILY.relevant_annotations()
 
 
 @pytest.mark.parametrize("value", ["yes", "", "tRUE"])
-def test_numa_binding_wants_an_exact_boolean(value: str) -> None:
-    wish = pod_request(pod(container(gpu=1), annotations={"nvidia.com/numa-bind": value}))
+def test_numa_binding_requires_an_exact_boolean(value: str) -> None:
+    request = pod_request(pod(container(gpu=1), annotations={"nvidia.com/numa-bind": value}))
 
-    assert not wish.numa_bind
+    assert not request.numa_bind
 
 
-def test_equal_pods_make_equal_asks() -> None:
+def test_equal_pods_have_equal_requests() -> None:
     first, second = (pod_request(pod(container(gpu=1), name=name)) for name in ("a", "b"))
 
     assert first == second
@@ -111,26 +111,26 @@ def test_equal_pods_make_equal_asks() -> None:
     assert first.family == FAMILY.name == "NVIDIA"
 
 
-def test_t55_broken_weights_refuse_the_pod_with_hamis_words() -> None:
+def test_t55_invalid_weights_reject_the_pod_with_hamis_message() -> None:
     key = "hami.io/device-scoring-weights"
-    answer = FAMILY.ask(pod(container(gpu=1), annotations={key: "slot=1"}))
+    rejection = FAMILY.parse_pod_request(pod(container(gpu=1), annotations={key: "slot=1"}))
 
-    assert isinstance(answer, Rejection)
-    assert answer.text == (
+    assert isinstance(rejection, Rejection)
+    assert rejection.text == (
         f'invalid {key} annotation "slot=1": expected slot, core, and memory weights'
     )
 
 
-def test_weights_of_a_pod_without_cards_are_nobodys_business() -> None:
+def test_weights_of_a_pod_without_cards_are_ignored() -> None:
     key = "hami.io/device-scoring-weights"
 
-    assert FAMILY.ask(pod(container(), annotations={key: "nonsense"})) is None
+    assert FAMILY.parse_pod_request(pod(container(), annotations={key: "nonsense"})) is None
 
 
 def test_policies_default_to_those_of_the_family() -> None:
     family = Nvidia(node_policy="spread", device_policy="mutex")
 
-    wish = family.ask(pod(container(gpu=1)))
+    request = family.parse_pod_request(pod(container(gpu=1)))
 
-    assert isinstance(wish, NvidiaPodRequest)
-    assert (wish.node_policy, wish.device_policy) == ("spread", "mutex")
+    assert isinstance(request, NvidiaPodRequest)
+    assert (request.node_policy, request.device_policy) == ("spread", "mutex")

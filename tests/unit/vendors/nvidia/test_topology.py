@@ -37,10 +37,10 @@ def test_links_decide_which_cards_are_taken(
     links = linked(*scores)
     node = view(*(card(f"dev-{index}", index=index, links=links[index]) for index in range(3)))
 
-    answer = place(pod(container(gpu=count, mem=1), annotations=TOPOLOGY), node)
+    result = place(pod(container(gpu=count, mem=1), annotations=TOPOLOGY), node)
 
-    assert not isinstance(answer, str)
-    assert set(answer[0]) == expected
+    assert not isinstance(result, str)
+    assert set(result[0]) == expected
 
 
 def test_t37_two_idle_cards_without_links_are_both_taken() -> None:
@@ -49,12 +49,12 @@ def test_t37_two_idle_cards_without_links_are_both_taken() -> None:
     assert place(pod(container(gpu=2, mem=1), annotations=TOPOLOGY), node) == [["b", "a"]]
 
 
-def test_too_few_cards_count_what_would_have_done() -> None:
+def test_rejection_for_too_few_cards_counts_the_fitting_ones() -> None:
     node = view(card("a"), card("b", memory_mib=1))
 
-    answer = place(pod(container(gpu=2, mem=10), annotations=TOPOLOGY), node)
+    result = place(pod(container(gpu=2, mem=10), annotations=TOPOLOGY), node)
 
-    assert answer == "1/2 AllocatedCardsInsufficientRequest, 1/2 CardInsufficientMemory"
+    assert result == "1/2 AllocatedCardsInsufficientRequest, 1/2 CardInsufficientMemory"
 
 
 @pytest.mark.parametrize(
@@ -65,14 +65,14 @@ def test_too_few_cards_count_what_would_have_done() -> None:
     ],
 )
 def test_equal_links_leave_the_choice_to_the_scores(weights: str | None, expected: str) -> None:
-    fuller = {"hami.io/device-scoring-weights": weights} if weights else {}
+    weighted = {"hami.io/device-scoring-weights": weights} if weights else {}
     node = view(
         (card("a", memory_mib=100), used(1, 50, 90)), (card("b", memory_mib=100), used(7, 60, 10))
     )
 
-    answer = place(pod(container(gpu=1, mem=1, cores=1), annotations=TOPOLOGY | fuller), node)
+    result = place(pod(container(gpu=1, mem=1, cores=1), annotations=TOPOLOGY | weighted), node)
 
-    assert answer == [[expected]]
+    assert result == [[expected]]
 
 
 @given(

@@ -30,46 +30,46 @@ POD: dict[str, Any] = {
 
 def body(pod: object = POD, *, version: str = "v1", **request: object) -> bytes:
     """Return a review."""
-    said = {"uid": "r1", "namespace": "team", "operation": "CREATE", "object": pod, **request}
+    fields = {"uid": "r1", "namespace": "team", "operation": "CREATE", "object": pod, **request}
     kind = "AdmissionReview"
     return msgspec.json.encode(
-        {"apiVersion": f"admission.k8s.io/{version}", "kind": kind, "request": said}
+        {"apiVersion": f"admission.k8s.io/{version}", "kind": kind, "request": fields}
     )
 
 
-def answered(data: bytes) -> dict[str, Any]:
-    """Return the response of an answer."""
-    read: dict[str, Any] = msgspec.json.decode(data)
-    return dict(read["response"])
+def response_of(data: bytes) -> dict[str, Any]:
+    """Return the `response` of an encoded review."""
+    review: dict[str, Any] = msgspec.json.decode(data)
+    return dict(review["response"])
 
 
 def patched(pod: Any, operations: list[dict[str, Any]]) -> Any:
     """Apply additions and removals as the API server does."""
     for operation in operations:
-        *above, last = [
+        *parents, last = [
             step.replace("~1", "/").replace("~0", "~")
             for step in operation["path"].removeprefix("/").split("/")
         ]
-        at = pod
-        for step in above:
-            at = at[int(step)] if isinstance(at, list) else at[step]
+        target = pod
+        for step in parents:
+            target = target[int(step)] if isinstance(target, list) else target[step]
         if operation["op"] == "remove":
-            del at[last]
-        elif isinstance(at, list):
+            del target[last]
+        elif isinstance(target, list):
             assert last == "-"
-            at.append(operation["value"])
+            target.append(operation["value"])
         else:
-            at[last] = operation["value"]
+            target[last] = operation["value"]
     return pod
 
 
 @pytest.mark.parametrize("version", ["v1", "v1beta1"])
-def test_a_review_is_answered_in_its_version(version: str) -> None:
+def test_response_uses_the_api_version_of_the_request(version: str) -> None:
     review = read_review(body(version=version))
 
-    answer = msgspec.json.decode(allow_response(review))
+    response = msgspec.json.decode(allow_response(review))
 
-    assert answer == {
+    assert response == {
         "apiVersion": f"admission.k8s.io/{version}",
         "kind": "AdmissionReview",
         "response": {"uid": "r1", "allowed": True},
@@ -77,24 +77,28 @@ def test_a_review_is_answered_in_its_version(version: str) -> None:
 
 
 def test_a_pod_without_a_name_gets_the_namespace_of_the_request() -> None:
-    made = read_creation(read_review(body()), DecodeCache())
+    creation = read_creation(read_review(body()), DecodeCache())
 
-    assert made.pod.key == "team/train-"
-    assert (made.scheduler_name, made.privileged, made.has_runtime_class) == ("", "", False)
+    assert creation.pod.key == "team/train-"
+    assert (creation.scheduler_name, creation.privileged, creation.has_runtime_class) == (
+        "",
+        "",
+        False,
+    )
 
 
-def test_what_admission_looks_at_is_read_from_the_pod_as_it_is_written() -> None:
+def test_scheduler_name_privilege_and_runtime_class_are_read_from_the_raw_pod() -> None:
     containers = [
         {"name": "first", "securityContext": {"privileged": False}},
         {"name": "second", "securityContext": {"privileged": True}},
     ]
     spec = {"schedulerName": "other", "runtimeClassName": "nvidia", "containers": containers}
 
-    made = read_creation(read_review(body({**POD, "spec": spec})), DecodeCache())
+    creation = read_creation(read_review(body({**POD, "spec": spec})), DecodeCache())
 
-    assert made.scheduler_name == "other"
-    assert made.privileged == "second"
-    assert made.has_runtime_class
+    assert creation.scheduler_name == "other"
+    assert creation.privileged == "second"
+    assert creation.has_runtime_class
 
 
 @pytest.mark.parametrize(
@@ -109,7 +113,7 @@ def test_what_admission_looks_at_is_read_from_the_pod_as_it_is_written() -> None
         b'{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","request":{"uid":1}}',
     ],
 )
-def test_a_body_that_is_no_review_is_told(data: bytes) -> None:
+def test_malformed_review_is_rejected(data: bytes) -> None:
     with pytest.raises(MalformedReviewError):
         read_review(data)
 
@@ -117,20 +121,20 @@ def test_a_body_that_is_no_review_is_told(data: bytes) -> None:
 @pytest.mark.parametrize(
     "pod", [None, [], {"metadata": {"labels": 1}}, {"spec": {"containers": 3}}]
 )
-def test_a_pod_that_cannot_be_read_is_told(pod: object) -> None:
+def test_malformed_pod_is_rejected(pod: object) -> None:
     review = read_review(body(pod))
 
     with pytest.raises(MalformedObjectError):
         read_creation(review, DecodeCache())
 
 
-def test_other_requests_than_creations_are_told_apart() -> None:
+def test_updates_and_other_kinds_are_not_pod_creations() -> None:
     assert not read_review(body(operation="UPDATE")).is_creation
     assert not read_review(body(kind={"group": "apps", "kind": "Deployment"})).is_creation
 
 
 def test_a_denial_has_a_code_and_a_reason() -> None:
-    response = answered(deny_response(read_review(body()), "pod has no containers"))
+    response = response_of(deny_response(read_review(body()), "pod has no containers"))
 
     assert response == {
         "uid": "r1",
@@ -139,7 +143,7 @@ def test_a_denial_has_a_code_and_a_reason() -> None:
     }
 
 
-def test_changes_are_a_patch_that_makes_what_is_missing() -> None:
+def test_patch_creates_missing_parents() -> None:
     review = read_review(body())
     before = read_creation(review, DecodeCache()).pod.spec
     amounts = (("nvidia.com/gpu", from_int(1)),)
@@ -153,7 +157,7 @@ def test_changes_are_a_patch_that_makes_what_is_missing() -> None:
     patch.set(("spec", "schedulerName"), "hami-scheduler")
     patch.remove(("metadata", "annotations", "a"))
     patch.remove(("metadata", "labels", "never"))
-    response = answered(allow_response(review, patch.operations))
+    response = response_of(allow_response(review, patch.operations))
 
     changed = patched(
         msgspec.json.decode(msgspec.json.encode(POD)),
@@ -176,7 +180,7 @@ def test_changes_are_a_patch_that_makes_what_is_missing() -> None:
     }
 
 
-def test_changes_leave_alone_what_is_already_so() -> None:
+def test_patch_omits_unchanged_fields() -> None:
     spec = {"containers": [{"name": "main", "resources": {"limits": {"x.com/y": "1"}}, "env": []}]}
     review = read_review(body({**POD, "spec": spec}))
     before = read_creation(review, DecodeCache()).pod.spec

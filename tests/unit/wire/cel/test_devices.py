@@ -18,67 +18,67 @@ def device(**attributes: bool | int | str | VersionAttribute) -> DevicePropertie
     )
 
 
-def test_the_answer_is_that_of_the_device_asked_about() -> None:
-    selectors = CelEvaluator()
+def test_one_expression_is_evaluated_per_device() -> None:
+    evaluator = CelEvaluator()
     expression = 'device.attributes["a.com"].index == 1'
 
-    answers = [selectors.matches(expression, device(index=index)) for index in (1, 2, 1)]
+    results = [evaluator.matches(expression, device(index=index)) for index in (1, 2, 1)]
 
-    assert answers == [True, False, True]
+    assert results == [True, False, True]
 
 
-def test_several_expressions_may_be_asked_of_one_device() -> None:
-    selectors, asked = CelEvaluator(), device(index=1)
+def test_several_expressions_are_evaluated_on_one_device() -> None:
+    evaluator, properties = CelEvaluator(), device(index=1)
 
-    answers = [
-        selectors.matches(f'device.attributes["a.com"].index == {index}', asked)
+    results = [
+        evaluator.matches(f'device.attributes["a.com"].index == {index}', properties)
         for index in (1, 2, 1)
     ]
 
-    assert answers == [True, False, True]
+    assert results == [True, False, True]
 
 
 def test_a_device_without_attributes_has_empty_domains() -> None:
     expression = 'device.attributes["a.com"].size() == 0 && device.capacity["a.com"].size() == 0'
 
-    answer = CelEvaluator().matches(expression, PLAIN)
+    matches = CelEvaluator().matches(expression, PLAIN)
 
-    assert answer
-
-
-def test_a_device_that_one_claim_takes_does_not_allow_more() -> None:
-    answer = CelEvaluator().matches("device.allowMultipleAllocations", PLAIN)
-
-    assert not answer
+    assert matches
 
 
-def test_attributes_of_the_same_name_in_two_domains_are_told_apart() -> None:
-    asked = DeviceProperties(driver="a.com", attributes={"a.com/id": "x", "b.com/id": "y"})
+def test_allow_multiple_allocations_defaults_to_false() -> None:
+    matches = CelEvaluator().matches("device.allowMultipleAllocations", PLAIN)
+
+    assert not matches
+
+
+def test_attributes_with_one_name_in_two_domains_are_distinct() -> None:
+    properties = DeviceProperties(driver="a.com", attributes={"a.com/id": "x", "b.com/id": "y"})
     expression = 'device.attributes["a.com"].id == "x" && device.attributes["b.com"].id == "y"'
 
-    answer = CelEvaluator().matches(expression, asked)
+    matches = CelEvaluator().matches(expression, properties)
 
-    assert answer
+    assert matches
 
 
 def test_a_capacity_is_compared_by_its_value() -> None:
-    asked = DeviceProperties(driver="a.com", capacity={"a.com/memory": parse("40960Mi")})
+    properties = DeviceProperties(driver="a.com", capacity={"a.com/memory": parse("40960Mi")})
     expression = 'device.capacity["a.com"].memory == quantity("40Gi")'
 
-    answer = CelEvaluator().matches(expression, asked)
+    matches = CelEvaluator().matches(expression, properties)
 
-    assert answer
+    assert matches
 
 
 def test_whether_a_quantity_is_an_integer_depends_on_how_it_is_written() -> None:
-    written = ["1", "1000m", "1.5", "10e18", "-3"]
+    texts = ["1", "1000m", "1.5", "10e18", "-3"]
 
-    answers = [CelEvaluator().matches(f'quantity("{text}").isInteger()', PLAIN) for text in written]
+    results = [CelEvaluator().matches(f'quantity("{text}").isInteger()', PLAIN) for text in texts]
 
-    assert answers == [True, False, False, False, True]
+    assert results == [True, False, False, False, True]
 
 
-def test_a_version_attribute_that_is_no_version_is_a_fault_that_names_it() -> None:
+def test_invalid_version_error_names_the_attribute() -> None:
     with pytest.raises(DeviceSelectorError) as caught:
         CelEvaluator().matches("true", device(firmware=VersionAttribute("1.0")))
 
@@ -86,27 +86,27 @@ def test_a_version_attribute_that_is_no_version_is_a_fault_that_names_it() -> No
 
 
 @pytest.mark.parametrize("text", ["a\0b", "\ud800"])
-def test_a_text_that_cannot_be_handed_over_whole_is_a_fault_that_names_it(text: str) -> None:
+def test_nul_or_surrogate_error_names_the_attribute(text: str) -> None:
     with pytest.raises(DeviceSelectorError, match=r"attribute a\.com/model: "):
         CelEvaluator().matches("true", device(model=text))
 
 
 @pytest.mark.parametrize("expression", ['"\ud800" == "a"', "", " ", "\0"])
-def test_what_is_no_expression_at_all_is_refused(expression: str) -> None:
-    fault = CelEvaluator().fault_of(expression)
+def test_blank_or_unencodable_expression_is_rejected(expression: str) -> None:
+    error = CelEvaluator().compile_error(expression)
 
-    assert fault is not None
+    assert error is not None
 
 
-def test_a_fault_of_one_device_does_not_touch_the_next() -> None:
-    selectors = CelEvaluator()
+def test_error_on_one_device_does_not_affect_the_next() -> None:
+    evaluator = CelEvaluator()
     expression = 'device.attributes["a.com"].index == 1'
     with pytest.raises(DeviceSelectorError):
-        selectors.matches(expression, PLAIN)
+        evaluator.matches(expression, PLAIN)
 
-    answer = selectors.matches(expression, device(index=1))
+    matches = evaluator.matches(expression, device(index=1))
 
-    assert answer
+    assert matches
 
 
 def test_the_library_is_not_loaded_before_the_first_expression() -> None:
@@ -115,18 +115,18 @@ def test_the_library_is_not_loaded_before_the_first_expression() -> None:
         "print('cel_expr_python' in sys.modules)"
     )
 
-    printed = subprocess.run([sys.executable, "-c", script], capture_output=True, check=True)
+    process = subprocess.run([sys.executable, "-c", script], capture_output=True, check=True)
 
-    assert printed.stdout.decode().strip() == "False"
+    assert process.stdout.decode().strip() == "False"
 
 
-def test_a_pattern_that_cannot_be_read_leaves_no_trace_on_the_error_output() -> None:
+def test_invalid_pattern_writes_nothing_to_stderr() -> None:
     script = (
         "from springtide.wire.cel import CelEvaluator;"
-        "print(CelEvaluator().fault_of('device.driver.matches(\"(\")'))"
+        "print(CelEvaluator().compile_error('device.driver.matches(\"(\")'))"
     )
 
-    printed = subprocess.run([sys.executable, "-c", script], capture_output=True, check=True)
+    process = subprocess.run([sys.executable, "-c", script], capture_output=True, check=True)
 
-    assert "invalid matches argument" in printed.stdout.decode()
-    assert printed.stderr == b""
+    assert "invalid matches argument" in process.stdout.decode()
+    assert process.stderr == b""

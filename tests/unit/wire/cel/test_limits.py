@@ -10,7 +10,7 @@ DOMAIN = 'device.attributes["a.com"]'
 
 
 def doubled(times: int) -> str:
-    """Return an expression that doubles a text so often."""
+    """Return an expression that doubles a string this many times."""
     expression = f"t{times}.size() > 0"
     for index in range(times, 0, -1):
         expression = f"cel.bind(t{index}, t{index - 1} + t{index - 1}, {expression})"
@@ -29,40 +29,40 @@ def nested(depth: int) -> str:
 def test_an_expression_of_ten_kibibytes_is_the_longest() -> None:
     longest = '"' + "a" * (10 * 1024 - 12) + '" != "a"'
 
-    faults = [CelEvaluator().fault_of(longest + " " * extra) for extra in (3, 4)]
+    errors = [CelEvaluator().compile_error(longest + " " * extra) for extra in (3, 4)]
 
-    assert faults == [None, "it is longer than 10240 bytes"]
+    assert errors == [None, "it is longer than 10240 bytes"]
 
 
 def test_a_text_may_be_doubled_a_few_times() -> None:
-    answer = CelEvaluator().matches(doubled(8), DEVICE)
+    matches = CelEvaluator().matches(doubled(8), DEVICE)
 
-    assert answer
+    assert matches
 
 
-def test_a_text_that_grows_beyond_all_bounds_is_too_expensive() -> None:
-    fault = CelEvaluator().fault_of(doubled(25))
+def test_exponential_string_growth_is_too_expensive() -> None:
+    error = CelEvaluator().compile_error(doubled(25))
 
-    assert fault == ("it is too expensive: it may build more than 10000000 characters")
+    assert error == ("it is too expensive: it may build more than 10000000 characters")
 
 
 def test_replacing_again_and_again_is_too_expensive() -> None:
     expression = '"a"' + '.replace("a", "aa")' * 20 + ".size() > 0"
 
-    fault = CelEvaluator().fault_of(expression)
+    error = CelEvaluator().compile_error(expression)
 
-    assert fault is not None
-    assert "too expensive" in fault
+    assert error is not None
+    assert "too expensive" in error
 
 
-def test_loops_within_loops_end() -> None:
-    selectors = CelEvaluator()
+def test_nested_loops_hit_the_iteration_limit() -> None:
+    evaluator = CelEvaluator()
 
-    answer = selectors.matches(nested(3), DEVICE)
+    matches = evaluator.matches(nested(3), DEVICE)
     with pytest.raises(DeviceSelectorError) as caught:
-        selectors.matches(nested(5), DEVICE)
+        evaluator.matches(nested(5), DEVICE)
 
-    assert answer
+    assert matches
     assert str(caught.value) == "it is too expensive: iteration limit exceeded"
 
 
@@ -76,23 +76,23 @@ def test_loops_within_loops_end() -> None:
         "device.attributes.all(d, device.attributes[d].all(n, device.attributes[d][n].size() > 1))",
     ],
 )
-def test_looking_at_all_attributes_is_not_too_expensive(expression: str) -> None:
-    answer = CelEvaluator().matches(expression, DEVICE)
+def test_iterating_over_all_attributes_is_not_too_expensive(expression: str) -> None:
+    matches = CelEvaluator().matches(expression, DEVICE)
 
-    assert answer
+    assert matches
 
 
 def test_alternatives_may_be_many() -> None:
     expression = " || ".join(f'device.driver == "{index}.com"' for index in range(200))
 
-    answer = CelEvaluator().matches(expression, DEVICE)
+    matches = CelEvaluator().matches(expression, DEVICE)
 
-    assert not answer
+    assert not matches
 
 
 @pytest.mark.parametrize("expression", ["1" + " + 1" * 60 + " > 0", "(" * 60 + "true" + ")" * 60])
-def test_what_is_nested_too_deeply_is_refused(expression: str) -> None:
-    fault = CelEvaluator().fault_of(expression)
+def test_too_deeply_nested_expression_is_rejected(expression: str) -> None:
+    error = CelEvaluator().compile_error(expression)
 
-    assert fault is not None
-    assert "recursion" in fault
+    assert error is not None
+    assert "recursion" in error

@@ -11,10 +11,10 @@ from springtide.wire.cel.selectors import CelEvaluator
 @pytest.mark.parametrize(
     "pattern", ["(", "[a", "a{2,1}", "*", "a(?=b)", "(?<!a)b", r"(a)\1", "(?>a)"]
 )
-def test_a_pattern_that_re2_cannot_read_is_found(pattern: str) -> None:
-    fault = patterns.pattern_error(pattern)
+def test_pattern_that_re2_cannot_parse_is_rejected(pattern: str) -> None:
+    error = patterns.pattern_error(pattern)
 
-    assert fault is not None
+    assert error is not None
 
 
 @pytest.mark.parametrize(
@@ -22,9 +22,9 @@ def test_a_pattern_that_re2_cannot_read_is_found(pattern: str) -> None:
     ["^[ah]1", "(?i)A", "a(?i)b", r"\pL+", r"\z", "[[:alpha:]]+", "(?P<n>a)", r"\\1", r"\Q(\E", ""],
 )
 def test_a_pattern_of_re2_is_allowed(pattern: str) -> None:
-    fault = patterns.pattern_error(pattern)
+    error = patterns.pattern_error(pattern)
 
-    assert fault is None
+    assert error is None
 
 
 @pytest.mark.parametrize(
@@ -40,13 +40,13 @@ def test_a_pattern_of_re2_is_allowed(pattern: str) -> None:
     ],
 )
 def test_groups_lose_their_captures_and_nothing_else(pattern: str, plain: str) -> None:
-    found = patterns.without_captures(pattern)
+    result = patterns.without_captures(pattern)
 
-    assert found == plain
+    assert result == plain
 
 
-def test_a_pattern_that_only_the_library_can_judge_is_judged_by_it() -> None:
-    fault = CelEvaluator().fault_of(r"device.driver.matches('\\p{Nonsense}')")
+def test_unknown_unicode_class_is_rejected_by_the_library() -> None:
+    error = CelEvaluator().compile_error(r"device.driver.matches('\\p{Nonsense}')")
 
-    assert fault is not None
-    assert re.search("invalid matches argument: .*Nonsense", fault)
+    assert error is not None
+    assert re.search("invalid matches argument: .*Nonsense", error)

@@ -318,7 +318,7 @@ FAILING = {
     "lists.range(100000).size() == 1": "lists.range: size exceeds maximum allowed (10000)",
 }
 
-REFUSED = {
+NOT_COMPILING = {
     "device.driver": "it must evaluate to bool, not string",
     "device.foo == 1": "line 1, column 7: undefined field 'foo': device has driver, attributes, capacity, allowMultipleAllocations",
     'device.attribute["x"].y': "line 1, column 7: undefined field 'attribute': device has driver, attributes, capacity, allowMultipleAllocations",
@@ -368,43 +368,41 @@ REFUSED = {
 
 @pytest.mark.parametrize("expression", MATCHING)
 def test_an_expression_that_holds_matches(expression: str) -> None:
-    answer = CelEvaluator().matches(expression, DEVICE)
+    matches = CelEvaluator().matches(expression, DEVICE)
 
-    assert answer
+    assert matches
 
 
 @pytest.mark.parametrize("expression", NOT_MATCHING)
 def test_an_expression_that_does_not_hold_does_not_match(expression: str) -> None:
-    answer = CelEvaluator().matches(expression, DEVICE)
+    matches = CelEvaluator().matches(expression, DEVICE)
 
-    assert not answer
+    assert not matches
 
 
 @pytest.mark.parametrize(("expression", "reason"), FAILING.items())
-def test_an_expression_without_a_value_fails_and_says_why(expression: str, reason: str) -> None:
-    selectors = CelEvaluator()
+def test_runtime_failure_raises_with_its_reason(expression: str, reason: str) -> None:
+    evaluator = CelEvaluator()
 
     with pytest.raises(DeviceSelectorError) as caught:
-        selectors.matches(expression, DEVICE)
+        evaluator.matches(expression, DEVICE)
 
     assert str(caught.value) == reason
 
 
-@pytest.mark.parametrize(("expression", "reason"), REFUSED.items())
-def test_an_expression_that_does_not_compile_is_refused_with_the_place(
-    expression: str, reason: str
-) -> None:
-    selectors = CelEvaluator()
+@pytest.mark.parametrize(("expression", "reason"), NOT_COMPILING.items())
+def test_compile_error_has_the_position_and_the_reason(expression: str, reason: str) -> None:
+    evaluator = CelEvaluator()
 
-    fault = selectors.fault_of(expression)
+    error = evaluator.compile_error(expression)
 
-    assert fault == reason
+    assert error == reason
     with pytest.raises(DeviceSelectorError, match="compilation failed: "):
-        selectors.matches(expression, DEVICE)
+        evaluator.matches(expression, DEVICE)
 
 
 @pytest.mark.parametrize("expression", [*MATCHING, *NOT_MATCHING, *FAILING])
-def test_an_expression_that_compiles_has_no_fault(expression: str) -> None:
-    fault = CelEvaluator().fault_of(expression)
+def test_valid_expression_has_no_compile_error(expression: str) -> None:
+    error = CelEvaluator().compile_error(expression)
 
-    assert fault is None
+    assert error is None

@@ -7,7 +7,7 @@ import pytest
 from springtide.wire.cel.semver import NUMBER_MAX, parse
 from springtide.wire.cel.values import compare, encode_version
 
-# Each is before the next; the first eight stand in the specification of semver.org.
+# In ascending order; the first eight are from the specification at semver.org.
 ORDERED = (
     "1.0.0-alpha",
     "1.0.0-alpha.1",
@@ -61,26 +61,26 @@ def test_versions_have_their_order() -> None:
     assert orders == [[(i > j) - (i < j) for j in range(count)] for i in range(count)]
 
 
-def test_the_build_part_takes_no_part() -> None:
+def test_build_metadata_does_not_affect_order() -> None:
     order = compare(encode_version("1.0.0+a.01"), encode_version("1.0.0+b"))
 
     assert order == 0
 
 
 @pytest.mark.parametrize(("text", "reason"), MALFORMED.items())
-def test_what_is_no_version_is_refused_with_the_reason(text: str, reason: str) -> None:
+def test_malformed_version_is_rejected_with_the_reason(text: str, reason: str) -> None:
     with pytest.raises(ValueError, match=f"^{re.escape(reason)}$"):
         parse(text)
 
 
-@pytest.mark.parametrize(("text", "meant"), LENIENT.items())
-def test_leniently_short_versions_are_completed(text: str, meant: str) -> None:
+@pytest.mark.parametrize(("text", "expected"), LENIENT.items())
+def test_lenient_parsing_normalizes_short_versions(text: str, expected: str) -> None:
     version = parse(text, is_lenient=True)
 
-    assert version.text == meant
+    assert version.text == expected
 
 
 @pytest.mark.parametrize("text", ["v1-rc", "1.2+b", "", "vv1.0.0", "1.0.0.0"])
-def test_leniently_not_everything_is_a_version(text: str) -> None:
+def test_lenient_parsing_still_rejects_malformed_versions(text: str) -> None:
     with pytest.raises(ValueError, match=r"version|number|elements"):
         parse(text, is_lenient=True)

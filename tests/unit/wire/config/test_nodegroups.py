@@ -21,26 +21,26 @@ def group(text: str) -> NodeGroup:
     return read(text).groups[0]
 
 
-def fault(*groups: str) -> InvalidDocumentError:
+def error_of(*groups: str) -> InvalidDocumentError:
     with pytest.raises(InvalidDocumentError) as caught:
         read(*groups)
     return caught.value
 
 
 def test_every_field_of_a_group_is_read() -> None:
-    found = group(
+    parsed = group(
         "{name: a, providerIdPattern: 'cloud:///a/.*', nodeSelector: {matchLabels: {pool: a}},"
         " minSize: 1, maxSize: 8, size: 2, price: 3.5, priority: 7, homogeneity: Majority,"
         " ignoredTaints: [startup], zeroOrMax: true}"
     )
 
-    assert found.selector is not None
-    assert found.selector.matches({"pool": "a"})
-    assert not found.selector.matches({"pool": "b"})
-    assert found == NodeGroup(
+    assert parsed.selector is not None
+    assert parsed.selector.matches({"pool": "a"})
+    assert not parsed.selector.matches({"pool": "b"})
+    assert parsed == NodeGroup(
         name="a",
         provider_id_pattern="cloud:///a/.*",
-        selector=found.selector,
+        selector=parsed.selector,
         min_size=1,
         max_size=8,
         size=2,
@@ -53,54 +53,54 @@ def test_every_field_of_a_group_is_read() -> None:
 
 
 def test_match_expressions_select_too() -> None:
-    found = group(
+    parsed = group(
         "{name: a, maxSize: 1,"
         " nodeSelector: {matchExpressions: [{key: pool, operator: In, values: [a, b]}]}}"
     )
 
-    assert found.selector is not None
-    assert found.selector.matches({"pool": "b"})
+    assert parsed.selector is not None
+    assert parsed.selector.matches({"pool": "b"})
 
 
 def test_a_template_is_a_node() -> None:
-    found = group(
+    template = group(
         "{name: a, maxSize: 1, template: {labels: {pool: a}, annotations: {x: z},"
         " taints: [{key: k, value: v, effect: NoSchedule}], capacity: {cpu: 96},"
         " allocatable: {cpu: 95500m, memory: 1Ti}}}"
     ).template
 
-    assert found is not None
-    assert found.labels == {"pool": "a"}
-    assert found.taints == (Taint(key="k", value="v", effect="NoSchedule"),)
-    assert dict(found.allocatable) == {
+    assert template is not None
+    assert template.labels == {"pool": "a"}
+    assert template.taints == (Taint(key="k", value="v", effect="NoSchedule"),)
+    assert dict(template.allocatable) == {
         "cpu": quantity.parse("95500m"),
         "memory": quantity.parse("1Ti"),
         "pods": quantity.parse("110"),
     }
-    assert dict(found.capacity)["cpu"] == quantity.parse("96")
-    assert found.is_ready
+    assert dict(template.capacity)["cpu"] == quantity.parse("96")
+    assert template.is_ready
 
 
 def test_allocatable_defaults_to_capacity() -> None:
-    found = group("{name: a, maxSize: 1, template: {capacity: {cpu: 96, pods: 250}}}").template
+    template = group("{name: a, maxSize: 1, template: {capacity: {cpu: 96, pods: 250}}}").template
 
-    assert found is not None
-    assert found.allocatable == found.capacity
-    assert dict(found.allocatable)["pods"] == quantity.parse("250")
+    assert template is not None
+    assert template.allocatable == template.capacity
+    assert dict(template.allocatable)["pods"] == quantity.parse("250")
 
 
 def test_a_size_above_the_maximum_is_reported() -> None:
-    found = read("{name: a, maxSize: 2, size: 5, providerIdPattern: x}")
+    decoded = read("{name: a, maxSize: 2, size: 5, providerIdPattern: x}")
 
-    assert found.groups[0].size == 5
-    assert found.problems[0].object == "NodeGroup/a"
-    assert found.problems[0].field == "size"
+    assert decoded.groups[0].size == 5
+    assert decoded.problems[0].object == "NodeGroup/a"
+    assert decoded.problems[0].field == "size"
 
 
 def test_an_unknown_profile_is_reported() -> None:
-    found = read("{name: a, maxSize: 2, profile: nope, providerIdPattern: x}")
+    decoded = read("{name: a, maxSize: 2, profile: nope, providerIdPattern: x}")
 
-    assert found.problems[0].field == "profile"
+    assert decoded.problems[0].field == "profile"
 
 
 @pytest.mark.parametrize(
@@ -138,49 +138,49 @@ def test_an_unknown_profile_is_reported() -> None:
         ("template: {taint: []}", "template.taint", 'did you mean "taints"?'),
     ],
 )
-def test_what_cannot_be_is_refused_with_the_field(fields: str, field: str, reason: str) -> None:
+def test_invalid_group_is_rejected_with_its_field(fields: str, field: str, reason: str) -> None:
     name = "" if fields.startswith("name:") else "name: a, "
 
-    found = fault(f"{{{name}maxSize: 4, {fields}}}")
+    error = error_of(f"{{{name}maxSize: 4, {fields}}}")
 
-    assert found.field == f"groups[0].{field}"
-    assert reason in found.reason
-    assert found.line == 4
-
-
-def test_a_group_without_a_maximum_is_refused() -> None:
-    found = fault("{name: a, providerIdPattern: x}")
-
-    assert found.field == "groups[0].maxSize"
+    assert error.field == f"groups[0].{field}"
+    assert reason in error.reason
+    assert error.line == 4
 
 
-def test_a_group_that_nothing_belongs_to_is_refused() -> None:
-    assert "the group selects no nodes" in fault("{name: a, maxSize: 1}").reason
+def test_group_without_max_size_is_rejected() -> None:
+    error = error_of("{name: a, providerIdPattern: x}")
+
+    assert error.field == "groups[0].maxSize"
 
 
-def test_a_name_given_twice_is_refused_with_its_line() -> None:
-    one = "{name: a, maxSize: 1, providerIdPattern: x}"
-
-    found = fault(one, one)
-
-    assert (found.field, found.line) == ("groups[1].name", 5)
+def test_group_that_selects_no_nodes_is_rejected() -> None:
+    assert "the group selects no nodes" in error_of("{name: a, maxSize: 1}").reason
 
 
-def test_a_name_given_twice_in_two_documents_is_refused() -> None:
+def test_duplicate_name_is_rejected_with_its_line() -> None:
+    entry = "{name: a, maxSize: 1, providerIdPattern: x}"
+
+    error = error_of(entry, entry)
+
+    assert (error.field, error.line) == ("groups[1].name", 5)
+
+
+def test_duplicate_name_across_documents_is_rejected() -> None:
     text = HEAD + "- {name: a, maxSize: 1, providerIdPattern: x}\n"
 
     with pytest.raises(InvalidDocumentError, match="is duplicated"):
         decode([InputSource("a.yaml", text.encode()), InputSource("b.yaml", text.encode())])
 
 
-def test_another_version_is_refused() -> None:
+def test_unknown_api_version_is_rejected() -> None:
     text = "apiVersion: springtide.io/v2\nkind: NodeGroups\ngroups: []\n"
 
     with pytest.raises(InvalidDocumentError, match="apiVersion"):
         decode([InputSource("a.yaml", text.encode())])
 
 
-def test_a_misspelt_kind_is_refused_with_the_nearest() -> None:
+def test_misspelt_kind_is_rejected_with_a_suggestion() -> None:
     text = "apiVersion: springtide.io/v1alpha1\nkind: NodeGroup\ngroups: []\n"
 
     with pytest.raises(InvalidDocumentError, match='did you mean "NodeGroups"'):

@@ -4,21 +4,25 @@ import pytest
 
 from springtide.engine.profiles.matching import profile_error
 from springtide.state.registry import FAMILIES
-from tests.support.builders.profiles import Document, as_stored, bad, good
+from tests.support.builders.profiles import Document, as_stored, invalid_documents, valid_documents
 
 
-def fault(made: Document) -> str:
-    return profile_error(as_stored(made), FAMILIES)
+def error_of(document: Document) -> str:
+    return profile_error(as_stored(document), FAMILIES)
 
 
-@pytest.mark.parametrize("made", [pytest.param(each, id=name) for name, each in good()])
-def test_a_good_profile_is_read(made: Document) -> None:
-    assert fault(made) == ""
+@pytest.mark.parametrize(
+    "document", [pytest.param(doc, id=name) for name, doc in valid_documents()]
+)
+def test_a_good_profile_is_read(document: Document) -> None:
+    assert error_of(document) == ""
 
 
-@pytest.mark.parametrize("made", [pytest.param(each, id=name) for name, each in bad()])
-def test_a_bad_profile_is_refused_with_its_field_and_the_remedy(made: Document) -> None:
-    found = fault(made)
+@pytest.mark.parametrize(
+    "document", [pytest.param(doc, id=name) for name, doc in invalid_documents()]
+)
+def test_invalid_profile_is_rejected_with_its_field_and_the_remedy(document: Document) -> None:
+    error = error_of(document)
 
-    assert found.startswith(("spec.", "metadata.name: "))
-    assert found.endswith((".", "?"))
+    assert error.startswith(("spec.", "metadata.name: "))
+    assert error.endswith((".", "?"))

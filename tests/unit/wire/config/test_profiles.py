@@ -28,7 +28,7 @@ def document(name: str = "a100", **spec: Any) -> dict[str, Any]:
 
 
 def read(*documents: dict[str, Any]) -> DecodedInput:
-    return decode([InputSource("p.json", json.dumps(each).encode()) for each in documents])
+    return decode([InputSource("p.json", json.dumps(doc).encode()) for doc in documents])
 
 
 def profile(**spec: Any) -> DeviceProfile:
@@ -44,28 +44,28 @@ def device(position: int, **fields: Any) -> Device:
     )
 
 
-def fault(**spec: Any) -> InvalidDocumentError:
+def error_of(**spec: Any) -> InvalidDocumentError:
     with pytest.raises(InvalidDocumentError) as caught:
         read(document(**spec))
     return caught.value
 
 
 def test_an_entry_is_expanded_by_its_count() -> None:
-    found = profile()
+    parsed = profile()
 
-    assert found.devices == (("NVIDIA", (device(0), device(1))),)
-    assert found.describes({"pool": "a"})
-    assert found.homogeneity is Homogeneity.STRICT
-    assert found.on_mismatch is OnMismatch.QUARANTINE
-    assert found.registration_timeout_s == 600
+    assert parsed.devices == (("NVIDIA", (device(0), device(1))),)
+    assert parsed.matches({"pool": "a"})
+    assert parsed.homogeneity is Homogeneity.STRICT
+    assert parsed.on_mismatch is OnMismatch.QUARANTINE
+    assert parsed.registration_timeout_s == 600
 
 
 def test_entries_of_one_vendor_follow_each_other() -> None:
     small = {**NVIDIA, "count": 1, "memoryMiB": 40960}
 
-    found = profile(devices=[NVIDIA, {**NVIDIA, "vendor": "Ascend", "count": 1}, small])
+    parsed = profile(devices=[NVIDIA, {**NVIDIA, "vendor": "Ascend", "count": 1}, small])
 
-    assert found.devices == (
+    assert parsed.devices == (
         ("NVIDIA", (device(0), device(1), device(2, memory_mib=40960))),
         ("Ascend", (device(0, mode=""),)),
     )
@@ -75,15 +75,15 @@ def test_entries_of_one_vendor_follow_each_other() -> None:
     ("network", "expected"), [(None, [None, None]), ([3], [3, 3]), ([0, 1], [0, 1])]
 )
 def test_a_network_is_one_value_a_device_or_one_for_all(network: object, expected: object) -> None:
-    found = profile(devices=[{**NVIDIA, "network": network}])
+    parsed = profile(devices=[{**NVIDIA, "network": network}])
 
-    assert [each.network for each in found.devices[0][1]] == expected
+    assert [card.network for card in parsed.devices[0][1]] == expected
 
 
-def test_as_many_networks_as_devices_are_wanted() -> None:
-    wrong = fault(devices=[{**NVIDIA, "network": [0, 1, 2]}])
+def test_network_list_must_match_the_device_count() -> None:
+    error = error_of(devices=[{**NVIDIA, "network": [0, 1, 2]}])
 
-    assert "3 values for 2 devices" in str(wrong)
+    assert "3 values for 2 devices" in str(error)
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ def test_as_many_networks_as_devices_are_wanted() -> None:
 def test_numa_is_one_value_a_device_or_one_for_all(numa: object, expected: list[int]) -> None:
     ((_, devices),) = profile(devices=[{**NVIDIA, "numa": numa}]).devices
 
-    assert [each.numa for each in devices] == expected
+    assert [card.numa for card in devices] == expected
 
 
 def test_links_are_scores_between_the_devices_of_an_entry() -> None:
@@ -100,14 +100,14 @@ def test_links_are_scores_between_the_devices_of_an_entry() -> None:
 
     ((_, devices),) = profile(devices=[{**NVIDIA, "count": 1}, linked]).devices
 
-    assert [each.links for each in devices] == [
+    assert [card.links for card in devices] == [
         (),
         (("template-2", 100),),
         (("template-1", 90),),
     ]
 
 
-def test_instance_shapes_are_read_in_the_words_of_the_registration() -> None:
+def test_mig_geometries_use_the_field_names_of_the_registration() -> None:
     ((_, devices),) = profile(
         devices=[{**NVIDIA, "mode": "mig", "migGeometries": [GEOMETRY]}]
     ).devices
@@ -120,36 +120,38 @@ def test_instance_shapes_are_read_in_the_words_of_the_registration() -> None:
     )
 
 
-def test_of_the_status_the_last_verified_devices_count() -> None:
+def test_last_verified_devices_are_read_from_the_status() -> None:
     status = {"conditions": [], "observedNodes": 3, "lastVerified": {"devices": [NVIDIA]}}
 
-    found = read({**document(), "status": status}).profiles[0]
+    parsed = read({**document(), "status": status}).profiles[0]
 
-    assert found.last_verified == found.devices
+    assert parsed.last_verified == parsed.devices
 
 
-def test_what_was_verified_of_an_earlier_version_counts_no_more() -> None:
-    made = document()
-    made["metadata"] |= {"uid": "u", "generation": 2}
+def test_last_verified_devices_of_an_earlier_generation_are_ignored() -> None:
+    manifest = document()
+    manifest["metadata"] |= {"uid": "u", "generation": 2}
     status = {"lastVerified": {"devices": [NVIDIA], "generation": 1}}
 
-    found = read({**made, "status": status}).profiles[0]
+    parsed = read({**manifest, "status": status}).profiles[0]
 
-    assert found.last_verified == ()
+    assert parsed.last_verified == ()
 
 
-@pytest.mark.parametrize(("about", "said"), [(1, "On n1 count differs."), (0, "")])
-def test_a_profile_is_degraded_while_that_is_said_of_it_as_it_is(about: int, said: str) -> None:
-    made = document()
-    made["metadata"] |= {"uid": "u", "generation": 1}
+@pytest.mark.parametrize(("generation", "message"), [(1, "On n1 count differs."), (0, "")])
+def test_degraded_condition_applies_only_to_the_current_generation(
+    generation: int, message: str
+) -> None:
+    manifest = document()
+    manifest["metadata"] |= {"uid": "u", "generation": 1}
     condition = {
-        "type": "Degraded", "status": "True", "observedGeneration": about, "reason": "Mismatch",
+        "type": "Degraded", "status": "True", "observedGeneration": generation, "reason": "Mismatch",
         "message": "On n1 count differs.",
     }  # fmt: skip
 
-    found = read({**made, "status": {"conditions": [condition]}}).profiles[0]
+    parsed = read({**manifest, "status": {"conditions": [condition]}}).profiles[0]
 
-    assert found.degraded == said
+    assert parsed.degraded == message
 
 
 @pytest.mark.parametrize(
@@ -182,13 +184,13 @@ def test_durations_are_those_of_kubernetes(text: str, seconds: float) -> None:
         ({"memory": 1}, "memory", 'unknown field; did you mean "memoryMiB"?'),
     ],
 )
-def test_what_cannot_be_is_refused_with_the_field(
+def test_invalid_device_entry_is_rejected_with_its_field(
     entry: dict[str, Any], field: str, reason: str
 ) -> None:
-    found = fault(devices=[{**NVIDIA, **entry}])
+    error = error_of(devices=[{**NVIDIA, **entry}])
 
-    assert found.field == f"spec.devices[0].{field}"
-    assert reason in found.reason
+    assert error.field == f"spec.devices[0].{field}"
+    assert reason in error.reason
 
 
 @pytest.mark.parametrize(
@@ -203,11 +205,11 @@ def test_what_cannot_be_is_refused_with_the_field(
         ({"devices": [{**NVIDIA, "count": 1000}] * 2}, "spec.devices[1].count"),
     ],
 )
-def test_a_spec_that_cannot_be_is_refused(spec: dict[str, Any], field: str) -> None:
-    assert fault(**spec).field == field
+def test_invalid_spec_is_rejected(spec: dict[str, Any], field: str) -> None:
+    assert error_of(**spec).field == field
 
 
-def test_a_profile_without_a_name_is_refused() -> None:
+def test_profile_without_a_name_is_rejected() -> None:
     with pytest.raises(InvalidDocumentError, match="the name is empty"):
         read(document(""))
 
@@ -216,34 +218,34 @@ def test_an_invalid_profile_in_the_cluster_is_left_out_and_reported() -> None:
     stored = document(devices=[])
     stored["metadata"] = {"name": "a100", "uid": "u", "managedFields": [{}]}
 
-    found = read(stored, document("other"))
+    decoded = read(stored, document("other"))
 
-    assert [each.name for each in found.profiles] == ["other"]
-    assert found.problems[0].field == "spec.devices"
+    assert [item.name for item in decoded.profiles] == ["other"]
+    assert decoded.problems[0].field == "spec.devices"
 
 
 def test_two_profiles_for_one_node_with_other_devices_are_both_left_out() -> None:
     node = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": "n", "labels": {"pool": "a"}}}
     other = document("other", devices=[{**NVIDIA, "count": 4}])
 
-    found = read(document(), other, node)
+    decoded = read(document(), other, node)
 
-    assert found.profiles == ()
-    assert [each.object for each in found.problems] == [
+    assert decoded.profiles == ()
+    assert [problem.object for problem in decoded.problems] == [
         "DeviceProfile/a100",
         "DeviceProfile/other",
     ]
 
 
-def test_two_profiles_for_one_node_with_the_same_devices_may_stand() -> None:
+def test_two_profiles_for_one_node_with_the_same_devices_are_accepted() -> None:
     node = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": "n", "labels": {"pool": "a"}}}
 
-    found = read(document(), document("other"), node)
+    decoded = read(document(), document("other"), node)
 
-    assert len(found.profiles) == 2
-    assert found.problems == ()
+    assert len(decoded.profiles) == 2
+    assert decoded.problems == ()
 
 
-def test_a_profile_given_twice_is_refused() -> None:
+def test_duplicate_profile_is_rejected() -> None:
     with pytest.raises(InvalidDocumentError, match=r'metadata\.name: "a100" is duplicated'):
         read(document(), document())

@@ -23,11 +23,11 @@ AUTHORITY: Final = "-----BEGIN CERTIFICATE-----"
 
 def front_proxy(**data: str) -> FrontProxy:
     keys = {f"requestheader-{key.replace('_', '-')}": text for key, text in data.items()}
-    found = read_front_proxy(
+    proxy = read_front_proxy(
         json.dumps({"data": {"requestheader-client-ca-file": AUTHORITY, **keys}}).encode()
     )
-    assert found is not None
-    return found
+    assert proxy is not None
+    return proxy
 
 
 def certificate(name: str) -> dict[str, Any]:
@@ -35,19 +35,19 @@ def certificate(name: str) -> dict[str, Any]:
     return {"subject": ((("organizationName", "x"),), (("commonName", name),))}
 
 
-def test_what_the_config_map_does_not_say_is_as_everywhere() -> None:
-    found = front_proxy()
+def test_missing_config_map_keys_use_the_defaults() -> None:
+    proxy = front_proxy()
 
-    assert found.user_headers == ("x-remote-user",)
-    assert found.allows(certificate("anything"))
+    assert proxy.user_headers == ("x-remote-user",)
+    assert proxy.allows(certificate("anything"))
 
 
-def test_only_allowed_names_count() -> None:
-    found = front_proxy(allowed_names='["front"]')
+def test_only_certificates_with_allowed_names_are_accepted() -> None:
+    proxy = front_proxy(allowed_names='["front"]')
 
-    assert found.allows(certificate("front"))
-    assert not found.allows(certificate("other"))
-    assert not found.allows({})
+    assert proxy.allows(certificate("front"))
+    assert not proxy.allows(certificate("other"))
+    assert not proxy.allows({})
 
 
 def test_a_cluster_may_have_no_front_proxy() -> None:
@@ -62,12 +62,12 @@ UNREADABLE: Final = (
 
 
 @pytest.mark.parametrize("text", UNREADABLE)
-def test_a_config_map_that_cannot_be_read_is_told(text: bytes) -> None:
+def test_malformed_config_map_is_rejected(text: bytes) -> None:
     with pytest.raises(MalformedObjectError):
         read_front_proxy(text)
 
 
-def test_headers_say_for_whom_it_is() -> None:
+def test_user_is_read_from_front_proxy_headers() -> None:
     headers = [
         (b"X-Remote-User", b"hpa"),
         (b"x-remote-group", b"a"),
@@ -78,11 +78,11 @@ def test_headers_say_for_whom_it_is() -> None:
         (b"x-other", b"z"),
     ]
 
-    found = user_from_headers(front_proxy(), headers)
+    user = user_from_headers(front_proxy(), headers)
 
-    assert found is not None
-    assert (found.name, found.uid, found.groups) == ("hpa", "7", ("a", "b"))
-    assert dict(found.extra)["scopes/of"]
+    assert user is not None
+    assert (user.name, user.uid, user.groups) == ("hpa", "7", ("a", "b"))
+    assert dict(user.extra)["scopes/of"]
     assert user_from_headers(front_proxy(), [(b"x-remote-group", b"system:masters")]) is None
 
 
@@ -96,13 +96,13 @@ def test_headers_say_for_whom_it_is() -> None:
         (UserInfo(name="system:anonymous"), ()),
     ],
 )
-def test_who_is_known_is_in_the_group_of_those_who_are(
+def test_authenticated_user_is_added_to_system_authenticated(
     user: UserInfo, groups: tuple[str, ...]
 ) -> None:
-    assert user.as_known().groups == groups
+    assert user.as_authenticated().groups == groups
 
 
-def test_a_token_is_somebody_s_only_if_it_is_said() -> None:
+def test_token_review_yields_a_user_only_if_authenticated_and_named() -> None:
     user = {"username": "a", "uid": "1", "groups": ["g"], "extra": {"k": ["v"]}}
     good = json.dumps({"status": {"authenticated": True, "user": user}}).encode()
 
@@ -116,17 +116,17 @@ def test_a_token_is_somebody_s_only_if_it_is_said() -> None:
         read_token_review(b"[")
 
 
-def test_a_right_is_asked_for_with_all_that_is_known_of_the_user() -> None:
+def test_access_review_carries_all_user_info() -> None:
     user = UserInfo(name="a", uid="1", groups=("g",), extra=(("k", ("v",)),))
 
-    page = access_review(user, AccessAttributes(verb="get", path="/apis"))["spec"]
-    value = access_review(user, AccessAttributes(verb="get", group="x", resource="m"))["spec"]
+    non_resource = access_review(user, AccessAttributes(verb="get", path="/apis"))["spec"]
+    resource = access_review(user, AccessAttributes(verb="get", group="x", resource="m"))["spec"]
 
-    assert page == {
+    assert non_resource == {
         "user": "a", "uid": "1", "groups": ["g"], "extra": {"k": ["v"]},
         "nonResourceAttributes": {"path": "/apis", "verb": "get"},
     }  # fmt: skip
-    assert value["resourceAttributes"] == {"verb": "get", "group": "x", "resource": "m"}
+    assert resource["resourceAttributes"] == {"verb": "get", "group": "x", "resource": "m"}
 
 
 @pytest.mark.parametrize(
@@ -138,7 +138,9 @@ def test_a_right_is_asked_for_with_all_that_is_known_of_the_user() -> None:
         ({}, False),
     ],
 )
-def test_only_yes_is_yes(status: dict[str, bool], *, is_allowed: bool) -> None:
-    found = read_access_review(json.dumps({"status": status}).encode())
+def test_access_is_allowed_only_if_allowed_and_not_denied(
+    status: dict[str, bool], *, is_allowed: bool
+) -> None:
+    decision = read_access_review(json.dumps({"status": status}).encode())
 
-    assert found.is_allowed is is_allowed
+    assert decision.is_allowed is is_allowed

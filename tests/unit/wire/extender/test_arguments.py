@@ -47,7 +47,7 @@ def test_nodes_are_kept_as_they_were_sent() -> None:
     candidates = read(body % (POD, b",".join(nodes)))
 
     assert candidates.names == ("a", "b")
-    assert [bytes(each) for each in candidates.objects or ()] == nodes
+    assert [bytes(raw) for raw in candidates.objects or ()] == nodes
 
 
 @pytest.mark.parametrize("nodes", [b'{"metadata":{},"items":null}', b"{}", b'{"items":[]}'])
@@ -65,7 +65,7 @@ def test_a_call_may_name_no_nodes_at_all() -> None:
 
 
 @pytest.mark.parametrize(
-    ("body", "words"),
+    ("body", "message"),
     [
         (b"", "EOF"),
         (b"  \n", "EOF"),
@@ -86,8 +86,8 @@ def test_a_call_may_name_no_nodes_at_all() -> None:
         (b'{"Pod":' + b"[" * 100_000, "the body is not JSON"),
     ],
 )
-def test_what_makes_no_sense_is_told(body: bytes, words: str) -> None:
-    with pytest.raises(MalformedArgumentsError, match=words):
+def test_malformed_filter_arguments_are_rejected(body: bytes, message: str) -> None:
+    with pytest.raises(MalformedArgumentsError, match=message):
         read(body)
 
 
@@ -105,8 +105,8 @@ def test_a_binding_is_read() -> None:
 
 
 @pytest.mark.parametrize("key", ["PodName", "PodNamespace", "Node"])
-def test_a_binding_says_which_pod_and_node(key: str) -> None:
-    said = {"PodName": "train", "PodNamespace": "default", "PodUID": "u1", "Node": "a", key: ""}
+def test_binding_requires_the_pod_and_the_node(key: str) -> None:
+    fields = {"PodName": "train", "PodNamespace": "default", "PodUID": "u1", "Node": "a", key: ""}
 
     with pytest.raises(MalformedArgumentsError, match=f"missing {key}"):
-        read_binding(msgspec.json.encode(said))
+        read_binding(msgspec.json.encode(fields))

@@ -18,9 +18,9 @@ def raw(**value: Any) -> bytes:
     return json.dumps(value).encode()
 
 
-def sent(**value: Any) -> str:
-    given = {"metadata": {"name": "p", "namespace": "n", "uid": "u"}, **value}
-    return pod_fingerprint(json.dumps(given).encode())
+def fingerprint(**value: Any) -> str:
+    obj = {"metadata": {"name": "p", "namespace": "n", "uid": "u"}, **value}
+    return pod_fingerprint(json.dumps(obj).encode())
 
 
 def spec(**fields: Any) -> dict[str, Any]:
@@ -45,12 +45,12 @@ def test_a_node_keeps_everything_but_its_managed_fields_and_images() -> None:
     }
 
 
-def test_a_template_is_a_whole_node_with_what_its_origin_says_of_itself() -> None:
+def test_template_is_a_full_node_with_the_node_info_of_its_origin() -> None:
     origin = raw(
         metadata={"name": "live", "uid": "u"},
         status={"nodeInfo": {"architecture": "arm64"}, "addresses": [{"address": "10.0.0.1"}]},
     )
-    made = node(
+    template = node(
         "template",
         cpu=4,
         memory="8Gi",
@@ -59,7 +59,7 @@ def test_a_template_is_a_whole_node_with_what_its_origin_says_of_itself() -> Non
         taints=[Taint(key="k", value="v")],
     )
 
-    encoded = template_object(made, origin)
+    encoded = template_object(template, origin)
 
     amounts = {"cpu": "4", "memory": "8Gi", "pods": "110"}
     assert json.loads(encoded) == {
@@ -86,15 +86,15 @@ def test_a_described_template_needs_no_origin() -> None:
     assert "nodeInfo" not in encoded["status"]
 
 
-def test_a_stored_pod_is_sent_as_it_stands() -> None:
-    given = raw(
+def test_stored_pod_is_sent_without_managed_fields() -> None:
+    stored = raw(
         kind="Pod",
         metadata={"name": "p", "namespace": "n", "uid": "u", "managedFields": [{}], "labels": {}},
         spec=spec(env=[{"name": "A", "value": "b"}]),
         status={"phase": "Pending", "conditions": []},
     )
 
-    encoded = pod_object(decode_pod(given, DecodeCache()), given)
+    encoded = pod_object(decode_pod(stored, DecodeCache()), stored)
 
     assert json.loads(encoded) == {
         "metadata": {"name": "p", "namespace": "n", "uid": "u", "labels": {}},
@@ -109,15 +109,15 @@ def test_a_pod_of_a_manifest_is_completed() -> None:
         spec=spec(resources={"limits": {"example.com/licence": 1}}),
     )
     owner = Owner(kind="Job", name="j", uid="ju")
-    made = replace(pod("j-0", others={"example.com/licence": 1}, priority=7), owner=owner)
+    replica = replace(pod("j-0", others={"example.com/licence": 1}, priority=7), owner=owner)
 
-    encoded = json.loads(pod_object(made, template, is_stored=False))
+    encoded = json.loads(pod_object(replica, template, is_stored=False))
 
     assert encoded["metadata"] == {
         "labels": {"app": "a"},
         "name": "j-0",
         "namespace": "default",
-        "uid": made.uid,
+        "uid": replica.uid,
         "ownerReferences": [{"kind": "Job", "name": "j", "uid": "ju", "controller": True}],
     }
     assert encoded["spec"]["schedulerName"] == "default-scheduler"
@@ -130,7 +130,7 @@ def test_a_pod_of_a_manifest_is_completed() -> None:
 
 
 @pytest.mark.parametrize(
-    "other",
+    "overrides",
     [
         {"metadata": {"name": "q", "namespace": "n", "uid": "v", "generateName": "q-"}},
         {"metadata": {"namespace": "n", "annotations": {"checksum/config": "1"}}},
@@ -140,12 +140,12 @@ def test_a_pod_of_a_manifest_is_completed() -> None:
         {"status": {"phase": "Pending"}},
     ],
 )
-def test_replicas_look_alike(other: dict[str, Any]) -> None:
-    assert sent(**{"spec": spec(), **other}) == sent(spec=spec())
+def test_replicas_have_equal_fingerprints(overrides: dict[str, Any]) -> None:
+    assert fingerprint(**{"spec": spec(), **overrides}) == fingerprint(spec=spec())
 
 
 @pytest.mark.parametrize(
-    "other",
+    "overrides",
     [
         {"metadata": {"namespace": "m"}},
         {"metadata": {"namespace": "n", "annotations": {"nvidia.com/use-gputype": "A10"}}},
@@ -155,5 +155,5 @@ def test_replicas_look_alike(other: dict[str, Any]) -> None:
         {"spec": {**spec(), "initContainers": [{"name": "i"}]}},
     ],
 )
-def test_pods_that_an_extender_may_tell_apart_do_not_look_alike(other: dict[str, Any]) -> None:
-    assert sent(**{"spec": spec(), **other}) != sent(spec=spec())
+def test_fields_that_an_extender_may_read_change_the_fingerprint(overrides: dict[str, Any]) -> None:
+    assert fingerprint(**{"spec": spec(), **overrides}) != fingerprint(spec=spec())

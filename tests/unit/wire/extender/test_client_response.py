@@ -31,23 +31,23 @@ def nodes(*names: str) -> dict[str, Any]:
 def test_keys_are_read_in_any_case(spelling: tuple[str, str, str, str]) -> None:
     names, failed, unresolvable, error = spelling
 
-    answer = read({names: ["a"], failed: {"b": "x"}, unresolvable: {"c": "y"}, error: "e"})
+    response = read({names: ["a"], failed: {"b": "x"}, unresolvable: {"c": "y"}, error: "e"})
 
-    assert answer == ExtenderFilterResponse(
+    assert response == ExtenderFilterResponse(
         kept=("a",), failed={"b": "x"}, unresolvable={"c": "y"}, error="e"
     )
 
 
 @pytest.mark.parametrize("spelling", ["Nodes", "nodes", "NODES"])
 @pytest.mark.parametrize("items", ["items", "Items"])
-def test_whole_nodes_count_by_their_names(spelling: str, items: str) -> None:
-    answer = read({spelling: {items: nodes("a", "b")["items"]}}, by_name=False)
+def test_node_objects_are_read_as_their_names(spelling: str, items: str) -> None:
+    response = read({spelling: {items: nodes("a", "b")["items"]}}, by_name=False)
 
-    assert answer.kept == ("a", "b")
+    assert response.kept == ("a", "b")
 
 
 @pytest.mark.parametrize(
-    ("value", "by_name", "kept"),
+    ("value", "by_name", "expected"),
     [
         ({"NodeNames": ["a"], "Nodes": nodes("b")}, True, ("a",)),
         ({"NodeNames": ["a"], "Nodes": nodes("b")}, False, ("b",)),
@@ -60,33 +60,33 @@ def test_whole_nodes_count_by_their_names(spelling: str, items: str) -> None:
         (None, True, ()),
     ],
 )
-def test_the_form_of_the_call_says_which_list_counts(
-    *, value: Any, by_name: bool, kept: tuple[str, ...]
+def test_request_form_selects_the_response_list(
+    *, value: Any, by_name: bool, expected: tuple[str, ...]
 ) -> None:
-    assert read(value, by_name=by_name).kept == kept
+    assert read(value, by_name=by_name).kept == expected
 
 
-def test_null_is_absent_and_unknown_keys_are_passed_over() -> None:
-    answer = read({"FailedNodes": None, "Error": None, "NodeNames": ["a"], "Weight": [1]})
+def test_null_is_absent_and_unknown_keys_are_ignored() -> None:
+    response = read({"FailedNodes": None, "Error": None, "NodeNames": ["a"], "Weight": [1]})
 
-    assert answer == ExtenderFilterResponse(kept=("a",))
+    assert response == ExtenderFilterResponse(kept=("a",))
 
 
 def test_the_last_of_several_equal_keys_counts() -> None:
-    answer = read_filter_response(b'{"NodeNames": ["a"], "NodeNames": ["b"]}', by_name=True)
+    response = read_filter_response(b'{"NodeNames": ["a"], "NodeNames": ["b"]}', by_name=True)
 
-    assert answer.kept == ("b",)
+    assert response.kept == ("b",)
 
 
 @pytest.mark.parametrize("rest", [b"", b"\n", b' {"Error": "late"}', b" garbage"])
 def test_only_the_first_value_is_read(rest: bytes) -> None:
-    answer = read_filter_response(b'{"NodeNames": ["a"]}' + rest, by_name=True)
+    response = read_filter_response(b'{"NodeNames": ["a"]}' + rest, by_name=True)
 
-    assert answer == ExtenderFilterResponse(kept=("a",))
+    assert response == ExtenderFilterResponse(kept=("a",))
 
 
 @pytest.mark.parametrize(
-    ("data", "words"),
+    ("data", "message"),
     [
         (b"", "the response is empty"),
         (b"  \n", "the response is empty"),
@@ -103,6 +103,6 @@ def test_only_the_first_value_is_read(rest: bytes) -> None:
         (b'{"NodeNames": null, "Nodes": []}', "Nodes is not a JSON object"),
     ],
 )
-def test_what_cannot_be_understood_is_a_fault_with_its_place(data: bytes, words: str) -> None:
-    with pytest.raises(MalformedFilterResponseError, match=words):
+def test_malformed_response_error_names_the_field(data: bytes, message: str) -> None:
+    with pytest.raises(MalformedFilterResponseError, match=message):
         read_filter_response(data, by_name=True)

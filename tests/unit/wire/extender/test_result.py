@@ -31,22 +31,22 @@ def test_no_node_passes() -> None:
     assert encode_failed_nodes({"node1": "2/2 CardInsufficientMemory"}) == expected
 
 
-def test_nodes_go_back_as_they_came() -> None:
+def test_node_objects_are_returned_verbatim() -> None:
     node = msgspec.Raw(b'{"metadata": {"name":"a"}}')
 
-    answer = encode_feasible_nodes([node])
+    response = encode_feasible_nodes([node])
 
-    assert b'"Nodes":{"items":[{"metadata": {"name":"a"}}],"metadata":{}}' in answer
-    assert read_filter_response(answer, by_name=False).kept == ("a",)
-
-
-def test_an_error_is_all_there_is() -> None:
-    answer = read_filter_response(filter_error("why"), by_name=True)
-
-    assert (answer.kept, answer.failed, answer.error) == ((), {}, "why")
+    assert b'"Nodes":{"items":[{"metadata": {"name":"a"}}],"metadata":{}}' in response
+    assert read_filter_response(response, by_name=False).kept == ("a",)
 
 
-def test_a_bind_is_answered() -> None:
+def test_error_response_has_no_nodes() -> None:
+    response = read_filter_response(filter_error("why"), by_name=True)
+
+    assert (response.kept, response.failed, response.error) == ((), {}, "why")
+
+
+def test_binding_result_encoding() -> None:
     assert binding_result() == b'{"Error":""}'
     assert binding_result("locked") == b'{"Error":"locked"}'
 

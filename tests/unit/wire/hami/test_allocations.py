@@ -7,7 +7,7 @@ from springtide.model.device import DeviceGrant
 from springtide.model.pod import Container, Pod, PodSpec
 from springtide.wire.hami.allocations import has_failed_bind, realign_grants, without_finished_init
 
-A, B = ((DeviceGrant(device_id=each, type="X", memory_mib=1, cores=0),) for each in "ab")
+A, B = ((DeviceGrant(device_id=name, type="X", memory_mib=1, cores=0),) for name in "ab")
 FAILED = Pod(
     namespace="n",
     name="p",
@@ -18,7 +18,7 @@ FAILED = Pod(
 
 
 @pytest.mark.parametrize(
-    ("granted", "is_asking", "expected"),
+    ("granted", "has_request", "expected"),
     [
         ((A, (), B), [True, False, True], (A, (), B)),
         ((A, B), [True, False, True], (A, (), B)),
@@ -27,10 +27,10 @@ FAILED = Pod(
         ((), [True], ((),)),
     ],
 )
-def test_short_lists_are_dealt_to_containers_that_ask(
-    granted: object, is_asking: list[bool], expected: object
+def test_short_lists_are_assigned_to_containers_that_request_devices(
+    granted: object, has_request: list[bool], expected: object
 ) -> None:
-    assert realign_grants(granted, is_asking) == expected  # type: ignore[arg-type]  # rows of the table
+    assert realign_grants(granted, has_request) == expected  # type: ignore[arg-type]  # rows of the table
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_short_lists_are_dealt_to_containers_that_ask(
         ({"annotations": {"hami.io/bind-phase": "success"}}, False),
     ],
 )
-def test_a_failed_bind_counts_while_the_pod_waits(
+def test_failed_bind_counts_only_while_the_pod_is_pending(
     change: dict[str, object], *, expected: bool
 ) -> None:
     assert has_failed_bind(structs.replace(FAILED, **change)) is expected

@@ -41,7 +41,7 @@ def test_separators_alone_hold_no_device(text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "fault"),
+    ("text", "message"),
     [
         ("", "node annotation missing device separator"),
         (",", "node annotation missing device separator"),
@@ -73,15 +73,15 @@ def test_separators_alone_hold_no_device(text: str) -> None:
         ("DCU-0,10,7680,100,DCU-K100,4294967296,true:", "numa field is out of range: 4294967296"),
     ],
 )
-def test_faults_keep_their_words(text: str, fault: str) -> None:
+def test_error_messages_match_hami(text: str, message: str) -> None:
     with pytest.raises(MalformedAnnotationError) as raised:
         colon.decode(text)
 
-    assert str(raised.value) == fault
+    assert str(raised.value) == message
 
 
-@pytest.mark.parametrize("word", ["1", "t", "T", "TRUE", "true", "True"])
-def test_true_has_six_spellings(word: str) -> None:
-    (device,) = colon.decode(f"a,1,1,1,t,0,{word}:")
+@pytest.mark.parametrize("literal", ["1", "t", "T", "TRUE", "true", "True"])
+def test_true_has_six_spellings(literal: str) -> None:
+    (device,) = colon.decode(f"a,1,1,1,t,0,{literal}:")
 
     assert device.is_healthy

@@ -53,27 +53,27 @@ def test_every_container_is_one_segment(lists: Lists, text: str) -> None:
     ],
 )
 def test_reading_keeps_positions_and_the_surplus_tail(text: str, ids: list[list[str]]) -> None:
-    read = containers.decode(text)
+    decoded = containers.decode(text)
 
-    assert [[each.device_id for each in segment] for segment in read] == ids
-
-
-def test_what_is_written_reads_back() -> None:
-    written = ((grant("GPU-a", 1000, 30), grant("GPU-b", 1000, 30)), (), (grant("GPU-a", 5, 0),))
-
-    read = containers.decode(containers.encode(written))
-
-    assert read == (*written, ())
+    assert [[item.device_id for item in segment] for segment in decoded] == ids
 
 
-def test_the_older_placeholder_is_no_device() -> None:
-    read = containers.decode(",,0,0:;GPU-a,NVIDIA,1000,0:;,,0,0:;")
+def test_grants_round_trip() -> None:
+    grants = ((grant("GPU-a", 1000, 30), grant("GPU-b", 1000, 30)), (), (grant("GPU-a", 5, 0),))
 
-    assert read == ((), (grant("GPU-a", 1000, 0),), (), ())
+    decoded = containers.decode(containers.encode(grants))
+
+    assert decoded == (*grants, ())
+
+
+def test_legacy_placeholder_is_not_a_device() -> None:
+    decoded = containers.decode(",,0,0:;GPU-a,NVIDIA,1000,0:;,,0,0:;")
+
+    assert decoded == ((), (grant("GPU-a", 1000, 0),), (), ())
 
 
 @pytest.mark.parametrize(
-    ("text", "fault"),
+    ("text", "message"),
     [
         pytest.param(
             "uuid,type,100:;",
@@ -98,17 +98,17 @@ def test_the_older_placeholder_is_no_device() -> None:
         ),
     ],
 )
-def test_a_broken_device_refuses_the_whole_text(text: str, fault: str) -> None:
+def test_one_malformed_device_rejects_the_whole_annotation(text: str, message: str) -> None:
     with pytest.raises(MalformedAnnotationError) as raised:
         containers.decode(text)
 
-    assert str(raised.value) == fault
+    assert str(raised.value) == message
 
 
-def test_signs_are_digits_company() -> None:
-    ((read,), _tail) = containers.decode("A,NVIDIA,+5,-3:;")
+def test_numbers_may_have_a_sign() -> None:
+    ((decoded,), _tail) = containers.decode("A,NVIDIA,+5,-3:;")
 
-    assert (read.memory_mib, read.cores) == (5, -3)
+    assert (decoded.memory_mib, decoded.cores) == (5, -3)
 
 
 @pytest.mark.parametrize(
@@ -121,10 +121,10 @@ def test_signs_are_digits_company() -> None:
         ("", []),
     ],
 )
-def test_a_list_whose_end_is_missing_loses_no_device(text: str, ids: list[list[str]]) -> None:
-    read = containers.entries(text)
+def test_missing_terminator_loses_no_device(text: str, ids: list[list[str]]) -> None:
+    decoded = containers.entries(text)
 
-    assert [[grant.device_id for grant in grants] for grants in read] == ids
+    assert [[grant.device_id for grant in grants] for grants in decoded] == ids
 
 
 @pytest.mark.parametrize(

@@ -36,21 +36,21 @@ def test_a_reservation_is_written_as_the_plugin_reads_it() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "null", "[]"])
-def test_nothing_is_reserved(text: str) -> None:
+def test_empty_annotation_has_no_reservations(text: str) -> None:
     assert mig.decode(text) == ()
 
 
 def test_t11_an_id_of_zero_is_an_id() -> None:
     realised = entry(migUUID="MIG-a", gpuInstanceID=0, computeInstanceID=0)
 
-    (read,) = mig.decode(json.dumps([realised]))
+    (decoded,) = mig.decode(json.dumps([realised]))
 
-    assert (read.gpu_instance_id, read.compute_instance_id, read.mig_id) == (0, 0, "MIG-a")
-    assert json.loads(mig.encode([read])) == [realised]
+    assert (decoded.gpu_instance_id, decoded.compute_instance_id, decoded.mig_id) == (0, 0, "MIG-a")
+    assert json.loads(mig.encode([decoded])) == [realised]
 
 
 @pytest.mark.parametrize(
-    ("entries", "fault"),
+    ("entries", "message"),
     [
         pytest.param(
             [entry(), entry()], "duplicate MIG allocation for container 0 device 0", id="T10"
@@ -67,11 +67,11 @@ def test_t11_an_id_of_zero_is_an_id() -> None:
         ([None], "[0] is null, not an object"),
     ],
 )
-def test_one_broken_reservation_refuses_all(entries: list[object], fault: str) -> None:
+def test_one_malformed_reservation_rejects_all(entries: list[object], message: str) -> None:
     with pytest.raises(MalformedAnnotationError) as raised:
         mig.decode(json.dumps(entries))
 
-    assert str(raised.value) == fault
+    assert str(raised.value) == message
 
 
 def test_broken_json_is_malformed() -> None:

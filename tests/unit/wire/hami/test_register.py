@@ -67,7 +67,7 @@ def test_an_empty_registration_has_no_devices(text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "part"),
+    ("text", "prefix"),
     [
         ("", "not a JSON document"),
         ("[", "not a JSON document"),
@@ -90,11 +90,11 @@ def test_an_empty_registration_has_no_devices(text: str) -> None:
         ('[{"custominfo":[]}]', "[0].custominfo is a list, not an object"),
     ],
 )
-def test_a_fault_names_the_position_and_the_field(text: str, part: str) -> None:
+def test_error_names_the_position_and_the_field(text: str, prefix: str) -> None:
     with pytest.raises(MalformedAnnotationError) as raised:
         register.decode(text)
 
-    assert str(raised.value).startswith(part)
+    assert str(raised.value).startswith(prefix)
 
 
 def test_t07_t09_writing_leaves_zero_values_out_and_keeps_profiles() -> None:
@@ -134,7 +134,7 @@ def test_t08_pair_scores_read_by_card() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "part"),
+    ("text", "prefix"),
     [
         ('[{"uuid":"a","score":{"b":1.5}}]', "[0].score.b is the number 1.5"),
         ('[{"uuid":"a","score":[]}]', "[0].score is a list, not an object"),
@@ -142,11 +142,11 @@ def test_t08_pair_scores_read_by_card() -> None:
         ("{", "not a JSON document"),
     ],
 )
-def test_broken_pair_scores_are_malformed(text: str, part: str) -> None:
+def test_broken_pair_scores_are_malformed(text: str, prefix: str) -> None:
     with pytest.raises(MalformedAnnotationError) as raised:
         links.decode(text)
 
-    assert str(raised.value).startswith(part)
+    assert str(raised.value).startswith(prefix)
 
 
 def test_absent_scores_are_none() -> None:

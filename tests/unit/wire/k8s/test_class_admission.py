@@ -19,7 +19,7 @@ GVISOR = {
 
 def read(*documents: dict[str, Any]) -> DecodedInput:
     return decode(
-        [InputSource(f"in-{n}", json.dumps(each).encode()) for n, each in enumerate(documents)]
+        [InputSource(f"in-{n}", json.dumps(doc).encode()) for n, doc in enumerate(documents)]
     )
 
 
@@ -38,13 +38,13 @@ def manifest(*documents: dict[str, Any]) -> Pod:
     return only
 
 
-def test_a_class_gives_its_priority_wherever_it_stands() -> None:
+def test_priority_class_applies_in_any_input_order() -> None:
     urgent = priority("urgent", 7)
-    names = pod(priorityClassName="urgent")
+    urgent_pod = pod(priorityClassName="urgent")
 
-    assert manifest(urgent, names).spec.priority == 7
-    assert manifest(names, urgent).spec.priority == 7
-    assert manifest(names).spec.priority == 0
+    assert manifest(urgent, urgent_pod).spec.priority == 7
+    assert manifest(urgent_pod, urgent).spec.priority == 7
+    assert manifest(urgent_pod).spec.priority == 0
 
 
 def test_the_default_class_is_for_pods_without_one() -> None:
@@ -58,33 +58,33 @@ def test_the_default_class_is_for_pods_without_one() -> None:
 
 
 def test_a_class_may_forbid_preemption() -> None:
-    patient = priority("patient", 7, preemptionPolicy="Never")
+    non_preempting = priority("patient", 7, preemptionPolicy="Never")
 
-    assert not manifest(patient, pod(priorityClassName="patient")).spec.may_preempt
+    assert not manifest(non_preempting, pod(priorityClassName="patient")).spec.may_preempt
     assert manifest(priority("urgent", 7), pod(priorityClassName="urgent")).spec.may_preempt
-    usual = priority("usual", 0, preemptionPolicy="Never", globalDefault=True)
-    assert not manifest(usual, pod()).spec.may_preempt
+    default = priority("usual", 0, preemptionPolicy="Never", globalDefault=True)
+    assert not manifest(default, pod()).spec.may_preempt
 
 
-def test_the_classes_of_the_system_are_always_there_and_may_be_given() -> None:
+def test_system_priority_classes_are_built_in_and_may_be_in_the_input() -> None:
     name = "system-node-critical"
 
-    found = read(priority(name, 2000001000), pod(priorityClassName=name))
+    decoded = read(priority(name, 2000001000), pod(priorityClassName=name))
 
-    assert found.problems == ()
-    assert found.manifests[0].spec.priority == 2000001000
+    assert decoded.problems == ()
+    assert decoded.manifests[0].spec.priority == 2000001000
     assert manifest(pod(priorityClassName=name)).spec.priority == 2000001000
 
 
-def test_a_runtime_costs_and_chooses_its_nodes() -> None:
+def test_runtime_class_adds_overhead_selector_and_tolerations() -> None:
     spec = manifest(GVISOR, pod(runtimeClassName="gvisor", nodeSelector={"a": "b"})).spec
 
     assert [name for name, _ in spec.overhead] == ["cpu", "memory"]
     assert spec.node_selector == (("a", "b"), ("runtime", "gvisor"))
-    assert [each.key for each in spec.tolerations] == ["sandbox"]
+    assert [toleration.key for toleration in spec.tolerations] == ["sandbox"]
 
 
-def test_pods_of_workloads_get_them_too_and_share_one_spec() -> None:
+def test_workload_pods_get_class_defaults_and_share_one_spec() -> None:
     template = {
         "spec": {
             "containers": [{"name": "main"}],
@@ -100,12 +100,12 @@ def test_pods_of_workloads_get_them_too_and_share_one_spec() -> None:
     }
     daemon_set = {**deployment, "kind": "DaemonSet", "spec": {"template": template}}
 
-    found = read(deployment, daemon_set, GVISOR, priority("urgent", 7))
+    decoded = read(deployment, daemon_set, GVISOR, priority("urgent", 7))
 
-    first, second = found.manifests
+    first, second = decoded.manifests
     assert first.spec is second.spec
     assert (first.spec.priority, len(first.spec.overhead)) == (7, 2)
-    assert found.daemon_sets[0].spec.priority == 7
+    assert decoded.daemon_sets[0].spec.priority == 7
 
 
 def test_a_stored_pod_is_left_as_it_is() -> None:
@@ -117,10 +117,10 @@ def test_a_stored_pod_is_left_as_it_is() -> None:
 def test_a_class_that_is_given_twice_or_cannot_be_read_is_a_problem() -> None:
     broken = {**GVISOR, "overhead": {"podFixed": {"cpu": "much"}}}
 
-    found = read(GVISOR, GVISOR, {**broken, "metadata": {"name": "broken"}})
+    decoded = read(GVISOR, GVISOR, {**broken, "metadata": {"name": "broken"}})
 
-    assert [each.object for each in found.problems] == [
+    assert [problem.object for problem in decoded.problems] == [
         "RuntimeClass/gvisor",
         "RuntimeClass/broken",
     ]
-    assert found.problems[1].field == 'overhead.podFixed["cpu"]'
+    assert decoded.problems[1].field == 'overhead.podFixed["cpu"]'

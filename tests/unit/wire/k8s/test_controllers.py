@@ -66,21 +66,21 @@ def load(request):
     return lambda *objects: decode([InputSource("saved.json", saved(*objects, key=key))])
 
 
-def gpus(found):
-    return sorted(gpus_by_pod(found).values())
+def gpus(decoded):
+    return sorted(gpus_by_pod(decoded).values())
 
 
-def blocking(found):
-    return [each.field for each in found.problems if each.is_blocking]
+def blocking(decoded):
+    return [problem.field for problem in decoded.problems if problem.is_blocking]
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_kind_expands_to_its_pods(kind, load):
-    found = load(MANIFESTS[kind], *RUNTIMES)
+    decoded = load(MANIFESTS[kind], *RUNTIMES)
 
-    assert gpus(found) == sorted(EXPECTED[kind].values())
-    assert found.problems == ()
-    assert load is not read or gpus_by_pod(found) == EXPECTED[kind]
+    assert gpus(decoded) == sorted(EXPECTED[kind].values())
+    assert decoded.problems == ()
+    assert load is not read or gpus_by_pod(decoded) == EXPECTED[kind]
 
 
 def test_volcano_and_batch_jobs_of_one_name_are_distinct():
@@ -136,13 +136,13 @@ def test_ray_pods_are_found_without_their_cluster_object(cluster, load):
 
 def test_a_chain_of_child_objects_counts_once(load):
     job = manifest("batch/v1", "Job", {"template": template(1)}, "w-master-0")
-    found = load(
+    decoded = load(
         stored(MANIFESTS["TrainJob"]),
         stored(MANIFESTS["JobSet"], "TrainJob/w"),
         stored(job, "JobSet/w"),
     )
 
-    assert (gpus(found), found.problems) == ([1, 2, 2], ())
+    assert (gpus(decoded), decoded.problems) == ([1, 2, 2], ())
 
 
 def test_the_autoscaled_cluster_of_a_running_ray_service_decides(load):
@@ -177,9 +177,9 @@ def test_an_ownership_cycle_drops_nothing():
     ],
 )
 def test_finished_workloads_need_no_pods(kind, status, load):
-    found = load(stored(MANIFESTS[kind]) | {"status": status})
+    decoded = load(stored(MANIFESTS[kind]) | {"status": status})
 
-    assert (found.manifests, found.problems) == ((), ())
+    assert (decoded.manifests, decoded.problems) == ((), ())
 
 
 def test_finished_pods_count_for_a_stored_job_but_not_for_a_resubmission():
@@ -194,14 +194,14 @@ def test_a_manifest_updates_the_stored_workload_in_any_order():
     objects = (deployment(4), stored(deployment(1)), child, pod("p", "ReplicaSet/w-abc"))
 
     for order in itertools.permutations(objects):
-        found = read(*order)
-        assert (gpus(found), found.problems) == ([2, 2, 2], ())
+        decoded = read(*order)
+        assert (gpus(decoded), decoded.problems) == ([2, 2, 2], ())
 
 
 def test_larger_requests_for_running_pods_are_not_an_all_clear():
-    found = read(deployment(1, gpus=8, kind="StatefulSet"), pod("p", "StatefulSet/w"))
+    decoded = read(deployment(1, gpus=8, kind="StatefulSet"), pod("p", "StatefulSet/w"))
 
-    assert blocking(found) == ["spec.template.spec"]
+    assert blocking(decoded) == ["spec.template.spec"]
 
 
 def test_conflicting_manifests_block_and_equal_ones_do_not():
@@ -237,20 +237,20 @@ def test_gang_rules(kind, path, value, expected, load):
 
 def test_each_replica_of_a_leader_worker_set_is_a_gang():
     group = nest("workerTemplate.spec.schedulerName", "volcano")
-    found = read(
+    decoded = read(
         edit(MANIFESTS["LeaderWorkerSet"], "spec", {"replicas": 2, "leaderWorkerTemplate": group})
     )
 
-    assert [each.minimum for each in found.pod_groups] == [3]
-    assert "".join(each.gang_links[0].replica for each in found.manifests) == "010011"
+    assert [pod_group.minimum for pod_group in decoded.pod_groups] == [3]
+    assert "".join(replica.gang_links[0].replica for replica in decoded.manifests) == "010011"
 
 
 def test_the_ray_autoscaler_adds_a_sidecar_and_lowers_the_gang_minimum(load):
     cluster = edit(MANIFESTS["RayCluster"], "spec", {"enableInTreeAutoscaling": True})
-    found = load(edit(cluster, "metadata.labels", {"ray.io/scheduler-name": "volcano"}))
+    decoded = load(edit(cluster, "metadata.labels", {"ray.io/scheduler-name": "volcano"}))
 
-    assert [len(each.spec.containers) for each in found.manifests] == [2, 1, 1]
-    assert found.pod_groups[0].minimum == 1
+    assert [len(replica.spec.containers) for replica in decoded.manifests] == [2, 1, 1]
+    assert decoded.pod_groups[0].minimum == 1
 
 
 def test_an_mpi_launcher_is_one_of_the_nodes_and_patches_apply(load):
@@ -267,10 +267,10 @@ def test_an_mpi_launcher_is_one_of_the_nodes_and_patches_apply(load):
     )
     spec = {"trainer": {"numNodes": 3, "resourcesPerNode": resources(8)}, "runtimePatches": [patch]}
 
-    found = load(edit(MANIFESTS["TrainJob"], "spec", spec), runtime)
+    decoded = load(edit(MANIFESTS["TrainJob"], "spec", spec), runtime)
 
-    assert gpus(found) == [8, 8, 8]
-    assert [len(each.spec.node_selector) for each in found.manifests] == [1, 1, 0]
+    assert gpus(decoded) == [8, 8, 8]
+    assert [len(replica.spec.node_selector) for replica in decoded.manifests] == [1, 1, 0]
 
 
 @pytest.mark.parametrize(
@@ -290,9 +290,12 @@ def test_multi_node_inference(backend, per_worker, expected, load):
 
 
 def test_a_missing_runtime_blocks_unless_the_workload_states_resources():
-    found = read(edit(MANIFESTS["TrainJob"], "spec.trainer.resourcesPerNode", resources(2)))
+    decoded = read(edit(MANIFESTS["TrainJob"], "spec.trainer.resourcesPerNode", resources(2)))
 
-    assert (gpus(found), [each.is_blocking for each in found.problems]) == ([2, 2], [False])
+    assert (gpus(decoded), [problem.is_blocking for problem in decoded.problems]) == (
+        [2, 2],
+        [False],
+    )
     assert blocking(read(MANIFESTS["TrainJob"])) == ["spec.runtimeRef"]
     assert blocking(read(MANIFESTS["InferenceService"])) == ["spec.predictor.model"]
 
@@ -334,7 +337,7 @@ def test_an_invalid_namespace_cannot_bypass_its_quota():
 
 
 def test_harmless_unknown_kinds_do_not_block(load):
-    found = load(
+    decoded = load(
         stored(ROLLOUT),
         stored(deployment(0, kind="ReplicaSet"), "Rollout/w"),
         stored(manifest("batch/v1", "CronJob", nest("jobTemplate.spec.template", template()))),
@@ -343,7 +346,7 @@ def test_harmless_unknown_kinds_do_not_block(load):
         manifest("v1", "ServiceAccount", {}),
     )
 
-    assert found.problems == ()
+    assert decoded.problems == ()
 
 
 def test_snapshots_leave_out_the_secrets_of_custom_workloads():
@@ -376,10 +379,10 @@ def slots(value):
 def test_a_wrong_type_anywhere_gives_pods_or_a_blocking_problem(kind):
     value = copy.deepcopy(MANIFESTS[kind])
     for (parent, key), wrong in itertools.product(slots(value["spec"]), ("x", [1], None)):
-        right, parent[key] = parent[key], wrong
-        found = read(value, *RUNTIMES)
-        assert found.manifests or blocking(found), value
-        parent[key] = right
+        original, parent[key] = parent[key], wrong
+        decoded = read(value, *RUNTIMES)
+        assert decoded.manifests or blocking(decoded), value
+        parent[key] = original
 
 
 def test_the_pod_limit_applies_before_expansion():

@@ -19,11 +19,11 @@ def budget(name: str, **fields: Any) -> dict[str, Any]:
 
 
 def read(*items: dict[str, Any]) -> DecodedInput:
-    listed = {"apiVersion": "v1", "kind": "List", "items": list(items)}
-    return decode([InputSource("in.json", json.dumps(listed).encode())])
+    object_list = {"apiVersion": "v1", "kind": "List", "items": list(items)}
+    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
-def test_a_budget_is_read_with_what_is_left_of_it() -> None:
+def test_budget_is_decoded_with_its_allowed_disruptions() -> None:
     full = budget(
         "db",
         spec={"minAvailable": "50%", "selector": {"matchLabels": {"app": "db"}}},
@@ -34,33 +34,33 @@ def test_a_budget_is_read_with_what_is_left_of_it() -> None:
         },
     )
 
-    found = read(full)
+    decoded = read(full)
 
-    assert found.budgets == (
+    assert decoded.budgets == (
         DisruptionBudget(
             namespace="team",
             name="db",
             selector=label_selector({"app": "db"}),
             allowed=2,
-            going=frozenset({"db-0"}),
+            disrupted_pods=frozenset({"db-0"}),
         ),
     )
-    assert found.counts == {"PodDisruptionBudget": 1}
+    assert decoded.counts == {"PodDisruptionBudget": 1}
 
 
 def test_a_budget_that_no_controller_has_seen_allows_nothing() -> None:
-    (found,) = read(budget("db", spec={})).budgets
+    (parsed,) = read(budget("db", spec={})).budgets
 
-    assert (found.selector, found.allowed) == (None, 0)
+    assert (parsed.selector, parsed.allowed) == (None, 0)
 
 
-def test_a_broken_budget_costs_itself_only() -> None:
-    odd = budget("odd", status={"disruptionsAllowed": "many"})
+def test_malformed_budget_is_skipped_and_the_rest_are_decoded() -> None:
+    malformed = budget("odd", status={"disruptionsAllowed": "many"})
 
-    found = read(budget("", spec={}), odd, budget("db", spec={}), budget("db", spec={}))
+    decoded = read(budget("", spec={}), malformed, budget("db", spec={}), budget("db", spec={}))
 
-    assert [each.name for each in found.budgets] == ["db"]
-    assert [(each.object, each.field) for each in found.problems] == [
+    assert [item.name for item in decoded.budgets] == ["db"]
+    assert [(problem.object, problem.field) for problem in decoded.problems] == [
         ("PodDisruptionBudget at items[0]", "metadata.name"),
         ("PodDisruptionBudget/team/odd", "status.disruptionsAllowed"),
         ("PodDisruptionBudget/team/db", ""),

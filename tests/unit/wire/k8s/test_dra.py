@@ -35,7 +35,7 @@ from springtide.wire.source import InputSource
 from tests.support.builders.records import term
 
 
-def made(kind: str, version: str = "v1", name: str = "x", **fields: Any) -> dict[str, Any]:
+def dra_object(kind: str, version: str = "v1", name: str = "x", **fields: Any) -> dict[str, Any]:
     metadata = {"name": name, **fields.pop("metadata", {})}
     return {
         "apiVersion": f"resource.k8s.io/{version}",
@@ -46,33 +46,33 @@ def made(kind: str, version: str = "v1", name: str = "x", **fields: Any) -> dict
 
 
 def read(*objects: dict[str, Any]) -> DecodedInput:
-    listed = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([InputSource("in.json", json.dumps(listed).encode())])
+    object_list = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
+    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def devices(*objects: dict[str, Any]) -> DraObjects:
-    found = read(*objects)
-    assert found.problems == ()
-    return found.device_objects
+    decoded = read(*objects)
+    assert decoded.problems == ()
+    return decoded.device_objects
 
 
-def sliced(*found: dict[str, Any], **fields: Any) -> dict[str, Any]:
+def resource_slice(*entries: dict[str, Any], **fields: Any) -> dict[str, Any]:
     pool = {"name": "p", "generation": 2, "resourceSliceCount": 3}
-    spec = {"driver": "d.io", "pool": pool, "devices": list(found), **fields}
-    return made("ResourceSlice", spec=spec)
+    spec = {"driver": "d.io", "pool": pool, "devices": list(entries), **fields}
+    return dra_object("ResourceSlice", spec=spec)
 
 
-def claimed(*requests: dict[str, Any], **fields: Any) -> dict[str, Any]:
+def resource_claim(*requests: dict[str, Any], **fields: Any) -> dict[str, Any]:
     spec = {"devices": {"requests": list(requests), **fields}}
-    return made("ResourceClaim", spec=spec)
+    return dra_object("ResourceClaim", spec=spec)
 
 
-def test_a_slice_says_where_and_in_which_pool_its_devices_are() -> None:
+def test_slice_is_decoded_with_its_node_and_pool() -> None:
     counters = {"name": "set", "counters": {"slices": {"value": "7"}}}
 
-    found = devices(sliced(nodeName="n", sharedCounters=[counters])).slices
+    slices = devices(resource_slice(nodeName="n", sharedCounters=[counters])).slices
 
-    assert found == {
+    assert slices == {
         "x": ResourceSlice(
             name="x",
             driver="d.io",
@@ -103,13 +103,13 @@ def test_a_slice_says_where_and_in_which_pool_its_devices_are() -> None:
     ],
 )
 def test_a_slice_may_be_for_several_nodes(fields: dict[str, Any], scope: NodeScope | None) -> None:
-    found = devices(sliced(**fields)).slices["x"]
+    parsed = devices(resource_slice(**fields)).slices["x"]
 
-    assert found.scope == scope
-    assert found.is_per_device == (scope is None)
+    assert parsed.scope == scope
+    assert parsed.is_per_device == (scope is None)
 
 
-def test_a_device_has_all_that_is_said_about_it() -> None:
+def test_all_device_fields_are_decoded() -> None:
     device = {
         "name": "d0",
         "attributes": {
@@ -128,9 +128,9 @@ def test_a_device_has_all_that_is_said_about_it() -> None:
         "bindingConditions": ["ready"],
     }
 
-    (found,) = devices(sliced(device)).slices["x"].devices
+    (parsed,) = devices(resource_slice(device)).slices["x"].devices
 
-    assert found == SliceDevice(
+    assert parsed == SliceDevice(
         name="d0",
         attributes=(
             ("d.io/healthy", False),
@@ -156,31 +156,31 @@ def test_a_request_policy_is_read() -> None:
     }
     device = {"name": "d", "capacity": {"memory": {"value": "8Gi", "requestPolicy": policy}}}
 
-    (found,) = devices(sliced(device)).slices["x"].devices
+    (parsed,) = devices(resource_slice(device)).slices["x"].devices
 
     one, two, eight = (quantity.parse(text) for text in ("1Gi", "2Gi", "8Gi"))
-    assert found.capacity[0].policy == CapacityRequestPolicy(
+    assert parsed.capacity[0].policy == CapacityRequestPolicy(
         default=one, values=(one, two), range=RequestRange(low=one, high=eight, step=one)
     )
 
 
-def test_the_oldest_version_of_a_device_is_read() -> None:
+def test_v1beta1_device_is_decoded() -> None:
     basic = {"attributes": {"model": {"string": "a"}}, "capacity": {"memory": {"value": 1}}}
-    older = made(
+    older = dra_object(
         "ResourceSlice",
         "v1beta1",
         spec={"driver": "d.io", "pool": {"name": "p"}, "devices": [{"name": "d", "basic": basic}]},
     )
 
-    (found,) = devices(older).slices["x"].devices
+    (parsed,) = devices(older).slices["x"].devices
 
-    assert found.attributes == (("d.io/model", "a"),)
-    assert found.capacity == (DeviceCapacity(name="memory", value=quantity.parse("1")),)
+    assert parsed.attributes == (("d.io/model", "a"),)
+    assert parsed.capacity == (DeviceCapacity(name="memory", value=quantity.parse("1")),)
 
 
 def test_classes_and_taint_rules_are_read() -> None:
     selectors = [{"cel": {"expression": "true"}}]
-    device_class = made(
+    device_class = dra_object(
         "DeviceClass",
         metadata={"creationTimestamp": "2026-01-01T00:00:00Z"},
         spec={"selectors": selectors, "extendedResourceName": "example.com/gpu"},
@@ -191,14 +191,14 @@ def test_classes_and_taint_rules_are_read() -> None:
         "effect": "NoSchedule",
         "timeAdded": "2026-01-01T00:00:00Z",
     }
-    rule = made(
+    rule = dra_object(
         "DeviceTaintRule",
         spec={"deviceSelector": {"driver": "d.io", "device": "d"}, "taint": taint},
     )
 
-    found = devices(device_class, rule)
+    objects = devices(device_class, rule)
 
-    assert found.classes == {
+    assert objects.classes == {
         "x": DeviceClass(
             name="x",
             selectors=("true",),
@@ -206,7 +206,7 @@ def test_classes_and_taint_rules_are_read() -> None:
             created="2026-01-01T00:00:00Z",
         )
     }
-    assert found.taint_rules == {
+    assert objects.taint_rules == {
         "x": TaintRule(name="x", taint=Taint(key="bad", value="yes"), driver="d.io", device="d")
     }
 
@@ -229,9 +229,11 @@ def test_a_claim_is_read_as_an_api_server_stores_it() -> None:
         {"distinctAttribute": "d.io/index"},
     ]
 
-    found = devices(claimed(bare, full, constraints=constraints)).claims["default/x"].content
+    content = (
+        devices(resource_claim(bare, full, constraints=constraints)).claims["default/x"].content
+    )
 
-    assert found == ClaimContent(
+    assert content == ClaimContent(
         requests=(
             ExactRequest(ClaimDeviceRequest(name="bare", class_name="gpu")),
             ExactRequest(
@@ -253,22 +255,22 @@ def test_a_claim_is_read_as_an_api_server_stores_it() -> None:
     )
 
 
-def test_alternatives_and_the_oldest_requests_are_read() -> None:
+def test_first_available_and_v1beta1_requests_are_decoded() -> None:
     alternatives = [{"name": "s0", "deviceClassName": "gpu", "count": 2}]
-    found = devices(
-        claimed(
+    objects = devices(
+        resource_claim(
             {"name": "r", "firstAvailable": alternatives},
             {"name": "q", "deviceClassName": "gpu", "count": 3},
         )
     )
 
-    assert found.claims["default/x"].content.requests == (
+    assert objects.claims["default/x"].content.requests == (
         FirstAvailableRequest("r", (ClaimDeviceRequest(name="s0", class_name="gpu", count=2),)),
         ExactRequest(ClaimDeviceRequest(name="q", class_name="gpu", count=3)),
     )
 
 
-def test_what_a_claim_was_given_is_read() -> None:
+def test_claim_allocation_is_decoded() -> None:
     results = [
         {"request": "r", "driver": "d.io", "pool": "p", "device": "d", "adminAccess": True},
         {
@@ -293,11 +295,11 @@ def test_what_a_claim_was_given_is_read() -> None:
         ],
     }
 
-    found = devices({**claimed(), "status": status}).claims["default/x"]
+    claim = devices({**resource_claim(), "status": status}).claims["default/x"]
 
-    assert found.reserved_for == ("u",)
-    assert found.allocation is not None
-    assert found.allocation.devices == tuple(
+    assert claim.reserved_for == ("u",)
+    assert claim.allocation is not None
+    assert claim.allocation.devices == tuple(
         ClaimedDevice(
             request="r",
             driver="d.io",
@@ -312,25 +314,25 @@ def test_what_a_claim_was_given_is_read() -> None:
             ("f", False, ()),
         )
     )
-    assert found.allocation.terms is not None
-    assert found.allocation.terms[0].fields[0].values == ("n",)
+    assert claim.allocation.terms is not None
+    assert claim.allocation.terms[0].fields[0].values == ("n",)
 
 
 def test_a_claim_without_devices_and_a_template_are_read() -> None:
     request = {"name": "r", "exactly": {"deviceClassName": "gpu"}}
-    template = made(
+    template = dra_object(
         "ResourceClaimTemplate",
         metadata={"namespace": "team"},
         spec={"spec": {"devices": {"requests": [request]}}},
     )
-    empty = {**claimed(), "status": {"allocation": {}}}
+    empty = {**resource_claim(), "status": {"allocation": {}}}
 
-    found = devices(template, empty)
+    objects = devices(template, empty)
 
-    assert found.templates["team/x"].content.requests == (
+    assert objects.templates["team/x"].content.requests == (
         ExactRequest(ClaimDeviceRequest(name="r", class_name="gpu")),
     )
-    assert found.claims["default/x"].allocation == ClaimAllocation()
+    assert objects.claims["default/x"].allocation == ClaimAllocation()
 
 
 def test_a_pod_names_its_claims() -> None:
@@ -349,13 +351,13 @@ def test_a_pod_names_its_claims() -> None:
         },
     }
 
-    (found,) = read(pod).pods
+    (parsed,) = read(pod).pods
 
-    assert found.spec.device_claims == (
+    assert parsed.spec.device_claims == (
         PodClaim(name="a", claim="mine"),
         PodClaim(name="b", template="t"),
     )
-    assert found.made_claims == (("b", "p-b"), ("c", ""))
+    assert parsed.made_claims == (("b", "p-b"), ("c", ""))
 
 
 REQUEST = "spec.devices.requests[0]"
@@ -364,73 +366,73 @@ REQUEST = "spec.devices.requests[0]"
 @pytest.mark.parametrize(
     ("broken", "field", "remedy"),
     [
-        (sliced({"name": ""}), "spec.devices[0].name", "set one"),
+        (resource_slice({"name": ""}), "spec.devices[0].name", "set one"),
         (
-            sliced({"name": "d", "attributes": {"a": {"int": 1, "bool": True}}}),
+            resource_slice({"name": "d", "attributes": {"a": {"int": 1, "bool": True}}}),
             'spec.devices[0].attributes["a"]',
             "set only one",
         ),
         (
-            sliced({"name": "d", "capacity": {"memory": {"value": "much"}}}),
+            resource_slice({"name": "d", "capacity": {"memory": {"value": "much"}}}),
             'spec.devices[0].capacity["memory"].value',
             "use a value such as",
         ),
         (
-            sliced({"name": 5}),
+            resource_slice({"name": 5}),
             "spec.devices[0].name",
             "expected a string, got an integer; put it in quotes",
         ),
         (
-            sliced(sharedCounters=[{"name": "s", "counters": {"c": {"value": "x"}}}]),
+            resource_slice(sharedCounters=[{"name": "s", "counters": {"c": {"value": "x"}}}]),
             'spec.sharedCounters[0].counters["c"]',
             "use a value such as",
         ),
         (
-            made("DeviceClass", spec={"selectors": [{}]}),
+            dra_object("DeviceClass", spec={"selectors": [{}]}),
             "spec.selectors[0]",
             "set `cel.expression`",
         ),
-        (made("DeviceTaintRule", spec={}), "spec.taint", "add it"),
+        (dra_object("DeviceTaintRule", spec={}), "spec.taint", "add it"),
         (
-            made(
+            dra_object(
                 "DeviceTaintRule",
                 spec={"deviceSelector": {"deviceClassName": "gpu"}, "taint": {"key": "bad"}},
             ),
             "spec.deviceSelector",
             "select by driver, pool or device",
         ),
-        (claimed({"name": "r"}), REQUEST, "set `exactly` or `firstAvailable`"),
+        (resource_claim({"name": "r"}), REQUEST, "set `exactly` or `firstAvailable`"),
         (
-            claimed({"name": "r", "exactly": {"allocationMode": "Some"}}),
+            resource_claim({"name": "r", "exactly": {"allocationMode": "Some"}}),
             f"{REQUEST}.exactly.allocationMode",
             "use ExactCount or All",
         ),
         (
-            claimed({"name": "r", "exactly": {"count": -1}}),
+            resource_claim({"name": "r", "exactly": {"count": -1}}),
             f"{REQUEST}.exactly.count",
             "use a positive integer",
         ),
         (
-            claimed(constraints=[{"requests": ["r"]}]),
+            resource_claim(constraints=[{"requests": ["r"]}]),
             "spec.devices.constraints[0]",
             "set exactly one of",
         ),
-        (made("ResourceClaim", name=""), "metadata.name", "set one"),
+        (dra_object("ResourceClaim", name=""), "metadata.name", "set one"),
     ],
 )
-def test_a_broken_object_is_left_out_and_no_other(
+def test_malformed_object_is_skipped_and_the_rest_are_decoded(
     broken: dict[str, Any], field: str, remedy: str
 ) -> None:
-    found = read(broken, made("DeviceClass", name="fine"))
+    decoded = read(broken, dra_object("DeviceClass", name="fine"))
 
-    (problem,) = found.problems
+    (problem,) = decoded.problems
     assert (problem.source, problem.field) == ("in.json", field)
     assert remedy in problem.message
-    assert list(found.device_objects.classes) == ["fine"]
+    assert list(decoded.device_objects.classes) == ["fine"]
 
 
 def test_an_object_that_is_given_twice_counts_once() -> None:
-    found = read(sliced(nodeName="n"), sliced(nodeName="m"))
+    decoded = read(resource_slice(nodeName="n"), resource_slice(nodeName="m"))
 
-    assert [problem.object for problem in found.problems] == ["ResourceSlice/x"]
-    assert found.device_objects.slices["x"].scope == NodeScope(node_name="n")
+    assert [problem.object for problem in decoded.problems] == ["ResourceSlice/x"]
+    assert decoded.device_objects.slices["x"].scope == NodeScope(node_name="n")

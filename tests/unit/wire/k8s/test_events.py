@@ -5,21 +5,21 @@ import msgspec
 from springtide.model.event import KubeEvent, ObjectReference
 from springtide.wire.k8s.events import MESSAGE_BYTES_MAX, event_object, event_patch
 
-OCCURRENCE = KubeEvent(
+EVENT = KubeEvent(
     name="p.1",
     namespace="t",
     regarding=ObjectReference(kind="Pod", namespace="t", name="p", uid="u"),
     reason="FilteringFailed",
     message="Nothing fits.",
     component="springtide",
-    first="2026-11-30T20:00:00Z",
-    last="2026-11-30T20:01:00Z",
+    first_timestamp="2026-11-30T20:00:00Z",
+    last_timestamp="2026-11-30T20:01:00Z",
     count=2,
 )
 
 
-def test_an_event_is_about_an_object() -> None:
-    event = event_object(OCCURRENCE)
+def test_event_references_its_involved_object() -> None:
+    event = event_object(EVENT)
 
     assert event["involvedObject"] == {
         "apiVersion": "v1",
@@ -29,12 +29,15 @@ def test_an_event_is_about_an_object() -> None:
         "uid": "u",
     }
     assert (event["type"], event["count"]) == ("Normal", 2)
-    assert (event["firstTimestamp"], event["lastTimestamp"]) == (OCCURRENCE.first, OCCURRENCE.last)
+    assert (event["firstTimestamp"], event["lastTimestamp"]) == (
+        EVENT.first_timestamp,
+        EVENT.last_timestamp,
+    )
 
 
-def test_a_message_is_as_long_as_the_api_takes_it() -> None:
-    exact = msgspec.structs.replace(OCCURRENCE, message="x" * MESSAGE_BYTES_MAX)
-    long = msgspec.structs.replace(OCCURRENCE, message="ü" * MESSAGE_BYTES_MAX)
+def test_message_is_truncated_to_the_api_limit() -> None:
+    exact = msgspec.structs.replace(EVENT, message="x" * MESSAGE_BYTES_MAX)
+    long = msgspec.structs.replace(EVENT, message="ü" * MESSAGE_BYTES_MAX)
 
     short = event_patch(long)["message"]
 

@@ -19,26 +19,26 @@ LEASE = Lease(
 )
 
 
-def test_a_lease_comes_back_as_it_was() -> None:
+def test_lease_round_trips() -> None:
     assert decode_lease(msgspec.json.encode(lease_object(LEASE))) == LEASE
 
 
-def test_an_empty_office_has_nulls() -> None:
+def test_unheld_lease_with_null_fields_is_decoded() -> None:
     data = b'{"metadata":{"name":"l"},"spec":{"holderIdentity":null,"renewTime":null}}'
 
     assert decode_lease(data) == Lease(namespace="", name="l")
 
 
-def test_what_is_empty_is_not_written() -> None:
-    written = lease_object(Lease(namespace="n", name="l", transitions=0))
+def test_empty_fields_are_omitted() -> None:
+    encoded = lease_object(Lease(namespace="n", name="l", transitions=0))
 
-    assert written["metadata"] == {"name": "l", "namespace": "n"}
-    assert written["spec"] == {"leaseTransitions": 0}
+    assert encoded["metadata"] == {"name": "l", "namespace": "n"}
+    assert encoded["spec"] == {"leaseTransitions": 0}
 
 
 @pytest.mark.parametrize(
     "data", [b"{}", b'{"metadata":{"name":"l"},"spec":{"leaseTransitions":"x"}}']
 )
-def test_what_is_no_lease_is_malformed(data: bytes) -> None:
+def test_malformed_lease_is_rejected(data: bytes) -> None:
     with pytest.raises(MalformedObjectError):
         decode_lease(data)

@@ -16,8 +16,8 @@ def node(**fields: Any) -> Node:
     return decode_node(json.dumps({"metadata": {"name": "n"}, **fields}).encode(), DecodeCache())
 
 
-def test_all_that_decides_about_a_node_is_read() -> None:
-    read = {
+def test_all_scheduling_fields_of_a_node_are_decoded() -> None:
+    obj = {
         "kind": "Node",
         "apiVersion": "v1",
         "metadata": {
@@ -34,9 +34,9 @@ def test_all_that_decides_about_a_node_is_read() -> None:
         },
     }  # fmt: skip
 
-    found = decode_node(json.dumps(read).encode(), DecodeCache())
+    parsed = decode_node(json.dumps(obj).encode(), DecodeCache())
 
-    assert found == Node(
+    assert parsed == Node(
         name="n",
         uid="u",
         labels={"a": "b"},
@@ -49,7 +49,7 @@ def test_all_that_decides_about_a_node_is_read() -> None:
         allocatable=(("cpu", quantity.parse("1500m")),),
         conditions={"Ready": "False"},
     )
-    assert not found.is_ready
+    assert not parsed.is_ready
 
 
 def test_a_node_may_lack_everything_but_its_name() -> None:
@@ -68,7 +68,7 @@ def test_a_malformed_amount_is_named() -> None:
         node(status={"allocatable": {"memory": "1Gb"}})
 
 
-def test_a_label_that_is_no_text_is_named() -> None:
+def test_non_string_label_is_reported_with_its_path() -> None:
     with pytest.raises(
         MalformedObjectError, match=r'metadata\.labels\["b"\]: expected a string, got an integer'
     ):

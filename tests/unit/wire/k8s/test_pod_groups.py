@@ -14,18 +14,18 @@ Json = dict[str, Any]
 
 
 def read(*objects: Json) -> DecodedInput:
-    listed = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([InputSource("in.json", json.dumps(listed).encode())])
+    object_list = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
+    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
-def thing(kind: str, version: str, spec: Json, *, name: str = "train") -> Json:
+def api_object(kind: str, version: str, spec: Json, *, name: str = "train") -> Json:
     metadata = {"name": name, "namespace": "team"}
     return {"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec}
 
 
 def pod(spec: Json | None = None, **metadata: Any) -> Json:
-    made = {"name": "p", "namespace": "team", "uid": "u", **metadata}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": made, "spec": spec or {}}
+    merged = {"name": "p", "namespace": "team", "uid": "u", **metadata}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": merged, "spec": spec or {}}
 
 
 def gang(count: object) -> Json:
@@ -47,19 +47,21 @@ COSCHEDULING = "scheduling.x-k8s.io/v1alpha1"
         ("scheduling.k8s.io/v1beta1", {"schedulingPolicy": {"basic": {}}}, GangApi.WORKLOAD, None),
     ],
 )
-def test_each_api_says_the_minimum_in_its_own_field(
+def test_minimum_is_read_from_the_field_of_each_api(
     version: str, spec: Json, api: GangApi, minimum: int | None
 ) -> None:
-    found = read(thing("PodGroup", version, spec))
+    decoded = read(api_object("PodGroup", version, spec))
 
-    assert found.pod_groups == (PodGroup(api=api, namespace="team", name="train", minimum=minimum),)
-    assert found.counts == {"PodGroup": 1}
+    assert decoded.pod_groups == (
+        PodGroup(api=api, namespace="team", name="train", minimum=minimum),
+    )
+    assert decoded.counts == {"PodGroup": 1}
 
 
 def test_volcano_has_minimums_of_tasks_as_well() -> None:
     spec = {"minMember": 3, "minTaskMember": {"worker": 2, "master": 1, "other": 0}}
 
-    (group,) = read(thing("PodGroup", VOLCANO, spec)).pod_groups
+    (group,) = read(api_object("PodGroup", VOLCANO, spec)).pod_groups
 
     assert group.task_minimums == (("master", 1), ("worker", 2))
 
@@ -72,9 +74,9 @@ def test_a_workload_has_its_groups_inside() -> None:
         ]
     }
 
-    found = read(thing("Workload", "scheduling.k8s.io/v1alpha1", spec))
+    decoded = read(api_object("Workload", "scheduling.k8s.io/v1alpha1", spec))
 
-    assert [(each.name, each.minimum) for each in found.pod_groups] == [
+    assert [(group.name, group.minimum) for group in decoded.pod_groups] == [
         ("train/workers", 4),
         ("train/driver", None),
     ]
@@ -83,47 +85,47 @@ def test_a_workload_has_its_groups_inside() -> None:
 def test_a_workload_of_templates_has_no_groups() -> None:
     spec = {"podGroupTemplates": [{"name": "workers", **gang(4)}]}
 
-    found = read(thing("Workload", "scheduling.k8s.io/v1beta1", spec))
+    decoded = read(api_object("Workload", "scheduling.k8s.io/v1beta1", spec))
 
-    assert found.pod_groups == ()
-    assert found.problems == ()
+    assert decoded.pod_groups == ()
+    assert decoded.problems == ()
 
 
 def test_groups_of_another_api_are_ignored() -> None:
-    found = read(thing("PodGroup", "example.com/v1", {"minMember": 4}))
+    decoded = read(api_object("PodGroup", "example.com/v1", {"minMember": 4}))
 
-    assert found.pod_groups == ()
-    assert found.ignored == {"PodGroup": 1}
+    assert decoded.pod_groups == ()
+    assert decoded.ignored == {"PodGroup": 1}
 
 
 def test_items_may_leave_their_version_to_the_list() -> None:
     item = {"metadata": {"name": "train", "namespace": "team"}, "spec": {"minMember": 4}}
-    listed = {"apiVersion": VOLCANO, "kind": "PodGroupList", "items": [item]}
+    object_list = {"apiVersion": VOLCANO, "kind": "PodGroupList", "items": [item]}
 
-    found = decode([InputSource("in.json", json.dumps(listed).encode())])
+    decoded = decode([InputSource("in.json", json.dumps(object_list).encode())])
 
-    assert [(each.api, each.minimum) for each in found.pod_groups] == [(GangApi.VOLCANO, 4)]
+    assert [(group.api, group.minimum) for group in decoded.pod_groups] == [(GangApi.VOLCANO, 4)]
 
 
 def test_groups_of_one_name_in_two_apis_are_two() -> None:
-    found = read(
-        thing("PodGroup", VOLCANO, {"minMember": 4}),
-        thing("PodGroup", COSCHEDULING, {"minMember": 3}),
+    decoded = read(
+        api_object("PodGroup", VOLCANO, {"minMember": 4}),
+        api_object("PodGroup", COSCHEDULING, {"minMember": 3}),
     )
 
-    assert [each.minimum for each in found.pod_groups] == [4, 3]
-    assert found.problems == ()
+    assert [group.minimum for group in decoded.pod_groups] == [4, 3]
+    assert decoded.problems == ()
 
 
 def test_of_a_group_given_twice_the_first_counts() -> None:
-    found = read(*(thing("PodGroup", VOLCANO, {"minMember": count}) for count in (4, 3)))
+    decoded = read(*(api_object("PodGroup", VOLCANO, {"minMember": count}) for count in (4, 3)))
 
-    assert [each.minimum for each in found.pod_groups] == [4]
-    assert "duplicate object" in found.problems[0].message
+    assert [group.minimum for group in decoded.pod_groups] == [4]
+    assert "duplicate object" in decoded.problems[0].message
 
 
 @pytest.mark.parametrize(
-    ("version", "spec", "unread"),
+    ("version", "spec", "unevaluated"),
     [
         (VOLCANO, {"networkTopology": {"mode": "hard"}}, ("spec.networkTopology",)),
         (VOLCANO, {"networkTopology": {"mode": "soft"}}, ()),
@@ -139,10 +141,12 @@ def test_of_a_group_given_twice_the_first_counts() -> None:
         ),
     ],
 )
-def test_what_is_not_looked_at_is_named(version: str, spec: Json, unread: tuple[str, ...]) -> None:
-    (group,) = read(thing("PodGroup", version, spec)).pod_groups
+def test_unevaluated_fields_are_recorded(
+    version: str, spec: Json, unevaluated: tuple[str, ...]
+) -> None:
+    (group,) = read(api_object("PodGroup", version, spec)).pod_groups
 
-    assert group.unread == unread
+    assert group.unevaluated_fields == unevaluated
 
 
 @pytest.mark.parametrize(
@@ -162,12 +166,12 @@ def test_what_is_not_looked_at_is_named(version: str, spec: Json, unread: tuple[
     ],
 )
 def test_a_malformed_group_is_left_out_with_its_field(version: str, spec: Json, field: str) -> None:
-    good = thing("PodGroup", VOLCANO, {"minMember": 2}, name="good")
+    good = api_object("PodGroup", VOLCANO, {"minMember": 2}, name="good")
 
-    found = read(thing("PodGroup", version, spec), good)
+    decoded = read(api_object("PodGroup", version, spec), good)
 
-    assert [each.name for each in found.pod_groups] == ["good"]
-    (problem,) = found.problems
+    assert [group.name for group in decoded.pod_groups] == ["good"]
+    (problem,) = decoded.problems
     assert (problem.object, problem.field) == ("PodGroup/team/train", field)
     assert problem.message.endswith("The object is skipped.")
 
@@ -180,29 +184,29 @@ def test_a_malformed_group_is_left_out_with_its_field(version: str, spec: Json, 
     ],
 )
 def test_a_malformed_workload_is_left_out_with_its_field(groups: list[Json], field: str) -> None:
-    found = read(thing("Workload", "scheduling.k8s.io/v1alpha1", {"podGroups": groups}))
+    decoded = read(api_object("Workload", "scheduling.k8s.io/v1alpha1", {"podGroups": groups}))
 
-    assert found.pod_groups == ()
-    assert found.problems[0].field.startswith(field)
+    assert decoded.pod_groups == ()
+    assert decoded.problems[0].field.startswith(field)
 
 
 def test_a_group_without_a_name_or_a_version_is_left_out() -> None:
-    nameless = thing("PodGroup", VOLCANO, {}, name="")
-    unversioned = thing("PodGroup", "", {})
+    nameless = api_object("PodGroup", VOLCANO, {}, name="")
+    unversioned = api_object("PodGroup", "", {})
     del unversioned["apiVersion"]
 
-    found = read(nameless, unversioned)
+    decoded = read(nameless, unversioned)
 
-    assert found.pod_groups == ()
-    assert {each.field for each in found.problems} == {"metadata.name", "apiVersion"}
+    assert decoded.pod_groups == ()
+    assert {problem.field for problem in decoded.problems} == {"metadata.name", "apiVersion"}
 
 
-def links(read_pod: Json) -> tuple[GangLink, ...]:
-    return read(read_pod).pods[0].gang_links
+def links(obj: Json) -> tuple[GangLink, ...]:
+    return read(obj).pods[0].gang_links
 
 
 @pytest.mark.parametrize(
-    ("given", "expected"),
+    ("obj", "expected"),
     [
         (
             pod({"schedulingGroup": {"podGroupName": "train"}}),
@@ -257,12 +261,12 @@ def links(read_pod: Json) -> tuple[GangLink, ...]:
         ),
     ],
 )
-def test_a_pod_names_its_gang_in_the_way_of_each_api(given: Json, expected: GangLink) -> None:
-    assert links(given) == (expected,)
+def test_gang_link_is_decoded_for_each_api(obj: Json, expected: GangLink) -> None:
+    assert links(obj) == (expected,)
 
 
 @pytest.mark.parametrize(
-    "given",
+    "obj",
     [
         pod(),
         pod(labels={"app": "a"}),
@@ -272,18 +276,18 @@ def test_a_pod_names_its_gang_in_the_way_of_each_api(given: Json, expected: Gang
         pod({"schedulingGroup": {}}),
     ],
 )
-def test_most_pods_name_none(given: Json) -> None:
-    assert links(given) == ()
+def test_pod_without_a_complete_group_reference_has_no_links(obj: Json) -> None:
+    assert links(obj) == ()
 
 
-def test_pods_of_a_manifest_carry_what_its_template_names() -> None:
+def test_workload_pods_get_the_gang_links_of_their_template() -> None:
     template = {
         "metadata": {"labels": {"scheduling.x-k8s.io/pod-group": "train"}},
         "spec": {"containers": [{"name": "main"}]},
     }
     spec = {"parallelism": 2, "template": template}
 
-    found = read(thing("Job", "batch/v1", spec))
+    decoded = read(api_object("Job", "batch/v1", spec))
 
     expected = (GangLink(api=GangApi.COSCHEDULING, name="train"),)
-    assert [each.gang_links for each in found.manifests] == [expected, expected]
+    assert [replica.gang_links for replica in decoded.manifests] == [expected, expected]

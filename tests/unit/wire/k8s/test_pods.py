@@ -33,14 +33,14 @@ def pod(
     *,
     metadata: dict[str, Any] | None = None,
     status: dict[str, Any] | None = None,
-    parts: DecodeCache | None = None,
+    cache: DecodeCache | None = None,
 ) -> Pod:
-    read = {
+    obj = {
         "metadata": {"name": "p", "uid": "u", **(metadata or {})},
         "spec": spec or {},
         "status": status or {},
     }
-    return decode_pod(json.dumps(read).encode(), parts or DecodeCache())
+    return decode_pod(json.dumps(obj).encode(), cache or DecodeCache())
 
 
 def container(**fields: Any) -> dict[str, Any]:
@@ -52,16 +52,16 @@ def resized(**status: Any) -> PodResize | None:
     return pod(spec, status=status).resize
 
 
-def fault(spec: dict[str, Any]) -> MalformedObjectError:
+def error_of(spec: dict[str, Any]) -> MalformedObjectError:
     with pytest.raises(MalformedObjectError) as caught:
         pod(spec)
     return caught.value
 
 
 def test_a_pod_without_namespace_and_uid_gets_the_defaults() -> None:
-    found = decode_pod(b'{"metadata":{"name":"p"}}', DecodeCache())
+    parsed = decode_pod(b'{"metadata":{"name":"p"}}', DecodeCache())
 
-    assert (found.namespace, found.uid, found.phase) == ("default", "default/p", "Pending")
+    assert (parsed.namespace, parsed.uid, parsed.phase) == ("default", "default/p", "Pending")
 
 
 def test_a_pod_without_a_name_is_malformed() -> None:
@@ -77,23 +77,23 @@ def test_the_owner_is_the_reference_that_controls() -> None:
         {"kind": "ReplicaSet", "name": "r", "uid": "2", "controller": True},
     ]
 
-    found = pod(metadata={"ownerReferences": references})
+    parsed = pod(metadata={"ownerReferences": references})
 
-    assert found.owner == Owner(kind="ReplicaSet", name="r", uid="2")
+    assert parsed.owner == Owner(kind="ReplicaSet", name="r", uid="2")
 
 
 def test_a_pod_without_a_controller_has_no_owner() -> None:
     assert pod(metadata={"ownerReferences": [{"kind": "Foo", "name": "f"}]}).owner is None
 
 
-def test_the_condition_tells_why_a_pod_is_not_scheduled() -> None:
+def test_unschedulable_reason_is_read_from_the_condition() -> None:
     condition = {
         "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/1",
     }  # fmt: skip
 
-    found = pod(status={"conditions": [{"type": "Ready", "status": "False"}, condition]})
+    parsed = pod(status={"conditions": [{"type": "Ready", "status": "False"}, condition]})
 
-    assert (found.scheduled_reason, found.scheduled_message) == ("Unschedulable", "0/1")
+    assert (parsed.scheduled_reason, parsed.scheduled_message) == ("Unschedulable", "0/1")
 
 
 def test_a_scheduled_pod_has_no_such_reason() -> None:
@@ -116,7 +116,7 @@ def test_a_deletion_timestamp_means_terminating() -> None:
     ],
     ids=["preempted", "evicted", "not any more", "not being deleted"],
 )
-def test_a_pod_that_goes_to_make_room_is_known_by_its_condition(
+def test_preempted_pod_is_recognised_by_its_condition(
     deleted: bool,  # noqa: FBT001 - a column of the table
     condition: dict[str, str],
     is_preempted: bool,  # noqa: FBT001 - a column of the table
@@ -124,19 +124,19 @@ def test_a_pod_that_goes_to_make_room_is_known_by_its_condition(
     metadata = {"deletionTimestamp": "2026-01-01T00:00:00Z"} if deleted else {}
     conditions = [{"type": "DisruptionTarget", **condition}]
 
-    found = pod(metadata=metadata, status={"conditions": conditions})
+    parsed = pod(metadata=metadata, status={"conditions": conditions})
 
-    assert found.is_preempted is is_preempted
+    assert parsed.is_preempted is is_preempted
 
 
-def test_what_preemption_reads_is_kept() -> None:
+def test_preemption_fields_are_decoded() -> None:
     spec = {"priority": 7, "preemptionPolicy": "Never"}
     status = {"startTime": "2026-01-01T00:00:00Z", "nominatedNodeName": "n0"}
 
-    found = pod(spec, status=status)
+    parsed = pod(spec, status=status)
 
-    assert (found.spec.priority, found.spec.may_preempt) == (7, False)
-    assert (found.started, found.nominated_node) == ("2026-01-01T00:00:00Z", "n0")
+    assert (parsed.spec.priority, parsed.spec.may_preempt) == (7, False)
+    assert (parsed.started, parsed.nominated_node) == ("2026-01-01T00:00:00Z", "n0")
     assert pod({"preemptionPolicy": "PreemptLowerPriority"}).spec.may_preempt
 
 
@@ -155,25 +155,25 @@ def test_init_is_done_when_every_init_container_has_succeeded(
     assert pod(status={"initContainerStatuses": statuses}).is_init_done is is_done
 
 
-def test_a_stored_limit_without_a_request_asks_for_nothing() -> None:
-    found = pod({"containers": [container(resources={"limits": {"cpu": "1"}})]})
+def test_stored_limit_without_a_request_implies_no_request() -> None:
+    parsed = pod({"containers": [container(resources={"limits": {"cpu": "1"}})]})
 
-    assert found.spec.containers[0].requests == ()
-    assert found.spec.containers[0].limits == CPU_1
+    assert parsed.spec.containers[0].requests == ()
+    assert parsed.spec.containers[0].limits == CPU_1
 
 
 def test_quantities_may_be_numbers() -> None:
-    found = pod({"containers": [container(resources={"requests": {"cpu": 1}})]})
+    parsed = pod({"containers": [container(resources={"requests": {"cpu": 1}})]})
 
-    assert found.spec.containers[0].requests == CPU_1
+    assert parsed.spec.containers[0].requests == CPU_1
 
 
 def test_resources_are_sorted_by_name() -> None:
     requests = {"nvidia.com/gpu": "1", "cpu": "1", "memory": "1Gi"}
 
-    found = pod({"containers": [container(resources={"requests": requests})]})
+    parsed = pod({"containers": [container(resources={"requests": requests})]})
 
-    names = [name for name, _ in found.spec.containers[0].requests]
+    names = [name for name, _ in parsed.spec.containers[0].requests]
     assert names == ["cpu", "memory", "nvidia.com/gpu"]
 
 
@@ -183,10 +183,10 @@ def test_only_init_containers_that_restart_are_sidecars() -> None:
         "containers": [container(restartPolicy="Always")],
     }
 
-    found = pod(spec).spec
+    parsed = pod(spec).spec
 
-    assert [each.is_sidecar for each in found.init_containers] == [True, False]
-    assert not found.containers[0].is_sidecar
+    assert [init.is_sidecar for init in parsed.init_containers] == [True, False]
+    assert not parsed.containers[0].is_sidecar
 
 
 def test_host_ports_are_those_that_are_claimed_on_the_node() -> None:
@@ -196,9 +196,9 @@ def test_host_ports_are_those_that_are_claimed_on_the_node() -> None:
         {"containerPort": 82, "hostPort": 8082, "hostIP": "10.0.0.1", "protocol": "UDP"},
     ]
 
-    found = pod({"hostNetwork": True, "containers": [container(ports=ports)]})
+    parsed = pod({"hostNetwork": True, "containers": [container(ports=ports)]})
 
-    assert found.spec.containers[0].host_ports == (
+    assert parsed.spec.containers[0].host_ports == (
         HostPort(port=8081),
         HostPort(port=8082, host_ip="10.0.0.1", protocol="UDP"),
     )
@@ -220,9 +220,9 @@ def test_required_terms_keep_expressions_and_fields() -> None:
     }
     required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
 
-    found = pod({"affinity": {"nodeAffinity": required}}).spec.required_node_terms
+    terms = pod({"affinity": {"nodeAffinity": required}}).spec.required_node_terms
 
-    assert found == (
+    assert terms == (
         NodeSelectorTerm(
             expressions=(NodeSelectorRequirement(key="gpu", operator="In", values=("on",)),),
             fields=(NodeSelectorRequirement(key="metadata.name", operator="In", values=("n",)),),
@@ -240,33 +240,33 @@ def test_tolerations_selector_gates_and_overhead_are_read() -> None:
         "priority": 7,
     }
 
-    found = pod(spec).spec
+    parsed = pod(spec).spec
 
-    assert found.tolerations == (Toleration(key="k", operator="Exists"),)
-    assert found.node_selector == (("a", "1"), ("b", "2"))
-    assert found.scheduling_gates == ("wait",)
-    assert found.overhead == CPU_1
-    assert (found.scheduler_name, found.priority) == ("hami-scheduler", 7)
+    assert parsed.tolerations == (Toleration(key="k", operator="Exists"),)
+    assert parsed.node_selector == (("a", "1"), ("b", "2"))
+    assert parsed.scheduling_gates == ("wait",)
+    assert parsed.overhead == CPU_1
+    assert (parsed.scheduler_name, parsed.priority) == ("hami-scheduler", 7)
 
 
-def test_equal_specs_are_one_object_whatever_is_the_pods_own() -> None:
-    parts = DecodeCache()
+def test_equal_specs_are_shared_despite_per_pod_fields() -> None:
+    cache = DecodeCache()
     spec = {"containers": [container(resources={"requests": {"cpu": "1"}})]}
 
-    one = pod({**spec, "nodeName": "n1", "volumes": [{"name": "token-1"}]}, parts=parts)
-    two = pod({**spec, "nodeName": "n2", "volumes": [{"name": "token-2"}]}, parts=parts)
+    first = pod({**spec, "nodeName": "n1", "volumes": [{"name": "token-1"}]}, cache=cache)
+    second = pod({**spec, "nodeName": "n2", "volumes": [{"name": "token-2"}]}, cache=cache)
 
-    assert one.spec is two.spec
-    assert (one.node_name, two.node_name) == ("n1", "n2")
+    assert first.spec is second.spec
+    assert (first.node_name, second.node_name) == ("n1", "n2")
 
 
 def test_specs_that_are_equal_but_written_differently_are_one_object() -> None:
-    parts = DecodeCache()
+    cache = DecodeCache()
 
-    one = pod({"nodeSelector": {"a": "1", "b": "2"}}, parts=parts)
-    two = pod({"nodeSelector": {"b": "2", "a": "1"}}, parts=parts)
+    first = pod({"nodeSelector": {"a": "1", "b": "2"}}, cache=cache)
+    second = pod({"nodeSelector": {"b": "2", "a": "1"}}, cache=cache)
 
-    assert one.spec is two.spec
+    assert first.spec is second.spec
 
 
 def test_null_fields_count_as_absent() -> None:
@@ -280,28 +280,28 @@ def test_null_fields_count_as_absent() -> None:
         "tolerations": [{"key": "k", "value": None, "operator": "Exists"}],
     }
 
-    found = pod(spec).spec
+    parsed = pod(spec).spec
 
-    assert found.tolerations == (Toleration(key="k", operator="Exists"),)
-    assert found.containers[0].requests == ()
+    assert parsed.tolerations == (Toleration(key="k", operator="Exists"),)
+    assert parsed.containers[0].requests == ()
 
 
 def test_a_malformed_quantity_is_named_with_its_path() -> None:
     resources = {"limits": {"memory": "1Gi", "cpu": "100x"}}
 
-    found = fault({"containers": [container(), container(resources=resources)]})
+    error = error_of({"containers": [container(), container(resources=resources)]})
 
-    assert found.field == 'spec.containers[1].resources.limits["cpu"]'
-    assert found.reason == '"100x" is not a quantity; use a value such as 500m or 16Gi.'
+    assert error.field == 'spec.containers[1].resources.limits["cpu"]'
+    assert error.reason == '"100x" is not a quantity; use a value such as 500m or 16Gi.'
 
 
 def test_a_quantity_of_the_wrong_type_is_named_with_its_path() -> None:
     resources = {"limits": {"memory": "1Gi", "cpu": ["1"]}}
 
-    found = fault({"containers": [container(resources=resources)]})
+    error = error_of({"containers": [container(resources=resources)]})
 
-    assert found.field == 'spec.containers[0].resources.limits["cpu"]'
-    assert found.reason == "expected a number or a string, got a list; correct it."
+    assert error.field == 'spec.containers[0].resources.limits["cpu"]'
+    assert error.reason == "expected a number or a string, got a list; correct it."
 
 
 def test_a_number_beyond_all_bounds_is_named() -> None:
@@ -312,21 +312,21 @@ def test_a_number_beyond_all_bounds_is_named() -> None:
     assert caught.value.reason == "number out of range; correct it."
 
 
-def test_a_text_without_quotes_is_told_to_get_them() -> None:
-    found = fault({"nodeName": 5})
+def test_number_for_a_string_field_suggests_quotes() -> None:
+    error = error_of({"nodeName": 5})
 
-    assert found.field == "spec.nodeName"
-    assert found.reason == "expected a string, got an integer; put it in quotes."
+    assert error.field == "spec.nodeName"
+    assert error.reason == "expected a string, got an integer; put it in quotes."
 
 
 def test_a_missing_field_is_named() -> None:
     required = {"nodeSelectorTerms": [{"matchExpressions": [{"operator": "In"}]}]}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
 
-    found = fault({"affinity": affinity})
+    error = error_of({"affinity": affinity})
 
-    assert found.field.endswith(".nodeSelectorTerms[0].matchExpressions[0].key")
-    assert found.reason == "required field is missing; add it."
+    assert error.field.endswith(".nodeSelectorTerms[0].matchExpressions[0].key")
+    assert error.reason == "required field is missing; add it."
 
 
 def test_a_status_that_repeats_the_spec_is_no_resize() -> None:
@@ -356,24 +356,24 @@ def test_a_status_without_requests_reports_nothing_actuated() -> None:
 
 
 def test_a_status_with_empty_requests_reports_none_of_them() -> None:
-    found = resized(containerStatuses=[{"name": "main", "resources": {"requests": {}}}])
+    resize = resized(containerStatuses=[{"name": "main", "resources": {"requests": {}}}])
 
-    assert found == PodResize(containers=(ContainerResize(name="main", actuated=()),))
+    assert resize == PodResize(containers=(ContainerResize(name="main", actuated=()),))
 
 
 def test_the_pod_level_status_is_read() -> None:
-    found = resized(allocatedResources={"cpu": "2"}, resources={"requests": {"cpu": "1"}})
+    resize = resized(allocatedResources={"cpu": "2"}, resources={"requests": {"cpu": "1"}})
 
-    assert found == PodResize(allocated=CPU_2, actuated=CPU_1)
+    assert resize == PodResize(allocated=CPU_2, actuated=CPU_1)
 
 
 def test_an_infeasible_resize_counts_even_where_the_status_repeats_the_spec() -> None:
     condition = {"type": "PodResizePending", "status": "True", "reason": "Infeasible"}
     report = {"name": "main", "allocatedResources": {"cpu": "1"}}
 
-    found = resized(conditions=[condition], containerStatuses=[report])
+    resize = resized(conditions=[condition], containerStatuses=[report])
 
-    assert found == PodResize(
+    assert resize == PodResize(
         containers=(ContainerResize(name="main", allocated=CPU_1),), is_infeasible=True
     )
 
@@ -384,9 +384,9 @@ def test_a_deferred_resize_is_not_infeasible() -> None:
     assert resized(conditions=[condition]) is None
 
 
-def spread(**given: Any) -> dict[str, Any]:
+def spread(**overrides: Any) -> dict[str, Any]:
     constraint = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
-    return {"topologySpreadConstraints": [constraint | given]}
+    return {"topologySpreadConstraints": [constraint | overrides]}
 
 
 REQUIRED = {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "z"}]}
@@ -415,7 +415,7 @@ def test_fields_of_other_rules_are_named(spec: dict[str, Any], fields: tuple[str
     assert pod(spec).spec.fields == fields
 
 
-def test_volumes_that_decide_about_nodes_are_kept_in_order() -> None:
+def test_volumes_relevant_to_scheduling_are_kept_in_order() -> None:
     volumes = [
         {"name": "kube-api-access-abcde", "projected": {}},
         {"name": "data", "persistentVolumeClaim": {"claimName": "data-0"}},
@@ -424,9 +424,9 @@ def test_volumes_that_decide_about_nodes_are_kept_in_order() -> None:
         {"name": "rbd", "rbd": {"monitors": ["m"], "image": "i", "pool": "p", "readOnly": True}},
     ]
 
-    found = pod({"volumes": volumes}).spec.volumes
+    decoded = pod({"volumes": volumes}).spec.volumes
 
-    assert found == (
+    assert decoded == (
         ClaimVolume("data-0"),
         EphemeralVolume("scratch"),
         DiskVolume(kind=DiskKind.AWS, name="vol-1"),
@@ -434,12 +434,12 @@ def test_volumes_that_decide_about_nodes_are_kept_in_order() -> None:
     )
 
 
-def test_volumes_that_decide_nothing_do_not_part_equal_pods() -> None:
-    parts = DecodeCache()
+def test_volumes_irrelevant_to_scheduling_do_not_prevent_spec_sharing() -> None:
+    cache = DecodeCache()
 
     first, second = (
-        pod({"volumes": [{"name": f"kube-api-access-{each}", "projected": {}}]}, parts=parts)
-        for each in ("abcde", "fghij")
+        pod({"volumes": [{"name": f"kube-api-access-{suffix}", "projected": {}}]}, cache=cache)
+        for suffix in ("abcde", "fghij")
     )
 
     assert first.spec is second.spec
@@ -463,13 +463,13 @@ def test_volumes_that_decide_nothing_do_not_part_equal_pods() -> None:
         ({"containers": [container(restartPolicyRules=[{"action": "Restart"}])]}, ()),
     ],
 )
-def test_what_a_pod_asks_of_the_kubelet_is_inferred(
+def test_required_node_features_are_inferred(
     spec: dict[str, Any], features: tuple[str, ...]
 ) -> None:
     assert pod(spec).spec.required_features == features
 
 
-def test_spread_constraints_are_read_with_what_they_leave_out() -> None:
+def test_spread_constraints_are_decoded_with_defaults() -> None:
     spec = {
         "topologySpreadConstraints": [
             {"maxSkew": 2, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"},
@@ -502,7 +502,7 @@ def test_spread_constraints_are_read_with_what_they_leave_out() -> None:
 
 
 @pytest.mark.parametrize(
-    ("given", "field", "reason"),
+    ("overrides", "field", "reason"),
     [
         ({"maxSkew": 0}, "maxSkew", "0 is not allowed; use a positive integer."),
         (
@@ -517,26 +517,26 @@ def test_spread_constraints_are_read_with_what_they_leave_out() -> None:
         ),
     ],
 )
-def test_a_constraint_that_no_api_server_takes_is_malformed(
-    given: dict[str, Any], field: str, reason: str
+def test_invalid_spread_constraint_is_malformed(
+    overrides: dict[str, Any], field: str, reason: str
 ) -> None:
-    found = fault(spread(**given))
+    error = error_of(spread(**overrides))
 
-    assert found.field == f"spec.topologySpreadConstraints[0].{field}"
-    assert found.reason == reason
+    assert error.field == f"spec.topologySpreadConstraints[0].{field}"
+    assert error.reason == reason
 
 
 def test_an_affinity_term_without_a_domain_is_malformed() -> None:
     terms = {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "z"}, {}]}
 
-    found = fault({"affinity": {"podAntiAffinity": terms}})
+    error = error_of({"affinity": {"podAntiAffinity": terms}})
 
-    assert found.field == (
+    assert error.field == (
         "spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution[1].topologyKey"
     )
 
 
-def test_affinity_terms_are_read_as_they_stand() -> None:
+def test_affinity_terms_are_decoded_without_merging_label_keys() -> None:
     term = {
         "topologyKey": "zone",
         "labelSelector": {"matchExpressions": [{"key": "app", "operator": "Exists"}]},
@@ -555,10 +555,10 @@ def test_affinity_terms_are_read_as_they_stand() -> None:
         }
     }
 
-    found = pod(spec, metadata={"labels": {"ver": "1"}}).spec.neighbours
+    constraints = pod(spec, metadata={"labels": {"ver": "1"}}).spec.neighbours
 
     expression = LabelSelectorRequirement(key="app", operator="Exists")
-    assert found == InterPodConstraints(
+    assert constraints == InterPodConstraints(
         anti_affinity=(
             AffinityTerm(
                 topology_key="zone",
@@ -572,5 +572,5 @@ def test_affinity_terms_are_read_as_they_stand() -> None:
     )
 
 
-def test_pods_that_ask_nothing_of_others_share_one_record() -> None:
+def test_pods_without_inter_pod_constraints_share_one_record() -> None:
     assert pod({"affinity": {}}).spec.neighbours is NO_INTER_POD_CONSTRAINTS

@@ -46,26 +46,26 @@ NODE = {
 }
 
 
-def pod(parts: DecodeCache, name: str = "p") -> Pod:
-    return decode_pod(json.dumps({"metadata": {"name": name}, "spec": SPEC}).encode(), parts)
+def pod(cache: DecodeCache, name: str = "p") -> Pod:
+    return decode_pod(json.dumps({"metadata": {"name": name}, "spec": SPEC}).encode(), cache)
 
 
-def objects(*given: dict[str, Any], with_preferences: bool = True) -> ObjectCollector:
-    found = ObjectCollector(with_preferences=with_preferences)
-    for each in given:
-        group = "apps" if each["kind"] == "Deployment" else ""
-        raw = json.dumps(each).encode()
-        found.add_raw(raw, group=group, kind=each["kind"], source="s", at="")
-    found.finish()
-    return found
+def objects(*manifests: dict[str, Any], with_preferences: bool = True) -> ObjectCollector:
+    collector = ObjectCollector(with_preferences=with_preferences)
+    for obj in manifests:
+        group = "apps" if obj["kind"] == "Deployment" else ""
+        raw = json.dumps(obj).encode()
+        collector.add_raw(raw, group=group, kind=obj["kind"], source="s", at="")
+    collector.finish()
+    return collector
 
 
-def test_all_that_a_pod_would_like_is_read() -> None:
+def test_all_pod_preferences_are_decoded() -> None:
     db = label_selector({"app": "db"})
 
-    found = pod(DecodeCache(with_preferences=True))
+    parsed = pod(DecodeCache(with_preferences=True))
 
-    assert found.preferences == Preferences(
+    assert parsed.preferences == Preferences(
         nodes=(PreferredNodes(5, term("zone", "In", "a")),),
         near=(PreferredPods(7, AffinityTerm(topology_key="zone", selector=db)),),
         away=(PreferredPods(9, AffinityTerm(topology_key="zone", selector=db, namespaces=("x",))),),
@@ -74,39 +74,39 @@ def test_all_that_a_pod_would_like_is_read() -> None:
 
 
 def test_equal_preferences_are_shared() -> None:
-    parts = DecodeCache(with_preferences=True)
+    cache = DecodeCache(with_preferences=True)
 
-    assert pod(parts).preferences is pod(parts, "q").preferences
+    assert pod(cache).preferences is pod(cache, "q").preferences
 
 
-def test_preferences_do_not_part_specs() -> None:
-    parts = DecodeCache(with_preferences=True)
+def test_specs_are_shared_despite_different_preferences() -> None:
+    cache = DecodeCache(with_preferences=True)
     other = {**SPEC, "containers": [{"name": "main", "image": "app:2"}, {"name": "bare"}]}
 
-    found = decode_pod(json.dumps({"metadata": {"name": "q"}, "spec": other}).encode(), parts)
+    parsed = decode_pod(json.dumps({"metadata": {"name": "q"}, "spec": other}).encode(), cache)
 
-    assert found.spec is pod(parts).spec
-    assert found.preferences != pod(parts).preferences
+    assert parsed.spec is pod(cache).spec
+    assert parsed.preferences != pod(cache).preferences
 
 
 def test_only_preferred_terms_are_decoded_by_default() -> None:
-    parts = DecodeCache()
+    cache = DecodeCache()
 
-    assert pod(parts).preferences.nodes
-    assert pod(parts).preferences.images == ()
-    assert decode_node(json.dumps(NODE).encode(), parts).images == ()
+    assert pod(cache).preferences.nodes
+    assert pod(cache).preferences.images == ()
+    assert decode_node(json.dumps(NODE).encode(), cache).images == ()
 
 
 def test_images_of_a_node_are_read() -> None:
-    parts = DecodeCache(with_preferences=True)
+    cache = DecodeCache(with_preferences=True)
 
-    found = decode_node(json.dumps(NODE).encode(), parts)
+    parsed = decode_node(json.dumps(NODE).encode(), cache)
 
-    assert found.images == (NodeImage(("app@sha256:1", "app:1"), 5), NodeImage(("b:1",), 0))
-    assert decode_node(json.dumps(NODE).encode(), parts).images is found.images
+    assert parsed.images == (NodeImage(("app@sha256:1", "app:1"), 5), NodeImage(("b:1",), 0))
+    assert decode_node(json.dumps(NODE).encode(), cache).images is parsed.images
 
 
-def test_images_that_make_no_sense_are_told() -> None:
+def test_malformed_node_image_is_reported_with_its_path() -> None:
     wrong = {"metadata": {"name": "n"}, "status": {"images": [{"sizeBytes": "big"}]}}
 
     with pytest.raises(MalformedObjectError) as caught:
@@ -120,19 +120,19 @@ def test_label_keys_are_merged_for_manifests() -> None:
     spec = {"affinity": {"podAffinity": {PREFERRED: [keyed]}}, "containers": [{"name": "c"}]}
     manifest = {"kind": "Pod", "metadata": {"name": "p", "labels": {"rev": "3"}}, "spec": spec}
 
-    found = objects(manifest).manifests["default/p"]
+    parsed = objects(manifest).manifests["default/p"]
 
     same = LabelSelectorRequirement(key="rev", operator="In", values=("3",))
     merged = AffinityTerm(topology_key="zone", selector=label_selector({"app": "db"}, [same]))
-    assert found.preferences.near == (PreferredPods(7, merged),)
+    assert parsed.preferences.near == (PreferredPods(7, merged),)
 
 
-def test_workloads_hand_theirs_to_their_pods() -> None:
+def test_workload_pods_inherit_the_template_preferences() -> None:
     deployment = {
         "kind": "Deployment", "apiVersion": "apps/v1", "metadata": {"name": "d"},
         "spec": {"replicas": 1, "template": {"spec": SPEC}},
     }  # fmt: skip
 
-    (found,) = objects(deployment).manifests.values()
+    (parsed,) = objects(deployment).manifests.values()
 
-    assert found.preferences.images == ("init:1", "app:1", "", "weights:2")
+    assert parsed.preferences.images == ("init:1", "app:1", "", "weights:2")

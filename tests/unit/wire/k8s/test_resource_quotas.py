@@ -19,8 +19,8 @@ def quota(name: str) -> dict[str, Any]:
 
 
 def read(*items: dict[str, Any]) -> DecodedInput:
-    listed = {"apiVersion": "v1", "kind": "List", "items": list(items)}
-    return decode([InputSource("in.json", json.dumps(listed).encode())])
+    object_list = {"apiVersion": "v1", "kind": "List", "items": list(items)}
+    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def test_limits_of_extended_resources_are_read_as_they_are_written() -> None:
@@ -33,30 +33,30 @@ def test_limits_of_extended_resources_are_read_as_they_are_written() -> None:
     }
     status = {"hard": {"limits.nvidia.com/gpumem": "1"}, "used": {}}
 
-    found = read({**quota("gpus"), "spec": {"hard": hard}, "status": status})
+    decoded = read({**quota("gpus"), "spec": {"hard": hard}, "status": status})
 
     limits = resources({"nvidia.com/gpucores": 400, "nvidia.com/gpumem": "16Gi"})
     rest = resources({"requests.nvidia.com/gpu": "4", "limits.cpu": "10", "pods": "5"})
-    assert found.quotas == (
+    assert decoded.quotas == (
         NamespaceQuota(namespace="team", name="gpus", limits=limits, hard=rest),
     )
-    assert (found.counts, found.problems) == ({"ResourceQuota": 1}, ())
+    assert (decoded.counts, decoded.problems) == ({"ResourceQuota": 1}, ())
 
 
-def test_a_quota_without_limits_says_nothing() -> None:
+def test_quota_without_hard_limits_has_no_limits() -> None:
     bare = quota("bare")
     del bare["spec"]
 
-    assert [each.limits for each in read(bare, quota("none")).quotas] == [(), ()]
+    assert [item.limits for item in read(bare, quota("none")).quotas] == [(), ()]
 
 
-def test_a_broken_quota_costs_itself_only() -> None:
-    odd = {**quota("odd"), "spec": {"hard": {"limits.nvidia.com/gpumem": "many"}}}
+def test_malformed_quota_is_skipped_and_the_rest_are_decoded() -> None:
+    malformed = {**quota("odd"), "spec": {"hard": {"limits.nvidia.com/gpumem": "many"}}}
 
-    found = read(quota(""), odd, quota("gpus"), quota("gpus"))
+    decoded = read(quota(""), malformed, quota("gpus"), quota("gpus"))
 
-    assert [each.name for each in found.quotas] == ["gpus"]
-    assert [(each.object, each.field) for each in found.problems] == [
+    assert [item.name for item in decoded.quotas] == ["gpus"]
+    assert [(problem.object, problem.field) for problem in decoded.problems] == [
         ("ResourceQuota at items[0]", "metadata.name"),
         ("ResourceQuota/team/odd", 'spec.hard["limits.nvidia.com/gpumem"]'),
         ("ResourceQuota/team/gpus", ""),

@@ -25,25 +25,25 @@ from tests.support.builders.records import term
 VERSIONS = {"PersistentVolumeClaim": "v1", "PersistentVolume": "v1"}
 
 
-def made(kind: str, name: str = "x", **fields: Any) -> dict[str, Any]:
+def storage_object(kind: str, name: str = "x", **fields: Any) -> dict[str, Any]:
     metadata = {"name": name, **fields.pop("metadata", {})}
     version = VERSIONS.get(kind, "storage.k8s.io/v1")
     return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
 
 
 def read(*objects: dict[str, Any]) -> DecodedInput:
-    listed = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([InputSource("in.json", json.dumps(listed).encode())])
+    object_list = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
+    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def storage(*objects: dict[str, Any]) -> StorageObjects:
-    found = read(*objects)
-    assert found.problems == ()
-    return found.storage
+    decoded = read(*objects)
+    assert decoded.problems == ()
+    return decoded.storage
 
 
 def test_a_bound_claim_is_read() -> None:
-    claim = made(
+    claim = storage_object(
         "PersistentVolumeClaim",
         metadata={
             "namespace": "team",
@@ -81,14 +81,14 @@ def test_a_bound_claim_is_read() -> None:
 
 
 def test_an_annotation_may_name_the_class_and_the_node() -> None:
-    notes = {
+    annotations = {
         "volume.beta.kubernetes.io/storage-class": "old",
         "volume.kubernetes.io/selected-node": "n1",
     }
 
-    claim = storage(made("PersistentVolumeClaim", metadata={"annotations": notes})).claims[
-        "default/x"
-    ]
+    claim = storage(
+        storage_object("PersistentVolumeClaim", metadata={"annotations": annotations})
+    ).claims["default/x"]
 
     assert (claim.class_name, claim.selected_node, claim.is_bound) == ("old", "n1", False)
 
@@ -96,7 +96,7 @@ def test_an_annotation_may_name_the_class_and_the_node() -> None:
 def test_a_volume_is_read() -> None:
     expression = {"key": "zone", "operator": "In", "values": ["a"]}
     terms = {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}
-    volume = made(
+    volume = storage_object(
         "PersistentVolume",
         metadata={"labels": {"tier": "gold"}, "deletionTimestamp": "2026-11-30T00:00:00Z"},
         spec={
@@ -129,42 +129,48 @@ def test_a_volume_is_read() -> None:
 
 def test_classes_and_drivers_are_read() -> None:
     zones = [{"matchLabelExpressions": [{"key": "zone", "values": ["a", "b"]}]}]
-    found = storage(
-        made(
+    objects = storage(
+        storage_object(
             "StorageClass",
             provisioner="d",
             volumeBindingMode="WaitForFirstConsumer",
             allowedTopologies=zones,
         ),
-        made("CSIDriver", spec={"storageCapacity": True, "preventPodSchedulingIfMissing": True}),
-        made("CSINode", spec={"drivers": [{"name": "d", "allocatable": {"count": 3}}]}),
-        made("CSINode", "empty", spec={"drivers": None}),
+        storage_object(
+            "CSIDriver", spec={"storageCapacity": True, "preventPodSchedulingIfMissing": True}
+        ),
+        storage_object("CSINode", spec={"drivers": [{"name": "d", "allocatable": {"count": 3}}]}),
+        storage_object("CSINode", "empty", spec={"drivers": None}),
     )
 
-    assert found.classes["x"] == StorageClass(
+    assert objects.classes["x"] == StorageClass(
         name="x",
         provisioner="d",
         binding_mode="WaitForFirstConsumer",
         topologies=((("zone", ("a", "b")),),),
     )
-    assert found.drivers["x"] == CsiDriver(name="x", reports_capacity=True, must_be_installed=True)
-    assert found.csi_nodes == {"x": CsiNode("x", (("d", 3),)), "empty": CsiNode("empty")}
+    assert objects.drivers["x"] == CsiDriver(
+        name="x", reports_capacity=True, must_be_installed=True
+    )
+    assert objects.csi_nodes == {"x": CsiNode("x", (("d", 3),)), "empty": CsiNode("empty")}
 
 
 def test_capacities_and_attachments_are_read() -> None:
-    found = storage(
-        made(
+    objects = storage(
+        storage_object(
             "CSIStorageCapacity",
             storageClassName="fast",
             capacity="10Gi",
             maximumVolumeSize="2Gi",
             nodeTopology={"matchLabels": {"zone": "a"}},
         ),
-        made("VolumeAttachment", spec={"nodeName": "n", "source": {"persistentVolumeName": "pv"}}),
-        made("VolumeAttachment", "inline", spec={"nodeName": "n", "source": {}}),
+        storage_object(
+            "VolumeAttachment", spec={"nodeName": "n", "source": {"persistentVolumeName": "pv"}}
+        ),
+        storage_object("VolumeAttachment", "inline", spec={"nodeName": "n", "source": {}}),
     )
 
-    assert found.capacities == (
+    assert objects.capacities == (
         StorageCapacity(
             namespace="default",
             name="x",
@@ -174,36 +180,39 @@ def test_capacities_and_attachments_are_read() -> None:
             nodes=label_selector({"zone": "a"}),
         ),
     )
-    assert found.attached == {"n": ("pv",)}
+    assert objects.attached == {"n": ("pv",)}
 
 
 @pytest.mark.parametrize(
     ("broken", "name", "field"),
     [
         (
-            made("PersistentVolume", spec={"capacity": {"storage": "many"}}),
+            storage_object("PersistentVolume", spec={"capacity": {"storage": "many"}}),
             "PersistentVolume/x",
             'spec.capacity["storage"]',
         ),
         (
-            made("CSIStorageCapacity", capacity="many"),
+            storage_object("CSIStorageCapacity", capacity="many"),
             "CSIStorageCapacity/default/x",
             "capacity",
         ),
-        (made("StorageClass", ""), "StorageClass at items[0]", "metadata.name"),
+        (storage_object("StorageClass", ""), "StorageClass at items[0]", "metadata.name"),
     ],
 )
-def test_a_broken_object_is_left_out_and_told(
+def test_malformed_object_is_skipped_and_reported(
     broken: dict[str, Any], name: str, field: str
 ) -> None:
-    found = read(broken)
+    decoded = read(broken)
 
-    assert [(each.object, each.field) for each in found.problems] == [(name, field)]
-    assert found.storage == StorageObjects()
+    assert [(problem.object, problem.field) for problem in decoded.problems] == [(name, field)]
+    assert decoded.storage == StorageObjects()
 
 
 def test_the_first_of_two_objects_of_one_name_counts() -> None:
-    found = read(made("StorageClass", provisioner="a"), made("StorageClass", provisioner="b"))
+    decoded = read(
+        storage_object("StorageClass", provisioner="a"),
+        storage_object("StorageClass", provisioner="b"),
+    )
 
-    assert found.storage.classes["x"].provisioner == "a"
-    assert [each.object for each in found.problems] == ["StorageClass/x"]
+    assert decoded.storage.classes["x"].provisioner == "a"
+    assert [problem.object for problem in decoded.problems] == ["StorageClass/x"]

@@ -18,8 +18,8 @@ ONE_GPU = (("nvidia.com/gpu", quantity.parse("1")),)
 
 
 def read(*objects: dict[str, Any]) -> DecodedInput:
-    listed = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([InputSource("in.json", json.dumps(listed).encode())])
+    object_list = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
+    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def workload(kind: str, name: str = "w", **spec: Any) -> dict[str, Any]:
@@ -36,13 +36,13 @@ def workload(kind: str, name: str = "w", **spec: Any) -> dict[str, Any]:
     }
 
 
-def with_uid(read: dict[str, Any], uid: str) -> dict[str, Any]:
-    return {**read, "metadata": {**read["metadata"], "uid": uid}}
+def with_uid(obj: dict[str, Any], uid: str) -> dict[str, Any]:
+    return {**obj, "metadata": {**obj["metadata"], "uid": uid}}
 
 
-def owned(read: dict[str, Any], kind: str, name: str, uid: str = "") -> dict[str, Any]:
+def owned(obj: dict[str, Any], kind: str, name: str, uid: str = "") -> dict[str, Any]:
     reference = {"kind": kind, "name": name, "uid": uid, "controller": True}
-    return {**read, "metadata": {**read["metadata"], "ownerReferences": [reference]}}
+    return {**obj, "metadata": {**obj["metadata"], "ownerReferences": [reference]}}
 
 
 def stored_pod(name: str = "p", **metadata: Any) -> dict[str, Any]:
@@ -53,17 +53,17 @@ def stored_pod(name: str = "p", **metadata: Any) -> dict[str, Any]:
     }
 
 
-def names(found: DecodedInput) -> list[str]:
-    return [pod.name for pod in found.manifests]
+def names(decoded: DecodedInput) -> list[str]:
+    return [pod.name for pod in decoded.manifests]
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "ReplicaSet", "StatefulSet"])
-def test_a_workload_stands_for_its_replicas(kind: str) -> None:
-    found = read(workload(kind, replicas=3))
+def test_workload_expands_to_its_replicas(kind: str) -> None:
+    decoded = read(workload(kind, replicas=3))
 
-    assert names(found) == ["w-0", "w-1", "w-2"]
-    assert found.pods == ()
-    assert found.counts == {kind: 1}
+    assert names(decoded) == ["w-0", "w-1", "w-2"]
+    assert decoded.pods == ()
+    assert decoded.counts == {kind: 1}
 
 
 def test_one_replica_is_the_default() -> None:
@@ -85,7 +85,7 @@ def test_a_limit_becomes_the_request_as_at_admission() -> None:
     assert container.requests == container.limits == ONE_GPU
 
 
-def test_a_workload_with_a_pod_in_the_input_stands_for_the_missing_ones() -> None:
+def test_workload_with_an_existing_pod_expands_to_the_missing_ones() -> None:
     existing = owned(stored_pod(), "StatefulSet", "w")
 
     assert names(read(workload("StatefulSet", replicas=3), existing)) == ["w-0", "w-1"]
@@ -139,7 +139,7 @@ def test_a_replica_set_whose_deployment_is_not_in_the_input_counts() -> None:
         ({}, {"conditions": [{"type": "Failed", "status": "True"}]}, 0),
     ],
 )
-def test_a_job_stands_for_what_it_would_still_start(
+def test_job_expands_to_the_pods_that_it_would_still_start(
     spec: dict[str, Any], status: dict[str, Any], count: int
 ) -> None:
     job = {**workload("Job", **spec), "status": status}
@@ -148,76 +148,76 @@ def test_a_job_stands_for_what_it_would_still_start(
 
 
 def test_names_that_are_taken_are_skipped() -> None:
-    found = read(workload("Deployment", replicas=2), workload("StatefulSet"), stored_pod("w-0"))
+    decoded = read(workload("Deployment", replicas=2), workload("StatefulSet"), stored_pod("w-0"))
 
-    assert names(found) == ["w-1", "w-2", "w-3"]
+    assert names(decoded) == ["w-1", "w-2", "w-3"]
 
 
-def test_a_claim_that_is_still_to_be_made_for_a_manifest_is_not_looked_up() -> None:
+def test_ephemeral_claim_of_a_manifest_is_not_looked_up() -> None:
     manifest = stored_pod("p")
     del manifest["metadata"]["uid"]
     scratch = {"name": "scratch", "ephemeral": {"volumeClaimTemplate": {}}}
     ceph = {"name": "ceph", "rbd": {"monitors": ["m"], "image": "i"}}
 
-    (found,) = read({**manifest, "spec": {"volumes": [scratch, ceph]}}).manifests
+    (pod,) = read({**manifest, "spec": {"volumes": [scratch, ceph]}}).manifests
 
-    assert found.spec.fields == ("volumes.persistentVolumeClaim",)
-    assert [each.pool for each in found.spec.volumes if isinstance(each, DiskVolume)] == ["rbd"]
+    assert pod.spec.fields == ("volumes.persistentVolumeClaim",)
+    assert [volume.pool for volume in pod.spec.volumes if isinstance(volume, DiskVolume)] == ["rbd"]
 
 
 def test_a_workload_that_is_being_deleted_starts_nothing() -> None:
-    leaving = workload("Deployment", replicas=3)
-    leaving["metadata"]["deletionTimestamp"] = "2026-11-30T00:00:00Z"
+    terminating = workload("Deployment", replicas=3)
+    terminating["metadata"]["deletionTimestamp"] = "2026-11-30T00:00:00Z"
 
-    assert names(read(leaving)) == []
+    assert names(read(terminating)) == []
 
 
 def test_too_many_replicas_are_a_problem() -> None:
-    found = read(workload("Deployment", replicas=10**9))
+    decoded = read(workload("Deployment", replicas=10**9))
 
-    assert names(found) == []
-    assert found.problems[0].object == "Deployment/t/w"
-    assert "more than the 100000 that can be planned" in found.problems[0].message
+    assert names(decoded) == []
+    assert decoded.problems[0].object == "Deployment/t/w"
+    assert "more than the 100000 that can be planned" in decoded.problems[0].message
 
 
 def test_a_broken_template_is_a_problem_of_its_workload() -> None:
     broken = workload("Deployment")
     broken["spec"]["template"]["spec"]["containers"][0]["resources"] = {"limits": {"cpu": "x"}}
 
-    found = read(broken, workload("Deployment", "other"))
+    decoded = read(broken, workload("Deployment", "other"))
 
-    assert names(found) == ["other-0"]
-    assert found.problems[0].field == 'spec.template.spec.containers[0].resources.limits["cpu"]'
+    assert names(decoded) == ["other-0"]
+    assert decoded.problems[0].field == 'spec.template.spec.containers[0].resources.limits["cpu"]'
 
 
 def test_a_workload_of_a_foreign_group_is_reported() -> None:
     foreign = {**workload("Job"), "apiVersion": "example.com/v1"}
 
-    found = read(foreign)
+    decoded = read(foreign)
 
-    assert names(found) == []
-    assert found.ignored == {"Job": 1}
-    assert [each.is_blocking for each in found.problems] == [True]
+    assert names(decoded) == []
+    assert decoded.ignored == {"Job": 1}
+    assert [problem.is_blocking for problem in decoded.problems] == [True]
 
 
 def test_a_cron_job_is_ignored_with_a_note() -> None:
-    found = read({"kind": "CronJob", "apiVersion": "batch/v1", "metadata": {"name": "c"}})
+    decoded = read({"kind": "CronJob", "apiVersion": "batch/v1", "metadata": {"name": "c"}})
 
-    assert found.ignored == {"CronJob": 1}
-    assert found.notes == ("1 CronJob is ignored; to plan for a run, pass its Job.",)
+    assert decoded.ignored == {"CronJob": 1}
+    assert decoded.notes == ("1 CronJob is ignored; to plan for a run, pass its Job.",)
 
 
-def test_a_daemon_set_is_told_apart_with_the_tolerations_of_its_controller() -> None:
+def test_daemon_set_is_listed_separately_with_its_controller_tolerations() -> None:
     daemon = workload("DaemonSet", "agent")
     daemon["spec"]["template"]["spec"]["hostNetwork"] = True
 
-    found = read(daemon)
+    decoded = read(daemon)
 
-    (agent,) = found.daemon_sets
+    (agent,) = decoded.daemon_sets
     assert agent.key == "t/agent"
-    assert found.manifests == ()
+    assert decoded.manifests == ()
     assert agent.spec.containers[0].requests == ONE_GPU
-    assert [each.key.removeprefix("node.kubernetes.io/") for each in agent.spec.tolerations] == [
+    assert [item.key.removeprefix("node.kubernetes.io/") for item in agent.spec.tolerations] == [
         "not-ready", "unreachable", "disk-pressure", "memory-pressure", "pid-pressure",
         "unschedulable", "network-unavailable",
     ]  # fmt: skip
@@ -235,7 +235,7 @@ def test_a_daemon_set_is_told_apart_with_the_tolerations_of_its_controller() -> 
         ({"priorityClassName": "system-node-critical", "preemptionPolicy": "Never"}, False),
     ],
 )
-def test_a_daemon_set_of_the_highest_class_may_push_others_away(
+def test_daemon_set_is_critical_only_if_node_critical_and_preempting(
     spec: dict[str, str],
     expected: bool,  # noqa: FBT001 - a case
 ) -> None:
@@ -260,10 +260,10 @@ def test_a_bare_pod_manifest_is_read_as_admission_would_leave_it() -> None:
         "status": {},
     }
 
-    found = read(manifest)
+    decoded = read(manifest)
 
-    (pod,) = found.manifests
-    assert found.pods == ()
+    (pod,) = decoded.manifests
+    assert decoded.pods == ()
     assert pod.spec.containers[0].requests == ONE_GPU
     assert pod.spec.containers[0].host_ports == (HostPort(port=8080),)
 
@@ -298,25 +298,25 @@ def manifest_with_pod_resources(resources: dict[str, Any]) -> dict[str, Any]:
 def test_pod_level_requests_follow_from_containers_and_then_from_limits(
     resources: dict[str, Any], requests: dict[str, str]
 ) -> None:
-    found = read(manifest_with_pod_resources(resources)).manifests[0].spec.requests
+    pod_requests = read(manifest_with_pod_resources(resources)).manifests[0].spec.requests
 
-    assert {name: each.canonical() for name, each in found} == requests
+    assert {name: amount.canonical() for name, amount in pod_requests} == requests
 
 
 def test_an_init_container_that_needs_more_than_the_rest_decides() -> None:
     manifest = manifest_with_pod_resources({"limits": {"cpu": "20"}})
     manifest["spec"]["initContainers"][1]["resources"]["requests"]["cpu"] = "8"
 
-    found = read(manifest).manifests[0].spec.requests
+    pod_requests = read(manifest).manifests[0].spec.requests
 
-    assert [(name, each.canonical()) for name, each in found] == [("cpu", "8500m")]
+    assert [(name, amount.canonical()) for name, amount in pod_requests] == [("cpu", "8500m")]
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
 def test_i20_a_manifest_has_its_label_keys_merged_as_a_server_would(kind: str) -> None:
-    made = workload(kind)
-    made["spec"]["template"]["metadata"]["labels"] = {"app": "x", "ver": "1"}
-    made["spec"]["template"]["spec"]["affinity"] = {
+    manifest = workload(kind)
+    manifest["spec"]["template"]["metadata"]["labels"] = {"app": "x", "ver": "1"}
+    manifest["spec"]["template"]["spec"]["affinity"] = {
         "podAntiAffinity": {
             "requiredDuringSchedulingIgnoredDuringExecution": [
                 {
@@ -330,22 +330,22 @@ def test_i20_a_manifest_has_its_label_keys_merged_as_a_server_would(kind: str) -
         }
     }
 
-    found = read(made)
+    decoded = read(manifest)
 
-    spec = (found.manifests or found.daemon_sets)[0].spec
+    spec = (decoded.manifests or decoded.daemon_sets)[0].spec
     merged, without = spec.neighbours.anti_affinity
     assert str(compile_selector(merged.selector)) == "app=x,app in (x),ver notin (1)"
     assert without.selector is None
 
 
-def test_namespaces_are_known_by_their_labels() -> None:
+def test_namespace_labels_are_decoded_and_duplicates_reported() -> None:
     first = {
         "kind": "Namespace",
         "apiVersion": "v1",
         "metadata": {"name": "team", "labels": {"kind": "team"}},
     }
 
-    found = read(first, first)
+    decoded = read(first, first)
 
-    assert found.namespaces == {"team": {"kind": "team"}}
-    assert [each.object for each in found.problems] == ["Namespace/team"]
+    assert decoded.namespaces == {"team": {"kind": "team"}}
+    assert [problem.object for problem in decoded.problems] == ["Namespace/team"]

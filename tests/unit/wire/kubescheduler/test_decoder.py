@@ -13,20 +13,18 @@ def decoded(fields: str) -> SchedulerConfiguration:
     return from_text("{" + HEADER + (f", {fields}" if fields else "") + "}")
 
 
-def complaint(text: str) -> str:
+def error_of(text: str) -> str:
     with pytest.raises(SchedulerConfigError) as caught:
         from_text(text)
     return caught.value.text
 
 
-def fields_complaint(fields: str) -> str:
-    return complaint("{" + HEADER + f", {fields}" + "}")
+def fields_error(fields: str) -> str:
+    return error_of("{" + HEADER + f", {fields}" + "}")
 
 
-def arguments_complaint(name: str, args: str) -> str:
-    return fields_complaint(
-        f'"profiles": [{{"pluginConfig": [{{"name": "{name}", "args": {args}}}]}}]'
-    )
+def arguments_error(name: str, args: str) -> str:
+    return fields_error(f'"profiles": [{{"pluginConfig": [{{"name": "{name}", "args": {args}}}]}}]')
 
 
 def test_an_empty_configuration_has_one_profile_with_all_defaults() -> None:
@@ -83,8 +81,8 @@ def test_an_empty_configuration_has_one_profile_with_all_defaults() -> None:
         ),
     ],
 )
-def test_complaints_are_those_of_go(fields: str, text: str) -> None:
-    assert fields_complaint(fields) == text
+def test_error_messages_match_go(fields: str, text: str) -> None:
+    assert fields_error(fields) == text
 
 
 @pytest.mark.parametrize(
@@ -110,10 +108,10 @@ def test_complaints_are_those_of_go(fields: str, text: str) -> None:
         ),
     ],
 )
-def test_a_complaint_about_arguments_names_the_plugin(name: str, args: str, text: str) -> None:
-    where = f"decoding .profiles[0].pluginConfig[0]: decoding args for plugin {name}: "
+def test_argument_error_names_the_plugin(name: str, args: str, text: str) -> None:
+    prefix = f"decoding .profiles[0].pluginConfig[0]: decoding args for plugin {name}: "
 
-    assert arguments_complaint(name, args) == where + text
+    assert arguments_error(name, args) == prefix + text
 
 
 def test_arguments_of_an_unknown_plugin_are_kept_as_they_are() -> None:
@@ -148,11 +146,11 @@ def test_arguments_of_an_unknown_plugin_are_kept_as_they_are() -> None:
         ),
     ],
 )
-def test_another_version_or_kind_is_refused(text: str, reason: str) -> None:
-    assert complaint(text) == reason
+def test_other_version_or_kind_is_rejected(text: str, reason: str) -> None:
+    assert error_of(text) == reason
 
 
-def test_fields_of_a_yaml_document_are_told_by_name() -> None:
+def test_unknown_yaml_fields_are_reported_in_sorted_order() -> None:
     data = ("{" + HEADER + ', "z": 1, "a": 2}').encode()
 
     with pytest.raises(SchedulerConfigError) as in_order:

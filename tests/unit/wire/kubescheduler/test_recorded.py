@@ -17,11 +17,11 @@ def cases() -> list[Case]:
 
 
 def test_every_document_is_read_as_recorded() -> None:
-    found = {
+    by_case = {
         case["id"]: differences for case in cases() if (differences := replay_configuration(case))
     }
 
-    assert found == {}
+    assert by_case == {}
 
 
 @pytest.mark.parametrize(
@@ -36,10 +36,10 @@ def test_every_document_is_read_as_recorded() -> None:
         "defaulted",
     ],
 )
-def test_a_difference_would_be_seen(field: str) -> None:
+def test_replay_detects_a_difference_in_each_field(field: str) -> None:
     case = next(case for case in cases() if field in case["expect"])
-    left_out = {name: value for name, value in case["expect"].items() if name != field}
+    incomplete = {name: value for name, value in case["expect"].items() if name != field}
 
-    differences = replay_configuration({**case, "expect": left_out})
+    differences = replay_configuration({**case, "expect": incomplete})
 
     assert [text.partition(":")[0] for text in differences] == [field]

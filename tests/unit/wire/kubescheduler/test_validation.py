@@ -10,60 +10,62 @@ from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS, from_json, va
 HEADER = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
 
 
-def faults(**fields: Any) -> list[str]:
+def errors_of(**fields: Any) -> list[str]:
     configuration = from_json(json.dumps({**HEADER, **fields}).encode())
-    return [fault.text for fault in validate_configuration(configuration)]
+    return [error.text for error in validate_configuration(configuration)]
 
 
-def fault_of_arguments(name: str, **args: Any) -> list[str]:
+def argument_errors(name: str, **args: Any) -> list[str]:
     config = {"name": name, "args": args}
-    return faults(profiles=[{"schedulerName": "a", "pluginConfig": [config]}])
+    return errors_of(profiles=[{"schedulerName": "a", "pluginConfig": [config]}])
 
 
-def fault_of_fit(**args: Any) -> str | None:
+def fit_error(**args: Any) -> str | None:
     config = {"name": "NodeResourcesFit", "args": args}
     profile = {"schedulerName": "a", "pluginConfig": [config]}
     configuration = from_json(json.dumps({**HEADER, "profiles": [profile]}).encode())
-    read = configuration.profiles[0].arguments("NodeResourcesFit")
-    return CONSTRUCTION_VALIDATORS["NodeResourcesFit"](read)
+    fit_args = configuration.profiles[0].arguments("NodeResourcesFit")
+    return CONSTRUCTION_VALIDATORS["NodeResourcesFit"](fit_args)
 
 
 def test_both_limits_of_preemption_cannot_be_zero() -> None:
-    at = "profiles[0].pluginConfig[0].args.minCandidateNodes"
+    prefix = "profiles[0].pluginConfig[0].args.minCandidateNodes"
 
-    found = fault_of_arguments(
+    errors = argument_errors(
         "DefaultPreemption", minCandidateNodesPercentage=0, minCandidateNodesAbsolute=0
     )
 
-    assert found == [
-        f"{at}Percentage: Invalid value: 0: cannot be zero at the same time as minCandidateNodesAbsolute",
-        f"{at}Absolute: Invalid value: 0: cannot be zero at the same time as minCandidateNodesPercentage",
+    assert errors == [
+        f"{prefix}Percentage: Invalid value: 0: cannot be zero at the same time as minCandidateNodesAbsolute",
+        f"{prefix}Absolute: Invalid value: 0: cannot be zero at the same time as minCandidateNodesPercentage",
     ]
 
 
-def test_a_removed_plugin_is_refused_at_one_point_and_in_the_arguments() -> None:
+def test_removed_plugin_is_rejected_at_an_extension_point_and_in_plugin_config() -> None:
     profile = {
         "schedulerName": "a",
         "plugins": {"filter": {"enabled": [{"name": "EBSLimits"}]}},
         "pluginConfig": [{"name": "CinderLimits"}],
     }
-    why = (
+    reason = (
         'was invalid in version "v1" (KubeSchedulerConfiguration is version '
         '"kubescheduler.config.k8s.io/v1")'
     )
 
-    assert faults(profiles=[profile]) == [
-        f'profiles[0].plugins.filter.enabled[0]: Invalid value: "EBSLimits": {why}',
-        f'profiles[0].pluginConfig[0]: Invalid value: "CinderLimits": {why}',
+    assert errors_of(profiles=[profile]) == [
+        f'profiles[0].plugins.filter.enabled[0]: Invalid value: "EBSLimits": {reason}',
+        f'profiles[0].pluginConfig[0]: Invalid value: "CinderLimits": {reason}',
     ]
 
 
-def test_profiles_share_one_queue_and_so_its_order() -> None:
+def test_queue_sort_must_be_the_same_for_all_profiles() -> None:
     plugins = {"queueSort": {"enabled": [{"name": "PrioritySort", "weight": 2}]}}
 
-    found = faults(profiles=[{"schedulerName": "a"}, {"schedulerName": "b", "plugins": plugins}])
+    errors = errors_of(
+        profiles=[{"schedulerName": "a"}, {"schedulerName": "b", "plugins": plugins}]
+    )
 
-    assert found == [
+    assert errors == [
         (
             'profiles[1].plugins.queueSort: Invalid value: {"Enabled":[{"Name":"PrioritySort","Weight":2}]'
             ',"Disabled":null}: must be the same for all profiles'
@@ -74,7 +76,7 @@ def test_profiles_share_one_queue_and_so_its_order() -> None:
 def test_one_resource_is_managed_once() -> None:
     managed = {"urlPrefix": "x", "managedResources": [{"name": "example.com/a"}]}
 
-    assert faults(extenders=[managed, managed]) == [
+    assert errors_of(extenders=[managed, managed]) == [
         (
             'extenders[1].managedResources[0].name: Invalid value: "example.com/a": '
             "duplicate extender managed resource name"
@@ -104,8 +106,8 @@ def test_one_resource_is_managed_once() -> None:
         ({}, None),
     ],
 )
-def test_arguments_of_the_resource_rule_are_looked_at_when_it_is_made(
+def test_node_resources_fit_arguments_are_validated_at_construction(
     args: dict[str, Any], text: str | None
 ) -> None:
-    assert fault_of_arguments("NodeResourcesFit", **args) == []
-    assert fault_of_fit(**args) == text
+    assert argument_errors("NodeResourcesFit", **args) == []
+    assert fit_error(**args) == text

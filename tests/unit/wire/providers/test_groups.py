@@ -27,7 +27,7 @@ def auto_scaling_group(**fields):
 
 
 @pytest.mark.parametrize(
-    ("given", "sizes"),
+    ("fields", "sizes"),
     [
         ({"machines": [machine("x"), machine("y")]}, (0, 5)),
         ({"machines": [machine("x"), machine("y", machine_set="b")]}, (2, 5)),
@@ -36,8 +36,8 @@ def auto_scaling_group(**fields):
         ({"paused": True}, (2, 2)),
     ],
 )
-def test_a_group_shrinks_only_if_cluster_api_will_delete_the_chosen_machine(given, sizes):
-    group = machine_group(**given).group
+def test_group_scales_down_only_if_cluster_api_will_delete_the_chosen_machine(fields, sizes):
+    group = machine_group(**fields).group
 
     assert (group.min_size, group.max_size) == sizes
 
@@ -58,12 +58,12 @@ def test_standby_and_terminating_instances_do_not_fill_the_desired_capacity():
     states = "Pending:Wait", "InService", "Terminating:Wait", "Standby"
     asg = auto_scaling_group(
         Instances=[
-            {"InstanceId": "i-1", "AvailabilityZone": "z", "LifecycleState": each}
-            for each in states
+            {"InstanceId": "i-1", "AvailabilityZone": "z", "LifecycleState": state}
+            for state in states
         ]
     )
 
-    assert [each.state for each in asg.members] == ["Creating", "Running", "Deleting"]
+    assert [member.state for member in asg.members] == ["Creating", "Running", "Deleting"]
     assert (asg.members[0].id, asg.unlaunched) == ("aws:///z/i-1", 1)
 
 

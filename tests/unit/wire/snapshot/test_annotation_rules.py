@@ -49,7 +49,7 @@ def test_an_allocation_names_the_registered_device() -> None:
 
     new = json.loads(changed["hami.io/node-nvidia-register"])[0]["id"]
     grants = containers.decode(changed["hami.io/vgpu-devices-allocated"])
-    assert [[grant.device_id for grant in each] for each in grants] == [
+    assert [[grant.device_id for grant in segment] for segment in grants] == [
         [new],
         [],
         [f"{new}[0-1]"],
@@ -111,13 +111,13 @@ def test_lists_of_ids_are_rewritten(key: str) -> None:
         ("cluster-autoscaler.kubernetes.io/daemonset-pod", "true"),
     ],
 )
-def test_what_says_nothing_about_anybody_stays(key: str, value: str) -> None:
+def test_non_identifying_values_are_preserved(key: str, value: str) -> None:
     assert rewrite(key, value) == value
 
 
 def test_an_unreadable_registration_stays_unreadable_without_names() -> None:
     names = Pseudonyms(b"key")
-    names.know("gpu-1", "node")
+    names.register("gpu-1", "node")
 
     changed = anonymize_annotations({"hami.io/node-nvidia-register": '[{"id": gpu-1'}, names)
 
@@ -135,14 +135,14 @@ def test_an_unreadable_registration_stays_unreadable_without_names() -> None:
     ],
 )
 @pytest.mark.parametrize("text", ["alice", "alice;bob", '{"owner":"alice"}', "[alice"])
-def test_what_is_no_annotation_of_devices_tells_nothing(key: str, text: str) -> None:
+def test_malformed_device_annotation_leaks_no_names(key: str, text: str) -> None:
     changed = rewrite(key, text)
 
     assert "alice" not in changed
     assert "bob" not in changed
 
 
-def test_annotations_that_nobody_reads_are_left_out() -> None:
+def test_unknown_annotations_are_dropped() -> None:
     assert (
         anonymize_annotations(
             {"acme.com/owner": "alice", "checksum/config": "1", "hami.io/acme": "1"},

@@ -18,7 +18,7 @@ FOLDERS = sorted({path.parent for path in (ROOT / "examples").rglob("groups.yaml
 KEY = b"key"
 
 
-def other(*objects: Any) -> list[Any]:
+def anonymized(*objects: Any) -> list[Any]:
     return anonymize_objects(objects, Pseudonyms(KEY))
 
 
@@ -47,7 +47,7 @@ def test_references_still_match() -> None:
     claim = {"kind": "PersistentVolumeClaim", "metadata": {"name": "data", "namespace": "team"}}
     namespace = {"kind": "Namespace", "metadata": {"name": "team"}}
 
-    new_node, new_pod, new_claim, new_namespace = other(node, pod, claim, namespace)
+    new_node, new_pod, new_claim, new_namespace = anonymized(node, pod, claim, namespace)
 
     name = new_node["metadata"]["name"]
     assert name.startswith("node-")
@@ -73,8 +73,8 @@ def test_references_still_match() -> None:
         ("pod-group.scheduling.sigs.k8s.io", "true"),
     ],
 )
-def test_what_is_everybodys_stays(key: str, value: str) -> None:
-    (node,) = other(labelled(**{key: value}))
+def test_well_known_labels_are_preserved(key: str, value: str) -> None:
+    (node,) = anonymized(labelled(**{key: value}))
 
     assert node["metadata"]["labels"] == {key: value}
 
@@ -83,44 +83,47 @@ def test_what_is_everybodys_stays(key: str, value: str) -> None:
     ("key", "value"),
     [("acme.com/team", "rocket"), ("team", "Rocket"), ("topology.kubernetes.io/zone", "berlin-1")],
 )
-def test_what_is_somebodys_changes(key: str, value: str) -> None:
-    (node,) = other(labelled(**{key: value}))
+def test_private_labels_are_replaced(key: str, value: str) -> None:
+    (node,) = anonymized(labelled(**{key: value}))
 
     assert value not in json.dumps(node)
     assert ("acme" in json.dumps(node), "team" in json.dumps(node)) == (False, False)
 
 
-def test_a_name_changes_even_where_it_looks_like_a_word_of_the_api() -> None:
+def test_name_is_replaced_even_if_it_equals_an_api_keyword() -> None:
     groups = {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups",
               "groups": [{"name": "Always", "nodeSelector": {"matchLabels": {"app": "Always"}}}]}  # fmt: skip
 
-    (changed,) = other(groups)
+    (changed,) = anonymized(groups)
 
     (group,) = changed["groups"]
     assert group["name"] == group["nodeSelector"]["matchLabels"]["app"] != "Always"
 
 
-def test_fields_that_nobody_knows_tell_nothing() -> None:
+def test_unknown_fields_are_dropped() -> None:
     pod = {"kind": "Pod", "metadata": {"name": "p"}, "spec": {"newField": {"owner": "alice"}}}
 
-    (changed,) = other(pod)
+    (changed,) = anonymized(pod)
 
     assert "alice" not in json.dumps(changed)
     assert changed["spec"] == {}
 
 
-def test_resources_of_somebody_are_renamed_in_asks_nodes_and_configurations_alike() -> None:
-    own = "acme.com/gpu"
-    node = {"kind": "Node", "status": {"capacity": {"cpu": "4", own: "8", "nvidia.com/gpu": "1"}}}
-    pod = {"kind": "Pod", "spec": {"containers": [{"resources": {"limits": {own: "1"}}}]}}
+def test_private_resource_is_renamed_alike_in_pods_nodes_and_configurations() -> None:
+    private = "acme.com/gpu"
+    node = {
+        "kind": "Node",
+        "status": {"capacity": {"cpu": "4", private: "8", "nvidia.com/gpu": "1"}},
+    }
+    pod = {"kind": "Pod", "spec": {"containers": [{"resources": {"limits": {private: "1"}}}]}}
     scheduler = {
         "apiVersion": "kubescheduler.config.k8s.io/v1",
         "kind": "KubeSchedulerConfiguration",
-        "extenders": [{"urlPrefix": "http://acme:1/x", "managedResources": [{"name": own}]}],
+        "extenders": [{"urlPrefix": "http://acme:1/x", "managedResources": [{"name": private}]}],
     }
-    devices = {"nvidia": {"resourceCountName": own, "resourceMemoryName": "nvidia.com/gpumem"}}
+    devices = {"nvidia": {"resourceCountName": private, "resourceMemoryName": "nvidia.com/gpumem"}}
 
-    new_node, new_pod, new_scheduler, new_devices = other(node, pod, scheduler, devices)
+    new_node, new_pod, new_scheduler, new_devices = anonymized(node, pod, scheduler, devices)
 
     cpu, name, nvidia = new_node["status"]["capacity"]
     assert (cpu, nvidia) == ("cpu", "nvidia.com/gpu")
@@ -141,7 +144,7 @@ def test_services_and_controllers_select_the_pods_that_they_selected() -> None:
     service = {"kind": "Service", "spec": {"selector": labels}}
     controller = {"kind": "ReplicaSet", "spec": {"selector": {"matchLabels": labels}}}
 
-    new_pod, new_service, new_controller = other(pod, service, controller)
+    new_pod, new_service, new_controller = anonymized(pod, service, controller)
 
     selected = new_pod["metadata"]["labels"]
     assert "rocket" not in json.dumps(selected)
@@ -156,11 +159,11 @@ def test_a_pattern_finds_the_same_nodes() -> None:
     ]
     groups = {"kind": "NodeGroups", "groups": [{"name": "g", "providerIdPattern": "c:///a/.*"}]}
 
-    *changed, document = other(*nodes, groups)
+    *changed, document = anonymized(*nodes, groups)
 
     pattern = document["groups"][0]["providerIdPattern"]
-    ids = [each["spec"]["providerID"] for each in changed]
-    assert [bool(re.fullmatch(pattern, each)) for each in ids] == [True, True, False]
+    ids = [node["spec"]["providerID"] for node in changed]
+    assert [bool(re.fullmatch(pattern, provider_id)) for provider_id in ids] == [True, True, False]
     assert "c:///" not in json.dumps([*changed, document])
 
 
@@ -168,18 +171,18 @@ def test_images_compare_as_they_did() -> None:
     node = {"kind": "Node", "status": {"images": [{"names": ["acme/app:latest"], "sizeBytes": 5}]}}
     pod = {"kind": "Pod", "spec": {"containers": [{"image": "acme/app"}]}}
 
-    new_node, new_pod = other(node, pod)
+    new_node, new_pod = anonymized(node, pod)
 
     image = new_pod["spec"]["containers"][0]["image"]
     assert new_node["status"]["images"] == [{"names": [image], "sizeBytes": 5}]
     assert "acme" not in image
 
 
-def test_addresses_belong_to_nobody() -> None:
+def test_host_ips_are_replaced_except_the_wildcard() -> None:
     ports = [{"hostIP": "10.1.2.3"}, {"hostIP": "0.0.0.0"}]
     pod = {"kind": "Pod", "spec": {"containers": [{"ports": ports}]}}
 
-    (changed,) = other(pod)
+    (changed,) = anonymized(pod)
 
     first, second = changed["spec"]["containers"][0]["ports"]
     assert first["hostIP"].startswith("2")
@@ -187,18 +190,18 @@ def test_addresses_belong_to_nobody() -> None:
     assert second["hostIP"] == "0.0.0.0"
 
 
-def test_expressions_compare_with_the_new_words() -> None:
+def test_cel_literals_match_the_anonymized_attributes() -> None:
     device = {"name": "d0", "attributes": {"model": {"string": "secret-card"}}}
     slices = {"kind": "ResourceSlice", "spec": {"driver": "gpu.nvidia.com", "devices": [device]}}
     text = 'device.attributes["gpu.nvidia.com"].model == "secret-card"'
     claim = {"kind": "DeviceClass", "spec": {"selectors": [{"cel": {"expression": text}}]}}
 
-    new_slice, new_class = other(slices, claim)
+    new_slice, new_class = anonymized(slices, claim)
 
-    word = new_slice["spec"]["devices"][0]["attributes"]["model"]["string"]
-    assert word != "secret-card"
+    pseudonym = new_slice["spec"]["devices"][0]["attributes"]["model"]["string"]
+    assert pseudonym != "secret-card"
     assert new_class["spec"]["selectors"][0]["cel"]["expression"] == (
-        f'device.attributes["gpu.nvidia.com"].model == "{word}"'
+        f'device.attributes["gpu.nvidia.com"].model == "{pseudonym}"'
     )
 
 
@@ -206,20 +209,20 @@ def test_expressions_keep_their_code_and_lose_comments() -> None:
     text = """device.driver.matches('acme\\'s "own"') // as acme says\n&& true"""
     claim = {"kind": "DeviceClass", "spec": {"selectors": [{"cel": {"expression": text}}]}}
 
-    (changed,) = other(claim)
+    (changed,) = anonymized(claim)
 
     expression = changed["spec"]["selectors"][0]["cel"]["expression"]
     assert re.fullmatch(r"device\.driver\.matches\('x-\w+'\) \n&& true", expression)
 
 
-def test_texts_for_people_and_whatever_decides_nothing_is_left_out() -> None:
+def test_messages_and_fields_irrelevant_to_scheduling_are_dropped() -> None:
     pod = {
         "kind": "Pod",
         "spec": {"serviceAccountName": "alice", "containers": [{"env": [{"name": "ALICE"}]}]},
         "status": {"conditions": [{"type": "Ready", "message": "alice"}]},
     }
 
-    (changed,) = other(pod)
+    (changed,) = anonymized(pod)
 
     assert "alice" not in json.dumps(changed).lower()
     assert changed["status"]["conditions"] == [{"type": "Ready"}]
@@ -230,23 +233,23 @@ def test_configurations_in_a_config_map_are_renamed_inside() -> None:
     config = {"kind": "ConfigMap", "metadata": {"name": "c"}, "data": {"acme.yaml": text}}
     broken = {"kind": "ConfigMap", "data": {"device-config.yaml": "acme: ["}}
 
-    changed, hidden = other(config, broken)
+    changed, hidden = anonymized(config, broken)
 
     (inside,) = changed["data"].values()
-    first, second = (json.loads(each) for each in inside.split("\n---\n"))
+    first, second = (json.loads(document) for document in inside.split("\n---\n"))
     assert first["nvidia"]["resourceCountName"].startswith("d-")
     assert second == {"kind": "KubeSchedulerConfiguration"}
     assert "acme" not in json.dumps([changed, hidden])
 
 
 def leaves(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
-    """Yield where the texts of an object stand."""
+    """Yield the path of every string in an object."""
     inner = value.items() if isinstance(value, dict) else enumerate(value)
-    for key, each in inner:
-        if isinstance(each, str):
+    for key, child in inner:
+        if isinstance(child, str):
             yield (*path, key)
-        elif isinstance(each, dict | list):
-            yield from leaves(each, (*path, key))
+        elif isinstance(child, dict | list):
+            yield from leaves(child, (*path, key))
 
 
 def put(value: Any, path: tuple[Any, ...], text: str) -> Any:
@@ -258,18 +261,18 @@ def put(value: Any, path: tuple[Any, ...], text: str) -> Any:
 
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda path: path.name)
-@pytest.mark.parametrize("word", ["Acme7", "acme.k8s.io/gpu"])
-def test_a_strangers_word_is_told_nowhere(folder: Path, word: str) -> None:
+@pytest.mark.parametrize("private", ["Acme7", "acme.k8s.io/gpu"])
+def test_private_string_leaks_from_no_field(folder: Path, private: str) -> None:
     objects = select_objects(files.read([str(folder)], stdin=io.BytesIO())).objects
 
-    told = [
-        (each.get("kind"), path)
-        for each in objects
-        for path in leaves(each)
-        if "acme" in json.dumps(other(put(each, path, word))).lower()
+    leaks = [
+        (obj.get("kind"), path)
+        for obj in objects
+        for path in leaves(obj)
+        if "acme" in json.dumps(anonymized(put(obj, path, private))).lower()
     ]
 
-    assert told == []
+    assert leaks == []
 
 
 @pytest.mark.parametrize(
@@ -283,13 +286,13 @@ def test_a_strangers_word_is_told_nowhere(folder: Path, word: str) -> None:
     ],
 )
 def test_broken_objects_are_handled_too(broken: Any) -> None:
-    (changed,) = other(broken)
+    (changed,) = anonymized(broken)
 
     assert changed["kind"] == broken["kind"]
     assert "acme" not in json.dumps(changed)
 
 
-def test_a_quota_limits_the_same_resource_as_pods_ask_for() -> None:
+def test_quota_and_pods_use_the_same_resource_pseudonym() -> None:
     quota = {
         "kind": "ResourceQuota",
         "metadata": {"name": "gpus", "namespace": "team"},
@@ -307,12 +310,12 @@ def test_a_quota_limits_the_same_resource_as_pods_ask_for() -> None:
         "spec": {"containers": [{"name": "c", "resources": {"limits": {"corp.example/mem": "1"}}}]},
     }
 
-    new_quota, new_pod = other(quota, pod)
+    new_quota, new_pod = anonymized(quota, pod)
 
-    (asked,) = new_pod["spec"]["containers"][0]["resources"]["limits"]
-    assert asked != "corp.example/mem"
+    (requested,) = new_pod["spec"]["containers"][0]["resources"]["limits"]
+    assert requested != "corp.example/mem"
     assert new_quota["spec"]["hard"] == {
-        f"limits.{asked}": "5",
+        f"limits.{requested}": "5",
         "limits.nvidia.com/gpumem": "6",
         "limits.cpu": "1",
     }

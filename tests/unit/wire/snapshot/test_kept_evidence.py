@@ -110,7 +110,7 @@ def test_the_result_and_its_cause_survive(case, tmp_path, capsys):
     original.write_text(json.dumps([node("acme-1"), *objects]))
     assert run(["snapshot", str(original), "--anonymize", "-o", str(saved)]) == 0
     items = json.loads(saved.read_text())["items"]
-    pod_name = next((each["metadata"]["name"] for each in items if each["kind"] == "Pod"), "")
+    pod_name = next((obj["metadata"]["name"] for obj in items if obj["kind"] == "Pod"), "")
 
     for path, name in ((original, "acme-0"), (saved, pod_name)):
         assert run([*command.replace("acme-0", name).split(), "-f", str(path)]) == code

@@ -25,7 +25,7 @@ def gang_inputs(cluster):
     assert b"acme" not in anonymized
     assert b"10.1.2.3" not in anonymized
     decoded = (decode([InputSource("input", data)]) for data in (original, anonymized))
-    return [build_gang_input(each, build_cluster_state(each)) for each in decoded]
+    return [build_gang_input(item, build_cluster_state(item)) for item in decoded]
 
 
 def volcano_config(**arguments):
@@ -53,7 +53,8 @@ def test_nodes_keep_their_health_and_position():
     cluster.set_health("acme-2", network_unhealthy=[3], switch="PreSeparate")
 
     before, after = (
-        [replace(npu, name="") for npu in each.npu_nodes.values()] for each in gang_inputs(cluster)
+        [replace(npu, name="") for npu in gang_input.npu_nodes.values()]
+        for gang_input in gang_inputs(cluster)
     )
 
     assert after == before
@@ -106,10 +107,14 @@ def test_every_volcano_parameter_is_kept(parameter):
 
     before, after = gang_inputs(cluster)
 
-    assert [each.field for each in after.problems] == [each.field for each in before.problems] != []
+    assert (
+        [problem.field for problem in after.problems]
+        == [problem.field for problem in before.problems]
+        != []
+    )
 
 
 def test_every_policy_chip_model_and_template_is_public():
-    templates = [each.name for model in MODELS.values() for each in model.templates]
+    templates = [template.name for model in MODELS.values() for template in model.templates]
 
-    assert [word for word in (*POLICIES, *MODELS, *templates) if not is_setting(word)] == []
+    assert [name for name in (*POLICIES, *MODELS, *templates) if not is_setting(name)] == []

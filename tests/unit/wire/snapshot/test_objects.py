@@ -14,44 +14,44 @@ POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}}
 
 
 def source(*documents: Any, name: str = "file.json") -> InputSource:
-    return InputSource(name, b"\n".join(json.dumps(each).encode() for each in documents))
+    return InputSource(name, b"\n".join(json.dumps(doc).encode() for doc in documents))
 
 
-def test_documents_and_lists_are_taken_apart_in_order() -> None:
+def test_documents_and_lists_are_flattened_in_order() -> None:
     inner = {"apiVersion": "v1", "kind": "List", "items": [POD]}
     document = {"apiVersion": "v1", "kind": "List", "items": [NODE, inner]}
 
-    read = select_objects(
+    selected = select_objects(
         [source(document, POD), InputSource("b.yaml", b"kind: Pod\n---\nkind: Node\n")]
     )
 
-    kinds = [each["kind"] for each in read.objects]
+    kinds = [obj["kind"] for obj in selected.objects]
     assert kinds == ["Node", "Pod", "Pod", "Pod", "Node"]
 
 
 def test_items_of_a_typed_list_get_their_kind_back() -> None:
-    pages = {"apiVersion": "apps/v1", "kind": "DaemonSetList", "items": [{"metadata": {}}]}
+    typed_list = {"apiVersion": "apps/v1", "kind": "DaemonSetList", "items": [{"metadata": {}}]}
 
-    (each,) = select_objects([source(pages)]).objects
+    (obj,) = select_objects([source(typed_list)]).objects
 
-    assert (each["apiVersion"], each["kind"]) == ("apps/v1", "DaemonSet")
+    assert (obj["apiVersion"], obj["kind"]) == ("apps/v1", "DaemonSet")
 
 
 def test_a_flow_map_in_a_yaml_file_is_yaml() -> None:
-    (each,) = select_objects([InputSource("a.yaml", b"{kind: Pod, apiVersion: v1}")]).objects
+    (obj,) = select_objects([InputSource("a.yaml", b"{kind: Pod, apiVersion: v1}")]).objects
 
-    assert each["kind"] == "Pod"
+    assert obj["kind"] == "Pod"
 
 
-def test_what_decides_nothing_is_counted_and_left_out() -> None:
+def test_irrelevant_kinds_are_counted_and_omitted() -> None:
     secret = {"apiVersion": "v1", "kind": "Secret", "data": {"a": "c2VjcmV0"}}
     event = {"apiVersion": "v1", "kind": "Event"}
     foreign = {"apiVersion": "example.com/v1", "kind": "Node"}
 
-    read = select_objects([source(secret, NODE, event, event, foreign, {"a": 1})])
+    selected = select_objects([source(secret, NODE, event, event, foreign, {"a": 1})])
 
-    assert read.objects == (NODE,)
-    assert read.left_out == {"Event": 2, "Node": 1, "Secret": 1, "objects without a kind": 1}
+    assert selected.objects == (NODE,)
+    assert selected.left_out == {"Event": 2, "Node": 1, "Secret": 1, "objects without a kind": 1}
 
 
 def test_of_a_config_map_only_configurations_stay() -> None:
@@ -64,11 +64,11 @@ def test_of_a_config_map_only_configurations_stay() -> None:
     }
     other = {**config, "data": {"password": "secret"}}
 
-    read = select_objects([source(config, other)])
+    selected = select_objects([source(config, other)])
 
-    assert [each["data"] for each in read.objects] == [{"device-config.yaml": "nvidia: {}"}]
-    assert "binaryData" not in read.objects[0]
-    assert read.left_out == {"ConfigMap": 1}
+    assert [obj["data"] for obj in selected.objects] == [{"device-config.yaml": "nvidia: {}"}]
+    assert "binaryData" not in selected.objects[0]
+    assert selected.left_out == {"ConfigMap": 1}
 
 
 def test_configurations_and_our_own_documents_stay() -> None:
@@ -80,11 +80,11 @@ def test_configurations_and_our_own_documents_stay() -> None:
         {"apiVersion": "resource.k8s.io/v1beta1", "kind": "ResourceSlice"},
     ]
 
-    read = select_objects([source(*documents)])
+    selected = select_objects([source(*documents)])
 
-    assert list(read.objects) == documents
+    assert list(selected.objects) == documents
 
 
-def test_what_is_no_document_is_told_with_its_line() -> None:
+def test_malformed_document_is_reported_with_its_line() -> None:
     with pytest.raises(MalformedDocumentError, match=r"file\.json, line 2: "):
         select_objects([InputSource("file.json", b'{"kind": "Pod"}\n{"kind": ')])

@@ -29,44 +29,44 @@ def pod(container: dict[str, Any], **metadata: Any) -> dict[str, Any]:
         {"env": [SECRET]},
     ],
 )
-def test_what_containers_are_told_is_left_out(container: dict[str, Any]) -> None:
-    own = {"name": "main", **container}
-    inits = {"kind": "Pod", "spec": {"initContainers": [own], "ephemeralContainers": [own]}}
-    template = {"kind": "Job", "spec": {"template": pod(own)}}
+def test_container_env_values_args_and_commands_are_removed(container: dict[str, Any]) -> None:
+    main = {"name": "main", **container}
+    inits = {"kind": "Pod", "spec": {"initContainers": [main], "ephemeralContainers": [main]}}
+    template = {"kind": "Job", "spec": {"template": pod(main)}}
 
-    kept = [redact_object(each) for each in (pod(own), inits, template)]
+    redacted = [redact_object(obj) for obj in (pod(main), inits, template)]
 
-    assert SECRET not in json.dumps(kept)
-    assert kept[0]["spec"]["containers"][0]["name"] == "main"
+    assert SECRET not in json.dumps(redacted)
+    assert redacted[0]["spec"]["containers"][0]["name"] == "main"
 
 
 def test_names_of_variables_and_where_they_come_from_stay() -> None:
     by_name = {"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}
     container = {"env": [by_name], "envFrom": [{"configMapRef": {"name": "c"}}]}
 
-    kept = redact_object(pod(container))
+    redacted = redact_object(pod(container))
 
-    assert kept["spec"]["containers"] == [container]
+    assert redacted["spec"]["containers"] == [container]
 
 
-def test_arguments_stay_only_if_they_are_wanted() -> None:
+def test_arguments_are_preserved_on_request() -> None:
     container = {"command": ["run"], "args": ["--fast"], "env": [{"name": "A", "value": SECRET}]}
 
-    kept = redact_object(pod(container), keeps_arguments=True)
+    redacted = redact_object(pod(container), keeps_arguments=True)
 
-    (own,) = kept["spec"]["containers"]
-    assert own == {"command": ["run"], "args": ["--fast"], "env": [{"name": "A"}]}
+    (main,) = redacted["spec"]["containers"]
+    assert main == {"command": ["run"], "args": ["--fast"], "env": [{"name": "A"}]}
 
 
-def test_records_of_who_wrote_what_are_left_out() -> None:
+def test_managed_fields_and_last_applied_configuration_are_removed() -> None:
     annotations = {"kubectl.kubernetes.io/last-applied-configuration": SECRET, "keep": "me"}
 
-    kept = redact_object(pod({}, managedFields=[{"fieldsV1": SECRET}], annotations=annotations))
+    redacted = redact_object(pod({}, managedFields=[{"fieldsV1": SECRET}], annotations=annotations))
 
-    assert kept["metadata"] == {"name": "p", "annotations": {"keep": "me"}}
+    assert redacted["metadata"] == {"name": "p", "annotations": {"keep": "me"}}
 
 
-def test_what_storage_drivers_are_told_is_left_out() -> None:
+def test_storage_driver_parameters_are_removed() -> None:
     volume = {"spec": {"csi": {"driver": "d", "volumeAttributes": {"password": SECRET}}}}
 
     assert redact_object(volume) == {"spec": {"csi": {"driver": "d"}}}
@@ -89,5 +89,5 @@ def test_labels_are_not_taken_for_fields() -> None:
         {"metadata": {"annotations": 7}},
     ],
 )
-def test_a_broken_object_stays_as_broken_as_it_is(broken: dict[str, Any]) -> None:
+def test_malformed_object_is_returned_unchanged(broken: dict[str, Any]) -> None:
     assert redact_object(broken) == broken

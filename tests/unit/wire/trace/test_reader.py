@@ -28,7 +28,7 @@ def nodes(text: str) -> tuple[TraceNode, ...]:
     return read_nodes(text.encode(), source="nodes.csv")
 
 
-def fault(text: str | bytes) -> str:
+def error_of(text: str | bytes) -> str:
     data = text if isinstance(text, bytes) else text.encode()
     with pytest.raises(DocumentError) as caught:
         read_pods(data, source="pods.csv")
@@ -47,10 +47,10 @@ def test_the_public_trace_is_read_whole() -> None:
     assert sum(bool(pod.models) for pod in lists["gpuspec33"]) == 2388
 
 
-def test_a_pod_keeps_what_its_row_says() -> None:
-    found = pods(FULL + "p,1500,0,1,470,V100M16|V100M32|V100M32,LS,Pending,7,19,\n")
+def test_pod_is_parsed_from_its_row() -> None:
+    parsed = pods(FULL + "p,1500,0,1,470,V100M16|V100M32|V100M32,LS,Pending,7,19,\n")
 
-    assert found == (
+    assert parsed == (
         TracePod(
             name="p",
             cpu_milli=1500,
@@ -65,25 +65,25 @@ def test_a_pod_keeps_what_its_row_says() -> None:
 
 
 def test_five_columns_are_enough_in_any_order() -> None:
-    found = pods("gpu_milli,num_gpu,memory_mib,cpu_milli,name\n1000,8,3,1,p\n")
+    parsed = pods("gpu_milli,num_gpu,memory_mib,cpu_milli,name\n1000,8,3,1,p\n")
 
-    assert found == (TracePod(name="p", cpu_milli=1, memory_mib=3, gpus=8, gpu_milli=1000),)
+    assert parsed == (TracePod(name="p", cpu_milli=1, memory_mib=3, gpus=8, gpu_milli=1000),)
 
 
 def test_a_node_without_gpus_has_no_model() -> None:
-    found = nodes(NODES + "n,32000,262144,0,\n")
+    parsed = nodes(NODES + "n,32000,262144,0,\n")
 
-    assert found == (TraceNode(name="n", cpu_milli=32000, memory_mib=262144, gpus=0, model=""),)
+    assert parsed == (TraceNode(name="n", cpu_milli=32000, memory_mib=262144, gpus=0, model=""),)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("end", ["\n", "\r\n"])
-def test_what_spreadsheets_save_is_read(encoding: str, end: str) -> None:
+def test_spreadsheet_encodings_and_line_endings_are_accepted(encoding: str, end: str) -> None:
     text = (PODS + "\np,1,2,0,0\n\n").replace("\n", end)
 
-    found = read_pods(text.encode(encoding), source="pods.csv")
+    parsed = read_pods(text.encode(encoding), source="pods.csv")
 
-    assert [pod.name for pod in found] == ["p"]
+    assert [pod.name for pod in parsed] == ["p"]
 
 
 @pytest.mark.parametrize(
@@ -118,12 +118,12 @@ def test_what_spreadsheets_save_is_read(encoding: str, end: str) -> None:
         (PODS + '"p,1,1,0,0\n', "line 2: invalid CSV: unexpected end of data; close all quotes"),
     ],
 )
-def test_a_fault_names_file_line_column_and_remedy(text: str, message: str) -> None:
-    assert message in fault(text)
+def test_error_names_file_line_column_and_remedy(text: str, message: str) -> None:
+    assert message in error_of(text)
 
 
-def test_bytes_that_are_no_utf8_are_told_with_their_line() -> None:
-    assert fault(PODS.encode() + b"p,1,1,0,0\n\xff,1,1,0,0\n") == (
+def test_invalid_utf8_is_reported_with_its_line() -> None:
+    assert error_of(PODS.encode() + b"p,1,1,0,0\n\xff,1,1,0,0\n") == (
         "pods.csv, line 3: the text is not UTF-8; save the file as UTF-8."
     )
 
@@ -142,10 +142,10 @@ def test_a_recorded_replay_is_read() -> None:
 
 
 def test_the_recorded_placements_of_the_public_trace_are_read_whole() -> None:
-    found = openb_placements("default", "gpu_packing")
+    placements = openb_placements("default", "gpu_packing")
 
-    assert len(found) == 10866
-    assert sum(placement is None for placement in found) == 2794
+    assert len(placements) == 10866
+    assert sum(placement is None for placement in placements) == 2794
 
 
 @pytest.mark.parametrize(
@@ -157,14 +157,14 @@ def test_the_recorded_placements_of_the_public_trace_are_read_whole() -> None:
         ("seq,best\n0,n\n", "line 1: 'best': unknown column; remove it, or use one"),
     ],
 )
-def test_a_broken_recording_is_told_with_its_place(text: str, message: str) -> None:
+def test_malformed_recording_is_reported_with_its_position(text: str, message: str) -> None:
     with pytest.raises(DocumentError) as caught:
         read_placements(text.encode(), source="golden.csv")
 
     assert message in str(caught.value)
 
 
-def test_a_node_ranks_once() -> None:
+def test_duplicate_node_in_ranks_is_rejected() -> None:
     with pytest.raises(DocumentError) as caught:
         read_ranks(b"rank,sn\n0,n\n1,n\n", source="ranks.csv")
 
@@ -197,4 +197,4 @@ def test_spreadsheet_and_pandas_exports_are_read(text: str, delimiter: str) -> N
     ],
 )
 def test_ambiguous_rows_are_rejected(text: str, message: str) -> None:
-    assert message in fault(text)
+    assert message in error_of(text)

@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.simulation.bounds import SimulationBounds
 from springtide.engine.simulation.evaluator import DeviceEvaluator, DeviceOnlyPolicies
@@ -20,10 +21,11 @@ from springtide.wire.k8s import DecodeCache
 from springtide.wire.simulation import read_simulated_pods
 
 DEFAULT_BOUNDS: Final = SimulationBounds()
-HAMI: Final = PlacementPolicies()
+DEFAULT_POLICIES: Final = PlacementPolicies()
 """HAMi's default policies."""
 
 
+@deprecated_aliases(sight="inspector")
 class SimulationContext(msgspec.Struct, frozen=True, kw_only=True):
     """Configuration and caches shared by simulations.
 
@@ -39,43 +41,46 @@ class SimulationContext(msgspec.Struct, frozen=True, kw_only=True):
     keeps: NodeInspector
     bounds: SimulationBounds
 
-    def sight(self, *, keeps_dynamic: bool) -> NodeInspector:
-        """Return the node reader. With `keeps_dynamic`, registrations are used unchanged."""
+    def inspector(self, *, keeps_dynamic: bool) -> NodeInspector:
+        """Return the node inspector. With `keeps_dynamic`, registrations are used unchanged."""
         return self.keeps if keeps_dynamic else self.resets
 
 
 def build_context(
     config: DeviceConfig | None = None,
-    policies: PlacementPolicies = HAMI,
+    policies: PlacementPolicies = DEFAULT_POLICIES,
     *,
     profiles: Sequence[DeviceProfile] = (),
     node_selector: Mapping[str, str] | None = None,
     bounds: SimulationBounds = DEFAULT_BOUNDS,
 ) -> SimulationContext:
     """Build the context. Raises an error for an invalid device configuration."""
-    kinds = build_families(config, policies)
+    families = build_families(config, policies)
     # Workload-aware policies are fed no pods, so results never depend on earlier requests.
-    judge = DeviceEvaluator(
-        kinds, DeviceOnlyPolicies({name: make(kinds) for name, make in POLICIES.items()})
+    evaluator = DeviceEvaluator(
+        families,
+        DeviceOnlyPolicies({name: factory(families) for name, factory in POLICIES.items()}),
     )
-    usable = tuple(each for each in profiles if not unknown_vendor_error(each, kinds))
+    usable = tuple(profile for profile in profiles if not unknown_vendor_error(profile, families))
 
-    def sight(*, keeps_dynamic: bool) -> NodeInspector:
-        supplier = InventoryResolver(
-            kinds,
+    def build_inspector(*, keeps_dynamic: bool) -> NodeInspector:
+        resolver = InventoryResolver(
+            families,
             usable,
             node_selector=node_selector,
             keeps_dynamic=keeps_dynamic,
-            part=register.split_ids,
+            splitter=register.split_ids,
         )
-        return NodeInspector(supplier, judge, lambda text: read_simulated_pods(text, DecodeCache()))
+        return NodeInspector(
+            resolver, evaluator, lambda text: read_simulated_pods(text, DecodeCache())
+        )
 
     return SimulationContext(
-        families=kinds,
+        families=families,
         profiles=usable,
-        left_out=tuple(each for each in profiles if each not in usable),
-        judge=judge,
-        resets=sight(keeps_dynamic=False),
-        keeps=sight(keeps_dynamic=True),
+        left_out=tuple(profile for profile in profiles if profile not in usable),
+        judge=evaluator,
+        resets=build_inspector(keeps_dynamic=False),
+        keeps=build_inspector(keeps_dynamic=True),
         bounds=bounds,
     )

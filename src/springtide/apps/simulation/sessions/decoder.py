@@ -23,44 +23,44 @@ class RequestDecoder:
 
     def __init__(self, bounds: SimulationBounds) -> None:
         self._bounds = bounds
-        self._parts = DecodeCache()
+        self._cache = DecodeCache()
         self._count = 0
 
-    def parts(self, pods: int = 1) -> DecodeCache:
+    def cache(self, pods: int = 1) -> DecodeCache:
         """Return the intern cache for decoding this many pods."""
         self._count += pods
         if self._count > PODS_READ_MAX:
-            self._parts, self._count = DecodeCache(), pods
-        return self._parts
+            self._cache, self._count = DecodeCache(), pods
+        return self._cache
 
     def pods(self, raws: Sequence[msgspec.Raw], path: str = "pods[{}]") -> list[Pod]:
-        self.must_be_one_batch(len(raws), "pods")
-        parts = self.parts(len(raws))
-        return [read_pod(raw, path.format(place), parts) for place, raw in enumerate(raws)]
+        self.check_batch_size(len(raws), "pods")
+        cache = self.cache(len(raws))
+        return [read_pod(raw, path.format(index), cache) for index, raw in enumerate(raws)]
 
     def nodes(self, raws: Sequence[msgspec.Raw], copies: Sequence[Copies]) -> list[Node]:
         """Return the explicit nodes, followed by the template copies."""
-        count = len(raws) + sum(each.count for each in copies)
+        count = len(raws) + sum(entry.count for entry in copies)
         if count > self._bounds.session_nodes_max:
             raise SimulationTooLargeError(
                 f"the request has {count} nodes; the limit is {self._bounds.session_nodes_max}"
             )
-        nodes = [read_node(raw, f"nodes[{place}]") for place, raw in enumerate(raws)]
-        for place, each in enumerate(copies):
-            nodes += _copy_template(each, f"copies[{place}].template")
+        nodes = [read_node(raw, f"nodes[{index}]") for index, raw in enumerate(raws)]
+        for index, entry in enumerate(copies):
+            nodes += _copy_template(entry, f"copies[{index}].template")
         return nodes
 
-    def must_be_one_batch(self, count: int, what: str) -> None:
+    def check_batch_size(self, count: int, noun: str) -> None:
         """Reject a request that exceeds the batch limit."""
         if count > self._bounds.batch_max:
             raise SimulationTooLargeError(
-                f"the request has {count} {what}; the limit is {self._bounds.batch_max}, so split "
+                f"the request has {count} {noun}; the limit is {self._bounds.batch_max}, so split "
                 "it"
             )
 
 
-def _copy_template(copies: Copies, where: str) -> Iterator[Node]:
-    template = read_node(copies.template, where)
+def _copy_template(copies: Copies, path: str) -> Iterator[Node]:
+    template = read_node(copies.template, path)
     prefix = copies.name_prefix or template.name
     for number in range(copies.first_number, copies.first_number + copies.count):
         yield replace(template, name=f"{prefix}-{number}")

@@ -60,57 +60,61 @@ class EstimateBatches(msgspec.Struct, frozen=True, kw_only=True):
 class PackedTemplate(msgspec.Struct, frozen=True):
     """An estimate and the pods on its nodes."""
 
-    answer: NodeEstimate
+    estimate: NodeEstimate
     loads: tuple[NodeLoad, ...]
 
 
-def packing_key(start: EstimationContext, question: EstimateBatches) -> object:
+def packing_key(estimation: EstimationContext, batched: EstimateBatches) -> object:
     """Return a key that is equal for templates that pack identically."""
-    template = start.template
-    if any(distinguishes_nodes(each.pod_class) for each in question.batches):
+    template = estimation.template
+    if any(distinguishes_nodes(batch.pod_class) for batch in batched.batches):
         return template.group.name
     return (
         template.node.allocatable,
         template.node.is_unschedulable,
-        tuple((family, without_device_ids(each)) for family, each in template.inventories),
+        tuple(
+            (family, without_device_ids(inventory)) for family, inventory in template.inventories
+        ),
         tuple(pod.spec for pod in template.pods),
-        tuple(start.verdicts[each.pod_class] is None for each in question.batches),
+        tuple(estimation.rejections[batch.pod_class] is None for batch in batched.batches),
     )
 
 
 def pack(
-    start: EstimationContext, question: EstimateBatches, limiter: EstimationLimiter
+    estimation: EstimationContext, batched: EstimateBatches, limiter: EstimationLimiter
 ) -> PackedTemplate:
     """Pack the pods onto new nodes of a template, within the limiter's bounds."""
-    taken = [each for each in question.batches if start.verdicts[each.pod_class] is None]
-    with start.overlay.trial():
-        result = estimate(taken, start, limiter)
-    return PackedTemplate(result, _loads(result.nodes, question))
+    feasible = [
+        batch for batch in batched.batches if estimation.rejections[batch.pod_class] is None
+    ]
+    with estimation.overlay.trial():
+        result = estimate(feasible, estimation, limiter)
+    return PackedTemplate(result, _loads(result.nodes, batched))
 
 
 def template_estimate(
-    start: EstimationContext, question: EstimateBatches, packed: PackedTemplate, *, why: str
+    estimation: EstimationContext, batched: EstimateBatches, packed: PackedTemplate, *, reason: str
 ) -> TemplateEstimate:
-    """Build a template's response entry. `why` is the reason for pods left by a limit."""
-    result = packed.answer
-    left = [
-        left_over
-        for batch in question.batches
-        if (rejection := start.verdicts[batch.pod_class]) is not None
-        for left_over in _leftovers(
+    """Build a template's response entry. `reason` applies to the pods left by a limit."""
+    result = packed.estimate
+    leftovers = [
+        leftover
+        for batch in batched.batches
+        if (rejection := estimation.rejections[batch.pod_class]) is not None
+        for leftover in _leftovers(
             batch.pods,
-            question,
+            batched,
             _format_rejection(rejection),
             unresolvable=rejection.is_unresolvable,
         )
     ]
-    left += _leftovers(result.left, question, why, unresolvable=False)
+    leftovers += _leftovers(result.unplaced, batched, reason, unresolvable=False)
     return TemplateEstimate(
-        template=start.template.group.name,
+        template=estimation.template.group.name,
         nodes=result.node_count,
         pods=len(result.placed),
         loads=packed.loads,
-        left=tuple(sorted(left, key=lambda each: each.group)),
+        left=tuple(sorted(leftovers, key=lambda leftover: leftover.group)),
         limited=result.is_limited,
     )
 
@@ -140,80 +144,87 @@ def _loads(nodes: Sequence[NewNode], batched: EstimateBatches) -> tuple[NodeLoad
         else:
             loads.append((shares, 1))
     return tuple(
-        NodeLoad(nodes=count, pods=tuple(GroupShare(group=each, pods=n) for each, n in shares))
+        NodeLoad(nodes=count, pods=tuple(GroupShare(group=group, pods=n) for group, n in shares))
         for shares, count in loads
     )
 
 
 def estimate_nodes(
-    call: requests.Estimate, rules: SimulationContext, reading: RequestDecoder, clock: Clock
+    request: requests.Estimate, context: SimulationContext, decoder: RequestDecoder, clock: Clock
 ) -> EstimateAnswer:
-    ends_s = clock.monotonic_s() + rules.bounds.estimate_s_max
-    _check_limits(call, rules)
-    templates = _templates(call, rules, reading)
-    pods = reading.pods([each.pod for each in call.pods], "pods[{}].pod")
+    deadline_s = clock.monotonic_s() + context.bounds.estimate_s_max
+    _check_limits(request, context)
+    templates = _templates(request, context, decoder)
+    pods = decoder.pods([group.pod for group in request.pods], "pods[{}].pod")
     tables = ClassTables(
-        Ledger(), _framework(call.rules, rules), rules.families, policies=rules.judge.policies
+        Ledger(),
+        _framework(request.rules, context),
+        context.families,
+        policies=context.judge.policies,
     )
-    batched = _batch_pods(call, pods, rules)
+    batched = _batch_pods(request, pods, context)
     overlay = Overlay(tables.ledger)
-    starts = prepare_estimates(
-        templates, tables, overlay, [each.pod_class for each in batched.batches]
+    estimations = prepare_estimates(
+        templates, tables, overlay, [batch.pod_class for batch in batched.batches]
     )
     packings: dict[object, PackedTemplate] = {}
     estimates = []
-    for entry, start in zip(call.templates, starts, strict=True):
-        key = packing_key(start, batched), entry.nodes_max
+    for entry, estimation in zip(request.templates, estimations, strict=True):
+        key = packing_key(estimation, batched), entry.nodes_max
         packed = packings.get(key)
         if packed is None:
-            thresholds = _thresholds(call, entry, rules, left_s=ends_s - clock.monotonic_s())
-            packed = packings[key] = pack(start, batched, EstimationLimiter(thresholds, clock))
-        why = LIMITED if clock.monotonic_s() < ends_s else TIMED_OUT
-        estimates.append(template_estimate(start, batched, packed, why=why))
-    nowhere = [
+            thresholds = _thresholds(
+                request, entry, context, remaining_s=deadline_s - clock.monotonic_s()
+            )
+            packed = packings[key] = pack(estimation, batched, EstimationLimiter(thresholds, clock))
+        reason = LIMITED if clock.monotonic_s() < deadline_s else TIMED_OUT
+        estimates.append(template_estimate(estimation, batched, packed, reason=reason))
+    unschedulable = [
         group
         for batch in batched.batches
-        if all(start.verdicts[batch.pod_class] is not None for start in starts)
+        if all(estimation.rejections[batch.pod_class] is not None for estimation in estimations)
         for group in dict.fromkeys(batched.groups[id(pod)] for pod in batch.pods)
     ]
-    return EstimateAnswer(estimates=tuple(estimates), nowhere=tuple(sorted(nowhere)))
+    return EstimateAnswer(estimates=tuple(estimates), nowhere=tuple(sorted(unschedulable)))
 
 
-def _framework(scope: EstimateRules, rules: SimulationContext) -> Framework:
+def _framework(scope: EstimateRules, context: SimulationContext) -> Framework:
     if scope is EstimateRules.DEVICES:
         return Framework(DEVICES_ONLY)
-    managed = (name for family in rules.families.values() for name in family.resource_names())
+    managed = (name for family in context.families.values() for name in family.resource_names())
     return Framework(FrameworkConfig(ignored_resources=frozenset(managed)))
 
 
-def _check_limits(call: requests.Estimate, rules: SimulationContext) -> None:
-    bounds, pods = rules.bounds, sum(each.count for each in call.pods)
-    for count, most, what in (
-        (len(call.templates), bounds.estimate_templates_max, "templates"),
+def _check_limits(request: requests.Estimate, context: SimulationContext) -> None:
+    bounds, pods = context.bounds, sum(group.count for group in request.pods)
+    for count, limit, noun in (
+        (len(request.templates), bounds.estimate_templates_max, "templates"),
         (pods, bounds.estimate_pods_max, "pods"),
-        (pods * len(call.templates), bounds.estimate_weighed_max, "pod and template pairs"),
+        (pods * len(request.templates), bounds.estimate_pairs_max, "pod and template pairs"),
     ):
-        if count > most:
+        if count > limit:
             raise SimulationTooLargeError(
-                f"the request has {count} {what}; the limit is {most}, so split it"
+                f"the request has {count} {noun}; the limit is {limit}, so split it"
             )
 
 
 def _templates(
-    call: requests.Estimate, rules: SimulationContext, reading: RequestDecoder
+    request: requests.Estimate, context: SimulationContext, decoder: RequestDecoder
 ) -> list[NodeTemplate]:
-    sight = rules.sight(keeps_dynamic=call.dynamic_fields is DynamicFields.KEEP)
+    inspector = context.inspector(keeps_dynamic=request.dynamic_fields is DynamicFields.KEEP)
     templates: list[NodeTemplate] = []
-    for place, entry in enumerate(call.templates):
-        where = f"templates[{place}].node"
-        node = _node(entry, where, reading)
-        seen = sight.seen(node)
-        if seen.standing.shut or any(each.fit.shares for each in seen.standing.held):
+    for index, entry in enumerate(request.templates):
+        path = f"templates[{index}].node"
+        node = _node(entry, path, decoder)
+        inspection = inspector.inspect(node)
+        if inspection.node_pods.blocked or any(
+            resident.fit.shares for resident in inspection.node_pods.pods
+        ):
             raise InvalidOperationError(
-                f"{where}: the template has pods with devices, but estimates start from new nodes; "
+                f"{path}: the template has pods with devices, but estimates start from new nodes; "
                 "remove them, or use a session"
             )
-        found = seen.supply.found
+        inventories = inspection.resolved.by_family
         name = entry.name or node.name
         templates.append(
             NodeTemplate(
@@ -221,57 +232,59 @@ def _templates(
                 node=sanitize_node(node, f"template-node-for-{name}"),
                 source=TemplateSource.INPUT,
                 inventories=tuple(
-                    (key, each) for key, each in found if isinstance(each, Inventory)
+                    (key, value) for key, value in inventories if isinstance(value, Inventory)
                 ),
-                refusals=tuple((key, each) for key, each in found if isinstance(each, Rejection)),
-                pods=tuple(each.pod for each in seen.standing.held),
+                rejections=tuple(
+                    (key, value) for key, value in inventories if isinstance(value, Rejection)
+                ),
+                pods=tuple(resident.pod for resident in inspection.node_pods.pods),
             )
         )
-    _check_unique([each.group.name for each in templates])
+    _check_unique([template.group.name for template in templates])
     return templates
 
 
-def _node(entry: requests.EstimateTemplate, where: str, reading: RequestDecoder) -> Node:
+def _node(entry: requests.EstimateTemplate, path: str, decoder: RequestDecoder) -> Node:
     try:
-        node = decode_node(entry.node, reading.parts())
+        node = decode_node(entry.node, decoder.cache())
     except (MalformedObjectError, *DECODE_ERRORS) as error:
-        raise MalformedRequestError(f"{where} cannot be read: {error}") from error
+        raise MalformedRequestError(f"{path} cannot be read: {error}") from error
     return msgspec.structs.replace(node, labels=mirror_labels(node.labels))
 
 
 def _check_unique(names: Sequence[str]) -> None:
-    twice = [name for name, count in Counter(names).items() if count > 1]
-    if twice:
+    duplicates = [name for name, count in Counter(names).items() if count > 1]
+    if duplicates:
         raise InvalidOperationError(
-            f"templates: two have the name {twice[0]}; names must be unique"
+            f"templates: two have the name {duplicates[0]}; names must be unique"
         )
 
 
 def _batch_pods(
-    call: requests.Estimate, pods: Sequence[Pod], rules: SimulationContext
+    request: requests.Estimate, pods: Sequence[Pod], context: SimulationContext
 ) -> EstimateBatches:
     """Expand the pod groups and batch the pods by class."""
-    if call.rules is EstimateRules.DEVICES:
-        class_of = rules.judge.class_of
+    if request.rules is EstimateRules.DEVICES:
+        class_of = context.judge.class_of
     else:
         keys = referenced_label_keys(pod.spec for pod in pods)
-        class_of = PodClassifier(rules.families, keys=keys).found
+        class_of = PodClassifier(context.families, keys=keys).class_of
     members: dict[PodClass, list[Pod]] = {}
     groups: dict[int, int] = {}
-    for place, (entry, first) in enumerate(zip(call.pods, pods, strict=True)):
-        copies = _copies(first, entry.count, place)
+    for index, (entry, first) in enumerate(zip(request.pods, pods, strict=True)):
+        copies = _copies(first, entry.count, index)
         members.setdefault(class_of(first), []).extend(copies)
-        groups |= dict.fromkeys(map(id, copies), place)
-    batches = tuple(PodBatch(pod_class, tuple(own)) for pod_class, own in members.items())
+        groups |= dict.fromkeys(map(id, copies), index)
+    batches = tuple(PodBatch(pod_class, tuple(copies)) for pod_class, copies in members.items())
     return EstimateBatches(batches=batches, groups=groups)
 
 
 def _copies(pod: Pod, count: int, group: int) -> list[Pod]:
     """Return `count` copies that differ only in UID."""
-    key, name, spec = pod.namespace, pod.name, pod.spec
+    namespace, name, spec = pod.namespace, pod.name, pod.spec
     return [
         Pod(
-            namespace=key,
+            namespace=namespace,
             name=name,
             uid=f"{group}/{number}",
             spec=spec,
@@ -283,15 +296,15 @@ def _copies(pod: Pod, count: int, group: int) -> list[Pod]:
 
 
 def _thresholds(
-    call: requests.Estimate,
+    request: requests.Estimate,
     entry: requests.EstimateTemplate,
-    rules: SimulationContext,
+    context: SimulationContext,
     *,
-    left_s: float,
+    remaining_s: float,
 ) -> tuple[EstimationThreshold, ...]:
     return (
         # A duration of 0 would mean unlimited.
-        EstimationThreshold(rules.bounds.estimate_nodes_max, left_s or -1.0),
-        EstimationThreshold(call.nodes_max),
+        EstimationThreshold(context.bounds.estimate_nodes_max, remaining_s or -1.0),
+        EstimationThreshold(request.nodes_max),
         EstimationThreshold(entry.nodes_max),
     )

@@ -48,23 +48,23 @@ class OperationResult(msgspec.Struct, frozen=True):
 def apply_operation(
     session: SessionState,
     verb: str,
-    call: requests.Change,
-    reading: RequestDecoder,
-    make_room: Callable[[int], None],
+    request: requests.Change,
+    decoder: RequestDecoder,
+    check_capacity: Callable[[int], None],
 ) -> OperationResult:
     """Apply an operation atomically: if it raises, the session is unchanged."""
-    match call:
+    match request:
         case requests.Place():
-            return _place(session, call, reading)
+            return _place(session, request, decoder)
         case requests.Remove():
-            return _remove(session, call, reading)
+            return _remove(session, request, decoder)
         case requests.AddNodes():
-            nodes = reading.nodes(call.nodes, call.copies)
-            make_room(len(nodes))
+            nodes = decoder.nodes(request.nodes, request.copies)
+            check_capacity(len(nodes))
             session.add(nodes)
         case requests.RemoveNodes():
-            gone = session.remove_nodes(call.nodes)
-            return OperationResult(RemoveAnswer, {"removed": tuple(map(_placed, gone))})
+            removed = session.remove_nodes(request.nodes)
+            return OperationResult(RemoveAnswer, {"removed": tuple(map(_placed, removed))})
         case _:
             {"fork": session.fork, "revert": session.revert, "commit": session.commit}[verb]()
     return OperationResult()
@@ -74,40 +74,44 @@ def evaluate_pod(
     session: SessionState, pod: Pod, names: Sequence[str] | None, *, allocations: bool
 ) -> PodEvaluation:
     """Return the nodes that fit a pod, and the reasons for the others."""
-    found = session.evaluate(pod, names)
+    evaluation = session.evaluate(pod, names)
     return PodEvaluation(
         pod=pod.key,
         uid=pod.uid,
-        feasible=found.fitting,
+        feasible=evaluation.feasible,
         refused=tuple(
-            Refused(reason=each.reason, unresolvable=each.is_unresolvable, nodes=each.nodes)
-            for each in found.refused
+            Refused(
+                reason=rejection.reason,
+                unresolvable=rejection.is_unresolvable,
+                nodes=rejection.nodes,
+            )
+            for rejection in evaluation.rejected
         ),
-        allocations={name: session.annotations(pod, name) for name in found.fitting}
+        allocations={name: session.annotations(pod, name) for name in evaluation.feasible}
         if allocations
         else {},
     )
 
 
-def operation_stats(change: OperationResult) -> RequestStats:
-    results: Sequence[PlaceResult] = change.fields.get("results", ())
+def operation_stats(operation: OperationResult) -> RequestStats:
+    results: Sequence[PlaceResult] = operation.fields.get("results", ())
     if not results:
         return NO_STATS
-    reasons = Counter(each.reason for each in results if not each.placed)
+    reasons = Counter(result.reason for result in results if not result.placed)
     return RequestStats(pods=len(results), nodes=1, reasons=reasons)
 
 
 def evaluation_stats(evaluations: Sequence[PodEvaluation]) -> RequestStats:
     """Return the statistics of evaluations that cover the same nodes."""
     reasons: Counter[str] = Counter()
-    for each in evaluations:
-        for refused in each.refused:
-            reasons[refused.reason] += len(refused.nodes)
+    for evaluation in evaluations:
+        for rejection in evaluation.refused:
+            reasons[rejection.reason] += len(rejection.nodes)
     first = evaluations[0]
     return RequestStats(
         pod=first.pod if len(evaluations) == 1 else "",
         pods=len(evaluations),
-        nodes=len(first.feasible) + sum(len(each.nodes) for each in first.refused),
+        nodes=len(first.feasible) + sum(len(rejection.nodes) for rejection in first.refused),
         reasons=reasons,
     )
 
@@ -116,20 +120,22 @@ def contents(session: SessionState) -> tuple[NodeContent, ...]:
     """Return the pods on each node."""
     return tuple(
         NodeContent(name=name, pods=tuple(map(_placed, pods)))
-        for name, pods in session.content().items()
+        for name, pods in session.pods_by_node().items()
     )
 
 
-def _place(session: SessionState, call: requests.Place, reading: RequestDecoder) -> OperationResult:
-    pods = reading.pods([each.pod for each in call.pods], "pods[{}].pod")
-    with session.together():
+def _place(
+    session: SessionState, request: requests.Place, decoder: RequestDecoder
+) -> OperationResult:
+    pods = decoder.pods([entry.pod for entry in request.pods], "pods[{}].pod")
+    with session.transaction():
         results = [
-            _result(pod, each.node, session.place(pod, each.node))
-            for pod, each in zip(pods, call.pods, strict=True)
+            _result(pod, entry.node, session.place(pod, entry.node))
+            for pod, entry in zip(pods, request.pods, strict=True)
         ]
-        if call.all_or_nothing and not all(each.placed for each in results):
-            session.take_back()
-            results = [_rolled_back(each) for each in results]
+        if request.all_or_nothing and not all(result.placed for result in results):
+            session.rollback()
+            results = [_rolled_back(result) for result in results]
     return OperationResult(PlaceAnswer, {"results": tuple(results)})
 
 
@@ -152,12 +158,12 @@ def _rolled_back(result: PlaceResult) -> PlaceResult:
 
 
 def _remove(
-    session: SessionState, call: requests.Remove, reading: RequestDecoder
+    session: SessionState, request: requests.Remove, decoder: RequestDecoder
 ) -> OperationResult:
-    reading.must_be_one_batch(len(call.pods), "pods")
-    with session.together():
-        gone = tuple(session.remove(uid) for uid in call.pods)
-    return OperationResult(RemoveAnswer, {"removed": tuple(map(_placed, gone))})
+    decoder.check_batch_size(len(request.pods), "pods")
+    with session.transaction():
+        removed = tuple(session.remove(uid) for uid in request.pods)
+    return OperationResult(RemoveAnswer, {"removed": tuple(map(_placed, removed))})
 
 
 def _placed(pod: SessionPod) -> PlacedPod:

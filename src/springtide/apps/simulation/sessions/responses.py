@@ -85,8 +85,8 @@ KINDS: Final[Mapping[type[Exception], ProblemType]] = {
 """The problem type of each engine error."""
 
 
-def json_response(answer: msgspec.Struct, *, tally: RequestStats = NO_STATS) -> ServiceResponse:
-    return ServiceResponse(body=msgspec.json.encode(answer), tally=tally)
+def json_response(body: msgspec.Struct, *, stats: RequestStats = NO_STATS) -> ServiceResponse:
+    return ServiceResponse(body=msgspec.json.encode(body), tally=stats)
 
 
 def problem_response(
@@ -108,9 +108,9 @@ def problem_response(
     )
 
 
-def error_response(fault: errors.SimulationStateError | DocumentError) -> ServiceResponse:
+def error_response(error: errors.SimulationStateError | DocumentError) -> ServiceResponse:
     """Convert an exception to a problem response."""
-    kind = KINDS.get(type(fault), INVALID)
-    field = fault.field if isinstance(fault, InvalidBodyError) else ""
-    revision = fault.revision if isinstance(fault, errors.RevisionMismatchError) else None
-    return problem_response(kind, str(fault), field=field, revision=revision)
+    kind = KINDS.get(type(error), INVALID)
+    field = error.field if isinstance(error, InvalidBodyError) else ""
+    revision = error.revision if isinstance(error, errors.RevisionMismatchError) else None
+    return problem_response(kind, str(error), field=field, revision=revision)

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.apps.simulation.sessions import operations
 from springtide.apps.simulation.sessions.context import SimulationContext
 from springtide.apps.simulation.sessions.decoder import RequestDecoder
@@ -45,19 +46,20 @@ class RequestTime(msgspec.Struct, frozen=True, kw_only=True):
     unix_s: float
 
 
+@deprecated_aliases(rules="context")
 class SimulationService:
     def __init__(self, rules: SimulationContext, clock: Clock) -> None:
         """`clock` is used only for the time limit of estimates."""
-        self.rules = rules
+        self.context = rules
         self.sessions = SessionStore(rules.bounds)
         self._clock = clock
-        self._reading = RequestDecoder(rules.bounds)
+        self._decoder = RequestDecoder(rules.bounds)
 
     def filter(
         self, body: Buffer, *, keeps_dynamic: bool = False, live: LiveUsage | None = None
     ) -> SimulatedFilter:
         """Handle `/filter-simulation`."""
-        return filter_simulation(body, self.rules, keeps_dynamic=keeps_dynamic, live=live)
+        return filter_simulation(body, self.context, keeps_dynamic=keeps_dynamic, live=live)
 
     def open(self, client: str, name: str, body: Buffer, at: RequestTime) -> ServiceResponse:
         """Handle `POST /v1/sessions`; `name` is the ID for the new session."""
@@ -68,9 +70,9 @@ class SimulationService:
     ) -> ServiceResponse:
         """Handle `POST /v1/sessions/{name}:{verb}`."""
         if verb != EVALUATE and verb not in operations.VERBS:
-            known = ", ".join((EVALUATE, *operations.VERBS))
+            verbs = ", ".join((EVALUATE, *operations.VERBS))
             return problem_response(
-                INVALID, f"unknown session operation {verb}; expected one of {known}"
+                INVALID, f"unknown session operation {verb}; expected one of {verbs}"
             )
         return _handle_errors(lambda: self._call(client, name, verb, body, at))
 
@@ -81,122 +83,128 @@ class SimulationService:
     def close(self, client: str, name: str, at: RequestTime) -> ServiceResponse:
         """Handle `DELETE /v1/sessions/{name}`."""
 
-        def closed() -> ServiceResponse:
+        def close_session() -> ServiceResponse:
             self.sessions.close(client, name, now_s=at.elapsed_s)
             return ServiceResponse(body=b"", status=204)
 
-        return _handle_errors(closed)
+        return _handle_errors(close_session)
 
     def estimate(self, body: Buffer) -> ServiceResponse:
         """Handle `POST /v1/estimate`."""
 
-        def made() -> ServiceResponse:
-            call = read_body(body, requests.Estimate)
-            result = estimate_nodes(call, self.rules, self._reading, self._clock)
-            pods = sum(each.count for each in call.pods)
-            return json_response(result, tally=RequestStats(pods=pods, nodes=len(call.templates)))
+        def run_estimate() -> ServiceResponse:
+            request = read_body(body, requests.Estimate)
+            result = estimate_nodes(request, self.context, self._decoder, self._clock)
+            pods = sum(group.count for group in request.pods)
+            return json_response(
+                result, stats=RequestStats(pods=pods, nodes=len(request.templates))
+            )
 
-        return _handle_errors(made)
+        return _handle_errors(run_estimate)
 
-    def _open(self, client: str, name: str, body: Buffer, at: RequestTime) -> ServiceResponse:
-        call = read_body(body, requests.OpenSession)
-        nodes = self._reading.nodes(call.nodes, call.copies)
-        bounds = self.rules.bounds
+    def _open(self, client: str, name: str, body: Buffer, now: RequestTime) -> ServiceResponse:
+        request = read_body(body, requests.OpenSession)
+        nodes = self._decoder.nodes(request.nodes, request.copies)
+        bounds = self.context.bounds
 
-        def made(lease: SessionLease) -> bytes:
-            self.sessions.must_have_room(len(nodes))
+        def populate(lease: SessionLease) -> bytes:
+            self.sessions.check_node_limit(len(nodes))
             lease.session.add(nodes)
-            return msgspec.json.encode(SessionAnswer(**session_fields(lease, lease.revision, at)))
+            return msgspec.json.encode(SessionAnswer(**session_fields(lease, lease.revision, now)))
 
-        opened = self.sessions.open(
+        response = self.sessions.open(
             client,
             name,
-            SessionOperation(operation=call.operation_id, digest=digest("open", call)),
-            made,
-            sight=self.rules.sight(keeps_dynamic=call.dynamic_fields is DynamicFields.KEEP),
-            lease_s=min(call.lease_seconds or bounds.lease_s, bounds.lease_s_max),
-            now_s=at.elapsed_s,
+            SessionOperation(operation=request.operation_id, digest=digest("open", request)),
+            populate,
+            inspector=self.context.inspector(
+                keeps_dynamic=request.dynamic_fields is DynamicFields.KEEP
+            ),
+            lease_s=min(request.lease_seconds or bounds.lease_s, bounds.lease_s_max),
+            now_s=now.elapsed_s,
         )
-        return ServiceResponse(body=opened, status=201, tally=RequestStats(nodes=len(nodes)))
+        return ServiceResponse(body=response, status=201, tally=RequestStats(nodes=len(nodes)))
 
     def _call(
-        self, client: str, name: str, verb: str, body: Buffer, at: RequestTime
+        self, client: str, name: str, verb: str, body: Buffer, now: RequestTime
     ) -> ServiceResponse:
-        lease = self.sessions.find(client, name, now_s=at.elapsed_s)
+        lease = self.sessions.find(client, name, now_s=now.elapsed_s)
         if verb == EVALUATE:
-            return self._evaluate(lease, read_body(body, requests.Evaluate), at)
-        call = read_body(body, operations.VERBS[verb])
+            return self._evaluate(lease, read_body(body, requests.Evaluate), now)
+        request = read_body(body, operations.VERBS[verb])
         change = SessionOperation(
-            operation=call.operation_id,
-            digest=digest(verb, call),
-            if_revision=call.if_revision,
+            operation=request.operation_id,
+            digest=digest(verb, request),
+            if_revision=request.if_revision,
         )
 
-        tally = NO_STATS
+        stats = NO_STATS
 
-        def made(revision: int) -> bytes:
-            nonlocal tally
+        def apply(revision: int) -> bytes:
+            nonlocal stats
             result = operations.apply_operation(
-                lease.session, verb, call, self._reading, self.sessions.must_have_room
+                lease.session, verb, request, self._decoder, self.sessions.check_node_limit
             )
-            tally = operations.operation_stats(result)
-            fields = session_fields(lease, revision, at)
+            stats = operations.operation_stats(result)
+            fields = session_fields(lease, revision, now)
             return msgspec.json.encode(result.kind(**fields, **result.fields))
 
-        body = lease.change(change, made)
-        return ServiceResponse(body=body, tally=tally)
+        body = lease.apply(change, apply)
+        return ServiceResponse(body=body, tally=stats)
 
     def _evaluate(
-        self, lease: SessionLease, call: requests.Evaluate, at: RequestTime
+        self, lease: SessionLease, request: requests.Evaluate, now: RequestTime
     ) -> ServiceResponse:
-        pods = self._reading.pods(call.pods)
+        pods = self._decoder.pods(request.pods)
         evaluations = tuple(
-            operations.evaluate_pod(lease.session, pod, call.nodes, allocations=call.allocations)
+            operations.evaluate_pod(
+                lease.session, pod, request.nodes, allocations=request.allocations
+            )
             for pod in pods
         )
         return json_response(
             EvaluationAnswer(
                 id=lease.name,
                 revision=lease.revision,
-                expires_at=expiry(lease, at),
+                expires_at=expiry(lease, now),
                 evaluations=evaluations,
             ),
-            tally=operations.evaluation_stats(evaluations),
+            stats=operations.evaluation_stats(evaluations),
         )
 
-    def _content(self, client: str, name: str, at: RequestTime) -> ServiceResponse:
-        lease = self.sessions.find(client, name, now_s=at.elapsed_s, renews=False)
+    def _content(self, client: str, name: str, now: RequestTime) -> ServiceResponse:
+        lease = self.sessions.find(client, name, now_s=now.elapsed_s, renews=False)
         content = operations.contents(lease.session)
         return json_response(
-            SessionContent(**session_fields(lease, lease.revision, at), content=content)
+            SessionContent(**session_fields(lease, lease.revision, now), content=content)
         )
 
 
-def digest(verb: str, call: RequestT) -> bytes:
+def digest(verb: str, request: RequestT) -> bytes:
     """Hash a request, to detect an operation ID that is reused for another one."""
-    return hashlib.sha256(verb.encode() + b" " + msgspec.json.encode(call)).digest()
+    return hashlib.sha256(verb.encode() + b" " + msgspec.json.encode(request)).digest()
 
 
-def session_fields(lease: SessionLease, revision: int, at: RequestTime) -> dict[str, Any]:
+def session_fields(lease: SessionLease, revision: int, now: RequestTime) -> dict[str, Any]:
     """Return the fields common to all session responses."""
     session = lease.session
     return {
         "id": lease.name,
         "revision": revision,
-        "expires_at": expiry(lease, at),
+        "expires_at": expiry(lease, now),
         "nodes": session.node_count,
         "pods": session.pod_count,
-        "forks": session.levels,
+        "forks": session.fork_depth,
     }
 
 
-def expiry(lease: SessionLease, at: RequestTime) -> str:
+def expiry(lease: SessionLease, now: RequestTime) -> str:
     """Return the lease's expiry time in RFC 3339 format."""
-    return format_timestamp(at.unix_s + lease.ends_s - at.elapsed_s)
+    return format_timestamp(now.unix_s + lease.expires_s - now.elapsed_s)
 
 
-def _handle_errors(result: Callable[[], ServiceResponse]) -> ServiceResponse:
+def _handle_errors(operation: Callable[[], ServiceResponse]) -> ServiceResponse:
     try:
-        return result()
+        return operation()
     except (SimulationStateError, DocumentError) as error:
         return error_response(error)

@@ -47,30 +47,30 @@ def filter_simulation(
 ) -> SimulatedFilter:
     """Filter the nodes of a request for its pod."""
     try:
-        call = read_filter_request(body, DecodeCache(), nodes_max=rules.bounds.nodes_max)
+        request = read_filter_request(body, DecodeCache(), nodes_max=rules.bounds.nodes_max)
     except MalformedRequestError as error:
         return filter_failure(ErrorClass.MALFORMED, str(error))
     except InvalidRequestError as error:
         return filter_failure(ErrorClass.INVALID, str(error))
-    sight = rules.sight(keeps_dynamic=keeps_dynamic)
-    misses, replays = sight.memo.misses, sight.replays
-    groups = filter_nodes(call.pod, call.nodes, sight, live=live)
-    fitting = sorted(place for group in groups if not group.refusal for place in group.positions)
-    names = [node.name for node in call.nodes]
+    inspector = rules.inspector(keeps_dynamic=keeps_dynamic)
+    misses, replays = inspector.cache.misses, inspector.replays
+    groups = filter_nodes(request.pod, request.nodes, inspector, live=live)
+    fitting = sorted(index for group in groups if not group.rejection for index in group.positions)
+    names = [node.name for node in request.nodes]
     return SimulatedFilter(
         pieces=simulation_result(
-            [call.objects[place] for place in fitting],
+            [request.objects[index] for index in fitting],
             failed=_reasons(groups, names, unresolvable=False),
             unresolvable=_reasons(groups, names, unresolvable=True),
             allocations=[_annotated(group, names) for group in groups if group.annotations],
         ),
         fitting=len(fitting),
         tally=RequestStats(
-            pod=call.pod.key,
+            pod=request.pod.key,
             pods=1,
             nodes=len(names),
-            anew=sight.memo.misses - misses,
-            replays=sight.replays - replays,
+            anew=inspector.cache.misses - misses,
+            replays=inspector.replays - replays,
             reasons=_count_reasons(groups),
         ),
     )
@@ -79,8 +79,8 @@ def filter_simulation(
 def _count_reasons(groups: Sequence[FilterGroup]) -> dict[str, int]:
     counts: dict[str, int] = {}
     for group in groups:
-        if group.refusal is not None:
-            text = group.refusal.text
+        if group.rejection is not None:
+            text = group.rejection.text
             counts[text] = counts.get(text, 0) + len(group.positions)
     return counts
 
@@ -89,15 +89,15 @@ def _reasons(
     groups: Sequence[FilterGroup], names: Sequence[str], *, unresolvable: bool
 ) -> dict[str, str]:
     return {
-        names[place]: group.refusal.text
+        names[index]: group.rejection.text
         for group in groups
-        if group.refusal is not None and group.refusal.is_unresolvable is unresolvable
-        for place in group.positions
+        if group.rejection is not None and group.rejection.is_unresolvable is unresolvable
+        for index in group.positions
     }
 
 
 def _annotated(group: FilterGroup, names: Sequence[str]) -> AnnotationTemplate:
-    nodes = [(names[place], id_name(names[place])) for place in group.positions]
+    nodes = [(names[index], id_name(names[index])) for index in group.positions]
     return AnnotationTemplate(annotations=group.annotations, nodes=nodes, marker=ANY_NODE)
 
 

@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
+from springtide._compat.members import deprecated_aliases
 from springtide.engine.scheduler.attempt.post_filter import (
     PostFilterResult,
     deallocation_message,
@@ -55,6 +56,7 @@ class AttemptContext(msgspec.Struct, frozen=True, kw_only=True):
     evictable: EvictablePods = EvictablePods(residents=PodsByNode())
 
 
+@deprecated_aliases(refusals="rejections")
 class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
     """The result of scheduling one pod.
 
@@ -86,7 +88,7 @@ class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
         """Return the PreFilter rejection message, or an empty string."""
         return "" if self.prepared.rejection is None else self.prepared.rejection.text
 
-    def refusals(self) -> list[tuple[Rejection, Rows]]:
+    def rejections(self) -> list[tuple[Rejection, Rows]]:
         """Return each distinct rejection with its rows in ascending order."""
         return [
             (self._rejection(int(rows[0])), rows) for rows in _group_by_rejection(self.verdicts)
@@ -97,7 +99,7 @@ class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
         """Return the sorted names of the plugins that make the pod unschedulable."""
         if self.outcome is not AttemptOutcome.UNSCHEDULABLE:
             return ()
-        names = {rejection.rule for rejection, _ in self.refusals()}
+        names = {rejection.rule for rejection, _ in self.rejections()}
         return tuple(sorted(names.union(self.prepared.restricting) - {""}))
 
     @property
@@ -107,17 +109,19 @@ class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
             return self.error
         if not len(self.names):
             return NO_NODES
-        counts = [(rejection, len(rows)) for rejection, rows in self.refusals()]
-        after = "" if self.post_filter is None else self.post_filter.message
-        return fit_error(len(self.names), counts, self.pre_filter_message, postfilter_message=after)
+        counts = [(rejection, len(rows)) for rejection, rows in self.rejections()]
+        post_filter_message = "" if self.post_filter is None else self.post_filter.message
+        return fit_error(
+            len(self.names), counts, self.pre_filter_message, postfilter_message=post_filter_message
+        )
 
     def _rejection(self, row: int) -> Rejection:
-        verdicts = self.verdicts
-        return self.framework.refusal(
+        results = self.verdicts
+        return self.framework.rejection(
             self.prepared,
-            int(verdicts.rule[row]),
-            int(verdicts.detail[row]),
-            bool(verdicts.unresolvable[row]),
+            int(results.rule[row]),
+            int(results.detail[row]),
+            bool(results.unresolvable[row]),
         )
 
 
@@ -130,35 +134,35 @@ def try_schedule(
     search for preemption candidates starts.
     """
     nominated = setting.nominations.before(pod)
-    runner = FilterRunner(setting.framework, ask, overlay=setting.overlay, promised=nominated)
-    verdicts = runner.verdicts()
+    runner = FilterRunner(setting.framework, ask, overlay=setting.overlay, nominated=nominated)
+    results = runner.filter_all()
     ledger = setting.overlay.ledger
     attempt = SchedulingAttempt(
         pod=pod,
-        outcome=_outcome(setting.framework, runner.prepared, verdicts),
+        outcome=_outcome(setting.framework, runner.prepared, results),
         framework=setting.framework,
         prepared=runner.prepared,
-        verdicts=verdicts,
+        verdicts=results,
         names=tuple(ledger.names),
-        taken=_feasible_nominated_row(ledger.rows.get(pod.nominated_node), verdicts),
+        taken=_feasible_nominated_row(ledger.rows.get(pod.nominated_node), results),
     )
     if attempt.outcome is not AttemptOutcome.UNSCHEDULABLE or not ledger.count:
         return attempt
-    after = run_post_filters(
+    post_filter = run_post_filters(
         pod,
         runner,
-        promising=resolvable_rows(verdicts),
+        candidates=resolvable_rows(results),
         evictable=setting.evictable,
-        on_claims=deallocation_message(pod, runner, lambda code: _with_code(verdicts, code))
+        claims_message=deallocation_message(pod, runner, lambda code: _with_code(results, code))
         or deallocation,
         offset=offset,
     )
-    return msgspec.structs.replace(attempt, post_filter=after)
+    return msgspec.structs.replace(attempt, post_filter=post_filter)
 
 
-def resolvable_rows(verdicts: FilterResults) -> Rows:
+def resolvable_rows(results: FilterResults) -> Rows:
     """Return the rejected rows on which preemption might help."""
-    return np.flatnonzero((verdicts.rule != PASSES) & ~verdicts.unresolvable)
+    return np.flatnonzero((results.rule != PASSES) & ~results.unresolvable)
 
 
 def truncate_event(text: str) -> str:
@@ -169,45 +173,45 @@ def truncate_event(text: str) -> str:
 
 
 def _outcome(
-    framework: Framework, prepared: PreFilterState, verdicts: FilterResults
+    framework: Framework, prepared: PreFilterState, results: FilterResults
 ) -> AttemptOutcome:
-    if prepared.error or _first_error(framework, prepared, verdicts):
+    if prepared.error or _first_error(framework, prepared, results):
         return AttemptOutcome.ERROR
-    fits = bool((verdicts.rule == PASSES).any())
+    fits = bool((results.rule == PASSES).any())
     return AttemptOutcome.SCHEDULABLE if fits else AttemptOutcome.UNSCHEDULABLE
 
 
-def _first_error(framework: Framework, prepared: PreFilterState, verdicts: FilterResults) -> str:
+def _first_error(framework: Framework, prepared: PreFilterState, results: FilterResults) -> str:
     """Return the DynamicResources error of the first row that has one."""
     code, check = framework.claims_check(prepared)
     if check is None:
         return ""
-    details = dict.fromkeys(verdicts.detail[verdicts.rule == code].tolist())
-    error = next((detail for detail in details if check.is_fault(detail)), None)
+    details = dict.fromkeys(results.detail[results.rule == code].tolist())
+    error = next((detail for detail in details if check.is_error(detail)), None)
     if error is None:
         return ""
-    return f'running "{framework.device_rule.name}" filter plugin: {check.reasons(error)[0]}'
+    return f'running "{framework.dra_plugin.name}" filter plugin: {check.reasons(error)[0]}'
 
 
-def _with_code(verdicts: FilterResults, code: int) -> list[int]:
-    return np.flatnonzero(verdicts.rule == code).tolist()
+def _with_code(results: FilterResults, code: int) -> list[int]:
+    return np.flatnonzero(results.rule == code).tolist()
 
 
-def _feasible_nominated_row(nominated: int | None, verdicts: FilterResults) -> int | None:
-    is_taken = nominated is not None and verdicts.rule[nominated] == PASSES
-    return nominated if is_taken else None
+def _feasible_nominated_row(nominated: int | None, results: FilterResults) -> int | None:
+    is_feasible = nominated is not None and results.rule[nominated] == PASSES
+    return nominated if is_feasible else None
 
 
-def _group_by_rejection(verdicts: FilterResults) -> list[Rows]:
-    rows = np.flatnonzero(verdicts.rule != PASSES)
+def _group_by_rejection(results: FilterResults) -> list[Rows]:
+    rows = np.flatnonzero(results.rule != PASSES)
     if not len(rows):
         return []
-    rule, detail = verdicts.rule[rows], verdicts.detail[rows]
-    is_final = verdicts.unresolvable[rows]
-    order = np.lexsort((rows, detail, is_final, rule))
+    rule, detail = results.rule[rows], results.detail[rows]
+    unresolvable = results.unresolvable[rows]
+    order = np.lexsort((rows, detail, unresolvable, rule))
     changes = (
         (np.diff(rule[order]) != 0)
-        | (np.diff(is_final[order]) != 0)
+        | (np.diff(unresolvable[order]) != 0)
         | (detail[order][1:] != detail[order][:-1])
     )
     return np.split(rows[order], np.flatnonzero(changes) + 1)

@@ -52,9 +52,9 @@ def diagnose(made: SchedulingAttempt) -> Diagnosis:
     )
 
 
-def code_of(refusal: Rejection) -> str:
+def code_of(rejection: Rejection) -> str:
     """Return kube-scheduler's status code for a rejection."""
-    return "UnschedulableAndUnresolvable" if refusal.is_unresolvable else "Unschedulable"
+    return "UnschedulableAndUnresolvable" if rejection.is_unresolvable else "Unschedulable"
 
 
 def _status(rejection: Rejection) -> PluginStatus:
@@ -64,11 +64,11 @@ def _status(rejection: Rejection) -> PluginStatus:
 def _histogram(attempt: SchedulingAttempt) -> tuple[ReasonCount, ...]:
     """Count rows by reason, in message order. A row counts once for each of its reasons."""
     rows_of: dict[tuple[str, str, str], list[int]] = {}
-    for rejection, rows in attempt.refusals():
+    for rejection, rows in attempt.rejections():
         for reason in rejection.reasons:
             key = (rejection.rule, code_of(rejection), reason)
             rows_of.setdefault(key, []).extend(rows.tolist())
-    found = [
+    counts = [
         ReasonCount(
             plugin=plugin,
             code=code,
@@ -78,8 +78,8 @@ def _histogram(attempt: SchedulingAttempt) -> tuple[ReasonCount, ...]:
         )
         for (plugin, code, reason), rows in rows_of.items()
     ]
-    return tuple(sorted(found, key=lambda each: f"{each.count} {each.reason}"))
+    return tuple(sorted(counts, key=lambda entry: f"{entry.count} {entry.reason}"))
 
 
-def _message(after: PostFilterResult | None) -> str:
-    return "" if after is None else after.message
+def _message(post_filter: PostFilterResult | None) -> str:
+    return "" if post_filter is None else post_filter.message

@@ -41,27 +41,27 @@ class PostFilterResult(msgspec.Struct, frozen=True, kw_only=True):
 
 def run_post_filters(
     pod: Pod,
-    judge: FilterRunner,
+    runner: FilterRunner,
     *,
-    promising: Rows,
+    candidates: Rows,
     evictable: EvictablePods,
-    on_claims: str = "",
+    claims_message: str = "",
     offset: int = 0,
     below: int | None = None,
 ) -> PostFilterResult:
     """Run the PostFilter plugins for an unschedulable pod; see `preempt` for the arguments.
 
-    `on_claims` is the deallocation message of DynamicResources.
+    `claims_message` is the deallocation message of DynamicResources.
     """
     messages: list[str] = []
-    for plugin in judge.framework.config.post_filters:
+    for plugin in runner.framework.config.post_filters:
         if plugin == DYNAMIC_RESOURCES:
-            if _missed_pre_filter(judge.prepared, judge):
+            if _missed_pre_filter(runner.prepared, runner):
                 return PostFilterResult(code=PostFilterCode.ERROR, message=NOT_FOUND)
-            messages.append(on_claims)
+            messages.append(claims_message)
         elif plugin == PREEMPTION:
             result = preempt(
-                pod, judge, promising=promising, evictable=evictable, offset=offset, below=below
+                pod, runner, promising=candidates, evictable=evictable, offset=offset, below=below
             )
             if result.victims is not None or result.is_error:
                 code = PostFilterCode.ERROR if result.is_error else PostFilterCode.SUCCESS
@@ -73,22 +73,22 @@ def run_post_filters(
 
 
 def deallocation_message(
-    pod: Pod, judge: FilterRunner, refusing: Callable[[int], Iterable[int]]
+    pod: Pod, runner: FilterRunner, rejected_rows: Callable[[int], Iterable[int]]
 ) -> str:
     """Return the message about allocated claims that no node can use, if any.
 
-    `refusing` maps a plugin code to the rows that the plugin rejects.
+    `rejected_rows` maps a plugin code to the rows that the plugin rejects.
     """
-    code, check = judge.framework.claims_check(judge.prepared)
-    objects = judge.framework.devices
+    code, check = runner.framework.claims_check(runner.prepared)
+    objects = runner.framework.devices
     if check is None or objects is None:
         return ""
-    unavailable = check.unavailable(judge.overlay.ledger, refusing(code))
+    unavailable = check.unavailable(runner.overlay.ledger, rejected_rows(code))
     return deallocation(pod.uid, unavailable, objects)
 
 
-def _missed_pre_filter(prepared: PreFilterState, judge: FilterRunner) -> bool:
+def _missed_pre_filter(prepared: PreFilterState, runner: FilterRunner) -> bool:
     """Return whether the PreFilter of DynamicResources did not run for the pod."""
     rejection = prepared.rejection
-    is_cut = rejection is not None and rejection.is_unresolvable and rejection.rule not in _LATE
-    return is_cut or not judge.framework.prepares(DYNAMIC_RESOURCES)
+    is_aborted = rejection is not None and rejection.is_unresolvable and rejection.rule not in _LATE
+    return is_aborted or not runner.framework.is_pre_filter_enabled(DYNAMIC_RESOURCES)

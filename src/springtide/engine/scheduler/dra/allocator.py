@@ -27,25 +27,25 @@ class ClaimAllocator:
 
     def __init__(self, objects: DraObjects, selectors: DeviceSelectors) -> None:
         self.objects = objects
-        self.supply = PoolIndex(objects)
+        self.pool_index = PoolIndex(objects)
         self.classes = classes_by_resource(objects.classes.values())
-        self._matching = SelectorCache(selectors)
+        self._selector_cache = SelectorCache(selectors)
         self._evaluators: dict[Hashable, ClaimsEvaluator] = {}
-        allocations = (each.allocation for each in objects.claims.values())
-        self._usage = ClaimUsage(each for each in allocations if each is not None)
+        allocations = (claim.allocation for claim in objects.claims.values())
+        self._usage = ClaimUsage(allocation for allocation in allocations if allocation is not None)
 
     def usage(self, placed: ClaimUsage) -> UsageOf:
         """Return pool usage, combining API allocations with those of placed pods."""
-        base = self._usage.of
-        return lambda pool: merge_pool_usage(base(pool), placed.of(pool))
+        base = self._usage.for_pool
+        return lambda pool: merge_pool_usage(base(pool), placed.for_pool(pool))
 
-    def wanted(self, content: ClaimContent, *, text: str) -> PreparedClaim:
+    def prepare(self, content: ClaimContent, *, label: str) -> PreparedClaim:
         """Resolve a claim's device classes, or raise `UnknownDeviceClassError`."""
-        return prepare_claim(text, content, self.objects.classes)
+        return prepare_claim(label, content, self.objects.classes)
 
-    def judge(
+    def evaluator(
         self,
-        wanted: tuple[PreparedClaim, ...],
+        prepared: tuple[PreparedClaim, ...],
         contents: tuple[ClaimContent, ...],
         *,
         extended: frozenset[str],
@@ -57,13 +57,13 @@ class ClaimAllocator:
         if cached is None:
             if len(self._evaluators) >= EVALUATORS_MAX:
                 self._evaluators.clear()
-            claims = (*wanted, self._behind(spec, extended)) if extended else wanted
-            cached = self._evaluators[key] = ClaimsEvaluator(claims, self._matching)
+            claims = (*prepared, self._implicit_claim(spec, extended)) if extended else prepared
+            cached = self._evaluators[key] = ClaimsEvaluator(claims, self._selector_cache)
         return cached
 
-    def _behind(self, spec: PodSpec, resources: frozenset[str]) -> PreparedClaim:
+    def _implicit_claim(self, spec: PodSpec, resources: frozenset[str]) -> PreparedClaim:
         """Build the implicit claim for these extended resources."""
         classes = {name: self.classes[name] for name in resources}
         content = ClaimContent(requests=extended_requests(spec, classes))
-        by_name = {each.name: each for each in classes.values()}
+        by_name = {device_class.name: device_class for device_class in classes.values()}
         return prepare_claim(EXTENDED_CLAIM, content, by_name)

@@ -18,23 +18,24 @@ CapacityAmounts = dict[str, int]
 """Nano units by capacity."""
 
 
-def consumption(device: SliceDevice, asked: Mapping[str, int]) -> CapacityAmounts | None:
+def consumption(device: SliceDevice, requested: Mapping[str, int]) -> CapacityAmounts | None:
     """Return what the request consumes of each capacity, None if the device cannot serve it."""
-    if asked and not asked.keys() <= {each.name for each in device.capacity}:
+    if requested and not requested.keys() <= {capacity.name for capacity in device.capacity}:
         return None
     amounts: CapacityAmounts = {}
-    for each in device.capacity:
-        amount = _round_up(each, asked.get(each.name))
-        if amount > each.value.nano or not _is_allowed(amount, each.policy):
+    for capacity in device.capacity:
+        amount = _round_up(capacity, requested.get(capacity.name))
+        if amount > capacity.value.nano or not _is_allowed(amount, capacity.policy):
             return None
-        amounts[each.name] = amount
+        amounts[capacity.name] = amount
     return amounts
 
 
-def has_capacity(device: SliceDevice, wanted: CapacityAmounts, used: Mapping[str, int]) -> bool:
-    """Return whether `wanted` fits in addition to `used`."""
+def has_capacity(device: SliceDevice, amounts: CapacityAmounts, used: Mapping[str, int]) -> bool:
+    """Return whether `amounts` fits in addition to `used`."""
     return all(
-        wanted[each.name] + used.get(each.name, 0) <= each.value.nano for each in device.capacity
+        amounts[capacity.name] + used.get(capacity.name, 0) <= capacity.value.nano
+        for capacity in device.capacity
     )
 
 
@@ -47,7 +48,7 @@ def _round_up(capacity: DeviceCapacity, requested: int | None) -> int:
         return requested
     if policy.range is not None and policy.range.low is not None:
         return _round_to_step(requested, policy.range)
-    larger = [each.nano for each in policy.values or () if each.nano >= requested]
+    larger = [value.nano for value in policy.values or () if value.nano >= requested]
     return min(larger, default=requested)
 
 
@@ -66,7 +67,7 @@ def _is_allowed(amount: int, policy: CapacityRequestPolicy | None) -> bool:
         return True
     if policy.range is not None:
         return _is_within(amount, policy.range)
-    return policy.values is None or any(each.nano == amount for each in policy.values)
+    return policy.values is None or any(value.nano == amount for value in policy.values)
 
 
 def _is_within(amount: int, allowed: RequestRange) -> bool:

@@ -32,7 +32,7 @@ from springtide.model.claim_usage import DevicePoolUsage
 from springtide.model.resource_claims import ALL
 from springtide.model.resource_slices import PoolName
 
-TOGETHER = "each request can be satisfied alone, but not all together"
+NOT_ALL_TOGETHER = "each request can be satisfied alone, but not all together"
 
 INVALID_POOLS: Final = "invalid resource pools were encountered"
 RESULTS_MAX: Final = 4096
@@ -44,64 +44,68 @@ def describe_shortfall(
     claims: Sequence[PreparedClaim],
     views: Sequence[PoolView],
     usage: Callable[[PoolName], DevicePoolUsage],
-    matching: SelectorCache,
+    selector_cache: SelectorCache,
 ) -> str:
     """Describe the first request that cannot be satisfied even on its own.
 
     kube-scheduler reports only that allocation failed. This adds whether the devices are missing,
     do not match, or are in use.
     """
-    available = _AvailableDevices(views, SearchState(claims, views, usage), matching)
+    available = _AvailableDevices(views, SearchState(claims, views, usage), selector_cache)
     for index, claim in enumerate(claims):
         for alternatives in claim.requests:
-            shortages = [available.lack(index, each) for each in alternatives]
+            shortages = [available.shortage(index, alternative) for alternative in alternatives]
             if all(shortages):
-                return f"claim {claim.text}, request {alternatives[0].last_name}: {shortages[0]}"
-    return TOGETHER
+                return f"claim {claim.label}, request {alternatives[0].last_name}: {shortages[0]}"
+    return NOT_ALL_TOGETHER
 
 
 class _AvailableDevices:
     """The devices that one node can access."""
 
     def __init__(
-        self, views: Sequence[PoolView], choices: SearchState, matching: SelectorCache
+        self, views: Sequence[PoolView], state: SearchState, selector_cache: SelectorCache
     ) -> None:
-        whole = (view for view in views if not view.pool.is_incomplete and not view.pool.fault)
-        self._devices = [each for view in whole for each, is_own in view.devices if is_own]
-        self._choices = choices
-        self._matching = matching
+        complete = (view for view in views if not view.pool.is_incomplete and not view.pool.error)
+        self._devices = [
+            device for view in complete for device, is_reachable in view.devices if is_reachable
+        ]
+        self._state = state
+        self._selector_cache = selector_cache
 
-    def lack(self, claim: int, wanted: RequestAlternative) -> str:
+    def shortage(self, claim: int, alternative: RequestAlternative) -> str:
         """Describe the first condition that too few devices meet, or return an empty string."""
-        requested = 1 if wanted.request.mode == ALL else wanted.request.count
-        left = self._devices
-        for what, passes in self._conditions(claim, wanted):
-            before, left = left, list(filter(passes, left))
-            if len(left) < requested:
-                count = f"{len(left)} of {len(before)}" if before else "none"
-                return f"{requested} device{'s' * (requested > 1)} requested, {count} {what}"
+        requested = 1 if alternative.request.mode == ALL else alternative.request.count
+        matches = self._devices
+        for condition, passes in self._conditions(claim, alternative):
+            before, matches = matches, list(filter(passes, matches))
+            if len(matches) < requested:
+                count = f"{len(matches)} of {len(before)}" if before else "none"
+                return f"{requested} device{'s' * (requested > 1)} requested, {count} {condition}"
         return ""
 
     def _conditions(
-        self, claim: int, wanted: RequestAlternative
+        self, claim: int, alternative: RequestAlternative
     ) -> Iterator[tuple[str, Callable[[PoolDevice], bool]]]:
-        own_class, tolerated = wanted.device_class, wanted.request.tolerations
-        yield f"of class {own_class.name}", self._selected(own_class.selectors)
-        yield "matching its selectors", self._selected(wanted.request.selectors)
+        device_class, tolerated = alternative.device_class, alternative.request.tolerations
+        yield f"of class {device_class.name}", self._selected(device_class.selectors)
+        yield "matching its selectors", self._selected(alternative.request.selectors)
         yield (
             "without taints",
-            lambda each: first_untolerated(each.device.taints, tolerated) is None,
+            lambda candidate: first_untolerated(candidate.device.taints, tolerated) is None,
         )
         yield (
             "with enough capacity",
-            lambda each: capacity.consumption(each.device, wanted.capacity) is not None,
+            lambda candidate: (
+                capacity.consumption(candidate.device, alternative.capacity) is not None
+            ),
         )
-        yield "free", lambda each: self._choices.is_free(claim, wanted, each)
+        yield "free", lambda candidate: self._state.is_free(claim, alternative, candidate)
 
     def _selected(self, expressions: tuple[str, ...]) -> Callable[[PoolDevice], bool]:
         def is_selected(candidate: PoolDevice) -> bool:
             try:
-                return self._matching.selects(expressions, candidate, whose="")
+                return self._selector_cache.selects(expressions, candidate, owner="")
             except ClaimAllocationError:
                 return False
 
@@ -109,10 +113,10 @@ class _AvailableDevices:
 
 
 class ClaimsResult(msgspec.Struct, frozen=True, kw_only=True):
-    """`reason` is empty if the claims can be allocated. `is_fault` aborts the attempt."""
+    """`reason` is empty if the claims can be allocated. An error aborts the attempt."""
 
     reason: str = ""
-    is_fault: bool = False
+    is_error: bool = False
     score: int = 0
 
 
@@ -122,7 +126,7 @@ ALLOCATABLE: Final = ClaimsResult()
 class _Pick(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """A chosen device, identified by its position in a node's pools."""
 
-    wanted: RequestAlternative
+    alternative: RequestAlternative
     view: int
     index: int
     consumed: CapacityAmounts | None
@@ -131,76 +135,78 @@ class _Pick(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 class _CacheEntry(msgspec.Struct, frozen=True, eq=False):
     """A result and, on success, the devices of each claim."""
 
-    answer: ClaimsResult
+    result: ClaimsResult
     picks: tuple[tuple[_Pick, ...], ...] = ()
 
 
 class ClaimsEvaluator:
     """Evaluates one set of claims, with a cache."""
 
-    def __init__(self, claims: Sequence[PreparedClaim], matching: SelectorCache) -> None:
+    def __init__(self, claims: Sequence[PreparedClaim], selector_cache: SelectorCache) -> None:
         self._claims = claims
-        self._matching = matching
+        self._selector_cache = selector_cache
         self._referenced_names = names_referenced_by(claims)
-        self._known: dict[tuple[int, tuple[DevicePoolUsage, ...]], _CacheEntry] = {}
+        self._cache: dict[tuple[int, tuple[DevicePoolUsage, ...]], _CacheEntry] = {}
 
-    def answer(self, offer: NodePools, usage: UsageOf) -> ClaimsResult:
-        return self._lookup(offer, usage).answer if self._claims else ALLOCATABLE
+    def evaluate(self, pools: NodePools, usage: UsageOf) -> ClaimsResult:
+        return self._lookup(pools, usage).result if self._claims else ALLOCATABLE
 
-    def found(self, offer: NodePools, usage: UsageOf) -> Solution | None:
+    def allocate(self, pools: NodePools, usage: UsageOf) -> Solution | None:
         """Return the devices chosen on a node, or None if allocation fails."""
-        entry = self._lookup(offer, usage)
-        if entry.answer.reason:
+        entry = self._lookup(pools, usage)
+        if entry.result.reason:
             return None
-        return tuple(tuple(_chosen(pick, offer) for pick in claim) for claim in entry.picks)
+        return tuple(tuple(_chosen(pick, pools) for pick in claim) for claim in entry.picks)
 
-    def shortfall(self, offer: NodePools, usage: UsageOf) -> str:
+    def shortfall(self, pools: NodePools, usage: UsageOf) -> str:
         """Describe the request that a rejected node cannot satisfy."""
-        return describe_shortfall(self._claims, offer.views, usage, self._matching)
+        return describe_shortfall(self._claims, pools.views, usage, self._selector_cache)
 
-    def _lookup(self, offer: NodePools, usage: UsageOf) -> _CacheEntry:
+    def _lookup(self, pools: NodePools, usage: UsageOf) -> _CacheEntry:
         key = (
-            offer.content(self._referenced_names),
-            tuple(usage(each.pool.name) for each in offer.views),
+            pools.content_code(self._referenced_names),
+            tuple(usage(view.pool.name) for view in pools.views),
         )
-        entry = self._known.get(key)
+        entry = self._cache.get(key)
         if entry is None:
-            entry = self._search(offer.views, usage)
-            if entry.answer.is_fault:
+            entry = self._search(pools.views, usage)
+            if entry.result.is_error:
                 return entry
-            if len(self._known) >= RESULTS_MAX:
-                self._known.clear()
-            self._known[key] = entry
+            if len(self._cache) >= RESULTS_MAX:
+                self._cache.clear()
+            self._cache[key] = entry
         return entry
 
     def _search(self, views: Sequence[PoolView], usage: UsageOf) -> _CacheEntry:
-        search = DeviceSearch(self._claims, views, usage, self._matching)
+        search = DeviceSearch(self._claims, views, usage, self._selector_cache)
         try:
-            found = search.find()
+            solution = search.find()
         except ClaimAllocationError as error:
-            return _CacheEntry(ClaimsResult(reason=str(error), is_fault=True))
+            return _CacheEntry(ClaimsResult(reason=str(error), is_error=True))
         except SearchLimitError as error:
             return _CacheEntry(ClaimsResult(reason=str(error)))
-        if found is not None:
-            return _CacheEntry(ClaimsResult(score=allocation_score(found)), _picks(found, views))
+        if solution is not None:
+            return _CacheEntry(
+                ClaimsResult(score=allocation_score(solution)), _picks(solution, views)
+            )
         reason = INVALID_POOLS if search.has_met_invalid_pool else CANNOT_ALLOCATE
         return _CacheEntry(ClaimsResult(reason=reason))
 
 
-def _picks(found: Solution, views: Sequence[PoolView]) -> tuple[tuple[_Pick, ...], ...]:
-    places = {
+def _picks(solution: Solution, views: Sequence[PoolView]) -> tuple[tuple[_Pick, ...], ...]:
+    positions = {
         id(candidate): (view, index)
-        for view, seen in enumerate(views)
-        for index, (candidate, _) in enumerate(seen.devices)
+        for view, pool_view in enumerate(views)
+        for index, (candidate, _) in enumerate(pool_view.devices)
     }
-    return tuple(tuple(_pick(each, places) for each in claim) for claim in found)
+    return tuple(tuple(_pick(chosen, positions) for chosen in claim) for claim in solution)
 
 
-def _pick(chosen: ChosenDevice, places: Mapping[int, tuple[int, int]]) -> _Pick:
-    view, index = places[id(chosen.candidate)]
-    return _Pick(wanted=chosen.wanted, view=view, index=index, consumed=chosen.consumed)
+def _pick(chosen: ChosenDevice, positions: Mapping[int, tuple[int, int]]) -> _Pick:
+    view, index = positions[id(chosen.candidate)]
+    return _Pick(alternative=chosen.alternative, view=view, index=index, consumed=chosen.consumed)
 
 
-def _chosen(pick: _Pick, offer: NodePools) -> ChosenDevice:
-    candidate, _ = offer.views[pick.view].devices[pick.index]
-    return ChosenDevice(wanted=pick.wanted, candidate=candidate, consumed=pick.consumed)
+def _chosen(pick: _Pick, pools: NodePools) -> ChosenDevice:
+    candidate, _ = pools.views[pick.view].devices[pick.index]
+    return ChosenDevice(alternative=pick.alternative, candidate=candidate, consumed=pick.consumed)

@@ -20,14 +20,16 @@ SPEC_CACHE_ENTRIES: Final = 4096
 
 def classes_by_resource(classes: Iterable[DeviceClass]) -> Mapping[str, DeviceClass]:
     """Map resource names to classes. The newest class wins, then the first by name."""
-    found: dict[str, DeviceClass] = {}
-    by_name = sorted(classes, key=lambda each: each.name)
+    by_resource: dict[str, DeviceClass] = {}
+    by_name = sorted(classes, key=lambda device_class: device_class.name)
     # The sort is stable, so names break ties.
-    for each in sorted(by_name, key=lambda each: each.created, reverse=True):
-        found[f"{IMPLICIT_PREFIX}{each.name}"] = each
-        if each.extended_resource:
-            found.setdefault(each.extended_resource, each)
-    return found
+    for device_class in sorted(
+        by_name, key=lambda device_class: device_class.created, reverse=True
+    ):
+        by_resource[f"{IMPLICIT_PREFIX}{device_class.name}"] = device_class
+        if device_class.extended_resource:
+            by_resource.setdefault(device_class.extended_resource, device_class)
+    return by_resource
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
@@ -36,8 +38,8 @@ def extended_names(spec: PodSpec) -> frozenset[str]:
     containers = (*spec.containers, *spec.init_containers)
     return frozenset(
         name
-        for each in containers
-        for name, amount in each.requests
+        for container in containers
+        for name, amount in container.requests
         if amount.nano > 0 and (is_extended_resource(name) or name.startswith(IMPLICIT_PREFIX))
     )
 
@@ -48,7 +50,7 @@ def extended_requests(
     """Return the requests for the resources of these names, in the order of the containers."""
     containers = (*spec.init_containers, *spec.containers)
     ordinals: dict[int, int] = {}
-    found: list[tuple[int, ExactRequest]] = []
+    requests: list[tuple[int, ExactRequest]] = []
     for name in sorted(classes):
         for index, count in enumerate(_counts(spec, name)):
             if count:
@@ -58,22 +60,24 @@ def extended_requests(
                     class_name=classes[name].name,
                     count=count,
                 )
-                found.append((index, ExactRequest(request)))
+                requests.append((index, ExactRequest(request)))
     assert len(ordinals) <= len(containers)
-    found.sort(key=lambda pair: pair[0])
-    return tuple(request for _, request in found)
+    requests.sort(key=lambda pair: pair[0])
+    return tuple(request for _, request in requests)
 
 
 def _counts(spec: PodSpec, name: str) -> list[int]:
     """Return how many devices each container adds; init containers first."""
-    init = [_requested(each, name) for each in spec.init_containers]
-    main = [_requested(each, name) for each in spec.containers]
+    init = [_requested(container, name) for container in spec.init_containers]
+    main = [_requested(container, name) for container in spec.containers]
     running = sum(main) + sum(
-        count for each, count in zip(spec.init_containers, init, strict=True) if each.is_sidecar
+        count
+        for container, count in zip(spec.init_containers, init, strict=True)
+        if container.is_sidecar
     )
     sidecars = 0
-    for index, each in enumerate(spec.init_containers):
-        if each.is_sidecar:
+    for index, container in enumerate(spec.init_containers):
+        if container.is_sidecar:
             sidecars += init[index]
             continue
         surplus = max(0, init[index] + sidecars - running)

@@ -17,11 +17,15 @@ from springtide.model.resource_slices import NodeScope, PoolName, ResourceSlice
 
 def slices_by_node(slices: Iterable[ResourceSlice]) -> dict[str, tuple[ResourceSlice, ...]]:
     """Return the node-local slices by node name."""
-    found: dict[str, list[ResourceSlice]] = {}
-    for each in slices:
-        if each.scope is not None and each.scope.node_name and not each.is_per_device:
-            found.setdefault(each.scope.node_name, []).append(each)
-    return {name: tuple(own) for name, own in found.items()}
+    by_node: dict[str, list[ResourceSlice]] = {}
+    for resource_slice in slices:
+        if (
+            resource_slice.scope is not None
+            and resource_slice.scope.node_name
+            and not resource_slice.is_per_device
+        ):
+            by_node.setdefault(resource_slice.scope.node_name, []).append(resource_slice)
+    return {name: tuple(local) for name, local in by_node.items()}
 
 
 def are_complete(slices: Sequence[ResourceSlice]) -> bool:
@@ -31,8 +35,10 @@ def are_complete(slices: Sequence[ResourceSlice]) -> bool:
 def copy_slices(slices: Iterable[ResourceSlice], name: str) -> list[ResourceSlice]:
     """Return copies of node-local slices for the node `name`."""
     return [
-        replace(each, pool=_pool(each.pool, name), scope=NodeScope(node_name=name))
-        for each in slices
+        replace(
+            resource_slice, pool=_pool(resource_slice.pool, name), scope=NodeScope(node_name=name)
+        )
+        for resource_slice in slices
     ]
 
 
@@ -40,15 +46,19 @@ def local_allocations(
     pods: Iterable[Pod], slices: Sequence[ResourceSlice], objects: DraObjects
 ) -> dict[str, tuple[ClaimAllocation, ...]]:
     """Return the pods' allocations from these slices, by pod UID."""
-    own = {each.pool_name for each in slices}
-    found: dict[str, tuple[ClaimAllocation, ...]] = {}
+    pool_names = {resource_slice.pool_name for resource_slice in slices}
+    by_uid: dict[str, tuple[ClaimAllocation, ...]] = {}
     for pod in pods:
         claims = (objects.claims.get(key) for key in claim_keys(pod))
-        allocations = (each.allocation for each in claims if each is not None)
-        uses = tuple(_among(each, own) for each in allocations if each is not None)
-        if any(each.devices for each in uses):
-            found[pod.uid] = uses
-    return found
+        allocations = (claim.allocation for claim in claims if claim is not None)
+        uses = tuple(
+            _in_pools(allocation, pool_names)
+            for allocation in allocations
+            if allocation is not None
+        )
+        if any(use.devices for use in uses):
+            by_uid[pod.uid] = uses
+    return by_uid
 
 
 def copy_allocation(allocation: ClaimAllocation, name: str) -> ClaimAllocation:
@@ -58,9 +68,9 @@ def copy_allocation(allocation: ClaimAllocation, name: str) -> ClaimAllocation:
     )
 
 
-def _among(allocation: ClaimAllocation, own: set[PoolName]) -> ClaimAllocation:
+def _in_pools(allocation: ClaimAllocation, pool_names: set[PoolName]) -> ClaimAllocation:
     return ClaimAllocation(
-        tuple(use for use in allocation.devices if PoolName(use.driver, use.pool) in own)
+        tuple(use for use in allocation.devices if PoolName(use.driver, use.pool) in pool_names)
     )
 
 

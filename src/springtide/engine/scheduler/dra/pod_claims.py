@@ -30,10 +30,10 @@ class ResolvedClaim(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ResolvedClaims(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """A pod's claims in order, or the error (`fault`) that makes it unschedulable."""
+    """A pod's claims in order, or the error that makes it unschedulable."""
 
     claims: tuple[ResolvedClaim, ...] = ()
-    fault: str = ""
+    error: str = ""
 
 
 NO_CLAIMS = ResolvedClaims()
@@ -42,53 +42,57 @@ NO_CLAIMS = ResolvedClaims()
 def resolve_claims(pod: Pod, objects: DraObjects) -> ResolvedClaims:
     if not pod.spec.device_claims:
         return NO_CLAIMS
-    found: list[ResolvedClaim] = []
-    for each in pod.spec.device_claims:
-        resolved = _resolve(pod, each, objects)
+    claims: list[ResolvedClaim] = []
+    for reference in pod.spec.device_claims:
+        resolved = _resolve(pod, reference, objects)
         if isinstance(resolved, str):
-            return ResolvedClaims(fault=resolved)
+            return ResolvedClaims(error=resolved)
         if resolved is not None:
-            found.append(resolved)
-    return ResolvedClaims(claims=tuple(found))
+            claims.append(resolved)
+    return ResolvedClaims(claims=tuple(claims))
 
 
 def claim_keys(pod: Pod) -> Iterable[str]:
     """Return the keys of the claims named in the pod's spec and status."""
     generated = dict(pod.made_claims)
-    names = (each.claim or generated.get(each.name) for each in pod.spec.device_claims)
+    names = (
+        reference.claim or generated.get(reference.name) for reference in pod.spec.device_claims
+    )
     return (f"{pod.namespace}/{name}" for name in names if name)
 
 
-def _resolve(pod: Pod, named: PodClaim, objects: DraObjects) -> ResolvedClaim | str | None:
+def _resolve(pod: Pod, reference: PodClaim, objects: DraObjects) -> ResolvedClaim | str | None:
     """Return the claim, an error message, or None if the claim is not needed."""
-    if named.claim:
-        return _existing(pod, named.claim, objects, is_made=False)
-    generated = dict(pod.made_claims).get(named.name)
+    if reference.claim:
+        return _existing(pod, reference.claim, objects, is_generated=False)
+    generated = dict(pod.made_claims).get(reference.name)
     if generated == "":
         return None
     if generated is not None:
-        return _existing(pod, generated, objects, is_made=True)
-    template = objects.templates.get(f"{pod.namespace}/{named.template}")
+        return _existing(pod, generated, objects, is_generated=True)
+    template = objects.templates.get(f"{pod.namespace}/{reference.template}")
     if template is None:
         return f'pod "{pod.key}": ResourceClaim not created yet'
     return ResolvedClaim(content=template.content)
 
 
-def _existing(pod: Pod, name: str, objects: DraObjects, *, is_made: bool) -> ResolvedClaim | str:
+def _existing(
+    pod: Pod, name: str, objects: DraObjects, *, is_generated: bool
+) -> ResolvedClaim | str:
     claim = objects.claims.get(f"{pod.namespace}/{name}")
     if claim is None:
         return f'could not find ResourceClaim "{pod.namespace}/{name}"'
-    if is_made and (claim.owner is None or claim.owner.uid != pod.uid):
+    if is_generated and (claim.owner is None or claim.owner.uid != pod.uid):
         owner = f"Pod {pod.key} (Pod is not owner)"
         return f"ResourceClaim {claim.key} was not created for {owner}"
     if claim.is_terminating:
         return f'resourceclaim "{claim.name}" is being deleted'
-    return _to_allocate(claim, is_made=is_made)
+    return _to_allocate(claim, is_generated=is_generated)
 
 
-def _to_allocate(claim: ResourceClaim, *, is_made: bool) -> ResolvedClaim:
+def _to_allocate(claim: ResourceClaim, *, is_generated: bool) -> ResolvedClaim:
     # Drop the name, so that replicas with equal claims share a pod class.
-    is_private = is_made and claim.allocation is None
+    is_private = is_generated and claim.allocation is None
     return ResolvedClaim(
         key="" if is_private else claim.key, content=claim.content, allocation=claim.allocation
     )

@@ -20,87 +20,93 @@ from springtide.model.node import Node
 from springtide.model.resource_claims import DraObjects
 from springtide.model.resource_slices import SliceDevice
 
-OFFERS_MAX: Final = 1 << 17
+NODE_POOLS_MAX: Final = 1 << 17
 
 
 class NodePools:
-    __slots__ = ("_contents", "_known", "_own", "views")
+    __slots__ = ("_codes", "_contents", "_is_local", "views")
 
     def __init__(
-        self, views: tuple[PoolView, ...], own: Collection[int], contents: dict[Hashable, int]
+        self, views: tuple[PoolView, ...], local_ids: Collection[int], contents: dict[Hashable, int]
     ) -> None:
         self.views = views
-        self._own = [id(each.pool) in own for each in views]
+        self._is_local = [id(view.pool) in local_ids for view in views]
         self._contents = contents
-        self._known: dict[frozenset[str] | None, int] = {}
+        self._codes: dict[frozenset[str] | None, int] = {}
 
-    def content(self, words: frozenset[str] | None) -> int:
+    def content_code(self, names: frozenset[str] | None) -> int:
         """Return a code shared by nodes that are equivalent for these attribute names."""
-        cached = self._known.get(words)
+        cached = self._codes.get(names)
         if cached is None:
-            pairs = zip(self.views, self._own, strict=True)
-            seen = (words, tuple(_content(each, words, is_own=own) for each, own in pairs))
-            cached = self._known[words] = self._contents.setdefault(seen, len(self._contents))
+            pairs = zip(self.views, self._is_local, strict=True)
+            key = (
+                names,
+                tuple(_content(view, names, is_local=is_local) for view, is_local in pairs),
+            )
+            cached = self._codes[names] = self._contents.setdefault(key, len(self._contents))
         return cached
 
 
 class PoolIndex:
     def __init__(self, objects: DraObjects) -> None:
         self._rules = tuple(objects.taint_rules.values())
-        self._own: dict[str, list[ResourcePool]] = {}
+        self._local: dict[str, list[ResourcePool]] = {}
         self.shared: list[ResourcePool] = []
         self._contents: dict[Hashable, int] = {}
-        self._offers: dict[tuple[str, int], tuple[Node, NodePools]] = {}
+        self._cache: dict[tuple[str, int], tuple[Node, NodePools]] = {}
         for pool in pools_of(objects.slices.values(), self._rules):
             node = pool.only_node
             if node:
-                self._own.setdefault(node, []).append(pool)
+                self._local.setdefault(node, []).append(pool)
             else:
                 self.shared.append(pool)
 
-    def offer(self, node: Node, name: str) -> NodePools:
+    def for_node(self, node: Node, name: str) -> NodePools:
         """Return the pools visible to the node when it is called `name`."""
-        cached = self._offers.get((name, id(node)))
+        cached = self._cache.get((name, id(node)))
         if cached is not None and cached[0] is node:
             return cached[1]
-        if len(self._offers) >= OFFERS_MAX:
-            self._offers.clear()
-        offer = self._offer(node, name)
-        self._offers[name, id(node)] = (node, offer)
-        return offer
+        if len(self._cache) >= NODE_POOLS_MAX:
+            self._cache.clear()
+        pools = self._build(node, name)
+        self._cache[name, id(node)] = (node, pools)
+        return pools
 
-    def _offer(self, node: Node, name: str) -> NodePools:
-        own = self._own.get(name, ())
+    def _build(self, node: Node, name: str) -> NodePools:
+        local = self._local.get(name, ())
         if node.device_slices:
-            own = pools_of(copy_slices(node.device_slices, name), self._rules)
-        pools = [*own, *self.shared]
-        if own and self.shared:
+            local = pools_of(copy_slices(node.device_slices, name), self._rules)
+        pools = [*local, *self.shared]
+        if local and self.shared:
             pools.sort(key=search_order)
-        views = tuple(each for each in (pool_view(pool, node, name=name) for pool in pools) if each)
-        return NodePools(views, set(map(id, own)), self._contents)
+        views = tuple(view for view in (pool_view(pool, node, name=name) for pool in pools) if view)
+        return NodePools(views, set(map(id, local)), self._contents)
 
 
-def _content(seen: PoolView, words: frozenset[str] | None, *, is_own: bool) -> Hashable:
+def _content(view: PoolView, names: frozenset[str] | None, *, is_local: bool) -> Hashable:
     """Return a key with everything in a view that can affect a search."""
-    if not is_own:
-        reachable = tuple(each.position for each, is_reachable in seen.devices if is_reachable)
-        seen_at = tuple(each.position for each, _ in seen.devices)
-        return seen.pool.name, seen_at, reachable
-    pool = seen.pool
+    if not is_local:
+        reachable = tuple(device.position for device, is_reachable in view.devices if is_reachable)
+        visible = tuple(device.position for device, _ in view.devices)
+        return view.pool.name, visible, reachable
+    pool = view.pool
     return (
         pool.name.driver,
         pool.is_incomplete,
-        pool.fault,
-        tuple((name, tuple(sorted(each.items()))) for name, each in sorted(pool.counters.items())),
-        tuple(_device(each.device, words) for each, _ in seen.devices),
+        pool.error,
+        tuple(
+            (name, tuple(sorted(counters.items())))
+            for name, counters in sorted(pool.counters.items())
+        ),
+        tuple(_device(candidate.device, names) for candidate, _ in view.devices),
     )
 
 
-def _device(device: SliceDevice, words: frozenset[str] | None) -> Hashable:
+def _device(device: SliceDevice, names: frozenset[str] | None) -> Hashable:
     """Return a key with everything in a device that can affect a search."""
     return (
         device.name,
-        referenced_attributes(device, words),
+        referenced_attributes(device, names),
         device.capacity,
         device.consumes,
         device.taints,

@@ -24,7 +24,7 @@ from springtide.model.resource_slices import (
     TaintRule,
 )
 
-NOWHERE: Final = NodeScope()
+NO_SCOPE: Final = NodeScope()
 
 
 class PoolDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
@@ -34,7 +34,7 @@ class PoolDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     pool: PoolName
     position: int
     device: SliceDevice
-    facts: DeviceProperties
+    properties: DeviceProperties
     scope: NodeScope
     is_per_device: bool = False
 
@@ -45,7 +45,7 @@ class PoolDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
 
 class ResourcePool(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """The newest generation of a pool. `fault` is its validation error, if any.
+    """The newest generation of a pool, with its validation error, if any.
 
     `parts` has each slice's node scope and devices; the scope is None for per-device node
     selection. `counters` are the shared counters, in nano units.
@@ -54,13 +54,13 @@ class ResourcePool(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     name: PoolName
     parts: tuple[tuple[NodeScope | None, tuple[PoolDevice, ...]], ...]
     is_incomplete: bool = False
-    fault: str = ""
+    error: str = ""
     counters: dict[str, dict[str, int]] = {}
     needs_binding: bool = False
 
     @property
     def candidates(self) -> Iterable[PoolDevice]:
-        return (each for _, part in self.parts for each in part)
+        return (device for _, part in self.parts for device in part)
 
     @property
     def only_node(self) -> str:
@@ -81,12 +81,12 @@ def pools_of(
 ) -> list[ResourcePool]:
     """Assemble slices into pools, in search order."""
     newest: dict[PoolName, list[ResourceSlice]] = {}
-    for each in slices:
-        known = newest.setdefault(each.pool_name, [])
-        if known and each.generation > known[0].generation:
-            known.clear()
-        if not known or each.generation == known[0].generation:
-            known.append(each)
+    for resource_slice in slices:
+        current = newest.setdefault(resource_slice.pool_name, [])
+        if current and resource_slice.generation > current[0].generation:
+            current.clear()
+        if not current or resource_slice.generation == current[0].generation:
+            current.append(resource_slice)
     pools = [_pool(name, parts, rules) for name, parts in newest.items()]
     return sorted(pools, key=search_order)
 
@@ -103,9 +103,9 @@ def pool_view(pool: ResourcePool, node: Node, *, name: str = "") -> PoolView | N
     for scope, part in pool.parts:
         if scope is not None:
             if is_in_scope(scope, node, name=name):
-                devices.extend((each, True) for each in part)
+                devices.extend((device, True) for device in part)
             continue
-        reachable = [is_in_scope(each.scope, node, name=name) for each in part]
+        reachable = [is_in_scope(device.scope, node, name=name) for device in part]
         if any(reachable):
             devices.extend(zip(part, reachable, strict=True))
     return PoolView(pool, tuple(devices)) if devices else None
@@ -124,25 +124,31 @@ def _pool(
 ) -> ResourcePool:
     parts: list[tuple[NodeScope | None, tuple[PoolDevice, ...]]] = []
     position = 0
-    for each in slices:
-        scope = None if each.is_per_device else each.scope or NOWHERE
+    for resource_slice in slices:
+        scope = None if resource_slice.is_per_device else resource_slice.scope or NO_SCOPE
         part = tuple(
             _candidate(name, position + index, device, scope, rules)
-            for index, device in enumerate(each.devices)
+            for index, device in enumerate(resource_slice.devices)
         )
         position += len(part)
         parts.append((scope, part))
-    counters = [counted for each in slices for counted in each.shared_counters]
+    counters = [
+        counter_set for resource_slice in slices for counter_set in resource_slice.shared_counters
+    ]
     return ResourcePool(
         name=name,
         parts=tuple(parts),
         is_incomplete=len(slices) != slices[0].slice_count,
-        fault=_validation_error(slices, counters),
+        error=_validation_error(slices, counters),
         counters={
-            counted.name: {counter: amount.nano for counter, amount in counted.counters}
-            for counted in counters
+            counter_set.name: {counter: amount.nano for counter, amount in counter_set.counters}
+            for counter_set in counters
         },
-        needs_binding=any(device.binding_conditions for each in slices for device in each.devices),
+        needs_binding=any(
+            device.binding_conditions
+            for resource_slice in slices
+            for device in resource_slice.devices
+        ),
     )
 
 
@@ -159,23 +165,25 @@ def _candidate(
         pool=name,
         position=position,
         device=_tainted(device, added),
-        facts=facts_of(name.driver, device),
-        scope=scope if scope is not None else device.scope or NOWHERE,
+        properties=device_properties(name.driver, device),
+        scope=scope if scope is not None else device.scope or NO_SCOPE,
         is_per_device=scope is None,
     )
 
 
-def facts_of(driver: str, device: SliceDevice) -> DeviceProperties:
+def device_properties(driver: str, device: SliceDevice) -> DeviceProperties:
     """Return the device as selectors see it."""
     return DeviceProperties(
         driver=driver,
         attributes=dict(device.attributes),
-        capacity={_full(each.name, driver): each.value for each in device.capacity},
+        capacity={
+            _qualified_name(capacity.name, driver): capacity.value for capacity in device.capacity
+        },
         allows_multiple=device.allows_multiple,
     )
 
 
-def _full(name: str, driver: str) -> str:
+def _qualified_name(name: str, driver: str) -> str:
     return name if "/" in name else f"{driver}/{name}"
 
 
@@ -193,13 +201,21 @@ def _tainted(device: SliceDevice, added: tuple[Taint, ...]) -> SliceDevice:
 
 def _validation_error(slices: Sequence[ResourceSlice], counters: Sequence[CounterSet]) -> str:
     """Return why the slices are inconsistent, or an empty string."""
-    names = [device.name for each in slices for device in each.devices]
+    names = [device.name for resource_slice in slices for device in resource_slice.devices]
     if len(set(names)) < len(names):
         return "two devices have the same name"
-    sets = {each.name: {counter for counter, _ in each.counters} for each in counters}
+    sets = {
+        counter_set.name: {counter for counter, _ in counter_set.counters}
+        for counter_set in counters
+    }
     if len(sets) < len(counters):
         return "two counter sets have the same name"
-    consumed = (use for each in slices for device in each.devices for use in device.consumes)
+    consumed = (
+        use
+        for resource_slice in slices
+        for device in resource_slice.devices
+        for use in device.consumes
+    )
     for use in consumed:
         if use.name not in sets:
             return f"unknown counter set {use.name}"

@@ -23,7 +23,7 @@ ALTERNATIVES_MAX: Final = 8
 class RequestAlternative(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """An exact request or one subrequest, named `request` or `request/alternative`.
 
-    `capacity` is in nano units. `worth` is added to the node score, and is higher for earlier
+    `capacity` is in nano units. `score` is added to the node score, and is higher for earlier
     alternatives.
     """
 
@@ -31,7 +31,7 @@ class RequestAlternative(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     request: ClaimDeviceRequest
     device_class: DeviceClass
     capacity: Mapping[str, int]
-    worth: int = 0
+    score: int = 0
 
     @property
     def selectors(self) -> tuple[str, ...]:
@@ -45,25 +45,27 @@ class RequestAlternative(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
 
 class PreparedClaim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """An unallocated claim with the alternatives of each request. `text` names it in errors."""
+    """An unallocated claim with the alternatives of each request. `label` names it in errors."""
 
-    text: str
+    label: str
     requests: tuple[tuple[RequestAlternative, ...], ...]
     constraints: tuple[DeviceConstraint, ...] = ()
 
 
 def names_referenced_by(claims: Iterable[PreparedClaim]) -> frozenset[str] | None:
     """Return a superset of the attribute names read, or None if any may be read."""
-    found: set[str] = set()
+    referenced: set[str] = set()
     for claim in claims:
-        found.update(each.attribute.rpartition("/")[2] for each in claim.constraints)
-        wanted = (each for alternatives in claim.requests for each in alternatives)
-        for expression in (text for each in wanted for text in each.selectors):
+        referenced.update(
+            constraint.attribute.rpartition("/")[2] for constraint in claim.constraints
+        )
+        flattened = (option for alternatives in claim.requests for option in alternatives)
+        for expression in (text for option in flattened for text in option.selectors):
             names = referenced_names(expression)
             if names is None:
                 return None
-            found |= names
-    return frozenset(found)
+            referenced |= names
+    return frozenset(referenced)
 
 
 class UnknownDeviceClassError(Exception):
@@ -74,12 +76,12 @@ class UnknownDeviceClassError(Exception):
 
 
 def prepare_claim(
-    text: str, content: ClaimContent, classes: Mapping[str, DeviceClass]
+    label: str, content: ClaimContent, classes: Mapping[str, DeviceClass]
 ) -> PreparedClaim:
     """Resolve a claim's device classes, or raise `UnknownDeviceClassError`."""
     return PreparedClaim(
-        text=text,
-        requests=tuple(tuple(_alternatives(each, classes)) for each in content.requests),
+        label=label,
+        requests=tuple(tuple(_alternatives(request, classes)) for request in content.requests),
         constraints=content.constraints,
     )
 
@@ -90,9 +92,9 @@ def _alternatives(
     if isinstance(requested, ExactRequest):
         yield _prepare_request(requested.request.name, requested.request, classes)
         return
-    for index, each in enumerate(requested.alternatives):
-        alternative = _prepare_request(f"{requested.name}/{each.name}", each, classes)
-        yield replace(alternative, worth=ALTERNATIVES_MAX - index)
+    for index, subrequest in enumerate(requested.alternatives):
+        alternative = _prepare_request(f"{requested.name}/{subrequest.name}", subrequest, classes)
+        yield replace(alternative, score=ALTERNATIVES_MAX - index)
 
 
 def _prepare_request(

@@ -11,18 +11,20 @@ from springtide.model.resource_claims import ClaimAllocation, ClaimedDevice
 NAME_FIELD = "metadata.name"
 
 
-def claim_allocations(found: Solution, *, node: str) -> tuple[ClaimAllocation, ...]:
+def claim_allocations(solution: Solution, *, node: str) -> tuple[ClaimAllocation, ...]:
     """Return each claim's allocation for a pod placed on `node`."""
     return tuple(
         ClaimAllocation(tuple(map(_use, claim)), allocation_terms(claim, node=node))
-        for claim in found
+        for claim in solution
     )
 
 
-def allocation_score(found: Solution) -> int:
+def allocation_score(solution: Solution) -> int:
     """Return the raw node score, which favours earlier alternatives."""
-    chosen = {id(each.wanted): each.wanted.worth for claim in found for each in claim}
-    return sum(chosen.values())
+    scores = {
+        id(chosen.alternative): chosen.alternative.score for claim in solution for chosen in claim
+    }
+    return sum(scores.values())
 
 
 def allocation_terms(
@@ -35,9 +37,9 @@ def allocation_terms(
     """
     expressions: dict[NodeSelectorRequirement, None] = {}
     fields: dict[NodeSelectorRequirement, None] = {}
-    for each in claim:
-        scope = each.candidate.scope
-        if scope.node_name or each.candidate.device.binds_to_node:
+    for chosen in claim:
+        scope = chosen.candidate.scope
+        if scope.node_name or chosen.candidate.device.binds_to_node:
             return (node_name_term(scope.node_name or node),)
         for term in scope.terms or ():
             expressions.update(dict.fromkeys(term.expressions))
@@ -48,18 +50,18 @@ def allocation_terms(
 
 
 def node_name_term(node: str) -> NodeSelectorTerm:
-    named = NodeSelectorRequirement(key=NAME_FIELD, operator="In", values=(node,))
-    return NodeSelectorTerm(fields=(named,))
+    requirement = NodeSelectorRequirement(key=NAME_FIELD, operator="In", values=(node,))
+    return NodeSelectorTerm(fields=(requirement,))
 
 
 def _use(chosen: ChosenDevice) -> ClaimedDevice:
     driver, pool, device = chosen.candidate.id
     return ClaimedDevice(
-        request=chosen.wanted.name,
+        request=chosen.alternative.name,
         driver=driver,
         pool=pool,
         device=device,
-        admin_access=chosen.wanted.request.admin_access,
+        admin_access=chosen.alternative.request.admin_access,
         consumed=None if chosen.consumed is None else _quantities(chosen.consumed.items()),
     )
 

@@ -26,7 +26,7 @@ STEPS_MAX: Final = 50_000
 DEPTH_MAX: Final = 500
 """Recursion limit: one level per device and several per request."""
 LEVELS_PER_REQUEST: Final = 6
-TOO_LONG: Final = "timed out trying to allocate devices"
+TIMED_OUT: Final = "timed out trying to allocate devices"
 
 Solution = tuple[tuple[ChosenDevice, ...], ...]
 """The devices of each claim."""
@@ -42,19 +42,21 @@ class DeviceSearch:
         claims: Sequence[PreparedClaim],
         views: Sequence[PoolView],
         usage: Callable[[PoolName], DevicePoolUsage],
-        matching: SelectorCache,
+        selector_cache: SelectorCache,
     ) -> None:
         self._claims = claims
         self._views = views
-        self._matching = matching
+        self._selector_cache = selector_cache
         complete = [view for view in views if not view.pool.is_incomplete]
-        self._open = [each for view in complete if not view.pool.fault for each in view.devices]
-        self._has_invalid_pool = any(view.pool.fault for view in complete)
-        self._choices = SearchState(claims, views, usage)
+        self._candidates = [
+            entry for view in complete if not view.pool.error for entry in view.devices
+        ]
+        self._has_invalid_pool = any(view.pool.error for view in complete)
+        self._state = SearchState(claims, views, usage)
         self._all: dict[int, list[PoolDevice]] = {}
         self._selected: dict[tuple[int, DeviceId], bool] = {}
         self._steps = 0
-        self._is_hopeless = False
+        self._is_unsatisfiable = False
         self._impossible: dict[int, bool] = {}
         self.has_met_invalid_pool = False
 
@@ -62,167 +64,198 @@ class DeviceSearch:
         """Return the devices of each claim, or None if there is no solution."""
         depth = sum(self._depth(claim) for claim in self._claims)
         if depth > DEPTH_MAX:
-            raise SearchLimitError(TOO_LONG)
-        return tuple(map(tuple, self._choices.by_claim)) if self._claim(0) else None
+            raise SearchLimitError(TIMED_OUT)
+        return tuple(map(tuple, self._state.by_claim)) if self._allocate_claim(0) else None
 
     # Counting
 
     def _depth(self, claim: PreparedClaim) -> int:
         """Return a claim's maximum recursion depth; raise if it requests too many devices."""
         counts = [
-            [self._count(claim, wanted) for wanted in alternatives]
+            [self._count(claim, alternative) for alternative in alternatives]
             for alternatives in claim.requests
         ]
-        least = sum(min(each, default=0) for each in counts)
-        if least > DEVICES_MAX:
-            text = f"number of requested devices {least} exceeds the claim limit of {DEVICES_MAX}"
-            raise ClaimAllocationError(f"claim {claim.text}: {text}")
-        most = sum(max(each, default=0) for each in counts)
-        return min(most, DEVICES_MAX) + LEVELS_PER_REQUEST * len(counts)
+        count_min = sum(min(options, default=0) for options in counts)
+        if count_min > DEVICES_MAX:
+            text = (
+                f"number of requested devices {count_min} exceeds the claim limit of {DEVICES_MAX}"
+            )
+            raise ClaimAllocationError(f"claim {claim.label}: {text}")
+        count_max = sum(max(options, default=0) for options in counts)
+        return min(count_max, DEVICES_MAX) + LEVELS_PER_REQUEST * len(counts)
 
-    def _count(self, claim: PreparedClaim, wanted: RequestAlternative) -> int:
-        if wanted.request.mode != ALL:
-            return wanted.request.count
-        found: list[PoolDevice] = []
+    def _count(self, claim: PreparedClaim, alternative: RequestAlternative) -> int:
+        if alternative.request.mode != ALL:
+            return alternative.request.count
+        devices: list[PoolDevice] = []
         for view in self._views:
-            _require_complete(view, claim, wanted)
+            _require_complete(view, claim, alternative)
             for candidate, is_reachable in view.devices:
-                if self._selects(claim, wanted, candidate, is_reachable=is_reachable) and (
-                    capacity.consumption(candidate.device, wanted.capacity) is not None
+                if self._selects(claim, alternative, candidate, is_reachable=is_reachable) and (
+                    capacity.consumption(candidate.device, alternative.capacity) is not None
                 ):
-                    found.append(candidate)
-        self._all[id(wanted)] = found
-        return len(found)
+                    devices.append(candidate)
+        self._all[id(alternative)] = devices
+        return len(devices)
 
     # Search
 
-    def _claim(self, index: int) -> bool:
-        return index == len(self._claims) or self._request(index, 0)
+    def _allocate_claim(self, index: int) -> bool:
+        return index == len(self._claims) or self._allocate_request(index, 0)
 
-    def _request(self, claim: int, index: int) -> bool:
+    def _allocate_request(self, claim: int, index: int) -> bool:
         requests = self._claims[claim].requests
         if index == len(requests):
-            return self._claim(claim + 1)
-        if any(self._form(claim, index, wanted) for wanted in requests[index]):
+            return self._allocate_claim(claim + 1)
+        if any(
+            self._allocate_alternative(claim, index, alternative) for alternative in requests[index]
+        ):
             return True
-        self._is_hopeless |= all(self._is_impossible(claim, each) for each in requests[index])
+        self._is_unsatisfiable |= all(
+            self._is_impossible(claim, option) for option in requests[index]
+        )
         return False
 
-    def _is_impossible(self, claim: int, wanted: RequestAlternative) -> bool:
+    def _is_impossible(self, claim: int, alternative: RequestAlternative) -> bool:
         """Return whether the request is known to fail regardless of other choices."""
-        cached = self._impossible.get(id(wanted))
+        cached = self._impossible.get(id(alternative))
         if cached is None:
-            cached = self._impossible[id(wanted)] = self._has_too_few(claim, wanted)
+            cached = self._impossible[id(alternative)] = self._has_too_few(claim, alternative)
         return cached
 
-    def _has_too_few(self, claim: int, wanted: RequestAlternative) -> bool:
-        if wanted.request.mode == ALL:
-            return not self._all[id(wanted)]
+    def _has_too_few(self, claim: int, alternative: RequestAlternative) -> bool:
+        if alternative.request.mode == ALL:
+            return not self._all[id(alternative)]
         prepared = self._claims[claim]
-        open_to = (each for each in self._open if self._choices.is_open_to(wanted, each[0]))
+        available = (
+            entry for entry in self._candidates if self._state.is_available(alternative, entry[0])
+        )
         try:
             count = sum(
-                self._selects(prepared, wanted, each, is_reachable=on) for each, on in open_to
+                self._selects(prepared, alternative, device, is_reachable=is_reachable)
+                for device, is_reachable in available
             )
         except ClaimAllocationError:
             # The search may find a solution before it gets to that device.
             return False
-        return count < wanted.request.count
+        return count < alternative.request.count
 
-    def _form(self, claim: int, index: int, wanted: RequestAlternative) -> bool:
-        def go_on() -> bool:
-            return self._request(claim, index + 1)
+    def _allocate_alternative(
+        self, claim: int, index: int, alternative: RequestAlternative
+    ) -> bool:
+        def proceed() -> bool:
+            return self._allocate_request(claim, index + 1)
 
-        if wanted.request.mode == ALL:
-            devices = self._all[id(wanted)]
-            return bool(devices) and self._take_all(claim, wanted, devices, go_on)
-        return self._take_some(claim, wanted, 0, wanted.request.count, go_on)
+        if alternative.request.mode == ALL:
+            devices = self._all[id(alternative)]
+            return bool(devices) and self._take_all(claim, alternative, devices, proceed)
+        return self._take_some(claim, alternative, 0, alternative.request.count, proceed)
 
     def _take_all(
-        self, claim: int, wanted: RequestAlternative, devices: Sequence[PoolDevice], proceed: _Next
+        self,
+        claim: int,
+        alternative: RequestAlternative,
+        devices: Sequence[PoolDevice],
+        proceed: _Next,
     ) -> bool:
         if not devices:
             return proceed()
         first, rest = devices[0], devices[1:]
-        choices = self._choices
-        if not self._has_place(claim, len(devices)) or not choices.is_free(claim, wanted, first):
+        state = self._state
+        if not self._fits_claim_limit(claim, len(devices)) or not state.is_free(
+            claim, alternative, first
+        ):
             return False
-        if not choices.take(claim, wanted, first, must=True):
+        if not state.take(claim, alternative, first, is_required=True):
             return False
-        if self._take_all(claim, wanted, rest, proceed):
+        if self._take_all(claim, alternative, rest, proceed):
             return True
-        choices.give_back(claim)
+        state.undo(claim)
         return False
 
     def _take_some(
-        self, claim: int, wanted: RequestAlternative, start: int, missing: int, proceed: _Next
+        self, claim: int, alternative: RequestAlternative, start: int, missing: int, proceed: _Next
     ) -> bool:
         """Choose `missing` devices, starting at index `start`."""
         if not missing:
             return proceed()
-        if not self._has_place(claim, missing):
+        if not self._fits_claim_limit(claim, missing):
             return False
         self.has_met_invalid_pool |= self._has_invalid_pool
-        left = self._left(wanted, start)
-        for index in range(start, len(self._open)):
-            candidate, is_reachable = self._open[index]
-            is_enough = left >= missing
-            left -= self._selected.get((id(wanted), candidate.id), True)
+        remaining = self._remaining(alternative, start)
+        for index in range(start, len(self._candidates)):
+            candidate, is_reachable = self._candidates[index]
+            is_enough = remaining >= missing
+            remaining -= self._selected.get((id(alternative), candidate.id), True)
             # Evaluate selectors even on pruned branches, because they may raise an error.
-            if not self._may_take(claim, wanted, candidate, is_reachable=is_reachable):
+            if not self._may_take(claim, alternative, candidate, is_reachable=is_reachable):
                 continue
-            if self._is_hopeless or not is_enough:
+            if self._is_unsatisfiable or not is_enough:
                 continue
-            if not self._choices.take(claim, wanted, candidate, must=False):
+            if not self._state.take(claim, alternative, candidate, is_required=False):
                 continue
-            if self._take_some(claim, wanted, index + 1, missing - 1, proceed):
+            if self._take_some(claim, alternative, index + 1, missing - 1, proceed):
                 return True
-            self._choices.give_back(claim)
+            self._state.undo(claim)
         return False
 
-    def _left(self, wanted: RequestAlternative, start: int) -> int:
+    def _remaining(self, alternative: RequestAlternative, start: int) -> int:
         """Count the devices from `start` on that are not known to mismatch."""
         cached = self._selected
-        return sum(cached.get((id(wanted), each.id), True) for each, _ in self._open[start:])
+        return sum(
+            cached.get((id(alternative), device.id), True) for device, _ in self._candidates[start:]
+        )
 
-    def _has_place(self, claim: int, count: int) -> bool:
+    def _fits_claim_limit(self, claim: int, count: int) -> bool:
         self._steps += 1
         if self._steps > STEPS_MAX:
-            raise SearchLimitError(TOO_LONG)
-        return len(self._choices.by_claim[claim]) + count <= DEVICES_MAX
+            raise SearchLimitError(TIMED_OUT)
+        return len(self._state.by_claim[claim]) + count <= DEVICES_MAX
 
     def _may_take(
-        self, claim: int, wanted: RequestAlternative, candidate: PoolDevice, *, is_reachable: bool
+        self,
+        claim: int,
+        alternative: RequestAlternative,
+        candidate: PoolDevice,
+        *,
+        is_reachable: bool,
     ) -> bool:
-        return self._choices.is_free(claim, wanted, candidate) and self._selects(
-            self._claims[claim], wanted, candidate, is_reachable=is_reachable
+        return self._state.is_free(claim, alternative, candidate) and self._selects(
+            self._claims[claim], alternative, candidate, is_reachable=is_reachable
         )
 
     def _selects(
         self,
         claim: PreparedClaim,
-        wanted: RequestAlternative,
+        alternative: RequestAlternative,
         candidate: PoolDevice,
         *,
         is_reachable: bool,
     ) -> bool:
-        key = (id(wanted), candidate.id)
+        key = (id(alternative), candidate.id)
         cached = self._selected.get(key)
         if cached is None:
-            name, own = f"class {wanted.device_class.name}", f"claim {claim.text}"
-            selects = self._matching.selects
+            class_label, claim_label = (
+                f"class {alternative.device_class.name}",
+                f"claim {claim.label}",
+            )
+            selects = self._selector_cache.selects
             cached = self._selected[key] = (
-                selects(wanted.device_class.selectors, candidate, whose=name)
-                and selects(wanted.request.selectors, candidate, whose=own)
+                selects(alternative.device_class.selectors, candidate, owner=class_label)
+                and selects(alternative.request.selectors, candidate, owner=claim_label)
                 and is_reachable
             )
         return cached
 
 
-def _require_complete(view: PoolView, claim: PreparedClaim, wanted: RequestAlternative) -> None:
+def _require_complete(
+    view: PoolView, claim: PreparedClaim, alternative: RequestAlternative
+) -> None:
     """Raise if an `All` request meets an incomplete or invalid pool."""
     pool = view.pool
-    if pool.is_incomplete or pool.fault:
+    if pool.is_incomplete or pool.error:
         state = "currently being updated" if pool.is_incomplete else "currently invalid"
-        what = f"asks for all devices, but resource pool {pool.name.text} is {state}"
-        raise ClaimAllocationError(f"claim {claim.text}, request {wanted.last_name}: {what}")
+        problem = f"asks for all devices, but resource pool {pool.name.text} is {state}"
+        raise ClaimAllocationError(
+            f"claim {claim.label}, request {alternative.last_name}: {problem}"
+        )

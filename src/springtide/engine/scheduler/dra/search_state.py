@@ -24,22 +24,22 @@ TypedValue = tuple[type, AttributeValue]
 class PoolCounters:
     """The remainder of a pool's shared counters (partitionable devices), in nano units."""
 
-    __slots__ = ("_is_overdrawn", "_left")
+    __slots__ = ("_is_overdrawn", "_remaining")
 
     def __init__(self, pool: ResourcePool, use: DevicePoolUsage) -> None:
-        self._left = {name: dict(counters) for name, counters in pool.counters.items()}
+        self._remaining = {name: dict(counters) for name, counters in pool.counters.items()}
         in_use = use.in_use
         for candidate in pool.candidates:
             if candidate.device.name in in_use:
                 self.take(candidate)
         self._is_overdrawn = any(
-            amount < 0 for counters in self._left.values() for amount in counters.values()
+            amount < 0 for counters in self._remaining.values() for amount in counters.values()
         )
 
-    def allow(self, candidate: PoolDevice) -> bool:
+    def covers(self, candidate: PoolDevice) -> bool:
         """Return whether the counters cover a device. An overdrawn pool covers none."""
         return not self._is_overdrawn and all(
-            self._left[use.name].get(counter, 0) >= amount.nano
+            self._remaining[use.name].get(counter, 0) >= amount.nano
             for use in candidate.device.consumes
             for counter, amount in use.counters
         )
@@ -47,9 +47,9 @@ class PoolCounters:
     def take(self, candidate: PoolDevice, *, sign: int = 1) -> None:
         """Consume a device's counters, or release them with `sign=-1`."""
         for use in candidate.device.consumes:
-            left = self._left.setdefault(use.name, {})
+            remaining = self._remaining.setdefault(use.name, {})
             for counter, amount in use.counters:
-                left[counter] = left.get(counter, 0) - sign * amount.nano
+                remaining[counter] = remaining.get(counter, 0) - sign * amount.nano
 
 
 class ConstraintTracker:
@@ -66,9 +66,9 @@ class ConstraintTracker:
 
     def add(self, request: str, candidate: PoolDevice) -> bool:
         """Try to add a device for a request (`name` or `name/alternative`)."""
-        if not self._concerns(request):
+        if not self._applies_to(request):
             return True
-        value = candidate.facts.attributes.get(self._constraint.attribute)
+        value = candidate.properties.attributes.get(self._constraint.attribute)
         if value is None:
             return False
         typed = (type(value), value)
@@ -79,21 +79,21 @@ class ConstraintTracker:
 
     def remove(self, request: str) -> None:
         """Remove the last device added."""
-        if self._concerns(request):
+        if self._applies_to(request):
             self._values.pop()
 
-    def _concerns(self, request: str) -> bool:
+    def _applies_to(self, request: str) -> bool:
         names = self._constraint.requests
         return not names or request in names or request.partition("/")[0] in names
 
 
 def add_to_constraints(
-    watches: Sequence[ConstraintTracker], request: str, candidate: PoolDevice
+    trackers: Sequence[ConstraintTracker], request: str, candidate: PoolDevice
 ) -> bool:
     """Add a device to all constraints, or to none if it violates one."""
-    for index, tracker in enumerate(watches):
+    for index, tracker in enumerate(trackers):
         if not tracker.add(request, candidate):
-            for earlier in watches[:index]:
+            for earlier in trackers[:index]:
                 earlier.remove(request)
             return False
     return True
@@ -102,7 +102,7 @@ def add_to_constraints(
 class ChosenDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """A device chosen for a request. `consumed` is None unless it is shared."""
 
-    wanted: RequestAlternative
+    alternative: RequestAlternative
     candidate: PoolDevice
     consumed: capacity.CapacityAmounts | None = None
 
@@ -121,84 +121,89 @@ class SearchState:
         self._use = {name: usage(name) for name in self._pools}
         self._in_use = {name: use.in_use for name, use in self._use.items()}
         self._counters: dict[PoolName, PoolCounters] = {}
-        self._watches = [
-            [ConstraintTracker(each) for each in claim.constraints] for claim in claims
+        self._trackers = [
+            [ConstraintTracker(constraint) for constraint in claim.constraints] for claim in claims
         ]
         self._users: dict[DeviceId, list[int]] = {}
         self.by_claim: list[list[ChosenDevice]] = [[] for _ in claims]
 
-    def is_free(self, claim: int, wanted: RequestAlternative, candidate: PoolDevice) -> bool:
+    def is_free(self, claim: int, alternative: RequestAlternative, candidate: PoolDevice) -> bool:
         """Return whether the device is still available to this request."""
         users = self._users.get(candidate.id, ())
-        if wanted.request.admin_access:
+        if alternative.request.admin_access:
             return claim not in users
         if candidate.device.allows_multiple:
             return not any(
-                each.candidate is candidate and each.wanted is wanted
-                for each in self.by_claim[claim]
+                chosen.candidate is candidate and chosen.alternative is alternative
+                for chosen in self.by_claim[claim]
             )
-        return not users and self.is_open_to(wanted, candidate)
+        return not users and self.is_available(alternative, candidate)
 
-    def is_open_to(self, wanted: RequestAlternative, candidate: PoolDevice) -> bool:
+    def is_available(self, alternative: RequestAlternative, candidate: PoolDevice) -> bool:
         """Return whether the device is available, ignoring this search's choices."""
-        may_share = wanted.request.admin_access or candidate.device.allows_multiple
+        may_share = alternative.request.admin_access or candidate.device.allows_multiple
         return may_share or candidate.device.name not in self._in_use[candidate.pool]
 
     def take(
-        self, claim: int, wanted: RequestAlternative, candidate: PoolDevice, *, must: bool
+        self,
+        claim: int,
+        alternative: RequestAlternative,
+        candidate: PoolDevice,
+        *,
+        is_required: bool,
     ) -> bool:
-        """Try to choose a device. With `must`, a violated constraint raises an error."""
-        amounts = self._amounts(wanted, candidate)
-        if amounts is None or not self._counters_of(candidate).allow(candidate):
+        """Try to choose a device. If it `is_required`, a violated constraint raises an error."""
+        amounts = self._amounts(alternative, candidate)
+        if amounts is None or not self._counters_of(candidate).covers(candidate):
             return False
-        if first_untolerated(candidate.device.taints, wanted.request.tolerations) is not None:
+        if first_untolerated(candidate.device.taints, alternative.request.tolerations) is not None:
             return False
-        if not add_to_constraints(self._watches[claim], wanted.name, candidate):
-            if must:
-                raise _constraint_error(self._claims[claim], wanted, candidate)
+        if not add_to_constraints(self._trackers[claim], alternative.name, candidate):
+            if is_required:
+                raise _constraint_error(self._claims[claim], alternative, candidate)
             return False
         self._counters_of(candidate).take(candidate)
         self._users.setdefault(candidate.id, []).append(claim)
         is_shared = candidate.device.allows_multiple
         consumed = amounts if is_shared else None
         self.by_claim[claim].append(
-            ChosenDevice(wanted=wanted, candidate=candidate, consumed=consumed)
+            ChosenDevice(alternative=alternative, candidate=candidate, consumed=consumed)
         )
         return True
 
-    def give_back(self, claim: int) -> None:
+    def undo(self, claim: int) -> None:
         """Undo the last choice for a claim."""
         chosen = self.by_claim[claim].pop()
         self._users[chosen.candidate.id].pop()
         self._counters_of(chosen.candidate).take(chosen.candidate, sign=-1)
-        for tracker in self._watches[claim]:
-            tracker.remove(chosen.wanted.name)
+        for tracker in self._trackers[claim]:
+            tracker.remove(chosen.alternative.name)
 
     def _amounts(
-        self, wanted: RequestAlternative, candidate: PoolDevice
+        self, alternative: RequestAlternative, candidate: PoolDevice
     ) -> capacity.CapacityAmounts | None:
         """Return what the request consumes, None if there is not enough."""
-        amounts = capacity.consumption(candidate.device, wanted.capacity)
+        amounts = capacity.consumption(candidate.device, alternative.capacity)
         if amounts is None or not candidate.device.allows_multiple:
             return amounts
-        used = dict(self._use[candidate.pool].consumed_of(candidate.device.name))
-        for chosen in (each for claim in self.by_claim for each in claim):
+        used = dict(self._use[candidate.pool].consumed_capacity(candidate.device.name))
+        for chosen in (choice for claim in self.by_claim for choice in claim):
             if chosen.candidate is candidate and chosen.consumed is not None:
                 for name, amount in chosen.consumed.items():
                     used[name] = used.get(name, 0) + amount
         return amounts if capacity.has_capacity(candidate.device, amounts, used) else None
 
     def _counters_of(self, candidate: PoolDevice) -> PoolCounters:
-        known = self._counters.get(candidate.pool)
-        if known is None:
+        counters = self._counters.get(candidate.pool)
+        if counters is None:
             pool, use = self._pools[candidate.pool], self._use[candidate.pool]
-            known = self._counters[candidate.pool] = PoolCounters(pool, use)
-        return known
+            counters = self._counters[candidate.pool] = PoolCounters(pool, use)
+        return counters
 
 
 def _constraint_error(
-    claim: PreparedClaim, wanted: RequestAlternative, candidate: PoolDevice
+    claim: PreparedClaim, alternative: RequestAlternative, candidate: PoolDevice
 ) -> ClaimAllocationError:
-    where = f"claim {claim.text}, request {wanted.last_name}"
-    why = "because a claim constraint would not be satisfied"
-    return ClaimAllocationError(f"{where}: cannot add device {candidate.text} {why}")
+    where = f"claim {claim.label}, request {alternative.last_name}"
+    reason = "because a claim constraint would not be satisfied"
+    return ClaimAllocationError(f"{where}: cannot add device {candidate.text} {reason}")

@@ -58,19 +58,19 @@ def referenced_names(expression: str) -> frozenset[str] | None:
     if tokens is None:
         return None
     padded = [_END, _END, _END, *tokens, _END, _END, _END, _END]
-    places = range(3, len(padded) - 4)
-    if not all(_is_plain(padded, index) for index in places):
+    positions = range(3, len(padded) - 4)
+    if not all(_is_plain(padded, index) for index in positions):
         return None
     return frozenset(
         lexeme.strip("\"'") for lexeme in tokens if lexeme[0].isalpha() or lexeme[0] in "_\"'"
     )
 
 
-def referenced_attributes(device: SliceDevice, words: frozenset[str] | None) -> Attributes:
-    """Return the device attributes named in `words`, or all of them for None."""
-    if words is None:
+def referenced_attributes(device: SliceDevice, names: frozenset[str] | None) -> Attributes:
+    """Return the device attributes with these names, or all of them for None."""
+    if names is None:
         return device.attributes
-    return tuple([pair for pair in device.attributes if pair[0].rpartition("/")[2] in words])
+    return tuple([pair for pair in device.attributes if pair[0].rpartition("/")[2] in names])
 
 
 def _tokenize(expression: str) -> list[str] | None:

@@ -34,33 +34,35 @@ class SelectorCache:
 
     def __init__(self, selectors: DeviceSelectors) -> None:
         self._selectors = selectors
-        self._answers: dict[tuple[str, DeviceKey], bool | DeviceSelectorError] = {}
+        self._results: dict[tuple[str, DeviceKey], bool | DeviceSelectorError] = {}
 
-    def selects(self, expressions: tuple[str, ...], candidate: PoolDevice, *, whose: str) -> bool:
+    def selects(self, expressions: tuple[str, ...], candidate: PoolDevice, *, owner: str) -> bool:
         """Return whether all expressions match, or raise `ClaimAllocationError`."""
         for index, expression in enumerate(expressions):
-            result = self._answer(expression, candidate)
+            result = self._result(expression, candidate)
             if isinstance(result, DeviceSelectorError):
-                where = f"{whose}: selector #{index}"
+                where = f"{owner}: selector #{index}"
                 raise ClaimAllocationError(f"{where} on device {candidate.text}: {result}")
             if not result:
                 return False
         return True
 
-    def _answer(self, expression: str, candidate: PoolDevice) -> bool | DeviceSelectorError:
+    def _result(self, expression: str, candidate: PoolDevice) -> bool | DeviceSelectorError:
         device = candidate.device
         attributes = referenced_attributes(device, referenced_names(expression))
-        seen = (candidate.id[0], attributes, device.capacity, device.allows_multiple)
-        cached = self._answers.get((expression, seen))
+        device_key = (candidate.id[0], attributes, device.capacity, device.allows_multiple)
+        cached = self._results.get((expression, device_key))
         if cached is None:
-            cached = self._evaluate(expression, candidate.facts)
-            if len(self._answers) >= RESULTS_MAX:
-                self._answers.clear()
-            self._answers[expression, seen] = cached
+            cached = self._evaluate(expression, candidate.properties)
+            if len(self._results) >= RESULTS_MAX:
+                self._results.clear()
+            self._results[expression, device_key] = cached
         return cached
 
-    def _evaluate(self, expression: str, facts: DeviceProperties) -> bool | DeviceSelectorError:
+    def _evaluate(
+        self, expression: str, properties: DeviceProperties
+    ) -> bool | DeviceSelectorError:
         try:
-            return self._selectors.matches(expression, facts)
+            return self._selectors.matches(expression, properties)
         except DeviceSelectorError as error:
             return error

@@ -37,53 +37,53 @@ class UnallocatedClaim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
     key: str
     content: ClaimContent
-    wanted: PreparedClaim
+    prepared: PreparedClaim
 
 
 class ClaimsCheck:
     """Evaluates one pod's ResourceClaims.
 
-    `reused` has the claims allocated by earlier placements. `placed` has the node selectors of
+    `reused` has the claims allocated by earlier placements. `node_terms` has the node selectors of
     allocated claims.
     """
 
     def __init__(
         self,
         allocator: ClaimAllocator,
-        ask: PodInfo,
+        info: PodInfo,
         *,
-        waiting: Sequence[UnallocatedClaim],
+        unallocated: Sequence[UnallocatedClaim],
         reused: tuple[HeldClaim, ...],
-        placed: Sequence[tuple[str, tuple[NodeSelectorTerm, ...]]],
+        node_terms: Sequence[tuple[str, tuple[NodeSelectorTerm, ...]]],
         extended: frozenset[str],
     ) -> None:
         self._allocator = allocator
-        self._spec = ask.spec
-        self._keys = [each.key for each in waiting]
-        self._contents = tuple(each.content for each in waiting)
-        self._wanted = tuple(each.wanted for each in waiting)
+        self._spec = info.spec
+        self._keys = [claim.key for claim in unallocated]
+        self._contents = tuple(claim.content for claim in unallocated)
+        self._prepared = tuple(claim.prepared for claim in unallocated)
         self._reused = reused
-        self._placed = placed
+        self._node_terms = node_terms
         self._extended = extended
-        self._answers: Interner[ClaimsResult] = Interner((ALLOCATABLE,))
+        self._results: Interner[ClaimsResult] = Interner((ALLOCATABLE,))
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         usage = self._usage(ledger)
         rows = selected.rows.tolist()
         detail = np.array(
-            [self._answers.code(self._answer(ledger, row, usage)) for row in rows], np.uint64
+            [self._results.code(self._result(ledger, row, usage)) for row in rows], np.uint64
         )
         rejected = detail > 0
         if not rejected.any():
             return None
-        return PluginResult(refused=rejected, unresolvable=rejected, detail=detail)
+        return PluginResult(rejected=rejected, unresolvable=rejected, detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
-        return (self._answers.values[detail].reason,)
+        return (self._results.values[detail].reason,)
 
-    def is_fault(self, detail: int) -> bool:
+    def is_error(self, detail: int) -> bool:
         """Return whether a detail code is an error, which aborts the attempt."""
-        return self._answers.values[detail].is_fault
+        return self._results.values[detail].is_error
 
     def scores(self, ledger: Ledger, rows: Iterable[int]) -> list[int]:
         """Return the raw scores of feasible rows."""
@@ -93,18 +93,20 @@ class ClaimsCheck:
     def unavailable(self, ledger: Ledger, rows: Iterable[int]) -> frozenset[str]:
         """Return the allocated claims that make any of these rows infeasible."""
         usage = self._usage(ledger)
-        rejecting = (row for row in rows if self._answer(ledger, row, usage) is NOT_ON_NODE)
+        rejecting = (row for row in rows if self._result(ledger, row, usage) is NOT_ON_NODE)
         return frozenset(key for row in rejecting for key in self._unavailable_at(ledger, row))
 
     def allocate(self, ledger: Ledger, row: int) -> tuple[HeldClaim, ...] | None:
         """Return the claim allocations on a row, or None if allocation fails."""
-        offer = self._offer(ledger, row)
-        found = self._evaluator(ledger, row).found(offer, self._usage(ledger))
-        if found is None:
+        pools = self._pools(ledger, row)
+        solution = self._evaluator(ledger, row).allocate(pools, self._usage(ledger))
+        if solution is None:
             return None
-        allocated = claim_allocations(found, node=ledger.names[row])
+        allocated = claim_allocations(solution, node=ledger.names[row])
         keys = [*self._keys, *([""] * (len(allocated) - len(self._keys)))]
-        fresh = (HeldClaim(key, each) for key, each in zip(keys, allocated, strict=True))
+        fresh = (
+            HeldClaim(key, allocation) for key, allocation in zip(keys, allocated, strict=True)
+        )
         return (*self._reused, *fresh)
 
     def shortfall(self, ledger: Ledger, row: int) -> str:
@@ -112,9 +114,9 @@ class ClaimsCheck:
         usage = self._usage(ledger)
         if self._search(ledger, row, usage).reason != CANNOT_ALLOCATE:
             return ""
-        return self._evaluator(ledger, row).shortfall(self._offer(ledger, row), usage)
+        return self._evaluator(ledger, row).shortfall(self._pools(ledger, row), usage)
 
-    def _answer(self, ledger: Ledger, row: int, usage: UsageOf) -> ClaimsResult:
+    def _result(self, ledger: Ledger, row: int, usage: UsageOf) -> ClaimsResult:
         result = self._search(ledger, row, usage)
         if result.reason:
             return result
@@ -123,27 +125,29 @@ class ClaimsCheck:
         return replace(result, score=0) if result.score else result
 
     def _search(self, ledger: Ledger, row: int, usage: UsageOf) -> ClaimsResult:
-        return self._evaluator(ledger, row).answer(self._offer(ledger, row), usage)
+        return self._evaluator(ledger, row).evaluate(self._pools(ledger, row), usage)
 
     def _unavailable_at(self, ledger: Ledger, row: int) -> list[str]:
         """Return the claims whose devices the row's node cannot use."""
         labels, name = ledger.nodes[row].labels, ledger.names[row]
         return [
-            key for key, terms in self._placed if not any_term_matches(terms, labels, name=name)
+            key for key, terms in self._node_terms if not any_term_matches(terms, labels, name=name)
         ]
 
     def _evaluator(self, ledger: Ledger, row: int) -> ClaimsEvaluator:
-        own = frozenset(name for name in self._extended if not _offers(ledger, row, name))
-        return self._allocator.judge(self._wanted, self._contents, extended=own, spec=self._spec)
+        implicit = frozenset(name for name in self._extended if not _advertises(ledger, row, name))
+        return self._allocator.evaluator(
+            self._prepared, self._contents, extended=implicit, spec=self._spec
+        )
 
-    def _offer(self, ledger: Ledger, row: int) -> NodePools:
-        return self._allocator.supply.offer(ledger.nodes[row], ledger.names[row])
+    def _pools(self, ledger: Ledger, row: int) -> NodePools:
+        return self._allocator.pool_index.for_node(ledger.nodes[row], ledger.names[row])
 
     def _usage(self, ledger: Ledger) -> UsageOf:
         return self._allocator.usage(ledger.held_claims.usage)
 
 
-def _offers(ledger: Ledger, row: int, resource: str) -> bool:
+def _advertises(ledger: Ledger, row: int, resource: str) -> bool:
     """Return whether the node advertises an extended resource."""
-    index = ledger.resources.known(resource)
+    index = ledger.resources.find(resource)
     return index is not None and bool(ledger.resources.allocatable[index][row])

@@ -25,44 +25,44 @@ Controller = LabelSelector | Mapping[str, str]
 class DefaultSelectors:
     """Caches default selectors. `schedulers` names the profiles with default constraints."""
 
-    def __init__(self, known: PodSelectors, schedulers: frozenset[str]) -> None:
-        self._known = known
+    def __init__(self, selectors: PodSelectors, schedulers: frozenset[str]) -> None:
+        self._selectors = selectors
         self._schedulers = schedulers
-        self._found: dict[tuple[object, ...], Selector | None] = {}
+        self._cache: dict[tuple[object, ...], Selector | None] = {}
 
     def of(self, pod: Pod) -> Selector | None:
         """Return the selector, None if the pod has constraints of its own or nothing selects it."""
         if pod.spec.scheduler_name not in self._schedulers or pod.spec.neighbours.spread:
             return None
         key = (pod.namespace, pod.owner, frozenset(pod.labels.items()))
-        if key not in self._found:
-            found = selector_of(pod, self._known)
-            self._found[key] = None if found.is_empty else found
-        return self._found[key]
+        if key not in self._cache:
+            selector = selector_of(pod, self._selectors)
+            self._cache[key] = None if selector.is_empty else selector
+        return self._cache[key]
 
 
-def selector_of(pod: Pod, known: PodSelectors) -> Selector:
+def selector_of(pod: Pod, selectors: PodSelectors) -> Selector:
     """Return the combined selector of the pod's Services and controller, possibly empty."""
-    services = known.services.get(pod.namespace, ())
-    return default_selector(pod.labels, services, controller=_controller(pod, known))
+    services = selectors.services.get(pod.namespace, ())
+    return default_selector(pod.labels, services, controller=_controller(pod, selectors))
 
 
-def _controller(pod: Pod, known: PodSelectors) -> Controller | None:
+def _controller(pod: Pod, selectors: PodSelectors) -> Controller | None:
     """Return the selector of the pod's controller, or None if it is unknown."""
     owner = pod.owner
     if owner is None:
         return None
-    found = known.controllers.get((owner.kind, pod.namespace, owner.name))
+    controller = selectors.controllers.get((owner.kind, pod.namespace, owner.name))
     suffix = f"-{pod.labels.get(HASH_LABEL, '')}"
-    if found is not None or owner.kind != "ReplicaSet" or not owner.name.endswith(suffix):
-        return found
+    if controller is not None or owner.kind != "ReplicaSet" or not owner.name.endswith(suffix):
+        return controller
     # Dumps often omit ReplicaSets. Their selector is the Deployment's plus the hash label.
     name = owner.name.removesuffix(suffix)
-    deployed = known.controllers.get(("Deployment", pod.namespace, name))
+    deployed = selectors.controllers.get(("Deployment", pod.namespace, name))
     if not isinstance(deployed, LabelSelector):
         return None
-    own = (HASH_LABEL, pod.labels.get(HASH_LABEL, ""))
-    return replace(deployed, match_labels=(*deployed.match_labels, own))
+    hash_label = (HASH_LABEL, pod.labels.get(HASH_LABEL, ""))
+    return replace(deployed, match_labels=(*deployed.match_labels, hash_label))
 
 
 def default_selector(

@@ -32,7 +32,7 @@ from springtide.model.storage import (
     VolumeClaim,
 )
 
-_NOTHING: Final = Quantity(nano=0)
+_ZERO: Final = Quantity(nano=0)
 _NO_ROW: Final = -1
 NONE: Final = -1
 
@@ -56,7 +56,7 @@ class _Provision(msgspec.Struct, frozen=True):
     """The nodes where provisioning is allowed, and those with enough capacity."""
 
     allowed: NodeMatcher
-    room: NodeMatcher
+    with_capacity: NodeMatcher
 
 
 class VolumeIndex:
@@ -73,7 +73,7 @@ class VolumeIndex:
                 key = f"{volume.claim.namespace}/{volume.claim.name}"
                 self._reserved.setdefault(key, []).append(volume)
 
-    def open_to(self, claim: VolumeClaim) -> Iterator[PersistentVolume]:
+    def available_to(self, claim: VolumeClaim) -> Iterator[PersistentVolume]:
         """Yield the volumes of the claim's class that are not reserved for another."""
         for volume in self._reserved.get(claim.key, ()):
             is_selected = volume.claim is not None and volume.claim.uid in {"", claim.uid}
@@ -86,84 +86,90 @@ class DelayedClaims:
     """The WaitForFirstConsumer claims of one pod."""
 
     def __init__(
-        self, claims: Sequence[VolumeClaim], shelf: VolumeIndex, columns: LabelColumns
+        self, claims: Sequence[VolumeClaim], volume_index: VolumeIndex, columns: LabelColumns
     ) -> None:
-        self._meant = [each for each in claims if each.selected_node is not None]
-        free = (each for each in claims if each.selected_node is None)
-        self._free = sorted(free, key=lambda claim: (claim.requested or _NOTHING).nano)
+        self._pinned = [claim for claim in claims if claim.selected_node is not None]
+        free = (claim for claim in claims if claim.selected_node is None)
+        self._free = sorted(free, key=lambda claim: (claim.requested or _ZERO).nano)
         self._volumes = [
-            candidate_volumes(each, shelf, earlier=self._free[:index].count(each))
-            for index, each in enumerate(self._free)
+            candidate_volumes(claim, volume_index, earlier=self._free[:index].count(claim))
+            for index, claim in enumerate(self._free)
         ]
-        self._provisions = {each.key: _provision(each, shelf.storage, columns) for each in claims}
+        self._provisions = {
+            claim.key: _provision(claim, volume_index.storage, columns) for claim in claims
+        }
         self._new_nodes = new_nodes(columns)
         self._columns = columns
-        wanted = [volume for volumes in self._volumes for volume in volumes]
-        distinct = {volume.name: volume for volume in wanted}
-        self._is_contested = len(distinct) < len(wanted)
-        self._reaches = (
+        candidates = [volume for volumes in self._volumes for volume in volumes]
+        distinct = {volume.name: volume for volume in candidates}
+        self._is_contested = len(distinct) < len(candidates)
+        self._matchers = (
             {name: _union([volume], columns) for name, volume in distinct.items()}
             if self._is_contested
             else {}
         )
         self._unions = [_union(volumes, columns) for volumes in self._volumes]
 
-    def judge(self, ledger: Ledger, selected: RowSelection) -> BindingFailures:
-        is_open = self._is_meant(ledger, selected.rows)
-        no_volume = ~is_open
-        no_space: Bool = np.zeros_like(is_open)
-        wants: list[tuple[VolumeClaim, Bool]] = [(claim, is_open) for claim in self._meant]
-        met = self._met(ledger, selected)
-        wants += [(claim, ~each) for claim, each in zip(self._free, met, strict=True)]
-        for claim, unmet in wants:
+    def evaluate(self, ledger: Ledger, selected: RowSelection) -> BindingFailures:
+        is_viable = self._matches_selected_node(ledger, selected.rows)
+        no_volume = ~is_viable
+        no_space: Bool = np.zeros_like(is_viable)
+        needs: list[tuple[VolumeClaim, Bool]] = [(claim, is_viable) for claim in self._pinned]
+        matched = self._has_volume(ledger, selected)
+        needs += [(claim, ~mask) for claim, mask in zip(self._free, matched, strict=True)]
+        for claim, unmet in needs:
             provision = self._provisions[claim.key]
-            wanting = unmet & is_open
+            needs_volume = unmet & is_viable
             if provision is None:
-                no_volume |= wanting
-                is_open = is_open & ~wanting
+                no_volume |= needs_volume
+                is_viable = is_viable & ~needs_volume
                 continue
             can_provision = provision.allowed.where(ledger, selected)
-            has_capacity = provision.room.where(ledger, selected)
+            has_capacity = provision.with_capacity.where(ledger, selected)
             has_capacity |= self._new_nodes.where(ledger, selected)
-            no_volume |= wanting & ~can_provision
-            no_space |= wanting & can_provision & ~has_capacity
-            is_open = is_open & ~(wanting & ~(can_provision & has_capacity))
+            no_volume |= needs_volume & ~can_provision
+            no_space |= needs_volume & can_provision & ~has_capacity
+            is_viable = is_viable & ~(needs_volume & ~(can_provision & has_capacity))
         return BindingFailures(no_volume, no_space)
 
     @property
     def claims(self) -> list[VolumeClaim]:
         """Return the claims in provisioning order."""
-        return [*self._meant, *self._free]
+        return [*self._pinned, *self._free]
 
-    def served(self, ledger: Ledger, selected: RowSelection) -> list[ClaimMatch]:
+    def match_volumes(self, ledger: Ledger, selected: RowSelection) -> list[ClaimMatch]:
         """Match volumes to the claims that have no selected node."""
         distinct = {volume.name: volume for volumes in self._volumes for volume in volumes}
-        reaches = self._reaches or {
+        matchers = self._matchers or {
             name: _union([volume], self._columns) for name, volume in distinct.items()
         }
-        masks = {name: each.where(ledger, selected) for name, each in reaches.items()}
+        masks = {name: matcher.where(ledger, selected) for name, matcher in matchers.items()}
         choose = _assign_contested if self._is_contested else _assign_first
         chosen = choose(self._volumes, masks, len(selected.rows))
-        return [ClaimMatch(*each) for each in zip(self._free, self._volumes, chosen, strict=True)]
+        return [
+            ClaimMatch(*fields) for fields in zip(self._free, self._volumes, chosen, strict=True)
+        ]
 
-    def _is_meant(self, ledger: Ledger, rows: Rows) -> Bool:
+    def _matches_selected_node(self, ledger: Ledger, rows: Rows) -> Bool:
         """Return which rows match the selected node of every claim that has one."""
         is_selected: Bool = np.ones(len(rows), np.bool_)
-        for claim in self._meant:
+        for claim in self._pinned:
             is_selected &= rows == ledger.rows.get(claim.selected_node or "", _NO_ROW)
         return is_selected
 
-    def _met(self, ledger: Ledger, selected: RowSelection) -> list[Bool]:
+    def _has_volume(self, ledger: Ledger, selected: RowSelection) -> list[Bool]:
         """Return, per claim without a selected node, the rows with a matching volume."""
         if not self._is_contested:
             return [union.where(ledger, selected) for union in self._unions]
-        return [each.chosen != NONE for each in self.served(ledger, selected)]
+        return [match.chosen != NONE for match in self.match_volumes(ledger, selected)]
 
 
 def _union(volumes: Sequence[PersistentVolume], columns: LabelColumns) -> NodeMatcher:
-    if any(each.node_terms is None for each in volumes):
+    if any(volume.node_terms is None for volume in volumes):
         return all_nodes(columns)
-    return accessible_nodes((term for each in volumes for term in each.node_terms or ()), columns)
+    return accessible_nodes(
+        (term for volume in volumes for term in volume.node_terms or ()), columns
+    )
 
 
 def _assign_first(
@@ -171,9 +177,9 @@ def _assign_first(
 ) -> list[Rows]:
     """Give each claim its first accessible volume; no candidate is shared."""
     chosen: list[Rows] = [np.full(count, NONE, np.intp) for _ in volumes]
-    for own_choice, own in zip(chosen, volumes, strict=True):
-        for position in reversed(range(len(own))):
-            own_choice[masks[own[position].name]] = position
+    for choice, candidates in zip(chosen, volumes, strict=True):
+        for position in reversed(range(len(candidates))):
+            choice[masks[candidates[position].name]] = position
     return chosen
 
 
@@ -184,34 +190,34 @@ def _assign_contested(
     chosen: list[Rows] = [np.full(count, NONE, np.intp) for _ in volumes]
     for index in range(count):
         taken: set[str] = set()
-        for own_choice, own in zip(chosen, volumes, strict=True):
-            open_to = (
-                (position, each.name)
-                for position, each in enumerate(own)
-                if each.name not in taken and masks[each.name][index]
+        for choice, candidates in zip(chosen, volumes, strict=True):
+            available = (
+                (position, volume.name)
+                for position, volume in enumerate(candidates)
+                if volume.name not in taken and masks[volume.name][index]
             )
-            position, name = next(open_to, (NONE, ""))
+            position, name = next(available, (NONE, ""))
             if position != NONE:
                 taken.add(name)
-                own_choice[index] = position
+                choice[index] = position
     return chosen
 
 
 def candidate_volumes(
-    claim: VolumeClaim, shelf: VolumeIndex, *, earlier: int = 0
+    claim: VolumeClaim, volume_index: VolumeIndex, *, earlier: int = 0
 ) -> tuple[PersistentVolume, ...]:
     """Return a claim's matching volumes on any node, smallest first.
 
     A volume reserved for the claim is the only candidate. As in kube-scheduler, a claim listed
     twice needs two volumes; `earlier` counts its previous occurrences.
     """
-    fitting = [volume for volume in shelf.open_to(claim) if volume.fits(claim)]
-    reserved = tuple(each for each in fitting if each.claim is not None)[earlier:]
+    fitting = [volume for volume in volume_index.available_to(claim) if volume.fits(claim)]
+    reserved = tuple(volume for volume in fitting if volume.claim is not None)[earlier:]
     if reserved:
         return reserved[:1]
-    unreserved = (each for each in fitting if each.claim is None)
-    free = (each for each in unreserved if each.phase == AVAILABLE and each.suits(claim))
-    return tuple(sorted(free, key=lambda volume: (volume.capacity or _NOTHING).nano))
+    unreserved = (volume for volume in fitting if volume.claim is None)
+    free = (volume for volume in unreserved if volume.phase == AVAILABLE and volume.matches(claim))
+    return tuple(sorted(free, key=lambda volume: (volume.capacity or _ZERO).nano))
 
 
 def _provision(
@@ -233,7 +239,9 @@ def _nodes_with_capacity(
     sufficient = sufficient_capacities(claim, storage_class, storage)
     if sufficient is None:
         return all_nodes(columns)
-    return selected_by((each.nodes for each in sufficient if each.nodes is not None), columns)
+    return selected_by(
+        (capacity.nodes for capacity in sufficient if capacity.nodes is not None), columns
+    )
 
 
 def sufficient_capacities(
@@ -243,12 +251,12 @@ def sufficient_capacities(
     driver = storage.drivers.get(storage_class.provisioner)
     if claim.requested is None or driver is None or not driver.reports_capacity:
         return None
-    wanted = claim.requested.value()
+    requested = claim.requested.value()
     return [
-        each
-        for each in storage.capacities
-        if each.class_name == storage_class.name
-        and each.nodes is not None
-        and (limit := each.volume_max or each.capacity) is not None
-        and limit.value() >= wanted
+        capacity
+        for capacity in storage.capacities
+        if capacity.class_name == storage_class.name
+        and capacity.nodes is not None
+        and (limit := capacity.volume_max or capacity.capacity) is not None
+        and limit.value() >= requested
     ]

@@ -36,7 +36,7 @@ class DynamicResources:
     """The DynamicResources filter plugin. It is skipped without DRA objects."""
 
     name = "DynamicResources"
-    reads = PluginScope.USAGE
+    scope = PluginScope.USAGE
 
     def __init__(
         self, objects: DraObjects | None = None, selectors: "DeviceSelectors | None" = None
@@ -56,30 +56,30 @@ class DynamicResources:
         return ClaimAllocator(self._objects, self._selectors)
 
     @property
-    def refusal(self) -> Rejection:
+    def rejection(self) -> Rejection:
         """Return the rejection for a node on which allocation fails."""
         return unresolvable_rejection(self.name, CANNOT_ALLOCATE)
 
     @property
     def has_shared_devices(self) -> bool:
         """Return whether any device is accessible from several nodes."""
-        return bool(self._objects and self._objects.slices and self._allocator.supply.shared)
+        return bool(self._objects and self._objects.slices and self._allocator.pool_index.shared)
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Resolve device classes; a missing claim or class rejects the pod."""
         if self._objects is None:
             return SKIPPED
-        resolved = ask.device_ask or NO_CLAIMS
-        extended = extended_names(ask.spec) & self.delegated
-        if resolved.fault:
-            return PreFilterReject(unresolvable_rejection(self.name, resolved.fault))
+        resolved = info.resolved_claims or NO_CLAIMS
+        extended = extended_names(info.spec) & self.delegated
+        if resolved.error:
+            return PreFilterReject(unresolvable_rejection(self.name, resolved.error))
         if not resolved.claims and not extended:
             return SKIPPED
-        return self._prepare_claims(ask, ledger, resolved.claims, extended)
+        return self._prepare_claims(info, ledger, resolved.claims, extended)
 
     def _prepare_claims(
         self,
-        ask: PodInfo,
+        info: PodInfo,
         ledger: Ledger,
         claims: Iterable[ResolvedClaim],
         extended: frozenset[str],
@@ -90,68 +90,68 @@ class DynamicResources:
         allocator = self._allocator
         allocations = [(claim, _allocation_of(claim, ledger)) for claim in claims]
         try:
-            waiting = [
+            unallocated = [
                 UnallocatedClaim(
                     key=claim.key,
                     content=claim.content,
-                    wanted=allocator.wanted(claim.content, text=claim.key or "of the pod"),
+                    prepared=allocator.prepare(claim.content, label=claim.key or "of the pod"),
                 )
-                for claim, found in allocations
-                if found is None
+                for claim, allocation in allocations
+                if allocation is None
             ]
         except UnknownDeviceClassError as error:
             return PreFilterReject(unresolvable_rejection(self.name, str(error)))
         check = ClaimsCheck(
             allocator,
-            ask,
-            waiting=waiting,
+            info,
+            unallocated=unallocated,
             reused=tuple(
-                HeldClaim(claim.key, found)
-                for claim, found in allocations
-                if found is not None and claim.allocation is None
+                HeldClaim(claim.key, allocation)
+                for claim, allocation in allocations
+                if allocation is not None and claim.allocation is None
             ),
-            placed=[
-                (claim.key, found.terms)
-                for claim, found in allocations
-                if found is not None and found.terms is not None
+            node_terms=[
+                (claim.key, allocation.terms)
+                for claim, allocation in allocations
+                if allocation is not None and allocation.terms is not None
             ],
             extended=extended,
         )
-        return PreFilterSuccess(check, elsewhere=self.elsewhere(ask, ledger))
+        return PreFilterSuccess(check, cross_node_state=self.cross_node_state(info, ledger))
 
-    def is_asked(self, ask: PodInfo) -> bool:
+    def needs_allocation(self, info: PodInfo) -> bool:
         """Return whether placing the pod requires a DRA allocation."""
-        if self._objects is None or (ask.device_ask is None and not self.delegated):
+        if self._objects is None or (info.resolved_claims is None and not self.delegated):
             return False
-        resolved = ask.device_ask or NO_CLAIMS
-        is_open = any(claim.allocation is None for claim in resolved.claims)
-        return is_open or not self.delegated.isdisjoint(extended_names(ask.spec))
+        resolved = info.resolved_claims or NO_CLAIMS
+        has_unallocated = any(claim.allocation is None for claim in resolved.claims)
+        return has_unallocated or not self.delegated.isdisjoint(extended_names(info.spec))
 
-    def elsewhere(self, ask: PodInfo, ledger: Ledger) -> Hashable:
+    def cross_node_state(self, info: PodInfo, ledger: Ledger) -> Hashable:
         """Return the cross-node state that results depend on: shared pools and claims."""
-        if self._objects is None or not self.reads_elsewhere(ask):
+        if self._objects is None or not self.reads_other_nodes(info):
             return None
-        resolved = ask.device_ask or NO_CLAIMS
-        open_claims = (claim for claim in resolved.claims if claim.key and claim.allocation is None)
+        resolved = info.resolved_claims or NO_CLAIMS
+        unallocated = (claim for claim in resolved.claims if claim.key and claim.allocation is None)
         usage = self._allocator.usage(ledger.held_claims.usage)
         return (
-            tuple(usage(pool.name) for pool in self._allocator.supply.shared),
-            tuple(ledger.held_claims.given(claim.key) for claim in open_claims),
+            tuple(usage(pool.name) for pool in self._allocator.pool_index.shared),
+            tuple(ledger.held_claims.allocation(claim.key) for claim in unallocated),
         )
 
-    def reads_elsewhere(self, ask: PodInfo) -> bool:
+    def reads_other_nodes(self, info: PodInfo) -> bool:
         """Return whether a placement on one node can change the pod's result on another.
 
         That happens if nodes share devices or pods share an unallocated claim.
         """
-        resolved = ask.device_ask or NO_CLAIMS
-        is_open = any(claim.key and claim.allocation is None for claim in resolved.claims)
-        return is_open or (self.has_shared_devices and self.is_asked(ask))
+        resolved = info.resolved_claims or NO_CLAIMS
+        has_unallocated = any(claim.key and claim.allocation is None for claim in resolved.claims)
+        return has_unallocated or (self.has_shared_devices and self.needs_allocation(info))
 
 
-def pre_enqueue(ask: PodInfo) -> Rejection | None:
+def pre_enqueue(info: PodInfo) -> Rejection | None:
     """Return the PreEnqueue rejection for a missing claim, or None."""
-    error = ask.device_ask.fault if ask.device_ask is not None else ""
+    error = info.resolved_claims.error if info.resolved_claims is not None else ""
     return unresolvable_rejection(DynamicResources.name, error) if error else None
 
 
@@ -161,12 +161,12 @@ def deallocation(uid: str, unavailable: Iterable[str], objects: DraObjects) -> s
     An inaccessible claim is deallocated unless it is reserved for another pod.
     """
     claims = (objects.claims[key] for key in unavailable)
-    users = (set(each.reserved_for) for each in claims if each.allocation is not None)
-    return DEALLOCATED if any(each <= {uid} for each in users) else ""
+    users = (set(claim.reserved_for) for claim in claims if claim.allocation is not None)
+    return DEALLOCATED if any(uids <= {uid} for uids in users) else ""
 
 
 def _allocation_of(claim: ResolvedClaim, ledger: Ledger) -> ClaimAllocation | None:
     """Return a claim's allocation, from the API or from an earlier placement."""
     if claim.allocation is not None or not claim.key:
         return claim.allocation
-    return ledger.held_claims.given(claim.key)
+    return ledger.held_claims.allocation(claim.key)

@@ -21,7 +21,7 @@ OUTSIDE: Final = 1
 """PreFilter rejected the pod or excluded this row."""
 FIRST_PLUGIN: Final = 2
 
-_ONLY: Final = np.uint64(1)
+_SINGLE_REASON: Final = np.uint64(1)
 """The detail bits of a plugin with a single reason."""
 
 _WORTH_GATHERING: Final = 0.25
@@ -59,12 +59,12 @@ def run_checks(groups: Sequence[Checks], ledger: Ledger, rows: Rows) -> FilterRe
     selected = select_rows(rows)
     for index, checks in enumerate(groups):
         if index and results is not None and _is_worth_gathering(results):
-            left = np.flatnonzero(results.rule == PASSES)
-            put_results(results, left, run_checks(groups[index:], ledger, rows[left]))
+            passing = np.flatnonzero(results.rule == PASSES)
+            put_results(results, passing, run_checks(groups[index:], ledger, rows[passing]))
             break
         for code, check in checks:
             result = check.evaluate(ledger, selected)
-            if result is None or not np.count_nonzero(result.refused):
+            if result is None or not np.count_nonzero(result.rejected):
                 continue
             if results is None:
                 results = _first(code, result)
@@ -74,39 +74,41 @@ def run_checks(groups: Sequence[Checks], ledger: Ledger, rows: Rows) -> FilterRe
 
 
 def _is_worth_gathering(results: FilterResults) -> bool:
-    left = np.count_nonzero(results.rule == PASSES)
-    return bool(left < len(results.rule) * _WORTH_GATHERING)
+    passing = np.count_nonzero(results.rule == PASSES)
+    return bool(passing < len(results.rule) * _WORTH_GATHERING)
 
 
-def mask_results(verdicts: FilterResults, mask: Bool) -> FilterResults:
+def mask_results(results: FilterResults, mask: Bool) -> FilterResults:
     return FilterResults(
-        rule=verdicts.rule[mask],
-        detail=verdicts.detail[mask],
-        unresolvable=verdicts.unresolvable[mask],
+        rule=results.rule[mask],
+        detail=results.detail[mask],
+        unresolvable=results.unresolvable[mask],
     )
 
 
-def put_results(verdicts: FilterResults, at: Rows, others: FilterResults) -> None:
+def put_results(results: FilterResults, at: Rows, others: FilterResults) -> None:
     """Overwrite the results at these indices."""
-    verdicts.rule[at] = others.rule
-    verdicts.detail[at] = others.detail
-    verdicts.unresolvable[at] = others.unresolvable
+    results.rule[at] = others.rule
+    results.detail[at] = others.detail
+    results.unresolvable[at] = others.unresolvable
 
 
 def _first(code: int, result: PluginResult) -> FilterResults:
     """Build results from the first plugin that rejects any row."""
-    count = len(result.refused)
+    count = len(result.rejected)
     return FilterResults(
-        rule=result.refused.view(np.uint8) * np.uint8(code),
+        rule=result.rejected.view(np.uint8) * np.uint8(code),
         detail=np.ones(count, np.uint64) if result.detail is None else result.detail.copy(),
-        unresolvable=result.refused & result.unresolvable,
+        unresolvable=result.rejected & result.unresolvable,
     )
 
 
 def _merge(results: FilterResults, code: int, result: PluginResult) -> None:
     """Record a plugin's rejections on the rows that have passed so far."""
-    rejected = result.refused & (results.rule == PASSES)
+    rejected = result.rejected & (results.rule == PASSES)
     # Adding a product takes a fifth of the time of assigning through a mask.
     np.add(results.rule, rejected.view(np.uint8) * np.uint8(code), out=results.rule)
-    np.copyto(results.detail, _ONLY if result.detail is None else result.detail, where=rejected)
+    np.copyto(
+        results.detail, _SINGLE_REASON if result.detail is None else result.detail, where=rejected
+    )
     np.logical_or(results.unresolvable, rejected & result.unresolvable, out=results.unresolvable)

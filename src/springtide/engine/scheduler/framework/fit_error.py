@@ -12,7 +12,7 @@ from springtide.model.rejection import Rejection
 
 def fit_error(
     total: int,
-    refusals: Iterable[tuple[Rejection, int]],
+    rejections: Iterable[tuple[Rejection, int]],
     prefilter_message: str = "",
     *,
     postfilter_message: str = "",
@@ -21,7 +21,7 @@ def fit_error(
 
     A `prefilter_message` replaces the counts.
     """
-    summary = prefilter_message or _histogram(refusals)
+    summary = prefilter_message or _histogram(rejections)
     parts = [f"0/{total} nodes are available:"]
     if summary:
         parts.append(f"{summary}.")

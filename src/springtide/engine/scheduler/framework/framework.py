@@ -1,6 +1,6 @@
 """Runs the filter plugins of a profile and keeps the first rejection of each row.
 
-`prepare` runs PreFilter, `evaluate` runs Filter, and `refusal` formats one row's result.
+`prepare` runs PreFilter, `evaluate` runs Filter, and `rejection` formats one row's result.
 """
 
 from collections.abc import Iterable, Sequence
@@ -104,7 +104,7 @@ class FrameworkConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Framework:
-    """The filter plugins (`rules`) of one scheduler profile, reusable across ledgers.
+    """The filter plugins of one scheduler profile, reusable across ledgers.
 
     PersistentVolumeClaims are ignored without `storage`, and ResourceClaims without `devices` and
     `selectors`.
@@ -123,11 +123,11 @@ class Framework:
         self._disabled = config.disabled
         self._unprepared: frozenset[str] = frozenset()
         self.devices = devices
-        self.device_rule = DynamicResources(devices, selectors)
+        self.dra_plugin = DynamicResources(devices, selectors)
         self._fit = NodeResourcesFit(
-            config.ignored_resources, config.ignored_groups, self.device_rule.delegated
+            config.ignored_resources, config.ignored_groups, self.dra_plugin.delegated
         )
-        self.rules: tuple[FilterPlugin, ...] = (
+        self.plugins: tuple[FilterPlugin, ...] = (
             NodeName(),
             NodeUnschedulable(),
             TaintToleration(),
@@ -140,135 +140,141 @@ class Framework:
             VolumeZone(storage),
             PodTopologySpread(config.default_spread),
             InterPodAffinity(),
-            self.device_rule,
+            self.dra_plugin,
             NodeDeclaredFeatures(),
         )
         """In kube-scheduler's order. A plugin's code is its index plus `FIRST_PLUGIN`."""
         self._configure(config)
-        self._first_usage_code = FIRST_PLUGIN + _leading_static(self.rules)
-        self._cluster_rules = _cluster_scoped(self.rules)
-        self._cluster_codes = frozenset(code for code, _ in self._cluster_rules)
+        self._first_usage_code = FIRST_PLUGIN + _leading_static(self.plugins)
+        self._cluster_plugins = _cluster_scoped(self.plugins)
+        self._cluster_codes = frozenset(code for code, _ in self._cluster_plugins)
 
     def _configure(self, config: FrameworkConfig) -> None:
         """Order and disable plugins as the profile specifies."""
         if config.filters is not None:
             order = {name: index for index, name in enumerate(config.filters)}
             last = len(order)
-            self.rules = tuple(sorted(self.rules, key=lambda rule: order.get(rule.name, last)))
-            self._disabled |= {plugin.name for plugin in self.rules if plugin.name not in order}
+            self.plugins = tuple(
+                sorted(self.plugins, key=lambda plugin: order.get(plugin.name, last))
+            )
+            self._disabled |= {plugin.name for plugin in self.plugins if plugin.name not in order}
         if config.pre_filters is not None:
-            names = {plugin.name for plugin in self.rules}
+            names = {plugin.name for plugin in self.plugins}
             self._unprepared = frozenset(names - config.pre_filters)
 
-    def counts(self, resource: str, ask: PodInfo | None = None) -> bool:
+    def checks_resource(self, resource: str, info: PodInfo | None = None) -> bool:
         """Return whether NodeResourcesFit checks this resource."""
-        return self.judges(self._fit.name) and self._fit.counts(resource, ask)
+        return self.is_filter_enabled(self._fit.name) and self._fit.checks_resource(resource, info)
 
-    def prepares(self, rule: str) -> bool:
+    def is_pre_filter_enabled(self, name: str) -> bool:
         """Return whether a plugin is enabled at PreFilter."""
-        return self.config.pre_filters is None or rule in self.config.pre_filters
+        return self.config.pre_filters is None or name in self.config.pre_filters
 
-    def judges(self, rule: str) -> bool:
+    def is_filter_enabled(self, name: str) -> bool:
         """Return whether a plugin is enabled at Filter."""
-        return rule not in self._disabled
+        return name not in self._disabled
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterState:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterState:
         """Run PreFilter for all plugins."""
         builder = PreFilterBuilder()
-        for code, plugin in enumerate(self.rules, FIRST_PLUGIN):
+        for code, plugin in enumerate(self.plugins, FIRST_PLUGIN):
             if plugin.name in self._unprepared:
-                self._prepare_rows_only(code, plugin, builder, ask, ledger)
+                self._prepare_filter_only(code, plugin, builder, info, ledger)
                 continue
-            builder.ask(plugin)
-            match plugin.prepare(ask, ledger):
-                case PreFilterSkip(is_lasting=is_lasting):
-                    builder.last(is_lasting=is_lasting)
+            builder.add_plugin(plugin)
+            match plugin.prepare(info, ledger):
+                case PreFilterSkip(is_stable=is_stable):
+                    builder.record_stability(is_stable=is_stable)
                 case PreFilterSuccess(
-                    check=check, nodes=nodes, is_lasting=is_lasting, elsewhere=elsewhere
+                    check=check, nodes=nodes, is_stable=is_stable, cross_node_state=cross_node_state
                 ):
-                    builder.last(is_lasting=is_lasting)
-                    builder.read(elsewhere)
+                    builder.record_stability(is_stable=is_stable)
+                    builder.record_cross_node_state(cross_node_state)
                     builder.restrict(plugin, nodes)
                     if plugin.name not in self._disabled:
-                        builder.check(code, check)
-                case PreFilterReject(refusal=refusal):
-                    builder.reject(refusal)
+                        builder.add_check(code, check)
+                case PreFilterReject(rejection=rejection):
+                    builder.reject(rejection)
                 case PluginFailure(message=message):
                     builder.fail(plugin, message)
-            if builder.is_over:
+            if builder.is_aborted:
                 break
-        return builder.prepared(self._first_usage_code, cluster_codes=self._cluster_codes)
+        return builder.build(self._first_usage_code, cluster_codes=self._cluster_codes)
 
-    def prepare_again(
-        self, prepared: PreFilterState, ask: PodInfo, ledger: Ledger
-    ) -> PreFilterState:
+    def refresh(self, prepared: PreFilterState, info: PodInfo, ledger: Ledger) -> PreFilterState:
         """Update the PreFilter state after a ledger change; equivalent to `prepare`."""
-        if prepared.is_lasting:
+        if prepared.is_stable:
             return prepared
-        if not prepared.lasts_by_row or not self._reads_the_same(prepared, ask, ledger):
-            return self.prepare(ask, ledger)
+        if not prepared.is_row_local or not self._has_same_cross_node_state(prepared, info, ledger):
+            return self.prepare(info, ledger)
         checks: list[tuple[int, FilterCheck]] = []
-        for code, plugin in self._cluster_rules:
-            again = plugin.prepare(ask, ledger)
-            if isinstance(again, PreFilterSkip):
+        for code, plugin in self._cluster_plugins:
+            result = plugin.prepare(info, ledger)
+            if isinstance(result, PreFilterSkip):
                 continue
             assert (
-                not isinstance(again, PreFilterReject | PluginFailure)
+                not isinstance(result, PreFilterReject | PluginFailure)
                 or plugin.name in self._unprepared
             ), "PreFilter rejections must depend only on the pod"
-            if isinstance(again, PreFilterSuccess) and plugin.name not in self._disabled:
-                checks.append((code, again.check))
+            if isinstance(result, PreFilterSuccess) and plugin.name not in self._disabled:
+                checks.append((code, result.check))
         if not checks and not prepared.cluster_checks:
             return prepared
         return replace(prepared, cluster_checks=tuple(checks))
 
-    def _reads_the_same(self, prepared: PreFilterState, ask: PodInfo, ledger: Ledger) -> bool:
-        if prepared.elsewhere is None:
+    def _has_same_cross_node_state(
+        self, prepared: PreFilterState, info: PodInfo, ledger: Ledger
+    ) -> bool:
+        if prepared.cross_node_state is None:
             return True
-        return prepared.elsewhere == self.device_rule.elsewhere(ask, ledger)
+        return prepared.cross_node_state == self.dra_plugin.cross_node_state(info, ledger)
 
-    def prepare_beside(
-        self, prepared: PreFilterState, ask: PodInfo, ledger: Ledger
+    def refresh_for_dry_run(
+        self, prepared: PreFilterState, info: PodInfo, ledger: Ledger
     ) -> PreFilterState:
         """Update the PreFilter state after a dry run added or removed pods.
 
         As in kube-scheduler, a plugin that was skipped stays skipped.
         """
-        if prepared.lasts_by_row and not prepared.cluster_checks:
+        if prepared.is_row_local and not prepared.cluster_checks:
             return prepared
         usage = prepared.usage_checks
         return replace(
             prepared,
-            usage_checks=usage if prepared.lasts_by_row else self._checked(usage, ask, ledger),
-            cluster_checks=self._checked(prepared.cluster_checks, ask, ledger),
+            usage_checks=usage
+            if prepared.is_row_local
+            else self._rebuild_checks(usage, info, ledger),
+            cluster_checks=self._rebuild_checks(prepared.cluster_checks, info, ledger),
         )
 
-    def _checked(self, checks: Checks, ask: PodInfo, ledger: Ledger) -> Checks:
+    def _rebuild_checks(self, checks: Checks, info: PodInfo, ledger: Ledger) -> Checks:
         """Rebuild the checks, dropping those that no longer apply."""
-        again = ((code, self.rules[code - FIRST_PLUGIN].prepare(ask, ledger)) for code, _ in checks)
+        results = (
+            (code, self.plugins[code - FIRST_PLUGIN].prepare(info, ledger)) for code, _ in checks
+        )
         return tuple(
-            (code, each.check) for code, each in again if isinstance(each, PreFilterSuccess)
+            (code, result.check) for code, result in results if isinstance(result, PreFilterSuccess)
         )
 
-    def _prepare_rows_only(
+    def _prepare_filter_only(
         self,
         code: int,
-        rule: FilterPlugin,
+        plugin: FilterPlugin,
         builder: PreFilterBuilder,
-        ask: PodInfo,
+        info: PodInfo,
         ledger: Ledger,
     ) -> None:
         """Prepare a plugin that is enabled at Filter but not at PreFilter."""
-        if rule.name in self._disabled:
+        if plugin.name in self._disabled:
             return
-        if rule.name in NEEDS_PRE_FILTER:
-            builder.fail(rule, f'reading "PreFilter{rule.name}" from cycleState: not found')
+        if plugin.name in NEEDS_PRE_FILTER:
+            builder.fail(plugin, f'reading "PreFilter{plugin.name}" from cycleState: not found')
             return
-        builder.ask(rule)
-        match rule.prepare(ask, ledger):
-            case PreFilterSuccess(check=check, elsewhere=elsewhere):
-                builder.check(code, check)
-                builder.read(elsewhere)
+        builder.add_plugin(plugin)
+        match plugin.prepare(info, ledger):
+            case PreFilterSuccess(check=check, cross_node_state=cross_node_state):
+                builder.add_check(code, check)
+                builder.record_cross_node_state(cross_node_state)
             case PreFilterSkip() | PreFilterReject() | PluginFailure():
                 pass
 
@@ -290,7 +296,7 @@ class Framework:
         """Return the rows that the usage filters accept, ignoring PreFilter's restrictions."""
         for _, check in prepared.usage_checks:
             if len(rows) and (result := check.evaluate(ledger, RowSelection(rows, rows))):
-                rows = rows[~result.refused]
+                rows = rows[~result.rejected]
         return rows
 
     def evaluate_cluster(
@@ -299,7 +305,7 @@ class Framework:
         """Run only the filters that depend on other nodes."""
         return run_checks((prepared.cluster_checks,), ledger, rows)
 
-    def devices_on(
+    def allocate_claims(
         self, prepared: PreFilterState, ledger: Ledger, row: int
     ) -> tuple[HeldClaim, ...] | None:
         """Return the DRA allocations on a row, or None if allocation fails."""
@@ -309,20 +315,20 @@ class Framework:
     def claims_check(self, prepared: PreFilterState) -> "tuple[int, ClaimsCheck | None]":
         """Return the DynamicResources plugin code and its check, which is None if skipped."""
         for code, check in prepared.usage_checks:
-            if self.rules[code - FIRST_PLUGIN] is self.device_rule:
+            if self.plugins[code - FIRST_PLUGIN] is self.dra_plugin:
                 return code, cast("ClaimsCheck", check)
         return PASSES, None
 
-    def is_settled(self, codes: npt.NDArray[np.uint8]) -> Bool:
+    def is_permanent(self, codes: npt.NDArray[np.uint8]) -> Bool:
         """Return which plugin codes are rejections that no placement can change."""
         return (codes > PASSES) & (codes < self._first_usage_code)
 
-    def refusal(
+    def rejection(
         self,
         prepared: PreFilterState,
         rule_code: int,
         detail: int,
-        unresolvable: bool,  # noqa: FBT001 - one row of `Verdicts`, in its order
+        unresolvable: bool,  # noqa: FBT001 - one row of `FilterResults`, in its order
     ) -> Rejection:
         """Convert the result of a rejected row to a `Rejection`."""
         assert rule_code != PASSES
@@ -333,10 +339,10 @@ class Framework:
         check = checks[rule_code]
         claims_code, claims = self.claims_check(prepared)
         return Rejection(
-            rule=self.rules[rule_code - FIRST_PLUGIN].name,
+            rule=self.plugins[rule_code - FIRST_PLUGIN].name,
             reasons=check.reasons(detail),
             is_unresolvable=unresolvable,
-            is_fault=claims is not None and rule_code == claims_code and claims.is_fault(detail),
+            is_error=claims is not None and rule_code == claims_code and claims.is_error(detail),
         )
 
 
@@ -348,7 +354,7 @@ def _leading_static(plugins: Sequence[FilterPlugin]) -> int:
 def _cluster_scoped(plugins: Sequence[FilterPlugin]) -> list[tuple[int, FilterPlugin]]:
     """Return the plugins that must be prepared again after any change, with their codes."""
     coded = enumerate(plugins, FIRST_PLUGIN)
-    return [(code, plugin) for code, plugin in coded if plugin.reads is PluginScope.CLUSTER]
+    return [(code, plugin) for code, plugin in coded if plugin.scope is PluginScope.CLUSTER]
 
 
 def _evaluate_allowed_rows(

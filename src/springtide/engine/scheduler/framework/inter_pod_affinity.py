@@ -46,110 +46,125 @@ DomainMasks = list[tuple[Codes, Bool]]
 
 class InterPodAffinity:
     name = "InterPodAffinity"
-    reads = PluginScope.CLUSTER
+    scope = PluginScope.CLUSTER
 
     def __init__(self) -> None:
-        self._recent: LedgerCache[tuple[str, Labels], _MatchingTerms] = LedgerCache()
+        self._cache: LedgerCache[tuple[str, Labels], _MatchingTerms] = LedgerCache()
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Find the domains that match affinity, anti-affinity and existing anti-affinity."""
-        constraints = ask.spec.neighbours
-        if constraints is NO_INTER_POD_CONSTRAINTS and not ledger.presences.repelling:
+        constraints = info.spec.neighbours
+        if constraints is NO_INTER_POD_CONSTRAINTS and not ledger.pod_index.anti_affinity_counts:
             return SKIPPED
-        found = affinity_errors(constraints)
-        if found:
-            reason = f"parsing pod: {join_errors(found)}"
+        errors = affinity_errors(constraints)
+        if errors:
+            reason = f"parsing pod: {join_errors(errors)}"
             return PreFilterReject(
                 Rejection(rule=self.name, reasons=(reason,), is_unresolvable=True)
             )
-        repelled = self._repelled(ask, ledger)
-        if not (constraints.affinity or constraints.anti_affinity or repelled):
+        existing = self._existing_anti_affinity(info, ledger)
+        if not (constraints.affinity or constraints.anti_affinity or existing):
             return SKIPPED
-        wanted, is_first = _affinity_domains(constraints.affinity, ask, ledger)
-        unwanted = [
-            _matching_domains(term.topology_key, (scope_of(term, ask, ledger),), ledger)
+        affinity, is_first = _affinity_domains(constraints.affinity, info, ledger)
+        anti_affinity = [
+            _matching_domains(term.topology_key, (scope_of(term, info, ledger),), ledger)
             for term in constraints.anti_affinity
         ]
-        return PreFilterSuccess(_AffinityCheck(wanted, unwanted, repelled, is_first=is_first))
+        return PreFilterSuccess(
+            _AffinityCheck(affinity, anti_affinity, existing, is_first=is_first)
+        )
 
-    def _repelled(self, ask: PodInfo, ledger: Ledger) -> DomainMasks:
+    def _existing_anti_affinity(self, info: PodInfo, ledger: Ledger) -> DomainMasks:
         """Return the domains excluded by the anti-affinity of existing pods."""
-        presences = ledger.presences
-        if not presences.repelling:
+        pod_index = ledger.pod_index
+        if not pod_index.anti_affinity_counts:
             return []
-        key = (ask.namespace, ask.labels)
-        matching = self._recent.get(presences, key, lambda: _MatchingTerms(ask, ledger))
+        key = (info.namespace, info.labels)
+        matching = self._cache.get(pod_index, key, lambda: _MatchingTerms(info, ledger))
         by_key: dict[str, list[int]] = {}
-        for code in matching.among(presences.repelling):
-            found = by_key.setdefault(presences.repulsions.values[code].topology_key, [])
-            found.extend(presences.repelling[code])
+        for code in matching.among(pod_index.anti_affinity_counts):
+            term_rows = by_key.setdefault(
+                pod_index.anti_affinity_terms.values[code].topology_key, []
+            )
+            term_rows.extend(pod_index.anti_affinity_counts[code])
         masks: DomainMasks = []
         for topology_key, rows in by_key.items():
             codes, size = topology_domains(ledger, topology_key)
-            has = _among(codes[rows], size)
-            if has.any():
-                masks.append((codes, has))
+            mask = _domain_mask(codes[rows], size)
+            if mask.any():
+                masks.append((codes, mask))
         return masks
 
 
 def _affinity_domains(
-    terms: tuple[AffinityTerm, ...], ask: PodInfo, ledger: Ledger
+    terms: tuple[AffinityTerm, ...], info: PodInfo, ledger: Ledger
 ) -> tuple[DomainMasks, bool]:
     """Return the matching domains, and whether the pod is the first of a self-affine group."""
-    scopes = tuple(scope_of(term, ask, ledger) for term in terms)
+    scopes = tuple(scope_of(term, info, ledger) for term in terms)
     masks = [_matching_domains(term.topology_key, scopes, ledger) for term in terms]
-    labels = dict(ask.labels)
-    is_first = not any(has.any() for _, has in masks) and all(
-        scope.contains(ask.namespace, labels) for scope in scopes
+    labels = dict(info.labels)
+    is_first = not any(mask.any() for _, mask in masks) and all(
+        scope.contains(info.namespace, labels) for scope in scopes
     )
     return masks, is_first
 
 
 def _matching_domains(key: str, scopes: tuple[PodScope, ...], ledger: Ledger) -> tuple[Codes, Bool]:
     codes, size = topology_domains(ledger, key)
-    pods = ledger.presences.answer(PodQuery(scopes))[: ledger.count]
-    return codes, _among(codes[pods > 0], size)
+    pods = ledger.pod_index.match_counts(PodQuery(scopes))[: ledger.count]
+    return codes, _domain_mask(codes[pods > 0], size)
 
 
 class _MatchingTerms:
     """Caches which existing anti-affinity terms match an incoming pod."""
 
-    def __init__(self, ask: PodInfo, ledger: Ledger) -> None:
-        self._namespace = ask.namespace
-        self._labels = dict(ask.labels)
-        self._namespace_labels = ledger.namespaces.get(ask.namespace, {})
-        self._repulsions = ledger.presences.repulsions
-        self._answers: list[bool] = []
+    def __init__(self, info: PodInfo, ledger: Ledger) -> None:
+        self._namespace = info.namespace
+        self._labels = dict(info.labels)
+        self._namespace_labels = ledger.namespaces.get(info.namespace, {})
+        self._terms = ledger.pod_index.anti_affinity_terms
+        self._matches: list[bool] = []
 
     def among(self, codes: Iterable[int]) -> list[int]:
         """Return the term codes that match the pod."""
-        for term in self._repulsions.values[len(self._answers) :]:
-            self._answers.append(
-                term.concerns(self._namespace, self._labels, self._namespace_labels)
+        for term in self._terms.values[len(self._matches) :]:
+            self._matches.append(
+                term.matches(self._namespace, self._labels, self._namespace_labels)
             )
-        return [code for code in codes if self._answers[code]]
+        return [code for code in codes if self._matches[code]]
 
 
 class _AffinityCheck:
     def __init__(
-        self, wanted: DomainMasks, unwanted: DomainMasks, repelled: DomainMasks, *, is_first: bool
+        self,
+        affinity: DomainMasks,
+        anti_affinity: DomainMasks,
+        existing: DomainMasks,
+        *,
+        is_first: bool,
     ) -> None:
-        self._wanted = wanted
-        self._unwanted = unwanted
-        self._repelled = repelled
+        self._affinity = affinity
+        self._anti_affinity = anti_affinity
+        self._existing = existing
         self._is_first = is_first
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         assert ledger.count == len(self._any_codes()), "the PreFilter state is stale"
-        far: Bool = np.zeros(len(selected.rows), np.bool_)
-        for codes, has in self._wanted:
-            here = codes[selected.cells]
+        misses_affinity: Bool = np.zeros(len(selected.rows), np.bool_)
+        for codes, mask in self._affinity:
+            domains = codes[selected.cells]
             # The first pod of a self-affine group needs only the topology label.
-            far |= here == 0 if self._is_first else ~has[here]
-        near = _anywhere(self._unwanted, selected)
-        repelled = _anywhere(self._repelled, selected)
-        detail = np.where(far, np.uint64(1), np.where(near, np.uint64(2), np.uint64(4)))
-        return PluginResult(refused=far | near | repelled, unresolvable=far, detail=detail)
+            misses_affinity |= domains == 0 if self._is_first else ~mask[domains]
+        hits_anti_affinity = _in_any_domain(self._anti_affinity, selected)
+        hits_existing = _in_any_domain(self._existing, selected)
+        detail = np.where(
+            misses_affinity, np.uint64(1), np.where(hits_anti_affinity, np.uint64(2), np.uint64(4))
+        )
+        return PluginResult(
+            rejected=misses_affinity | hits_anti_affinity | hits_existing,
+            unresolvable=misses_affinity,
+            detail=detail,
+        )
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         return (
@@ -159,44 +174,46 @@ class _AffinityCheck:
         )
 
     def _any_codes(self) -> Codes:
-        return (*self._wanted, *self._unwanted, *self._repelled)[0][0]
+        return (*self._affinity, *self._anti_affinity, *self._existing)[0][0]
 
 
-def _anywhere(masks: DomainMasks, selected: RowSelection) -> Bool:
-    found: Bool = np.zeros(len(selected.rows), np.bool_)
-    for codes, has in masks:
-        found |= has[codes[selected.cells]]
-    return found
+def _in_any_domain(masks: DomainMasks, selected: RowSelection) -> Bool:
+    matched: Bool = np.zeros(len(selected.rows), np.bool_)
+    for codes, mask in masks:
+        matched |= mask[codes[selected.cells]]
+    return matched
 
 
-def _among(codes: Codes, size: int) -> Bool:
+def _domain_mask(codes: Codes, size: int) -> Bool:
     """Return a mask of these domain codes. Unlabelled nodes (code 0) form no domain."""
-    found: Bool = np.zeros(size, np.bool_)
-    found[codes] = True
-    found[0] = False
-    return found
+    mask: Bool = np.zeros(size, np.bool_)
+    mask[codes] = True
+    mask[0] = False
+    return mask
 
 
-def scope_of(term: AffinityTerm, ask: PodInfo, ledger: Ledger) -> PodScope:
+def scope_of(term: AffinityTerm, info: PodInfo, ledger: Ledger) -> PodScope:
     """Return a term's selector with its namespaces resolved."""
     selector = compile_selector(term.selector)
     if term.namespace_selector is None:
-        return PodScope(selector, frozenset(term.namespaces or (ask.namespace,)))
-    of_namespaces = compile_selector(term.namespace_selector)
-    if of_namespaces.is_empty:
+        return PodScope(selector, frozenset(term.namespaces or (info.namespace,)))
+    namespace_selector = compile_selector(term.namespace_selector)
+    if namespace_selector.is_empty:
         return PodScope(selector, None)
-    found = (name for name, labels in ledger.namespaces.items() if of_namespaces.matches(labels))
-    return PodScope(selector, frozenset((*term.namespaces, *found)))
+    names = (
+        name for name, labels in ledger.namespaces.items() if namespace_selector.matches(labels)
+    )
+    return PodScope(selector, frozenset((*term.namespaces, *names)))
 
 
 @lru_cache(maxsize=NEIGHBOURS_CACHE_ENTRIES)
-def affinity_errors(asked: InterPodConstraints) -> tuple[str, ...]:
+def affinity_errors(constraints: InterPodConstraints) -> tuple[str, ...]:
     """Return the first selector error in each list of terms."""
     lists = (
-        ("requiredAffinityTerms", asked.affinity),
-        ("requiredAntiAffinityTerms", asked.anti_affinity),
-        ("preferredAffinityTerms", asked.preferred_affinity),
-        ("preferredAntiAffinityTerms", asked.preferred_anti_affinity),
+        ("requiredAffinityTerms", constraints.affinity),
+        ("requiredAntiAffinityTerms", constraints.anti_affinity),
+        ("preferredAffinityTerms", constraints.preferred_affinity),
+        ("preferredAntiAffinityTerms", constraints.preferred_anti_affinity),
     )
     return tuple(f"{name}: {error}" for name, terms in lists if (error := _first_error(terms)))
 

@@ -26,13 +26,13 @@ class RowSelection(msgspec.Struct, frozen=True):
     rows: Rows
     cells: Rows | slice
 
-    def of(self, columns: Int64) -> Int64:
+    def gather(self, columns: Int64) -> Int64:
         """Return the cells of several columns [columns, rows] at once."""
         if isinstance(self.cells, slice):
             return columns[:, self.cells]
         # Several times faster than `columns[:, cells]`.
-        found: Int64 = columns.take(self.cells, axis=1)
-        return found
+        cells: Int64 = columns.take(self.cells, axis=1)
+        return cells
 
 
 def select_rows(rows: Rows) -> RowSelection:
@@ -59,12 +59,12 @@ class PluginScope(StrEnum):
 
 
 class PluginResult(msgspec.Struct, frozen=True, kw_only=True):
-    """One plugin's result over n rows. The other arrays are valid only where `refused`.
+    """One plugin's result over n rows. The other arrays are valid only where `rejected`.
 
     `detail` has bits that the check decodes into reasons, or is None if there is only one reason.
     """
 
-    refused: Bool
+    rejected: Bool
     unresolvable: Bool
     detail: Bits | None = None
 
@@ -82,15 +82,15 @@ class FilterCheck(Protocol):
 
 
 class PreFilterSkip(msgspec.Struct, frozen=True):
-    """The plugin does not apply. With `is_lasting`, no placement changes that."""
+    """The plugin does not apply. With `is_stable`, no placement changes that."""
 
-    is_lasting: bool = True
+    is_stable: bool = True
 
 
 class PreFilterReject(msgspec.Struct, frozen=True):
     """The pod is rejected on all nodes."""
 
-    refusal: Rejection
+    rejection: Rejection
 
 
 class PluginFailure(msgspec.Struct, frozen=True):
@@ -102,14 +102,14 @@ class PluginFailure(msgspec.Struct, frozen=True):
 class PreFilterSuccess(msgspec.Struct, frozen=True):
     """The plugin's check. `nodes`, unless None, are the only candidates.
 
-    Without `is_lasting`, any placement invalidates all rows. So does a change of `elsewhere`, the
-    cross-node state that the check depends on.
+    Without `is_stable`, any placement invalidates all rows. So does a change of
+    `cross_node_state`.
     """
 
     check: FilterCheck
     nodes: frozenset[str] | None = None
-    is_lasting: bool = True
-    elsewhere: Hashable = None
+    is_stable: bool = True
+    cross_node_state: Hashable = None
 
 
 PreFilterResult = PreFilterSkip | PreFilterReject | PluginFailure | PreFilterSuccess
@@ -123,15 +123,15 @@ class FilterPlugin(Protocol):
         ...
 
     @property
-    def reads(self) -> PluginScope:
+    def scope(self) -> PluginScope:
         """Return the state that results depend on."""
         ...
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Run PreFilter."""
         ...
 
 
-def is_static(rule: FilterPlugin) -> bool:
+def is_static(plugin: FilterPlugin) -> bool:
     """Return whether the plugin's results are independent of placements."""
-    return rule.reads is PluginScope.NODE
+    return plugin.scope is PluginScope.NODE

@@ -29,10 +29,12 @@ class LabelColumns:
         self._mappings: list[dict[str, str]] = []
         self._columns: dict[str, _Column] = {}
 
-    def where(self, key: str, holds: Callable[[str | None], bool]) -> Bool:
+    def where(self, key: str, predicate: Callable[[str | None], bool]) -> Bool:
         """Return for every label set whether the condition holds for its value of the key."""
         column = self._column(key)
-        return np.array([holds(value) for value in column.values.values], np.bool_)[column.codes]
+        return np.array([predicate(value) for value in column.values.values], np.bool_)[
+            column.codes
+        ]
 
     def codes(self, key: str) -> tuple[npt.NDArray[np.intp], int]:
         """Return each label set's value code (0 if absent) and the number of codes."""
@@ -43,10 +45,10 @@ class LabelColumns:
         column = self._columns.get(key)
         if column is None:
             column = self._columns[key] = _Column(key)
-        column.extend(self._known())
+        column.extend(self._label_maps())
         return column
 
-    def _known(self) -> list[dict[str, str]]:
+    def _label_maps(self) -> list[dict[str, str]]:
         fresh = self.labelsets.values[len(self._mappings) :]
         self._mappings.extend(dict(labels) for labels in fresh)
         return self._mappings

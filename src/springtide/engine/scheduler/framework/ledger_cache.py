@@ -15,18 +15,18 @@ ValueT = TypeVar("ValueT")
 class LedgerCache(Generic[KeyT, ValueT]):
     """A cache that is cleared when it is full or its owner changes."""
 
-    __slots__ = ("_made", "_owner")
+    __slots__ = ("_owner", "_values")
 
     def __init__(self) -> None:
         self._owner: object = None
-        self._made: dict[KeyT, ValueT] = {}
+        self._values: dict[KeyT, ValueT] = {}
 
     def get(self, owner: object, key: KeyT, make: Callable[[], ValueT]) -> ValueT:
         """Return the value for `key`, calling `make` on a miss."""
-        if owner is not self._owner or len(self._made) >= ENTRIES_MAX:
+        if owner is not self._owner or len(self._values) >= ENTRIES_MAX:
             self._owner = owner
-            self._made = {}
-        value = self._made.get(key)
+            self._values = {}
+        value = self._values.get(key)
         if value is None:
-            value = self._made[key] = make()
+            value = self._values[key] = make()
         return value

@@ -46,15 +46,15 @@ class NodeAffinity:
     """The NodeAffinity filter plugin. `added_terms` is the profile's addedAffinity."""
 
     name = "NodeAffinity"
-    reads = PluginScope.NODE
+    scope = PluginScope.NODE
 
     def __init__(self, added_terms: tuple[NodeSelectorTerm, ...] | None = None) -> None:
         self._added_terms = added_terms
-        self._recent: LedgerCache[_Key, _NodeAffinityCheck] = LedgerCache()
+        self._cache: LedgerCache[_Key, _NodeAffinityCheck] = LedgerCache()
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Compile the terms and extract any node names."""
-        spec = ask.spec
+        spec = info.spec
         terms = spec.required_node_terms
         if terms is None and not spec.node_selector and self._added_terms is None:
             return SKIPPED
@@ -65,7 +65,7 @@ class NodeAffinity:
             )
         return PreFilterSuccess(self._compiled(spec, ledger), nodes)
 
-    def meeting(self, spec: PodSpec, ledger: Ledger, selected: RowSelection) -> Bool | None:
+    def matching_rows(self, spec: PodSpec, ledger: Ledger, selected: RowSelection) -> Bool | None:
         """Return which rows match the pod's own terms, or None if it has none."""
         if spec.required_node_terms is None and not spec.node_selector:
             return None
@@ -75,7 +75,7 @@ class NodeAffinity:
         labelsets = ledger.labelsets
         columns = columns_of(labelsets)
         key = (spec.node_selector, spec.required_node_terms)
-        return self._recent.get(labelsets, key, lambda: self._conditions(spec, columns))
+        return self._cache.get(labelsets, key, lambda: self._conditions(spec, columns))
 
     def _conditions(self, spec: PodSpec, columns: LabelColumns) -> "_NodeAffinityCheck":
         added = (
@@ -92,8 +92,8 @@ def named_nodes(terms: Sequence[NodeSelectorTerm]) -> frozenset[str] | None:
     As in kube-scheduler, the terms are not validated here.
     """
     named = [_named_by(term) for term in terms]
-    known = [nodes for nodes in named if nodes is not None]
-    return frozenset().union(*known) if named and len(known) == len(named) else None
+    name_sets = [nodes for nodes in named if nodes is not None]
+    return frozenset().union(*name_sets) if named and len(name_sets) == len(named) else None
 
 
 def _named_by(term: NodeSelectorTerm) -> frozenset[str] | None:
@@ -109,7 +109,7 @@ def _own_conditions(spec: PodSpec) -> list[Conjunction]:
     selector = from_selector(spec.node_selector)
     if spec.required_node_terms is None:
         return [selector]
-    return [selector.also(term) for term in from_terms(spec.required_node_terms)]
+    return [selector.combine(term) for term in from_terms(spec.required_node_terms)]
 
 
 class _NodeAffinityCheck:
@@ -124,7 +124,7 @@ class _NodeAffinityCheck:
             enforced = self._added.where(ledger, selected)
             detail = np.where(enforced, np.uint64(1), np.uint64(2))
             rejected |= ~enforced
-        return PluginResult(refused=rejected, unresolvable=rejected, detail=detail)
+        return PluginResult(rejected=rejected, unresolvable=rejected, detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         return (MISMATCH_ENFORCED if detail & 2 else MISMATCH,)

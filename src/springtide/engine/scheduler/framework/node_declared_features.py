@@ -20,10 +20,10 @@ UNDECLARED: Final = "node(s) didn't match Pod's required features"
 
 class NodeDeclaredFeatures:
     name = "NodeDeclaredFeatures"
-    reads = PluginScope.NODE
+    scope = PluginScope.NODE
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        required = frozenset(ask.spec.required_features)
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
+        required = frozenset(info.spec.required_features)
         return PreFilterSuccess(_FeaturesCheck(required)) if required else SKIPPED
 
 
@@ -37,7 +37,7 @@ class _FeaturesCheck:
             not self._required <= nodes[row].declared_features for row in selected.rows.tolist()
         ]
         rejected = np.array(lacking, np.bool_)
-        return PluginResult(refused=rejected, unresolvable=rejected)
+        return PluginResult(rejected=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail

@@ -11,16 +11,16 @@ from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.model.columns import Bool
 from springtide.model.ledger import Ledger
 
-NOWHERE = -1
+NO_ROW = -1
 
 
 class NodeName:
     name = "NodeName"
-    reads = PluginScope.NODE
+    scope = PluginScope.NODE
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        nodes = frozenset({ask.node_name}) if ask.node_name else None
-        return PreFilterSuccess(_NodeNameCheck(ask.node_name), nodes)
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
+        nodes = frozenset({info.node_name}) if info.node_name else None
+        return PreFilterSuccess(_NodeNameCheck(info.node_name), nodes)
 
 
 class _NodeNameCheck:
@@ -30,8 +30,8 @@ class _NodeNameCheck:
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         if not self._node_name:
             return None
-        rejected: Bool = selected.rows != ledger.rows.get(self._node_name, NOWHERE)
-        return PluginResult(refused=rejected, unresolvable=rejected)
+        rejected: Bool = selected.rows != ledger.rows.get(self._node_name, NO_ROW)
+        return PluginResult(rejected=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail

@@ -20,11 +20,11 @@ from springtide.model.pod import HostPort
 
 class NodePorts:
     name = "NodePorts"
-    reads = PluginScope.USAGE
+    scope = PluginScope.USAGE
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        wanted = pod_host_ports(ask.spec)
-        return PreFilterSuccess(_PortsCheck(wanted)) if wanted else SKIPPED
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
+        requested = pod_host_ports(info.spec)
+        return PreFilterSuccess(_PortsCheck(requested)) if requested else SKIPPED
 
 
 class _PortsCheck:
@@ -35,9 +35,9 @@ class _PortsCheck:
         if not ledger.ports:
             return None
         used = map(ledger.ports.get, selected.rows.tolist())
-        taken = [ports is not None and conflicts(self._ports, ports) for ports in used]
+        in_use = [ports is not None and conflicts(self._ports, ports) for ports in used]
         return PluginResult(
-            refused=np.array(taken, np.bool_), unresolvable=np.zeros(len(taken), np.bool_)
+            rejected=np.array(in_use, np.bool_), unresolvable=np.zeros(len(in_use), np.bool_)
         )
 
     def reasons(self, detail: int) -> tuple[str, ...]:
@@ -45,14 +45,14 @@ class _PortsCheck:
         return ("node(s) didn't have free ports for the requested pod ports",)
 
 
-def conflicts(wanted: Iterable[HostPort], used: Collection[HostPort]) -> bool:
+def conflicts(requested: Iterable[HostPort], used: Collection[HostPort]) -> bool:
     """Return whether any requested port is in use. IPv6 `::` is not a wildcard."""
-    return any(_conflicts_with(port, used) for port in wanted)
+    return any(_conflicts_with(port, used) for port in requested)
 
 
 def _conflicts_with(port: HostPort, used: Collection[HostPort]) -> bool:
     if port in used:
         return True
     if port.host_ip == ANY_ADDRESS:
-        return any(port.port == each.port and port.protocol == each.protocol for each in used)
+        return any(port.port == other.port and port.protocol == other.protocol for other in used)
     return HostPort(host_ip=ANY_ADDRESS, protocol=port.protocol, port=port.port) in used

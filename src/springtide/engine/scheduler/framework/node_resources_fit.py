@@ -32,13 +32,13 @@ from springtide.model.ledger import Ledger
 NATIVE_ORDER: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 TOO_MANY_PODS: Final = "Too many pods"
 BITS: Final = 64
-_NOTHING: Final = np.iinfo(np.int64).min
+_ALWAYS_FITS: Final = np.iinfo(np.int64).min
 _PODS_ROW: Final = 0
 
 
 class NodeResourcesFit:
     name = "NodeResourcesFit"
-    reads = PluginScope.USAGE
+    scope = PluginScope.USAGE
 
     def __init__(
         self,
@@ -51,25 +51,27 @@ class NodeResourcesFit:
         self._ignored_groups = ignored_groups
         self._delegated = delegated
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Collect the checked requests, in the order in which shortages are reported."""
-        requested = pod_requests(ask.spec)
+        requested = pod_requests(info.spec)
         native = (name for name in NATIVE_ORDER if name in requested)
         scalar = sorted(name for name in requested if name not in NATIVE_ORDER)
         counted = (
-            name for name in (*native, *scalar) if requested[name] > 0 and self.counts(name, ask)
+            name
+            for name in (*native, *scalar)
+            if requested[name] > 0 and self.checks_resource(name, info)
         )
         return PreFilterSuccess(
             _ResourcesCheck(
                 [(PODS, 1), *((name, requested[name]) for name in counted)],
                 self._delegated,
-                dict(ask.device_model.per_node),
+                dict(info.device_model.per_node),
             )
         )
 
-    def counts(self, name: str, ask: PodInfo | None = None) -> bool:
+    def checks_resource(self, name: str, info: PodInfo | None = None) -> bool:
         """Return whether this resource is checked; `pods` always is."""
-        is_forced = ask is not None and name in ask.device_model.counted
+        is_forced = info is not None and name in info.device_model.counted
         return name == PODS or (is_counted(name) and (is_forced or not self._is_ignored(name)))
 
     def _is_ignored(self, name: str) -> bool:
@@ -86,53 +88,53 @@ class _ResourcesCheck:
         self._families = families
         self._amounts = amounts
         self._delegated = delegated & {name for name, _ in amounts}
-        self._wanted: Int64 | None = None
-        self._lasting: Int64 = np.zeros((0, 1), np.int64)
+        self._requested: Int64 | None = None
+        self._unresolvable_below: Int64 = np.zeros((0, 1), np.int64)
         self._bits: Bits = np.zeros((0, 1), np.uint64)
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         resources = ledger.resources
-        if self._wanted is None:
-            self._wanted = self._listed(resources)
-        if self._wanted is None:
-            return self._one_by_one(ledger, selected)
-        height = len(self._wanted)
-        allocatable = selected.of(resources.allocatable[:height])
-        short = allocatable - selected.of(resources.used[:height]) < self._wanted
-        if not np.count_nonzero(short):
+        if self._requested is None:
+            self._requested = self._aligned_requests(resources)
+        if self._requested is None:
+            return self._evaluate_per_resource(ledger, selected)
+        height = len(self._requested)
+        allocatable = selected.gather(resources.allocatable[:height])
+        insufficient = allocatable - selected.gather(resources.used[:height]) < self._requested
+        if not np.count_nonzero(insufficient):
             return None
         # A request that exceeds allocatable also exceeds the free amount.
-        exceeds_allocatable = allocatable < self._lasting
-        detail = np.add.reduce(short * self._bits, axis=0)
+        exceeds_allocatable = allocatable < self._unresolvable_below
+        detail = np.add.reduce(insufficient * self._bits, axis=0)
         return PluginResult(
-            refused=detail != 0,
+            rejected=detail != 0,
             unresolvable=np.logical_or.reduce(exceeds_allocatable, axis=0),
             detail=detail,
         )
 
-    def _listed(self, resources: ResourceColumns) -> Int64 | None:
+    def _aligned_requests(self, resources: ResourceColumns) -> Int64 | None:
         """Return the requests aligned with the ledger's resources, or None to use the slow path.
 
         Unrequested resources get a value that always fits.
         """
-        known = [resources.known(name) for name, _ in self._amounts]
-        indices = [index for index in known if index is not None]
-        if len(indices) < len(known) or len(known) > BITS or self._delegated or self._families:
+        lookups = [resources.find(name) for name, _ in self._amounts]
+        indices = [index for index in lookups if index is not None]
+        if len(indices) < len(lookups) or len(lookups) > BITS or self._delegated or self._families:
             return None
         height = max(indices) + 1
-        wanted = np.full((height, 1), _NOTHING, np.int64)
+        requested = np.full((height, 1), _ALWAYS_FITS, np.int64)
         self._bits = np.zeros((height, 1), np.uint64)
         for bit, (index, (_, amount)) in enumerate(zip(indices, self._amounts, strict=True)):
-            wanted[index], self._bits[index] = amount, 1 << bit
-        self._lasting = wanted.copy()
-        self._lasting[_PODS_ROW] = _NOTHING
-        return wanted
+            requested[index], self._bits[index] = amount, 1 << bit
+        self._unresolvable_below = requested.copy()
+        self._unresolvable_below[_PODS_ROW] = _ALWAYS_FITS
+        return requested
 
-    def _one_by_one(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
+    def _evaluate_per_resource(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         shortages = _Shortages(len(selected.rows))
         resources, cells = ledger.resources, selected.cells
-        for bit, (name, wanted) in enumerate(self._amounts):
-            index = resources.known(name)
+        for bit, (name, requested) in enumerate(self._amounts):
+            index = resources.find(name)
             if index is None:
                 allocatable = used = np.zeros(len(selected.rows), np.int64)
             else:
@@ -140,16 +142,20 @@ class _ResourcesCheck:
                     resources.allocatable[index][cells],
                     resources.used[index][cells],
                 )
-            short: Bool = allocatable - used < wanted
+            insufficient: Bool = allocatable - used < requested
             if name in self._delegated:
-                short &= allocatable > 0
+                insufficient &= allocatable > 0
             elif name in self._families:
                 # A template with a device profile need not list the resource.
-                short &= (allocatable > 0) | ~ledger.is_registered(
+                insufficient &= (allocatable > 0) | ~ledger.is_registered(
                     self._families[name], selected.rows
                 )
-            if np.count_nonzero(short):
-                shortages.add(bit, short, short & (allocatable < wanted) if name != PODS else None)
+            if np.count_nonzero(insufficient):
+                shortages.add(
+                    bit,
+                    insufficient,
+                    insufficient & (allocatable < requested) if name != PODS else None,
+                )
         return shortages.outcome
 
     def reasons(self, detail: int) -> tuple[str, ...]:
@@ -164,13 +170,13 @@ class _Shortages:
         self._octets: dict[int, npt.NDArray[np.uint8]] = {}
         self._unresolvable: Bool = np.zeros(rows, np.bool_)
 
-    def add(self, bit: int, short: Bool, unresolvable: Bool | None) -> None:
+    def add(self, bit: int, insufficient: Bool, unresolvable: Bool | None) -> None:
         """Record where a resource is insufficient, and where that is unresolvable."""
         # Resources beyond the last bit are reported under that bit's name.
         octet, weight = divmod(min(bit, BITS - 1), 8)
-        weighted = short.view(np.uint8) * np.uint8(1 << weight)
-        known = self._octets.get(octet)
-        self._octets[octet] = weighted if known is None else known | weighted
+        weighted = insufficient.view(np.uint8) * np.uint8(1 << weight)
+        previous = self._octets.get(octet)
+        self._octets[octet] = weighted if previous is None else previous | weighted
         if unresolvable is not None:
             self._unresolvable |= unresolvable
 
@@ -182,7 +188,7 @@ class _Shortages:
         detail = np.zeros(len(self._unresolvable), np.uint64)
         for octet, weighted in self._octets.items():
             detail |= weighted.astype(np.uint64) << np.uint64(8 * octet)
-        return PluginResult(refused=detail != 0, unresolvable=self._unresolvable, detail=detail)
+        return PluginResult(rejected=detail != 0, unresolvable=self._unresolvable, detail=detail)
 
 
 def _reason(name: str) -> str:

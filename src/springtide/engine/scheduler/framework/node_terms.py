@@ -39,22 +39,22 @@ class Conjunction(msgspec.Struct, frozen=True, kw_only=True):
     fields: tuple[NodeSelectorRequirement, ...] = ()
 
     @property
-    def is_particular(self) -> bool:
+    def is_per_node(self) -> bool:
         """Return whether the requirements depend on the hostname or on fields."""
         return bool(self.fields) or any(key == HOSTNAME_LABEL for key, _ in self.labels)
 
-    def also(self, other: "Conjunction") -> "Conjunction":
+    def combine(self, other: "Conjunction") -> "Conjunction":
         return Conjunction(labels=self.labels + other.labels, fields=self.fields + other.fields)
 
 
 def from_selector(selector: Iterable[tuple[str, str]]) -> Conjunction:
     """Return the condition of a node selector; its values are compared, never validated."""
-    return Conjunction(labels=tuple((key, partial(operator.eq, want)) for key, want in selector))
+    return Conjunction(labels=tuple((key, partial(operator.eq, value)) for key, value in selector))
 
 
 def from_terms(terms: Iterable[NodeSelectorTerm]) -> tuple[Conjunction, ...]:
     """Compile terms, dropping malformed and empty ones."""
-    return tuple(each for each in map(_conjunction, terms) if each is not None)
+    return tuple(part for part in map(_conjunction, terms) if part is not None)
 
 
 class NodeMatcher:
@@ -62,32 +62,32 @@ class NodeMatcher:
 
     def __init__(self, conjunctions: Sequence[Conjunction], columns: LabelColumns) -> None:
         self._columns = columns
-        self._alike = [each for each in conjunctions if not each.is_particular]
-        self._particular = [each for each in conjunctions if each.is_particular]
+        self._label_only = [part for part in conjunctions if not part.is_per_node]
+        self._per_node = [part for part in conjunctions if part.is_per_node]
         self._labelsets = -1
-        self._met_alike: Bool = np.zeros(0, np.bool_)
-        self._may_meet: list[Bool] = []
+        self._label_matches: Bool = np.zeros(0, np.bool_)
+        self._may_match: list[Bool] = []
 
     def where(self, ledger: Ledger, selected: RowSelection) -> Bool:
         """Return which of the selected rows match."""
-        self._follow(ledger)
+        self._refresh(ledger)
         codes = ledger.labelset[selected.cells]
-        matched = self._met_alike.take(codes)
-        for conjunction, may_meet in zip(self._particular, self._may_meet, strict=True):
-            candidates = np.flatnonzero(may_meet.take(codes) & ~matched)
-            matched[candidates] = _meets(conjunction, ledger, selected.rows[candidates])
+        matched = self._label_matches.take(codes)
+        for conjunction, may_match in zip(self._per_node, self._may_match, strict=True):
+            candidates = np.flatnonzero(may_match.take(codes) & ~matched)
+            matched[candidates] = _matches_per_node(conjunction, ledger, selected.rows[candidates])
         return matched
 
-    def _follow(self, ledger: Ledger) -> None:
+    def _refresh(self, ledger: Ledger) -> None:
         """Reevaluate the label sets if any were added."""
         assert ledger.labelsets is self._columns.labelsets
         if self._labelsets == len(ledger.labelsets):
             return
         self._labelsets = len(ledger.labelsets)
-        self._met_alike = np.zeros(self._labelsets, np.bool_)
-        for conjunction in self._alike:
-            self._met_alike |= self._by_labelset(conjunction)
-        self._may_meet = [self._by_labelset(each) for each in self._particular]
+        self._label_matches = np.zeros(self._labelsets, np.bool_)
+        for conjunction in self._label_only:
+            self._label_matches |= self._by_labelset(conjunction)
+        self._may_match = [self._by_labelset(part) for part in self._per_node]
 
     def _by_labelset(self, conjunction: Conjunction) -> Bool:
         matched: Bool = np.ones(self._labelsets, np.bool_)
@@ -101,7 +101,7 @@ class NodeMatcher:
 def _conjunction(term: NodeSelectorTerm) -> Conjunction | None:
     if not (term.expressions or term.fields) or term_errors(term, path=""):
         return None
-    labels = tuple((each.key, _condition(each)) for each in term.expressions)
+    labels = tuple((expression.key, _condition(expression)) for expression in term.expressions)
     return Conjunction(labels=labels, fields=term.fields)
 
 
@@ -113,30 +113,32 @@ def _condition(requirement: NodeSelectorRequirement) -> LabelPredicate:
         case "NotIn":
             return lambda value: value not in values
         case _:
-            return partial(_term_meets, NodeSelectorTerm(expressions=(requirement,)))
+            return partial(_term_matches_value, NodeSelectorTerm(expressions=(requirement,)))
 
 
-def _term_meets(term: NodeSelectorTerm, value: str | None) -> bool:
+def _term_matches_value(term: NodeSelectorTerm, value: str | None) -> bool:
     labels = {} if value is None else {term.expressions[0].key: value}
     return term_matches(term, labels, name="")
 
 
-def _meets(conjunction: Conjunction, ledger: Ledger, rows: Rows) -> Bool:
+def _matches_per_node(conjunction: Conjunction, ledger: Ledger, rows: Rows) -> Bool:
     matched: Bool = np.ones(len(rows), np.bool_)
     for field in conjunction.fields:
-        matched &= _field_meets(field, ledger, rows)
+        matched &= _field_matches(field, ledger, rows)
     for key, predicate in conjunction.labels:
         if key == HOSTNAME_LABEL:
-            left = np.flatnonzero(matched)
-            matched[left] = [predicate(ledger.hostnames[row]) for row in rows[left].tolist()]
+            remaining = np.flatnonzero(matched)
+            matched[remaining] = [
+                predicate(ledger.hostnames[row]) for row in rows[remaining].tolist()
+            ]
     return matched
 
 
-def _field_meets(field: NodeSelectorRequirement, ledger: Ledger, rows: Rows) -> Bool:
-    wanted = field.values[0]
+def _field_matches(field: NodeSelectorRequirement, ledger: Ledger, rows: Rows) -> Bool:
+    value = field.values[0]
     if field.key == NAME_FIELD:
-        same: Bool = rows == ledger.rows.get(wanted, NO_ROW)
+        same: Bool = rows == ledger.rows.get(value, NO_ROW)
     else:
         # kube-scheduler reads any other field as an empty string.
-        same = np.full(len(rows), not wanted)
+        same = np.full(len(rows), not value)
     return same if field.operator == "In" else ~same

@@ -18,12 +18,12 @@ UNSCHEDULABLE: Final = Taint(key="node.kubernetes.io/unschedulable", effect=NO_S
 
 class NodeUnschedulable:
     name = "NodeUnschedulable"
-    reads = PluginScope.NODE
+    scope = PluginScope.NODE
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        tolerations = ask.spec.tolerations
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
+        tolerations = info.spec.tolerations
         return PreFilterSuccess(
-            _CordonCheck(any(tolerates(each, UNSCHEDULABLE) for each in tolerations))
+            _CordonCheck(any(tolerates(toleration, UNSCHEDULABLE) for toleration in tolerations))
         )
 
 
@@ -35,7 +35,7 @@ class _CordonCheck:
         if self._is_tolerated:
             return None
         rejected = ledger.unschedulable[selected.cells]
-        return PluginResult(refused=rejected, unresolvable=rejected)
+        return PluginResult(rejected=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail

@@ -44,29 +44,29 @@ class NodeVolumeLimits:
     """The NodeVolumeLimits filter plugin. Claims are ignored without `storage`."""
 
     name = "NodeVolumeLimits"
-    reads = PluginScope.USAGE
+    scope = PluginScope.USAGE
 
     def __init__(self, storage: StorageObjects | None = None) -> None:
         self._storage = storage
         self._attachables = AttachmentCache(storage or StorageObjects())
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
-        claims = requested_claims(ask) if self._storage is not None else ()
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
+        claims = requested_claims(info) if self._storage is not None else ()
         if not claims and not any(
-            each.kind in _MIGRATABLE for each in named_disks(ask.spec.volumes)
+            disk.kind in _MIGRATABLE for disk in named_disks(info.spec.volumes)
         ):
             return SKIPPED
         storage = self._storage or StorageObjects()
         volumes: list[Attachable] = []
-        for named in claims:
-            claim = storage.claims.get(named.key)
+        for reference in claims:
+            claim = storage.claims.get(reference.key)
             if claim is None:
                 return PreFilterSuccess(
-                    _InvalidClaimCheck(f"looking up PVC {named.key}: {named.not_found}")
+                    _InvalidClaimCheck(f"looking up PVC {reference.key}: {reference.not_found}")
                 )
-            if error := ownership_error(named, claim, ask):
+            if error := ownership_error(reference, claim, info):
                 return PreFilterSuccess(_InvalidClaimCheck(error))
-            if (attachable := self._attachables.of_claim(named.key)) is not None:
+            if (attachable := self._attachables.of_claim(reference.key)) is not None:
                 volumes.append(attachable)
         return PreFilterSuccess(_VolumeLimitsCheck(dict.fromkeys(volumes), self._attachables))
 
@@ -90,22 +90,22 @@ class AttachmentCache:
     def __init__(self, storage: StorageObjects) -> None:
         self.storage = storage
         self._of_claims: dict[str, Attachable | None] = {}
-        self._uses: dict[int, NodeAttachments] = {}
+        self._by_row: dict[int, NodeAttachments] = {}
         self._ledger: Ledger | None = None
 
-    def use(self, ledger: Ledger, row: int) -> NodeAttachments:
+    def attachments(self, ledger: Ledger, row: int) -> NodeAttachments:
         """Return a row's attachments, cached until its pods change."""
         if ledger is not self._ledger:
-            self._ledger, self._uses = ledger, {}
-        known, node, claims = self._uses.get(row), ledger.names[row], ledger.claims.get(row)
-        if known is None or known.claims is not claims or known.node != node:
-            known = self._uses[row] = self._use(node, claims)
-        return known
+            self._ledger, self._by_row = ledger, {}
+        cached, node, claims = self._by_row.get(row), ledger.names[row], ledger.claims.get(row)
+        if cached is None or cached.claims is not claims or cached.node != node:
+            cached = self._by_row[row] = self._count_attachments(node, claims)
+        return cached
 
-    def _use(self, node: str, claims: Mapping[str, int] | None) -> NodeAttachments:
+    def _count_attachments(self, node: str, claims: Mapping[str, int] | None) -> NodeAttachments:
         used = map(self.of_claim, claims or ())
-        by_pods = frozenset(each for each in used if each is not None)
-        counts = Counter(driver for driver, _ in by_pods.union(self.on(node)))
+        by_pods = frozenset(volume for volume in used if volume is not None)
+        counts = Counter(driver for driver, _ in by_pods.union(self.attached_to(node)))
         return NodeAttachments(node, claims, by_pods, counts)
 
     def of_claim(self, key: str) -> Attachable | None:
@@ -121,10 +121,10 @@ class AttachmentCache:
             return None
         return volume.driver, volume.handle
 
-    def on(self, node: str) -> Iterable[Attachable]:
+    def attached_to(self, node: str) -> Iterable[Attachable]:
         """Yield what is attached to a node by VolumeAttachments."""
-        found = map(self.of_volume, self.storage.attached.get(node, ()))
-        return (each for each in found if each is not None)
+        volumes = map(self.of_volume, self.storage.attached.get(node, ()))
+        return (volume for volume in volumes if volume is not None)
 
     def _of_claim(self, key: str) -> Attachable | None:
         claim = self.storage.claims.get(key)
@@ -147,7 +147,7 @@ class _InvalidClaimCheck:
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         rejected = np.ones(len(selected.rows), np.bool_)
-        return PluginResult(refused=rejected, unresolvable=rejected)
+        return PluginResult(rejected=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail
@@ -155,25 +155,25 @@ class _InvalidClaimCheck:
 
 
 class _VolumeLimitsCheck:
-    def __init__(self, brought: Mapping[Attachable, None], attachables: AttachmentCache) -> None:
-        self._brought = frozenset(brought)
-        self._drivers = sorted({driver for driver, _ in brought})
+    def __init__(self, volumes: Mapping[Attachable, None], attachables: AttachmentCache) -> None:
+        self._volumes = frozenset(volumes)
+        self._drivers = sorted({driver for driver, _ in volumes})
         self._attachables = attachables
-        known = attachables.storage.drivers
+        drivers = attachables.storage.drivers
         self._needed = [
             driver
             for driver in self._drivers
-            if driver in known and known[driver].must_be_installed
+            if driver in drivers and drivers[driver].must_be_installed
         ]
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         storage = self._attachables.storage
-        if not self._brought or not (storage.csi_nodes or self._needed):
+        if not self._volumes or not (storage.csi_nodes or self._needed):
             return None
-        found = [self._evaluate(ledger, row) for row in selected.rows.tolist()]
-        detail = np.array(found, np.uint64)
+        bits = [self._evaluate(ledger, row) for row in selected.rows.tolist()]
+        detail = np.array(bits, np.uint64)
         rejected = detail > 0
-        return PluginResult(refused=rejected, unresolvable=np.zeros_like(rejected), detail=detail)
+        return PluginResult(rejected=rejected, unresolvable=np.zeros_like(rejected), detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         if detail == _TOO_MANY:
@@ -191,15 +191,15 @@ class _VolumeLimitsCheck:
                     return 1 << (index + 1)
         if csi_node is None:
             return 0
-        return self._counted(csi_node, ledger, row)
+        return self._check_limits(csi_node, ledger, row)
 
-    def _counted(self, csi_node: CsiNode, ledger: Ledger, row: int) -> int:
-        use = self._attachables.use(ledger, row)
-        new = self._brought - use.by_pods
+    def _check_limits(self, csi_node: CsiNode, ledger: Ledger, row: int) -> int:
+        attached = self._attachables.attachments(ledger, row)
+        new = self._volumes - attached.by_pods
         for driver, limit in csi_node.drivers if new else ():
             if limit is None or driver not in self._drivers:
                 continue
-            more = sum(each[0] == driver for each in new)
-            if more and more + use.counts.get(driver, 0) > limit:
+            added = sum(volume[0] == driver for volume in new)
+            if added and added + attached.counts.get(driver, 0) > limit:
                 return _TOO_MANY
         return 0

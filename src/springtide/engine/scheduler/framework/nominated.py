@@ -35,16 +35,16 @@ class NominatedPod(msgspec.Struct, frozen=True):
 class NominatedPods:
     def __init__(self, nominees: Iterable[NominatedPod] = ()) -> None:
         self._by_row: dict[int, list[NominatedPod]] = {}
-        for each in nominees:
-            self._by_row.setdefault(each.holding.row, []).append(each)
+        for nominee in nominees:
+            self._by_row.setdefault(nominee.holding.row, []).append(nominee)
 
     def before(self, pod: Pod) -> dict[int, list[Holding]]:
         """Return the holdings of other nominated pods of equal or higher priority, by row."""
-        found = {
-            row: [each.holding for each in nominees if _comes_before(each.pod, pod)]
+        by_row = {
+            row: [nominee.holding for nominee in nominees if _comes_before(nominee.pod, pod)]
             for row, nominees in self._by_row.items()
         }
-        return {row: holdings for row, holdings in found.items() if holdings}
+        return {row: holdings for row, holdings in by_row.items() if holdings}
 
 
 NO_NOMINATED_PODS = NominatedPods()
@@ -57,84 +57,84 @@ def _comes_before(nominee: Pod, pod: Pod) -> bool:
 class FilterRunner:
     """Runs all filters for one pod on an overlay that may change between calls.
 
-    `promised` has the holdings of nominated pods, by row.
+    `nominated` has the holdings of nominated pods, by row.
     """
 
     def __init__(
         self,
         framework: Framework,
-        ask: PodInfo,
+        info: PodInfo,
         *,
         overlay: Overlay,
-        promised: Mapping[int, Sequence[Holding]],
+        nominated: Mapping[int, Sequence[Holding]],
     ) -> None:
         self.framework = framework
         self.overlay = overlay
-        self.prepared = framework.prepare(ask, overlay.ledger)
-        self._pod_info = ask
-        self._latest = (overlay.ledger.presences.version, self.prepared)
-        self._promised = promised
-        self._promised_rows = list(promised)
+        self.prepared = framework.prepare(info, overlay.ledger)
+        self._pod_info = info
+        self._latest = (overlay.ledger.pod_index.version, self.prepared)
+        self._nominated = nominated
+        self._nominated_rows = list(nominated)
 
     @property
-    def is_over(self) -> bool:
+    def is_aborted(self) -> bool:
         """Return whether PreFilter rejected the pod or failed."""
         return self.prepared.rejection is not None or bool(self.prepared.error)
 
     @property
-    def is_by_row(self) -> bool:
+    def is_row_local(self) -> bool:
         """Return whether rows can be evaluated independently."""
-        return self.prepared.lasts_by_row and not self.prepared.cluster_checks
+        return self.prepared.is_row_local and not self.prepared.cluster_checks
 
-    def verdicts(self) -> FilterResults:
+    def filter_all(self) -> FilterResults:
         """Filter all rows. The overlay must be unchanged since construction."""
         rows = np.arange(self.overlay.ledger.count)
         return self._with_nominees(self._evaluate(self.prepared, rows), rows)
 
-    def verdicts_now(self, rows: Rows) -> FilterResults:
-        """Filter rows in their current state. Several rows require `is_by_row`."""
-        assert self.is_by_row or len(rows) <= 1, "these rows are not independent"
-        return self._with_nominees(self._evaluate(self._now(), rows), rows)
+    def filter_rows(self, rows: Rows) -> FilterResults:
+        """Filter rows in their current state. Several rows require `is_row_local`."""
+        assert self.is_row_local or len(rows) <= 1, "these rows are not independent"
+        return self._with_nominees(self._evaluate(self._current_state(), rows), rows)
 
-    def told(self, verdicts: FilterResults, index: int) -> Rejection | None:
+    def rejection_at(self, results: FilterResults, index: int) -> Rejection | None:
         """Return the rejection at `index`, or None if the row passes."""
-        code = int(verdicts.rule[index])
+        code = int(results.rule[index])
         if code == PASSES:
             return None
-        detail, is_unresolvable = int(verdicts.detail[index]), bool(verdicts.unresolvable[index])
-        return self.framework.refusal(self.prepared, code, detail, is_unresolvable)
+        detail, is_unresolvable = int(results.detail[index]), bool(results.unresolvable[index])
+        return self.framework.rejection(self.prepared, code, detail, is_unresolvable)
 
     def _with_nominees(self, results: FilterResults, rows: Rows) -> FilterResults:
         """Override the results of rows that fail once nominated pods are added."""
-        if not self._promised or self.is_over:
+        if not self._nominated or self.is_aborted:
             return results
-        found = np.flatnonzero(np.isin(rows, self._promised_rows))
-        for at in self._groups(found):
-            with_nominated = self._beside_nominees(rows[at])
+        indices = np.flatnonzero(np.isin(rows, self._nominated_rows))
+        for batch in self._groups(indices):
+            with_nominated = self._evaluate_with_nominees(rows[batch])
             rejected = with_nominated.rule != PASSES
-            put_results(results, at[rejected], mask_results(with_nominated, rejected))
+            put_results(results, batch[rejected], mask_results(with_nominated, rejected))
         return results
 
-    def _groups(self, found: Rows) -> list[Rows]:
+    def _groups(self, indices: Rows) -> list[Rows]:
         """Split rows into batches that can be evaluated together."""
-        if self.is_by_row:
-            return [found]
-        return [found[index : index + 1] for index in range(len(found))]
+        if self.is_row_local:
+            return [indices]
+        return [indices[index : index + 1] for index in range(len(indices))]
 
-    def _beside_nominees(self, rows: Rows) -> FilterResults:
+    def _evaluate_with_nominees(self, rows: Rows) -> FilterResults:
         with self.overlay.trial():
             for row in rows.tolist():
-                for holding in self._promised[row]:
+                for holding in self._nominated[row]:
                     self.overlay.hold(holding)
-            return self._evaluate(self._now(), rows)
+            return self._evaluate(self._current_state(), rows)
 
-    def _now(self) -> PreFilterState:
+    def _current_state(self) -> PreFilterState:
         """Return the PreFilter state, updated if the pods that it depends on changed."""
         ledger = self.overlay.ledger
         version, prepared = self._latest
-        if version != ledger.presences.version or not self.prepared.lasts_by_row:
-            prepared = self.framework.prepare_beside(self.prepared, self._pod_info, ledger)
-            self._latest = (ledger.presences.version, prepared)
+        if version != ledger.pod_index.version or not self.prepared.is_row_local:
+            prepared = self.framework.refresh_for_dry_run(self.prepared, self._pod_info, ledger)
+            self._latest = (ledger.pod_index.version, prepared)
         return prepared
 
     def _evaluate(self, prepared: PreFilterState, rows: Rows) -> FilterResults:

@@ -49,8 +49,10 @@ def nonzero_surplus(spec: PodSpec, resize: PodResize | None = None) -> ScoringDe
     """Return the CPU and memory that defaults add to a bound pod, or None."""
     declared = _held(spec, resize)
     # With pod-level requests, a resource specified anywhere in the pod gets no default.
-    enough = declared.keys() if at_pod_level(nanos(spec.requests)) else frozenset[str]()
-    defaults = {name: quantity for name, quantity in DEFAULT_REQUESTS.items() if name not in enough}
+    specified = declared.keys() if at_pod_level(nanos(spec.requests)) else frozenset[str]()
+    defaults = {
+        name: quantity for name, quantity in DEFAULT_REQUESTS.items() if name not in specified
+    }
     if not defaults:
         return None
     held = _held(spec, resize, lambda requests: _with_defaults(requests, defaults))
@@ -59,11 +61,11 @@ def nonzero_surplus(spec: PodSpec, resize: PodResize | None = None) -> ScoringDe
 
 
 def _held(
-    spec: PodSpec, resize: PodResize | None, complete: RequestDefaulter = no_defaults
+    spec: PodSpec, resize: PodResize | None, defaulter: RequestDefaulter = no_defaults
 ) -> Nanos:
     if resize is not None:
-        return add(held_nanos(spec, resize, complete), nanos(spec.overhead))
-    requested = aggregate_containers(spec, lambda container: complete(container.requests))
+        return add(held_nanos(spec, resize, defaulter), nanos(spec.overhead))
+    requested = aggregate_containers(spec, lambda container: defaulter(container.requests))
     requested.update(at_pod_level(nanos(spec.requests)))
     return add(requested, nanos(spec.overhead))
 

@@ -103,7 +103,9 @@ def effective_plugins(plugins: Plugins, profile: str) -> EffectivePlugins:
 
 def names_of(plugins: Plugins) -> frozenset[str]:
     """Return every plugin that is enabled anywhere."""
-    return frozenset(plugin.name for _, each in plugins.points() for plugin in each.enabled)
+    return frozenset(
+        plugin.name for _, plugin_set in plugins.points() for plugin in plugin_set.enabled
+    )
 
 
 def _check(point: str, kind: str, plugin_set: PluginSet) -> None:
@@ -127,10 +129,10 @@ def _check_known(name: str, kind: str, *path: str | int) -> None:
 def _expand_multi_point(
     point: str, kind: str, plugin_set: PluginSet, multi_point: Iterable[Plugin]
 ) -> tuple[str, ...]:
-    own = [plugin.name for plugin in plugin_set.enabled]
+    enabled = [plugin.name for plugin in plugin_set.enabled]
     disabled = plugin_set.disabled_names
     if ALL_PLUGINS in disabled:
-        return tuple(own)
+        return tuple(enabled)
     overridden: set[str] = set()
     added: list[str] = []
     for plugin in multi_point:
@@ -138,7 +140,7 @@ def _expand_multi_point(
         _check_known(name, kind, *_MULTI_POINT)
         if point not in KNOWN_PLUGINS[name] or name in disabled:
             continue
-        if name in own:
+        if name in enabled:
             overridden.add(name)
         elif name in added:
             raise PluginConfigError(
@@ -146,8 +148,8 @@ def _expand_multi_point(
             )
         else:
             added.append(name)
-    first = [name for name in own if name in overridden]
-    return (*first, *added, *(name for name in own if name not in overridden))
+    first = [name for name in enabled if name in overridden]
+    return (*first, *added, *(name for name in enabled if name not in overridden))
 
 
 def _check_counts(points: Lists, profile: str) -> None:

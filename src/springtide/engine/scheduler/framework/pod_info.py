@@ -21,8 +21,8 @@ class PodInfo(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=Fal
     """A pod as filter plugins see it. Identity fields are empty unless a plugin needs them.
 
     Volume claims need the namespace, and ephemeral volumes also the name and UID.
-    `default_selector` is set if the profile's default spread constraints apply. `device_ask` has
-    the pod's DRA claims, or None if they are unknown.
+    `default_selector` is set if the profile's default spread constraints apply. `resolved_claims`
+    is None if the pod's DRA claims are unknown.
     """
 
     spec: PodSpec
@@ -32,11 +32,11 @@ class PodInfo(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=Fal
     name: str = ""
     uid: str = ""
     default_selector: Selector | None = None
-    device_ask: ResolvedClaims | None = None
+    resolved_claims: ResolvedClaims | None = None
     device_model: DeviceModel = HAMI_MODEL
 
     @property
-    def reads_others(self) -> bool:
+    def has_pod_constraints(self) -> bool:
         """Return whether the pod has inter-pod constraints."""
         return self.default_selector is not None or self.spec.neighbours.may_exclude
 
@@ -55,8 +55,8 @@ def build_pod_info(
     `with_identity` includes the namespace and the labels in `keys` (all labels for None).
     """
     volumes = pod.spec.volumes
-    names_claims = bool(volumes) and any(isinstance(each, ClaimVolume) for each in volumes)
-    owns_claims = bool(volumes) and any(isinstance(each, EphemeralVolume) for each in volumes)
+    names_claims = bool(volumes) and any(isinstance(volume, ClaimVolume) for volume in volumes)
+    owns_claims = bool(volumes) and any(isinstance(volume, EphemeralVolume) for volume in volumes)
     return PodInfo(
         spec=pod.spec,
         node_name=pod.node_name,
@@ -64,7 +64,7 @@ def build_pod_info(
         labels=select_labels(pod, keys) if with_identity else (),
         name=pod.name if owns_claims else "",
         uid=pod.uid if owns_claims else "",
-        device_ask=resolve_claims(pod, devices)
+        resolved_claims=resolve_claims(pod, devices)
         if devices is not None and pod.spec.device_claims
         else None,
         default_selector=default_selector,
@@ -79,16 +79,16 @@ def referenced_label_keys(
 
     `selectors` are those of default spread constraints.
     """
-    selected = {each.key for selector in selectors for each in selector.requirements}
+    selected = {requirement.key for selector in selectors for requirement in selector.requirements}
     constraints = {
         id(spec.neighbours): spec.neighbours
         for spec in specs
         if spec.neighbours is not NO_INTER_POD_CONSTRAINTS
     }
-    excluding = [each for each in constraints.values() if each.may_exclude]
+    excluding = [rules for rules in constraints.values() if rules.may_exclude]
     if not excluding and not selected:
         return None
-    return frozenset(selected.union(key for each in excluding for key in each.label_keys()))
+    return frozenset(selected.union(key for rules in excluding for key in rules.label_keys()))
 
 
 def has_inter_pod_constraints(specs: Iterable[PodSpec]) -> bool:

@@ -45,60 +45,62 @@ class PodTopologySpread:
     """The PodTopologySpread filter plugin. `defaults` apply to pods without constraints."""
 
     name = "PodTopologySpread"
-    reads = PluginScope.CLUSTER
+    scope = PluginScope.CLUSTER
 
     def __init__(self, defaults: tuple[SpreadConstraint, ...] = ()) -> None:
-        self._defaults = tuple(each for each in defaults if each.is_hard)
+        self._defaults = tuple(constraint for constraint in defaults if constraint.is_hard)
         self._affinity = NodeAffinity()
         self._taints = TaintToleration()
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Count matching pods by domain and find the full domains."""
-        constraints = ask.spec.neighbours.spread
-        default = ask.default_selector if not constraints and self._defaults else None
+        constraints = info.spec.neighbours.spread
+        default = info.default_selector if not constraints and self._defaults else None
         if default is not None and not default.is_empty:
             return PreFilterSuccess(
-                self._spread(self._defaults, [default] * len(self._defaults), ask, ledger)
+                self._spread(self._defaults, [default] * len(self._defaults), info, ledger)
             )
-        hard = [each for each in constraints if each.is_hard]
+        hard = [constraint for constraint in constraints if constraint.is_hard]
         if not hard:
             return SKIPPED
-        labels = dict(ask.labels)
+        labels = dict(info.labels)
         try:
-            selectors = [spread_selector(each, labels) for each in hard]
+            selectors = [spread_selector(constraint, labels) for constraint in hard]
         except MalformedSelectorError as error:
             return PluginFailure(f"{MALFORMED}: {error.reason}")
-        return PreFilterSuccess(self._spread(hard, selectors, ask, ledger))
+        return PreFilterSuccess(self._spread(hard, selectors, info, ledger))
 
     def _spread(
         self,
         constraints: Sequence[SpreadConstraint],
         selectors: Sequence[Selector],
-        ask: PodInfo,
+        info: PodInfo,
         ledger: Ledger,
     ) -> "_SpreadCheck":
-        keyed = [topology_domains(ledger, each.topology_key) for each in constraints]
+        keyed = [topology_domains(ledger, constraint.topology_key) for constraint in constraints]
         labelled: Bool = np.ones(ledger.count, np.bool_)
         for codes, _ in keyed:
             labelled &= codes != 0
         spread = []
         for constraint, selector, (codes, count) in zip(constraints, selectors, keyed, strict=True):
-            counted = np.flatnonzero(labelled & self.included(constraint, ask, ledger))
-            pods = count_matching(selector, ask, ledger)
-            own = int(selector.matches(dict(ask.labels)))
-            full = _full(constraint, own, _DomainCounts(codes[counted], pods[counted], count))
+            counted = np.flatnonzero(labelled & self.included(constraint, info, ledger))
+            pods = count_matching(selector, info, ledger)
+            self_match = int(selector.matches(dict(info.labels)))
+            full = _full_domains(
+                constraint, self_match, _DomainCounts(codes[counted], pods[counted], count)
+            )
             spread.append((codes, full))
         return _SpreadCheck(spread)
 
-    def included(self, constraint: SpreadConstraint, ask: PodInfo, ledger: Ledger) -> Bool:
+    def included(self, constraint: SpreadConstraint, info: PodInfo, ledger: Ledger) -> Bool:
         """Return the rows that pass the constraint's node inclusion policies."""
         rows = select_rows(np.arange(ledger.count))
         included: Bool = np.ones(ledger.count, np.bool_)
         if constraint.honors_affinity:
-            meeting = self._affinity.meeting(ask.spec, ledger, rows)
-            included = included if meeting is None else meeting
+            matching = self._affinity.matching_rows(info.spec, ledger, rows)
+            included = included if matching is None else matching
         if constraint.honors_taints:
-            included &= ~self._taints.repelled(ask, ledger, rows)
+            included &= ~self._taints.untolerated(info, ledger, rows)
         return included
 
 
@@ -121,11 +123,11 @@ class _SpreadCheck:
         rejected: Bool = np.zeros(len(selected.rows), np.bool_)
         unlabelled: Bool = np.zeros(len(selected.rows), np.bool_)
         for codes, full in self._spread:
-            here = codes[selected.cells]
-            unlabelled |= (here == 0) & ~rejected
-            rejected |= (here == 0) | full[here]
+            domains = codes[selected.cells]
+            unlabelled |= (domains == 0) & ~rejected
+            rejected |= (domains == 0) | full[domains]
         detail = unlabelled.astype(np.uint64) + np.uint64(1)
-        return PluginResult(refused=rejected, unresolvable=unlabelled, detail=detail)
+        return PluginResult(rejected=rejected, unresolvable=unlabelled, detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         return (NO_LABEL if detail & 2 else SPREAD_MISMATCH,)
@@ -134,30 +136,30 @@ class _SpreadCheck:
 def spread_selector(constraint: SpreadConstraint, labels: Mapping[str, str]) -> Selector:
     """Compile a constraint's selector with its matchLabelKeys; raise if it is malformed."""
     selector = compile_selector(constraint.selector)
-    same = tuple(
+    label_matches = tuple(
         Requirement(key=key, operator=Operator.EQUALS, values=(labels[key],))
         for key in constraint.match_label_keys
         if key in labels
     )
-    if not same or selector.is_nothing:
+    if not label_matches or selector.is_nothing:
         return selector
-    return Selector(requirements=selector.requirements + same)
+    return Selector(requirements=selector.requirements + label_matches)
 
 
-def count_matching(selector: Selector, ask: PodInfo, ledger: Ledger) -> Int64:
+def count_matching(selector: Selector, info: PodInfo, ledger: Ledger) -> Int64:
     """Count matching pods per row. As upstream, an empty selector matches none."""
     if selector.is_empty:
         return np.zeros(ledger.count, np.int64)
-    scope = PodScope(selector, frozenset({ask.namespace}))
+    scope = PodScope(selector, frozenset({info.namespace}))
     query = PodQuery((scope,), with_terminating=False)
-    return ledger.presences.answer(query)[: ledger.count]
+    return ledger.pod_index.match_counts(query)[: ledger.count]
 
 
-def _full(constraint: SpreadConstraint, own: int, counts: _DomainCounts) -> Bool:
+def _full_domains(constraint: SpreadConstraint, self_match: int, counts: _DomainCounts) -> Bool:
     """Return the domains in which one more pod would exceed maxSkew."""
     pods = np.bincount(counts.codes, weights=counts.pods, minlength=counts.size).astype(np.int64)
     is_domain = np.bincount(counts.codes, minlength=counts.size) > 0
-    number = int(np.count_nonzero(is_domain))
-    least = int(pods[is_domain].min()) if number >= max(constraint.domains_min, 1) else 0
-    full: Bool = pods + own - least > constraint.max_skew
+    domain_count = int(np.count_nonzero(is_domain))
+    count_min = int(pods[is_domain].min()) if domain_count >= max(constraint.domains_min, 1) else 0
+    full: Bool = pods + self_match - count_min > constraint.max_skew
     return full

@@ -23,8 +23,8 @@ class PreFilterState(msgspec.Struct, frozen=True, kw_only=True):
     `nodes`, unless None, are the only candidates, as set by the `restricting` plugins; `outside` is
     the rejection for all others. `rejection` and `error` apply to every row.
 
-    With `is_lasting`, no ledger change invalidates the state. With `lasts_by_row`, a change affects
-    only its own row and the cluster checks, as long as `elsewhere` is unchanged.
+    With `is_stable`, no ledger change invalidates the state. With `is_row_local`, a change affects
+    only its own row and the cluster checks, as long as `cross_node_state` is unchanged.
     """
 
     node_checks: Checks = ()
@@ -35,9 +35,9 @@ class PreFilterState(msgspec.Struct, frozen=True, kw_only=True):
     restricting: tuple[str, ...] = ()
     rejection: Rejection | None = None
     error: str = ""
-    is_lasting: bool = True
-    lasts_by_row: bool = True
-    elsewhere: Hashable = None
+    is_stable: bool = True
+    is_row_local: bool = True
+    cross_node_state: Hashable = None
 
     @property
     def later_checks(self) -> Checks:
@@ -56,12 +56,12 @@ class PreFilterBuilder:
         self._error = ""
         self._nodes: frozenset[str] | None = None
         self._restricting: list[str] = []
-        self._is_lasting = True
-        self._lasts_by_row = True
-        self._elsewhere: Hashable = None
+        self._is_stable = True
+        self._is_row_local = True
+        self._cross_node_state: Hashable = None
 
     @property
-    def is_over(self) -> bool:
+    def is_aborted(self) -> bool:
         """Return whether to skip the remaining plugins.
 
         After a resolvable rejection they still run, because preemption needs their state.
@@ -69,61 +69,61 @@ class PreFilterBuilder:
         rejected = self._rejection is not None and self._rejection.is_unresolvable
         return rejected or bool(self._error)
 
-    def ask(self, rule: FilterPlugin) -> None:
-        """Record that a plugin runs. A cluster-scoped one makes the state non-lasting."""
-        self._is_lasting &= rule.reads is not PluginScope.CLUSTER
+    def add_plugin(self, plugin: FilterPlugin) -> None:
+        """Record that a plugin runs. A cluster-scoped one makes the state unstable."""
+        self._is_stable &= plugin.scope is not PluginScope.CLUSTER
 
-    def last(self, *, is_lasting: bool) -> None:
+    def record_stability(self, *, is_stable: bool) -> None:
         """Record whether a plugin's result survives placements on other rows."""
-        self._is_lasting &= is_lasting
-        self._lasts_by_row &= is_lasting
+        self._is_stable &= is_stable
+        self._is_row_local &= is_stable
 
-    def read(self, elsewhere: Hashable) -> None:
+    def record_cross_node_state(self, cross_node_state: Hashable) -> None:
         """Record cross-node state. At most one plugin may have any."""
-        if elsewhere is not None:
-            assert self._elsewhere is None, "only one plugin may have cross-node state"
-            self._elsewhere = elsewhere
-            self._is_lasting = False
+        if cross_node_state is not None:
+            assert self._cross_node_state is None, "only one plugin may have cross-node state"
+            self._cross_node_state = cross_node_state
+            self._is_stable = False
 
-    def check(self, code: int, check: FilterCheck) -> None:
+    def add_check(self, code: int, check: FilterCheck) -> None:
         """Add a plugin's filter check."""
         self._checks.append((code, check))
 
-    def restrict(self, rule: FilterPlugin, nodes: frozenset[str] | None) -> None:
+    def restrict(self, plugin: FilterPlugin, nodes: frozenset[str] | None) -> None:
         """Intersect the candidates with a plugin's nodes; None allows all."""
         if nodes is None:
             return
-        self._restricting.append(rule.name)
+        self._restricting.append(plugin.name)
         self._nodes = nodes if self._nodes is None else self._nodes & nodes
         if not self._nodes:
             self._rejection = _no_nodes_left(self._restricting)
 
-    def reject(self, refusal: Rejection) -> None:
+    def reject(self, rejection: Rejection) -> None:
         """Record a rejection, replacing any earlier one."""
-        self._rejection = refusal
+        self._rejection = rejection
 
-    def fail(self, rule: FilterPlugin, message: str) -> None:
+    def fail(self, plugin: FilterPlugin, message: str) -> None:
         """Record a plugin error."""
-        self._error = f'running PreFilter plugin "{rule.name}": {message}'
+        self._error = f'running PreFilter plugin "{plugin.name}": {message}'
 
-    def prepared(
+    def build(
         self, first_usage_code: int, *, cluster_codes: frozenset[int] = frozenset()
     ) -> PreFilterState:
         """Build the state. Plugins below `first_usage_code` depend only on the node."""
-        later = tuple(each for each in self._checks if each[0] >= first_usage_code)
+        later = tuple(entry for entry in self._checks if entry[0] >= first_usage_code)
         return PreFilterState(
-            node_checks=tuple(each for each in self._checks if each[0] < first_usage_code),
-            usage_checks=tuple(each for each in later if each[0] not in cluster_codes),
-            cluster_checks=tuple(each for each in later if each[0] in cluster_codes),
+            node_checks=tuple(entry for entry in self._checks if entry[0] < first_usage_code),
+            usage_checks=tuple(entry for entry in later if entry[0] not in cluster_codes),
+            cluster_checks=tuple(entry for entry in later if entry[0] in cluster_codes),
             nodes=self._nodes,
             outside=self._outside(),
             restricting=tuple(self._restricting),
             rejection=self._rejection,
             error=self._error,
             # Rejections and errors do not depend on the ledger.
-            is_lasting=self._is_lasting or self.is_over,
-            lasts_by_row=self._lasts_by_row or self.is_over,
-            elsewhere=None if self.is_over else self._elsewhere,
+            is_stable=self._is_stable or self.is_aborted,
+            is_row_local=self._is_row_local or self.is_aborted,
+            cross_node_state=None if self.is_aborted else self._cross_node_state,
         )
 
     def _outside(self) -> Rejection | None:

@@ -41,16 +41,18 @@ def held_requests(pod: Pod) -> Amounts:
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def pod_host_ports(spec: PodSpec) -> tuple[HostPort, ...]:
     """Return the host ports of app containers and native sidecars."""
-    sidecars = (each for each in spec.init_containers if each.is_sidecar)
-    ports = (port for each in (*spec.containers, *sidecars) for port in each.host_ports)
-    return tuple(_normal(port) for port in ports if port.port > 0)
+    sidecars = (container for container in spec.init_containers if container.is_sidecar)
+    ports = (port for container in (*spec.containers, *sidecars) for port in container.host_ports)
+    return tuple(_with_defaults(port) for port in ports if port.port > 0)
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
 def resource_names(spec: PodSpec) -> frozenset[str]:
     """Return the resource names in the requests and limits of all containers."""
     containers = (*spec.containers, *spec.init_containers)
-    return frozenset(name for each in containers for name, _ in (*each.requests, *each.limits))
+    return frozenset(
+        name for container in containers for name, _ in (*container.requests, *container.limits)
+    )
 
 
 def is_counted(name: str) -> bool:
@@ -69,7 +71,7 @@ def _counted(totals: Nanos) -> Amounts:
     }
 
 
-def _normal(port: HostPort) -> HostPort:
+def _with_defaults(port: HostPort) -> HostPort:
     return HostPort(
         host_ip=port.host_ip or ANY_ADDRESS, protocol=port.protocol or TCP, port=port.port
     )

@@ -25,30 +25,32 @@ def no_defaults(resources: Resources) -> Resources:
     return resources
 
 
-def held_nanos(spec: PodSpec, resize: PodResize, complete: RequestDefaulter = no_defaults) -> Nanos:
-    """Return the pod's requests without overhead; `complete` fills in container defaults."""
-    held = _by_containers(spec, resize, complete)
+def held_nanos(
+    spec: PodSpec, resize: PodResize, defaulter: RequestDefaulter = no_defaults
+) -> Nanos:
+    """Return the pod's requests without overhead; `defaulter` fills in container defaults."""
+    held = _by_containers(spec, resize, defaulter)
     if at_pod_level(nanos(spec.requests)):
         held.update(_at_pod_level(spec, resize))
     return held
 
 
-def _by_containers(spec: PodSpec, resize: PodResize, complete: RequestDefaulter) -> Nanos:
+def _by_containers(spec: PodSpec, resize: PodResize, defaulter: RequestDefaulter) -> Nanos:
     reports = {report.name: report for report in resize.containers}
 
     def allocated(container: Container) -> Resources:
         report = reports.get(container.name)
-        return complete(_allocated(container, report, is_infeasible=resize.is_infeasible))
+        return defaulter(_allocated(container, report, is_infeasible=resize.is_infeasible))
 
     def actuated(container: Container) -> Resources:
         report = reports.get(container.name)
         if report is not None and report.actuated is not None:
-            return complete(report.actuated)
+            return defaulter(report.actuated)
         return allocated(container)
 
     held: Nanos = {}
     if not resize.is_infeasible:
-        raise_to(held, aggregate_containers(spec, lambda container: complete(container.requests)))
+        raise_to(held, aggregate_containers(spec, lambda container: defaulter(container.requests)))
     if resize.allocated is not None and resize.actuated is not None:
         # The pod-level status already sums up the containers.
         raise_to(held, nanos(resize.allocated))
@@ -66,10 +68,10 @@ def _allocated(
 
 
 def _at_pod_level(spec: PodSpec, resize: PodResize) -> Nanos:
-    stated = nanos(spec.requests)
+    desired = nanos(spec.requests)
     # kube-scheduler does not look at the allocation of a pod whose actuated resources are unknown.
     if resize.actuated is None:
-        return at_pod_level(stated)
-    held = {} if resize.is_infeasible else stated
+        return at_pod_level(desired)
+    held = {} if resize.is_infeasible else desired
     raise_to(held, nanos(resize.actuated))
     return at_pod_level(raise_to(held, nanos(resize.allocated or ())))

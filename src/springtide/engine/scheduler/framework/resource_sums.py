@@ -20,21 +20,21 @@ def nanos(resources: Resources) -> Nanos:
     return {name: quantity.nano for name, quantity in resources}
 
 
-def aggregate_containers(spec: PodSpec, asked: Callable[[Container], Resources]) -> Nanos:
-    """Return the pod's peak requests; `asked` returns those of one container."""
+def aggregate_containers(spec: PodSpec, requests_of: Callable[[Container], Resources]) -> Nanos:
+    """Return the pod's peak requests; `requests_of` returns those of one container."""
     total: Nanos = {}
     sidecars: Nanos = {}
     peak: Nanos = {}
     for container in spec.containers:
-        add(total, nanos(asked(container)))
+        add(total, nanos(requests_of(container)))
     for container in spec.init_containers:
-        own = nanos(asked(container))
+        requests = nanos(requests_of(container))
         if container.is_sidecar:
-            add(total, own)
-            add(sidecars, own)
+            add(total, requests)
+            add(sidecars, requests)
             raise_to(peak, sidecars)
         else:
-            raise_to(peak, add(own, sidecars))
+            raise_to(peak, add(requests, sidecars))
     return raise_to(total, peak)
 
 
@@ -53,9 +53,9 @@ def raise_to(peaks: Nanos, others: Mapping[str, int]) -> Nanos:
     return peaks
 
 
-def at_pod_level(stated: Mapping[str, int]) -> Nanos:
+def at_pod_level(requests: Mapping[str, int]) -> Nanos:
     """Keep only the resources that support pod-level requests."""
-    return {name: nano for name, nano in stated.items() if _is_pod_level(name)}
+    return {name: nano for name, nano in requests.items() if _is_pod_level(name)}
 
 
 def _is_pod_level(name: str) -> bool:

@@ -30,57 +30,59 @@ class InternedPredicate(Generic[KeyT]):
     Thousands of nodes typically share a few dozen taint sets.
     """
 
-    __slots__ = ("_answers", "_interner", "_predicate")
+    __slots__ = ("_interner", "_predicate", "_results")
 
     def __init__(
-        self, interner: Interner[KeyT], ask: Callable[[Sequence[KeyT]], Sequence[bool]]
+        self, interner: Interner[KeyT], predicate: Callable[[Sequence[KeyT]], Sequence[bool]]
     ) -> None:
         self._interner = interner
-        self._predicate = ask
-        self._answers: Bool = np.zeros(0, np.bool_)
+        self._predicate = predicate
+        self._results: Bool = np.zeros(0, np.bool_)
 
-    def of(self, codes: Int32) -> Bool:
+    def lookup(self, codes: Int32) -> Bool:
         """Return the predicate's value for each code."""
-        known = len(self._answers)
-        if known < len(self._interner):
-            fresh = self._predicate(self._interner.values[known:])
-            self._answers = np.concatenate([self._answers, np.array(fresh, np.bool_)])
-        return self._answers.take(codes)
+        count = len(self._results)
+        if count < len(self._interner):
+            fresh = self._predicate(self._interner.values[count:])
+            self._results = np.concatenate([self._results, np.array(fresh, np.bool_)])
+        return self._results.take(codes)
 
 
 class TaintToleration:
     """The TaintToleration plugin of kube-scheduler, without the gated numeric operators."""
 
     name = "TaintToleration"
-    reads = PluginScope.NODE
+    scope = PluginScope.NODE
 
     def __init__(self) -> None:
-        self._recent: LedgerCache[tuple[Toleration, ...], _TaintCheck] = LedgerCache()
+        self._cache: LedgerCache[tuple[Toleration, ...], _TaintCheck] = LedgerCache()
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Evaluate each distinct taint set once."""
-        return PreFilterSuccess(self._evaluate(ask, ledger))
+        return PreFilterSuccess(self._evaluate(info, ledger))
 
-    def repelled(self, ask: PodInfo, ledger: Ledger, selected: RowSelection) -> Bool:
+    def untolerated(self, info: PodInfo, ledger: Ledger, selected: RowSelection) -> Bool:
         """Return which rows have an untolerated taint."""
-        return self._evaluate(ask, ledger).evaluate(ledger, selected).refused
+        return self._evaluate(info, ledger).evaluate(ledger, selected).rejected
 
-    def _evaluate(self, ask: PodInfo, ledger: Ledger) -> "_TaintCheck":
-        tolerations, taintsets = ask.spec.tolerations, ledger.taintsets
+    def _evaluate(self, info: PodInfo, ledger: Ledger) -> "_TaintCheck":
+        tolerations, taintsets = info.spec.tolerations, ledger.taintsets
 
         def make() -> _TaintCheck:
-            return _TaintCheck(InternedPredicate(taintsets, _TolerationIndex(tolerations).repelled))
+            return _TaintCheck(
+                InternedPredicate(taintsets, _TolerationIndex(tolerations).untolerated)
+            )
 
-        return self._recent.get(taintsets, tolerations, make)
+        return self._cache.get(taintsets, tolerations, make)
 
 
 class _TaintCheck:
-    def __init__(self, repelled: InternedPredicate[Taints]) -> None:
-        self._repelled = repelled
+    def __init__(self, untolerated: InternedPredicate[Taints]) -> None:
+        self._untolerated = untolerated
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult:
-        rejected = self._repelled.of(ledger.taintset[selected.cells])
-        return PluginResult(refused=rejected, unresolvable=rejected)
+        rejected = self._untolerated.lookup(ledger.taintset[selected.cells])
+        return PluginResult(rejected=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail
@@ -91,19 +93,19 @@ class _TolerationIndex:
     """Tolerations by key. One without a key applies to every taint."""
 
     def __init__(self, tolerations: Sequence[Toleration]) -> None:
-        self._of_any_key = [each for each in tolerations if not each.key]
+        self._of_any_key = [toleration for toleration in tolerations if not toleration.key]
         self._by_key: dict[str, list[Toleration]] = {}
-        for each in tolerations:
-            if each.key:
-                self._by_key.setdefault(each.key, list(self._of_any_key)).append(each)
+        for toleration in tolerations:
+            if toleration.key:
+                self._by_key.setdefault(toleration.key, list(self._of_any_key)).append(toleration)
 
-    def repelled(self, sets: Sequence[Taints]) -> list[bool]:
+    def untolerated(self, sets: Sequence[Taints]) -> list[bool]:
         """Return which taint sets contain an untolerated taint."""
-        untolerated = {taint: self._keeps_away(taint) for taint in set(chain(*sets))}
-        return [any(untolerated[taint] for taint in taints) for taints in sets]
+        is_untolerated = {taint: self._is_untolerated(taint) for taint in set(chain(*sets))}
+        return [any(is_untolerated[taint] for taint in taints) for taints in sets]
 
-    def _keeps_away(self, taint: Taint) -> bool:
+    def _is_untolerated(self, taint: Taint) -> bool:
         if taint.effect not in BLOCKING_EFFECTS:
             return False
         tolerations = self._by_key.get(taint.key, self._of_any_key)
-        return not any(tolerates(each, taint) for each in tolerations)
+        return not any(tolerates(toleration, taint) for toleration in tolerations)

@@ -51,50 +51,52 @@ class VolumeBinding:
     """The VolumeBinding filter plugin. It is skipped without `storage`."""
 
     name = "VolumeBinding"
-    reads = PluginScope.NODE
+    scope = PluginScope.NODE
 
     def __init__(self, storage: StorageObjects | None = None) -> None:
         self._storage = storage
-        self._shelf = VolumeIndex(storage or StorageObjects())
+        self._volume_index = VolumeIndex(storage or StorageObjects())
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Split the claims into bound and delayed ones; any other claim rejects the pod."""
         storage = self._storage
-        if storage is None or not ask.spec.volumes:
+        if storage is None or not info.spec.volumes:
             return SKIPPED
-        named = requested_claims(ask)
-        if not named:
+        references = requested_claims(info)
+        if not references:
             return SKIPPED
-        error = next(filter(None, (_claim_error(each, storage, ask) for each in named)), "")
+        error = next(
+            filter(None, (_claim_error(reference, storage, info) for reference in references)), ""
+        )
         if error:
             return PreFilterReject(unresolvable_rejection(self.name, error))
-        claims = [storage.claims[each.key] for each in named]
-        waiting = [claim for claim in claims if not claim.is_bound]
-        for claim in waiting:
+        claims = [storage.claims[reference.key] for reference in references]
+        unbound = [claim for claim in claims if not claim.is_bound]
+        for claim in unbound:
             storage_class = storage.classes.get(claim.class_name)
             if storage_class is not None and storage_class.binding_mode is None:
                 return PluginFailure(
                     f'VolumeBindingMode not set for StorageClass "{storage_class.name}"'
                 )
-        if not all(_is_delayed(claim, storage) for claim in waiting):
+        if not all(_is_delayed(claim, storage) for claim in unbound):
             return PreFilterReject(unresolvable_rejection(self.name, UNBOUND))
         columns = columns_of(ledger.labelsets)
         bound = [claim.volume for claim in claims if claim.is_bound]
-        return PreFilterSuccess(VolumeBindingCheck(bound, waiting, self._shelf, columns))
+        return PreFilterSuccess(VolumeBindingCheck(bound, unbound, self._volume_index, columns))
 
 
-def _claim_error(named: NamedClaim, storage: StorageObjects, ask: PodInfo) -> str:
+def _claim_error(reference: NamedClaim, storage: StorageObjects, info: PodInfo) -> str:
     """Return why the claim is unusable on every node, or an empty string."""
-    claim = storage.claims.get(named.key)
-    quoted = f'persistentvolumeclaim "{named.name}"'
+    claim = storage.claims.get(reference.key)
+    quoted = f'persistentvolumeclaim "{reference.name}"'
     if claim is None:
         waits = f"waiting for ephemeral volume controller to create the {quoted}"
-        return waits if named.is_ephemeral else named.not_found
+        return waits if reference.is_ephemeral else reference.not_found
     if claim.phase == LOST:
         return f'{quoted} bound to non-existent persistentvolume "{claim.volume}"'
     if claim.is_terminating:
         return f"{quoted} is being deleted"
-    return ownership_error(named, claim, ask)
+    return ownership_error(reference, claim, info)
 
 
 def _is_delayed(claim: VolumeClaim, storage: StorageObjects) -> bool:
@@ -110,34 +112,34 @@ class VolumeBindingCheck:
     def __init__(
         self,
         bound: Sequence[str],
-        waiting: Sequence[VolumeClaim],
-        shelf: VolumeIndex,
+        unbound: Sequence[VolumeClaim],
+        volume_index: VolumeIndex,
         columns: LabelColumns,
     ) -> None:
-        volumes = [shelf.storage.volumes.get(name) for name in bound]
+        volumes = [volume_index.storage.volumes.get(name) for name in bound]
         # The first volume that is missing ends the search.
-        found = volumes.index(None) if None in volumes else len(volumes)
-        self._is_missing = found < len(volumes)
+        first_missing = volumes.index(None) if None in volumes else len(volumes)
+        self._is_missing = first_missing < len(volumes)
         self._bound = [
-            accessible_nodes(each.node_terms, columns)
-            for each in volumes[:found]
-            if each is not None and each.node_terms is not None
+            accessible_nodes(volume.node_terms, columns)
+            for volume in volumes[:first_missing]
+            if volume is not None and volume.node_terms is not None
         ]
-        self.waiting = DelayedClaims(waiting, shelf, columns) if waiting else None
+        self.delayed = DelayedClaims(unbound, volume_index, columns) if unbound else None
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         accessible: Bool = np.ones(len(selected.rows), np.bool_)
-        for each in self._bound:
-            accessible &= each.where(ledger, selected)
+        for matcher in self._bound:
+            accessible &= matcher.where(ledger, selected)
         detail: Bits = np.where(accessible, np.uint64(0), _OUT_OF_REACH)
         if self._is_missing:
             detail[accessible] |= _NO_SUCH_VOLUME
-        if self.waiting is not None:
-            verdict = self.waiting.judge(ledger, selected)
-            detail[verdict.no_volume] |= _NO_VOLUME
-            detail[verdict.no_space] |= _NO_SPACE
+        if self.delayed is not None:
+            failures = self.delayed.evaluate(ledger, selected)
+            detail[failures.no_volume] |= _NO_VOLUME
+            detail[failures.no_space] |= _NO_SPACE
         rejected = detail > 0
-        return PluginResult(refused=rejected, unresolvable=rejected, detail=detail)
+        return PluginResult(rejected=rejected, unresolvable=rejected, detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         return tuple(text for bit, text in enumerate(_REASONS) if detail >> bit & 1)

@@ -32,28 +32,28 @@ class NamedClaim(msgspec.Struct, frozen=True, kw_only=True):
         return f'persistentvolumeclaim "{self.name}" not found'
 
 
-def requested_claims(ask: PodInfo) -> tuple[NamedClaim, ...]:
+def requested_claims(info: PodInfo) -> tuple[NamedClaim, ...]:
     """Return the pod's claims, in volume order."""
-    return _named(ask.spec.volumes, namespace=ask.namespace, pod=ask.name)
+    return _claim_references(info.spec.volumes, namespace=info.namespace, pod=info.name)
 
 
 def held_claims(pod: Pod) -> tuple[str, ...]:
     """Return the keys of the claims that a pod uses, each once."""
-    named = _named(pod.spec.volumes, namespace=pod.namespace, pod=pod.name)
-    return tuple(dict.fromkeys(each.key for each in named))
+    references = _claim_references(pod.spec.volumes, namespace=pod.namespace, pod=pod.name)
+    return tuple(dict.fromkeys(reference.key for reference in references))
 
 
 def named_disks(volumes: Iterable[Volume]) -> tuple[DiskVolume, ...]:
     """Return the volumes that are disks."""
-    return tuple(each for each in volumes if isinstance(each, DiskVolume))
+    return tuple(volume for volume in volumes if isinstance(volume, DiskVolume))
 
 
-def ownership_error(named: NamedClaim, claim: VolumeClaim, ask: PodInfo) -> str:
+def ownership_error(reference: NamedClaim, claim: VolumeClaim, info: PodInfo) -> str:
     """Return an error if the pod does not own its ephemeral claim, else an empty string."""
-    if not named.is_ephemeral or (claim.owner is not None and claim.owner.uid == ask.uid):
+    if not reference.is_ephemeral or (claim.owner is not None and claim.owner.uid == info.uid):
         return ""
-    pod = f"{ask.namespace}/{ask.name}"
-    return f"PVC {named.key} was not created for pod {pod} (pod is not owner)"
+    pod = f"{info.namespace}/{info.name}"
+    return f"PVC {reference.key} was not created for pod {pod} (pod is not owner)"
 
 
 def unresolvable_rejection(rule: str, reason: str) -> Rejection:
@@ -61,14 +61,16 @@ def unresolvable_rejection(rule: str, reason: str) -> Rejection:
     return Rejection(rule=rule, reasons=(reason,), is_unresolvable=True)
 
 
-def _named(volumes: Sequence[Volume], *, namespace: str, pod: str) -> tuple[NamedClaim, ...]:
+def _claim_references(
+    volumes: Sequence[Volume], *, namespace: str, pod: str
+) -> tuple[NamedClaim, ...]:
     if not volumes:
         return ()
-    found = []
-    for each in volumes:
-        if isinstance(each, ClaimVolume):
-            found.append(NamedClaim(namespace=namespace, name=each.claim))
-        elif isinstance(each, EphemeralVolume):
-            name = f"{pod}-{each.volume}"
-            found.append(NamedClaim(namespace=namespace, name=name, is_ephemeral=True))
-    return tuple(found)
+    references = []
+    for volume in volumes:
+        if isinstance(volume, ClaimVolume):
+            references.append(NamedClaim(namespace=namespace, name=volume.claim))
+        elif isinstance(volume, EphemeralVolume):
+            name = f"{pod}-{volume.volume}"
+            references.append(NamedClaim(namespace=namespace, name=name, is_ephemeral=True))
+    return tuple(references)

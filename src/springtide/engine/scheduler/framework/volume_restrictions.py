@@ -41,58 +41,58 @@ class VolumeRestrictions:
     """The VolumeRestrictions filter plugin. Claims are ignored without `storage`."""
 
     name = "VolumeRestrictions"
-    reads = PluginScope.USAGE
+    scope = PluginScope.USAGE
 
     def __init__(self, storage: StorageObjects | None = None) -> None:
         self._storage = storage
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         """Collect restricted disks and check whether a ReadWriteOncePod claim is in use."""
-        disks = restricted_disks(ask.spec.volumes)
-        once: list[str] = []
-        for named in requested_claims(ask) if self._storage is not None else ():
-            if named.is_ephemeral:
+        disks = restricted_disks(info.spec.volumes)
+        exclusive: list[str] = []
+        for reference in requested_claims(info) if self._storage is not None else ():
+            if reference.is_ephemeral:
                 continue
-            claim = self._storage.claims.get(named.key) if self._storage else None
+            claim = self._storage.claims.get(reference.key) if self._storage else None
             if claim is None:
-                return PreFilterReject(unresolvable_rejection(self.name, named.not_found))
+                return PreFilterReject(unresolvable_rejection(self.name, reference.not_found))
             if READ_WRITE_ONCE_POD in claim.access_modes:
-                once.append(named.key)
-        is_taken = any(key in ledger.claimed for key in once)
+                exclusive.append(reference.key)
+        is_claim_in_use = any(key in ledger.claim_users for key in exclusive)
         # A placement on any node may take such a claim.
-        if disks or is_taken:
+        if disks or is_claim_in_use:
             return PreFilterSuccess(
-                _RestrictionsCheck(disks, is_taken=is_taken), is_lasting=not once
+                _RestrictionsCheck(disks, is_claim_in_use=is_claim_in_use), is_stable=not exclusive
             )
-        return PreFilterSkip(is_lasting=not once)
+        return PreFilterSkip(is_stable=not exclusive)
 
 
 def restricted_disks(volumes: Iterable[Volume]) -> tuple[DiskVolume, ...]:
     """Return the inline disks that can conflict."""
-    return tuple(each for each in named_disks(volumes) if each.kind is not DiskKind.AZURE)
+    return tuple(disk for disk in named_disks(volumes) if disk.kind is not DiskKind.AZURE)
 
 
 class _RestrictionsCheck:
-    def __init__(self, disks: Sequence[DiskVolume], *, is_taken: bool) -> None:
+    def __init__(self, disks: Sequence[DiskVolume], *, is_claim_in_use: bool) -> None:
         self._disks = disks
-        self._is_taken = is_taken
+        self._is_claim_in_use = is_claim_in_use
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
-        detail = np.full(len(selected.rows), _CLAIM if self._is_taken else 0, np.uint64)
+        detail = np.full(len(selected.rows), _CLAIM if self._is_claim_in_use else 0, np.uint64)
         if self._disks and ledger.disks:
             used = map(ledger.disks.get, selected.rows.tolist())
-            taken = [disks is not None and _conflict(self._disks, disks) for disks in used]
-            detail[np.array(taken, np.bool_)] = _DISK
+            in_use = [disks is not None and _conflict(self._disks, disks) for disks in used]
+            detail[np.array(in_use, np.bool_)] = _DISK
         rejected = detail > 0
-        return PluginResult(refused=rejected, unresolvable=np.zeros_like(rejected), detail=detail)
+        return PluginResult(rejected=rejected, unresolvable=np.zeros_like(rejected), detail=detail)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         return (DISK_IN_USE,) if detail & _DISK else (CLAIM_IN_USE,)
 
 
-def _conflict(wanted: Iterable[DiskVolume], used: Iterable[DiskVolume]) -> bool:
+def _conflict(requested: Iterable[DiskVolume], used: Iterable[DiskVolume]) -> bool:
     others = tuple(used)
-    return any(_disks_conflict(disk, other) for disk in wanted for other in others)
+    return any(_disks_conflict(disk, other) for disk in requested for other in others)
 
 
 def _disks_conflict(disk: DiskVolume, other: DiskVolume) -> bool:

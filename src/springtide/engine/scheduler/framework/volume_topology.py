@@ -34,7 +34,9 @@ def accessible_nodes(terms: Iterable[NodeSelectorTerm], columns: LabelColumns) -
             others.append(term)
     if hosts:
         others.append(_term(HOSTNAME_LABEL, "In", tuple(sorted(hosts))))
-    return NodeMatcher([Conjunction(labels=each.labels) for each in from_terms(others)], columns)
+    return NodeMatcher(
+        [Conjunction(labels=conjunction.labels) for conjunction in from_terms(others)], columns
+    )
 
 
 def all_nodes(columns: LabelColumns) -> NodeMatcher:
@@ -48,7 +50,7 @@ def new_nodes(columns: LabelColumns) -> NodeMatcher:
 
 def selected_by(selectors: Iterable[LabelSelector], columns: LabelColumns) -> NodeMatcher:
     """Match nodes against any of the selectors; an empty selector matches all."""
-    terms = [_as_term(each) for each in selectors]
+    terms = [_as_term(selector) for selector in selectors]
     if any(not term.expressions for term in terms):
         return all_nodes(columns)
     return accessible_nodes(terms, columns)
@@ -72,7 +74,8 @@ def _hosts(term: NodeSelectorTerm) -> tuple[str, ...]:
 def _as_term(selector: LabelSelector) -> NodeSelectorTerm:
     labels = (_requirement(key, "In", (value,)) for key, value in selector.match_labels)
     expressions = (
-        _requirement(each.key, each.operator, each.values) for each in selector.match_expressions
+        _requirement(expression.key, expression.operator, expression.values)
+        for expression in selector.match_expressions
     )
     return NodeSelectorTerm(expressions=(*labels, *expressions))
 

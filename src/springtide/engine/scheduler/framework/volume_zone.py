@@ -34,11 +34,11 @@ NO_ZONE: Final = "node(s) had no available volume zone"
 ZONE_DELIMITER: Final = "__"
 _ZONE: Final = "topology.kubernetes.io/zone"
 _REGION: Final = "topology.kubernetes.io/region"
-_GENERAL: Final = {
+_GA_LABELS: Final = {
     "failure-domain.beta.kubernetes.io/zone": _ZONE,
     "failure-domain.beta.kubernetes.io/region": _REGION,
 }
-_KEYS: Final = (*_GENERAL, _ZONE, _REGION)
+_KEYS: Final = (*_GA_LABELS, _ZONE, _REGION)
 
 
 class ZoneConstraint(msgspec.Struct, frozen=True):
@@ -52,21 +52,21 @@ class VolumeZone:
     """The VolumeZone filter plugin. It is skipped without `storage`."""
 
     name = "VolumeZone"
-    reads = PluginScope.NODE
+    scope = PluginScope.NODE
 
     def __init__(self, storage: StorageObjects | None = None) -> None:
         self._storage = storage
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         storage = self._storage
-        if storage is None or not ask.spec.volumes:
+        if storage is None or not info.spec.volumes:
             return SKIPPED
         constraints: list[ZoneConstraint] = []
-        for named in requested_claims(ask):
-            found = () if named.is_ephemeral else _claim_constraints(named, storage)
-            if isinstance(found, str):
-                return PreFilterReject(unresolvable_rejection(self.name, found))
-            constraints += found
+        for reference in requested_claims(info):
+            result = () if reference.is_ephemeral else _claim_constraints(reference, storage)
+            if isinstance(result, str):
+                return PreFilterReject(unresolvable_rejection(self.name, result))
+            constraints += result
         if not constraints:
             return SKIPPED
         columns = columns_of(ledger.labelsets)
@@ -74,12 +74,12 @@ class VolumeZone:
 
 
 def _claim_constraints(
-    named: NamedClaim, storage: StorageObjects
+    reference: NamedClaim, storage: StorageObjects
 ) -> Sequence[ZoneConstraint] | str:
     """Return the zone constraints of a claim's volume, or an error message."""
-    claim = storage.claims.get(named.key)
+    claim = storage.claims.get(reference.key)
     if claim is None:
-        return named.not_found
+        return reference.not_found
     if not claim.volume:
         return _unbound(claim.class_name, storage)
     volume = storage.volumes.get(claim.volume)
@@ -102,8 +102,8 @@ def _unbound(class_name: str, storage: StorageObjects) -> Sequence[ZoneConstrain
 
 def zone_constraints(volume: PersistentVolume) -> tuple[ZoneConstraint, ...]:
     """Parse a volume's topology labels, ignoring any that contain an empty zone."""
-    found = ((key, _zones(volume.labels[key])) for key in _KEYS if key in volume.labels)
-    return tuple(ZoneConstraint(key, zones) for key, zones in found if zones)
+    parsed = ((key, _zones(volume.labels[key])) for key in _KEYS if key in volume.labels)
+    return tuple(ZoneConstraint(key, zones) for key, zones in parsed if zones)
 
 
 def _zones(label: str) -> frozenset[str]:
@@ -112,33 +112,33 @@ def _zones(label: str) -> frozenset[str]:
 
 
 class _ZoneCheck:
-    def __init__(self, places: Sequence[ZoneConstraint], columns: LabelColumns) -> None:
-        self._places = tuple(dict.fromkeys(places))
+    def __init__(self, constraints: Sequence[ZoneConstraint], columns: LabelColumns) -> None:
+        self._constraints = tuple(dict.fromkeys(constraints))
         self._columns = columns
 
     def evaluate(self, ledger: Ledger, selected: RowSelection) -> PluginResult | None:
         assert ledger.labelsets is self._columns.labelsets
-        has_place: Bool = self._any_given(_KEYS)
-        elsewhere: Bool = np.zeros_like(has_place)
-        for constraint in self._places:
-            elsewhere |= ~self._meets(constraint)
-        rejected = (has_place & elsewhere).take(ledger.labelset[selected.cells])
-        return PluginResult(refused=rejected, unresolvable=rejected)
+        has_topology: Bool = self._has_any_label(_KEYS)
+        mismatched: Bool = np.zeros_like(has_topology)
+        for constraint in self._constraints:
+            mismatched |= ~self._matches(constraint)
+        rejected = (has_topology & mismatched).take(ledger.labelset[selected.cells])
+        return PluginResult(rejected=rejected, unresolvable=rejected)
 
     def reasons(self, detail: int) -> tuple[str, ...]:
         assert detail
         return (NO_ZONE,)
 
-    def _any_given(self, keys: Iterable[str]) -> Bool:
-        given = [self._columns.where(key, lambda value: value is not None) for key in keys]
-        any_given: Bool = np.logical_or.reduce(given)
-        return any_given
+    def _has_any_label(self, keys: Iterable[str]) -> Bool:
+        present = [self._columns.where(key, lambda value: value is not None) for key in keys]
+        has_any: Bool = np.logical_or.reduce(present)
+        return has_any
 
-    def _meets(self, constraint: ZoneConstraint) -> Bool:
+    def _matches(self, constraint: ZoneConstraint) -> Bool:
         """Return which label sets match. A missing beta label falls back to its GA name."""
-        met = self._columns.where(constraint.key, constraint.values.__contains__)
-        newer = _GENERAL.get(constraint.key)
-        if newer is None:
-            return met
+        matched = self._columns.where(constraint.key, constraint.values.__contains__)
+        ga_label = _GA_LABELS.get(constraint.key)
+        if ga_label is None:
+            return matched
         is_absent = self._columns.where(constraint.key, lambda value: value is None)
-        return met | (is_absent & self._columns.where(newer, constraint.values.__contains__))
+        return matched | (is_absent & self._columns.where(ga_label, constraint.values.__contains__))

@@ -16,12 +16,12 @@ def split_by_violation(
     pods: Iterable[Pod], budgets: Sequence[DisruptionBudget]
 ) -> tuple[list[Pod], list[Pod]]:
     """Split pods into those that violate a budget and the rest, evicting in this order."""
-    counters = [_BudgetCounter(each) for each in budgets]
+    counters = [_BudgetCounter(budget) for budget in budgets]
     violating: list[Pod] = []
     others: list[Pod] = []
     for pod in pods:
         # Charge every budget, even after a violation.
-        violations = [counter.breaks(pod) for counter in counters]
+        violations = [counter.charge(pod) for counter in counters]
         (violating if any(violations) else others).append(pod)
     return violating, others
 
@@ -53,17 +53,17 @@ class EvictionBudgets:
         if budgets.pop(name, None) and not budgets:
             del self._namespaces[namespace]
 
-    def selecting(self, pod: Pod) -> list[DisruptionBudget]:
+    def matching(self, pod: Pod) -> list[DisruptionBudget]:
         """Return the budgets that select a pod."""
-        known = self._namespaces.get(pod.namespace, {}).values()
-        return [budget for budget, selector in known if selector.matches(pod.labels)]
+        entries = self._namespaces.get(pod.namespace, {}).values()
+        return [budget for budget, selector in entries if selector.matches(pod.labels)]
 
-    def charged(self, pod: Pod) -> list[DisruptionBudget]:
+    def required_budgets(self, pod: Pod) -> list[DisruptionBudget]:
         """Return the budgets that an eviction needs. With several, it always fails."""
         if pod.phase == "Pending" or pod.is_finished or pod.is_terminating:
             return []
-        budgets = self.selecting(pod)
-        is_free = len(budgets) == 1 and budgets[0].frees_unready and pod.ready != "True"
+        budgets = self.matching(pod)
+        is_free = len(budgets) == 1 and budgets[0].always_evicts_unready and pod.ready != "True"
         return [] if is_free else budgets
 
     def permitted(self, pods: Iterable[Pod]) -> list[Pod]:
@@ -71,10 +71,10 @@ class EvictionBudgets:
         used: Counter[str] = Counter()
         permitted = []
         for pod in pods:
-            budgets = self.charged(pod)
+            budgets = self.required_budgets(pod)
             is_denied = len(budgets) > 1 or pod.uid in self.denied_until
-            if not is_denied and all(used[each.key] < each.allowed for each in budgets):
-                used.update(each.key for each in budgets)
+            if not is_denied and all(used[budget.key] < budget.allowed for budget in budgets):
+                used.update(budget.key for budget in budgets)
                 permitted.append(pod)
         return permitted
 
@@ -84,18 +84,18 @@ class _BudgetCounter:
 
     def __init__(self, budget: DisruptionBudget) -> None:
         self._budget = budget
-        self._left = budget.allowed
+        self._remaining = budget.allowed
         self._selector = _selector(budget)
 
-    def breaks(self, pod: Pod) -> bool:
+    def charge(self, pod: Pod) -> bool:
         """Charge a matching pod and return whether it violates the budget."""
         budget, selector = self._budget, self._selector
         if selector is None or pod.namespace != budget.namespace or not pod.labels:
             return False
-        if pod.name in budget.going or not selector.matches(pod.labels):
+        if pod.name in budget.disrupted_pods or not selector.matches(pod.labels):
             return False
-        self._left -= 1
-        return self._left < 0
+        self._remaining -= 1
+        return self._remaining < 0
 
 
 def _selector(budget: DisruptionBudget) -> Selector | None:

@@ -25,12 +25,12 @@ from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
 NAME: Final = "DefaultPreemption"
-NEVER: Final = "not eligible due to preemptionPolicy=Never."
-WAITS: Final = "not eligible due to a terminating pod on the nominated node."
+POLICY_NEVER: Final = "not eligible due to preemptionPolicy=Never."
+VICTIMS_TERMINATING: Final = "not eligible due to a terminating pod on the nominated node."
 NO_VICTIMS: Final = Rejection(
     rule=NAME, reasons=("No preemption victims found for incoming pod",), is_unresolvable=True
 )
-NO_HELP: Final = Rejection(
+NOT_HELPFUL: Final = Rejection(
     rule=NAME, reasons=("Preemption is not helpful for scheduling",), is_unresolvable=True
 )
 
@@ -66,90 +66,92 @@ def preempt(
     """
     ledger = judge.overlay.ledger
     if not pod.spec.may_preempt:
-        return PreemptionResult(message=f"preemption: {NEVER}")
+        return PreemptionResult(message=f"preemption: {POLICY_NEVER}")
     if _has_terminating_victims(
         pod, ledger.rows.get(pod.nominated_node), judge, evictable.residents
     ):
-        return PreemptionResult(message=f"preemption: {WAITS}")
+        return PreemptionResult(message=f"preemption: {VICTIMS_TERMINATING}")
     dry_run = _DryRun(pod, judge, evictable)
-    enough = _candidate_count(judge.framework.config.preemption, len(promising))
-    dry_run.run(np.roll(promising, -offset), enough)
+    candidates_min = _candidate_count(judge.framework.config.preemption, len(promising))
+    dry_run.run(np.roll(promising, -offset), candidates_min)
     if dry_run.candidates:
-        return _found(best_candidate(dry_run.candidates), ledger.names)
-    if dry_run.faults:
+        return _success(best_candidate(dry_run.candidates), ledger.names)
+    if dry_run.errors:
         return PreemptionResult(
-            message=f"preemption: {_join_errors(dry_run.faults)}", is_error=True
+            message=f"preemption: {_join_errors(dry_run.errors)}", is_error=True
         )
     return PreemptionResult(
-        message=f"preemption: {dry_run.text(ledger.count if below is None else below)}"
+        message=f"preemption: {dry_run.message(ledger.count if below is None else below)}"
     )
 
 
 def _candidate_count(args: DefaultPreemptionArgs, nodes: int) -> int:
     """Return how many candidates to find among this many nodes."""
-    part = nodes * (args.min_candidate_nodes_percentage or 0) // 100
-    return min(nodes, max(part, args.min_candidate_nodes_absolute or 0))
+    by_percentage = nodes * (args.min_candidate_nodes_percentage or 0) // 100
+    return min(nodes, max(by_percentage, args.min_candidate_nodes_absolute or 0))
 
 
 def _has_terminating_victims(
-    pod: Pod, nominated: int | None, judge: FilterRunner, residents: PodsByNode
+    pod: Pod, nominated: int | None, runner: FilterRunner, pods_by_node: PodsByNode
 ) -> bool:
     """Return whether earlier victims are still terminating on the nominated node."""
     if nominated is None:
         return False
-    verdicts = judge.verdicts_now(np.array([nominated], np.intp))
-    if verdicts.rule[0] != PASSES and verdicts.unresolvable[0]:
+    results = runner.filter_rows(np.array([nominated], np.intp))
+    if results.rule[0] != PASSES and results.unresolvable[0]:
         return False
-    return any(each.is_preempted for each in residents.below(pod.spec.priority, nominated))
+    return any(victim.is_preempted for victim in pods_by_node.below(pod.spec.priority, nominated))
 
 
 class _DryRun:
     """Collects candidates, rejections and errors across nodes."""
 
-    def __init__(self, pod: Pod, judge: FilterRunner, evictable: EvictablePods) -> None:
+    def __init__(self, pod: Pod, runner: FilterRunner, evictable: EvictablePods) -> None:
         self.candidates: list[NodeVictims] = []
-        self.faults: list[str] = []
+        self.errors: list[str] = []
         self._rejections: Counter[Rejection] = Counter()
         self._priority = pod.spec.priority
-        self._evaluator = judge
+        self._runner = runner
         self._evictable = evictable
 
-    def run(self, rows: Rows, enough: int) -> None:
+    def run(self, rows: Rows, candidates_min: int) -> None:
         """Try rows until there are enough candidates and one violates no budget."""
         has_victims = self._evictable.residents.has_below(self._priority, rows)
         self._rejections[NO_VICTIMS] += int(np.count_nonzero(~has_victims))
-        left = self._without_idle(rows[has_victims])
-        while len(left) and not self._has(enough):
-            count = max(1, enough - len(self.candidates)) if self._evaluator.is_by_row else 1
-            self._try(left[:count].tolist())
-            left = left[count:]
+        remaining = self._drop_feasible(rows[has_victims])
+        while len(remaining) and not self._has_enough(candidates_min):
+            count = (
+                max(1, candidates_min - len(self.candidates)) if self._runner.is_row_local else 1
+            )
+            self._try_rows(remaining[:count].tolist())
+            remaining = remaining[count:]
 
-    def _has(self, enough: int) -> bool:
-        is_enough = len(self.candidates) >= enough
-        return is_enough and not all(each.broken for each in self.candidates)
+    def _has_enough(self, candidates_min: int) -> bool:
+        is_enough = len(self.candidates) >= candidates_min
+        return is_enough and not all(victims.broken for victims in self.candidates)
 
-    def _without_idle(self, rows: Rows) -> Rows:
+    def _drop_feasible(self, rows: Rows) -> Rows:
         """Drop the rows that pass all plugins, and record an error for each.
 
         Only an extender rejected them, so every victim would be reprieved.
         """
-        if not self._evaluator.is_by_row:
+        if not self._runner.is_row_local:
             return rows
-        fits: Bool = self._evaluator.verdicts_now(rows).rule == PASSES
+        fits: Bool = self._runner.filter_rows(rows).rule == PASSES
         for row in rows[fits].tolist():
             self._record_error(row)
-        left: Rows = rows[~fits]
-        return left
+        infeasible: Rows = rows[~fits]
+        return infeasible
 
-    def text(self, total: int) -> str:
+    def message(self, total: int) -> str:
         """Return the FitError message for a cluster of `total` nodes."""
         untried = total - self._rejections.total()
-        rejections = +(self._rejections + Counter({NO_HELP: untried}))
+        rejections = +(self._rejections + Counter({NOT_HELPFUL: untried}))
         return fit_error(total, rejections.items())
 
-    def _try(self, rows: Sequence[int]) -> None:
+    def _try_rows(self, rows: Sequence[int]) -> None:
         lower = [(row, self._evictable.residents.below(self._priority, row)) for row in rows]
-        results = find_victims(self._evaluator, lower, budgets=self._evictable.budgets)
+        results = find_victims(self._runner, lower, budgets=self._evictable.budgets)
         for row, result in zip(rows, results, strict=True):
             if isinstance(result, Rejection):
                 self._rejections[result] += 1
@@ -159,11 +161,11 @@ class _DryRun:
                 self._record_error(row)
 
     def _record_error(self, row: int) -> None:
-        name = self._evaluator.overlay.ledger.names[row]
-        self.faults.append(f'expected at least one victim pod on node "{name}"')
+        name = self._runner.overlay.ledger.names[row]
+        self.errors.append(f'expected at least one victim pod on node "{name}"')
 
 
-def _found(chosen: NodeVictims, names: Sequence[str]) -> PreemptionResult:
+def _success(chosen: NodeVictims, names: Sequence[str]) -> PreemptionResult:
     node, count = names[chosen.row], len(chosen.pods)
     message = f"found a potential placement for pod on node {node}, preempting {count} victims"
     return PreemptionResult(message=f"preemption: {message}", victims=chosen)

@@ -16,22 +16,22 @@ def best_candidate(candidates: Iterable[NodeVictims]) -> NodeVictims:
     The criteria, in order: fewest budget violations, lowest top priority, lowest priority sum,
     fewest victims, and latest start of the oldest top-priority victim.
     """
-    left = list(candidates)
-    for cost in (_violations, _highest, _sum, _count):
-        least = min(map(cost, left))
-        left = [each for each in left if cost(each) == least]
-    return max(left, key=lambda each: _earliest_start(each.pods))
+    best = list(candidates)
+    for cost in (_violations, _top_priority, _priority_sum, _count):
+        least = min(map(cost, best))
+        best = [victims for victims in best if cost(victims) == least]
+    return max(best, key=lambda victims: _earliest_start(victims.pods))
 
 
 def _violations(victims: NodeVictims) -> int:
     return victims.broken
 
 
-def _highest(victims: NodeVictims) -> int:
+def _top_priority(victims: NodeVictims) -> int:
     return victims.pods[0].spec.priority
 
 
-def _sum(victims: NodeVictims) -> int:
+def _priority_sum(victims: NodeVictims) -> int:
     return sum(pod.spec.priority + _OFFSET for pod in victims.pods)
 
 

@@ -32,11 +32,11 @@ class VictimFilter(Protocol):
         """Return the overlay under evaluation."""
         ...
 
-    def verdicts_now(self, rows: Rows) -> FilterResults:
+    def filter_rows(self, rows: Rows) -> FilterResults:
         """Filter rows in their current state."""
         ...
 
-    def told(self, verdicts: FilterResults, index: int) -> Rejection | None:
+    def rejection_at(self, results: FilterResults, index: int) -> Rejection | None:
         """Return the rejection at `index`, or None if the row passes."""
         ...
 
@@ -60,7 +60,7 @@ def importance(pod: Pod) -> tuple[int, str]:
 
 
 def find_victims(
-    judge: VictimFilter,
+    runner: VictimFilter,
     lower: Sequence[tuple[int, Sequence[Pod]]],
     *,
     budgets: Sequence[DisruptionBudget],
@@ -69,29 +69,29 @@ def find_victims(
 
     Pass several rows only if they can be evaluated independently.
     """
-    with judge.overlay.trial():
-        trials = [_NodeDryRun(row, pods, judge.overlay) for row, pods in lower]
-        results = _evaluate(judge, trials)
-        rejections = [judge.told(results, index) for index in range(len(trials))]
-        promising = [
+    with runner.overlay.trial():
+        trials = [_NodeDryRun(row, pods, runner.overlay) for row, pods in lower]
+        results = _evaluate(runner, trials)
+        rejections = [runner.rejection_at(results, index) for index in range(len(trials))]
+        candidates = [
             trial for trial, rejection in zip(trials, rejections, strict=True) if rejection is None
         ]
-        for trial in promising:
-            trial.line_up(budgets)
-        while promising:
-            promising = [trial for trial in promising if trial.let_next_back()]
-            fits = _evaluate(judge, promising).rule == PASSES
-            for trial, is_reprieved in zip(promising, fits.tolist(), strict=True):
+        for trial in candidates:
+            trial.order_reprieves(budgets)
+        while candidates:
+            candidates = [trial for trial in candidates if trial.reprieve_next()]
+            fits = _evaluate(runner, candidates).rule == PASSES
+            for trial, is_reprieved in zip(candidates, fits.tolist(), strict=True):
                 if not is_reprieved:
-                    trial.send_away()
+                    trial.evict_last()
     return [
         trial.victims() if rejection is None else rejection
         for trial, rejection in zip(trials, rejections, strict=True)
     ]
 
 
-def _evaluate(judge: VictimFilter, trials: Sequence["_NodeDryRun"]) -> FilterResults:
-    return judge.verdicts_now(np.array([trial.row for trial in trials], np.intp))
+def _evaluate(runner: VictimFilter, trials: Sequence["_NodeDryRun"]) -> FilterResults:
+    return runner.filter_rows(np.array([trial.row for trial in trials], np.intp))
 
 
 class _NodeDryRun:
@@ -101,36 +101,36 @@ class _NodeDryRun:
         self.row = row
         self._overlay = overlay
         self._lower = lower
-        self._gone: dict[str, Holding] = {pod.uid: overlay.release(pod.uid) for pod in lower}
-        self._line: Iterator[Pod] = iter(())
+        self._released: dict[str, Holding] = {pod.uid: overlay.release(pod.uid) for pod in lower}
+        self._queue: Iterator[Pod] = iter(())
         self._last: Pod | None = None
         self._protected: frozenset[str] = frozenset()
-        self._away: list[Pod] = []
+        self._victims: list[Pod] = []
 
-    def line_up(self, budgets: Sequence[DisruptionBudget]) -> None:
+    def order_reprieves(self, budgets: Sequence[DisruptionBudget]) -> None:
         """Set the reprieve order."""
         protected, others = split_by_violation(sorted(self._lower, key=importance), budgets)
         self._protected = frozenset(pod.uid for pod in protected)
-        self._line = iter((*protected, *others))
+        self._queue = iter((*protected, *others))
 
-    def let_next_back(self) -> bool:
+    def reprieve_next(self) -> bool:
         """Add the next pod back, and return whether there was one."""
-        self._last = next(self._line, None)
+        self._last = next(self._queue, None)
         if self._last is None:
             return False
-        self._overlay.hold(self._gone[self._last.uid])
+        self._overlay.hold(self._released[self._last.uid])
         return True
 
-    def send_away(self) -> None:
+    def evict_last(self) -> None:
         """Remove the last added pod again and make it a victim."""
         assert self._last is not None
         self._overlay.release(self._last.uid)
-        self._away.append(self._last)
+        self._victims.append(self._last)
 
     def victims(self) -> NodeVictims:
         """Return the pods that could not be reprieved."""
         return NodeVictims(
             row=self.row,
-            pods=tuple(sorted(self._away, key=importance)),
-            broken=sum(pod.uid in self._protected for pod in self._away),
+            pods=tuple(sorted(self._victims, key=importance)),
+            broken=sum(pod.uid in self._protected for pod in self._victims),
         )

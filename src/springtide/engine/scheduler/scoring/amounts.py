@@ -18,49 +18,49 @@ from springtide.model.resources import Amounts
 
 
 class ScoredResource(msgspec.Struct, frozen=True, kw_only=True):
-    """One resource's allocatable (`there`) and used amounts, and the pod's request."""
+    """One resource's allocatable and used amounts, and the pod's request."""
 
-    there: Int64
+    allocatable: Int64
     used: Int64
-    asked: int
+    requested: int
     weight: int
 
 
-def real_amounts(
-    resources: Iterable[ResourceSpec], asked: Amounts, ledger: Ledger, selected: RowSelection
+def actual_amounts(
+    resources: Iterable[ResourceSpec], requests: Amounts, ledger: Ledger, selected: RowSelection
 ) -> Iterator[ScoredResource]:
     """Yield the resources in order, using actual requests."""
     columns, cells = ledger.resources, selected.cells
-    for each in resources:
-        wanted = asked.get(each.name, 0)
-        index = columns.known(each.name)
-        if index is None or (not wanted and is_scalar_resource(each.name)):
+    for resource in resources:
+        requested = requests.get(resource.name, 0)
+        index = columns.find(resource.name)
+        if index is None or (not requested and is_scalar_resource(resource.name)):
             continue
         yield ScoredResource(
-            there=columns.allocatable[index][cells],
+            allocatable=columns.allocatable[index][cells],
             used=columns.used[index][cells],
-            asked=wanted,
-            weight=each.weight,
+            requested=requested,
+            weight=resource.weight,
         )
 
 
 def nonzero_amounts(
-    resources: Iterable[ResourceSpec], asked: Amounts, ledger: Ledger, selected: RowSelection
+    resources: Iterable[ResourceSpec], requests: Amounts, ledger: Ledger, selected: RowSelection
 ) -> Iterator[ScoredResource]:
     """Yield the resources in order, with non-zero request defaults added to their usage."""
-    for each in resources:
-        for amount in real_amounts([each], asked, ledger, selected):
-            line = _UNSTATED.get(each.name)
-            if line is None:
+    for resource in resources:
+        for amount in actual_amounts([resource], requests, ledger, selected):
+            index = _DEFAULT_REQUEST_INDEX.get(resource.name)
+            if index is None:
                 yield amount
             else:
-                used = amount.used + ledger.unstated[line][selected.cells]
+                used = amount.used + ledger.default_requests[index][selected.cells]
                 yield msgspec.structs.replace(amount, used=used)
 
 
-_UNSTATED = {CPU: 0, MEMORY: 1}
+_DEFAULT_REQUEST_INDEX = {CPU: 0, MEMORY: 1}
 
 
-def or_one(there: Int64) -> Int64:
+def or_one(amounts: Int64) -> Int64:
     """Return a safe divisor. Callers ignore the rows where the amount is 0."""
-    return np.maximum(there, 1)
+    return np.maximum(amounts, 1)

@@ -43,20 +43,20 @@ RESOURCES: Final = (ResourceSpec(CPU, 1), ResourceSpec(MEMORY, 1))
 class ScoringConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Score plugin weights and arguments.
 
-    `prepared` lists the PreScore plugins in order; None means all weighted plugins. With
+    `pre_score` lists the PreScore plugins in order; None means all weighted plugins. With
     `is_system_spread`, nodes without the topology labels are still scored. `percentage` is
     percentageOfNodesToScore.
     """
 
     weights: tuple[tuple[str, int], ...] = WEIGHTS
-    prepared: tuple[str, ...] | None = None
+    pre_score: tuple[str, ...] | None = None
     strategy: ScoringStrategy = ScoringStrategy("LeastAllocated", RESOURCES)
     balanced: tuple[ResourceSpec, ...] = RESOURCES
     preferred_nodes: tuple[PreferredNodes, ...] = ()
     default_spread: tuple[SpreadConstraint, ...] = SYSTEM_SPREAD
     is_system_spread: bool = True
     required_affinity_weight: int = 1
-    ignores_preferences_of_others: bool = False
+    ignores_existing_preferences: bool = False
     storage_shape: tuple[ShapePoint, ...] = (ShapePoint(0, 10), ShapePoint(100, 0))
     percentage: int = 0
 
@@ -74,18 +74,18 @@ def scoring_config(profile: SchedulerProfile, effective: EffectivePlugins) -> Sc
         profile, "PodTopologySpread", arguments.PodTopologySpreadArgs(defaulting_type=SYSTEM)
     )
     volumes = _plugin_args(profile, "VolumeBinding", arguments.VolumeBindingArgs())
-    by_default, is_system = ScoringConfig(), spread.defaulting_type == SYSTEM
+    defaults, is_system = ScoringConfig(), spread.defaulting_type == SYSTEM
     return ScoringConfig(
         weights=effective.weights,
-        prepared=effective.points["preScore"],
-        strategy=fit.scoring_strategy or by_default.strategy,
+        pre_score=effective.points["preScore"],
+        strategy=fit.scoring_strategy or defaults.strategy,
         balanced=balanced.resources,
-        preferred_nodes=_added(profile),
+        preferred_nodes=_added_preferences(profile),
         default_spread=SYSTEM_SPREAD if is_system else _spread(spread.default_constraints),
         is_system_spread=is_system,
         required_affinity_weight=affinity.hard_pod_affinity_weight or 0,
-        ignores_preferences_of_others=affinity.ignore_preferred_terms_of_existing_pods,
-        storage_shape=volumes.shape or by_default.storage_shape,
+        ignores_existing_preferences=affinity.ignore_preferred_terms_of_existing_pods,
+        storage_shape=volumes.shape or defaults.storage_shape,
         percentage=profile.percentage_of_nodes_to_score or 0,
     )
 
@@ -100,29 +100,29 @@ ArgsT = TypeVar("ArgsT")
 
 
 def _plugin_args(profile: SchedulerProfile, name: str, default: ArgsT) -> ArgsT:
-    found = profile.arguments(name)
-    return found if isinstance(found, type(default)) else default
+    args = profile.arguments(name)
+    return args if isinstance(args, type(default)) else default
 
 
-def _added(profile: SchedulerProfile) -> tuple[PreferredNodes, ...]:
+def _added_preferences(profile: SchedulerProfile) -> tuple[PreferredNodes, ...]:
     args = _plugin_args(profile, "NodeAffinity", arguments.NodeAffinityArgs())
     added = args.added_affinity or arguments.AddedAffinity()
     return tuple(
-        PreferredNodes(each.weight, each.preference.node_selector_term)
-        for each in added.preferred_during_scheduling_ignored_during_execution
+        PreferredNodes(term.weight, term.preference.node_selector_term)
+        for term in added.preferred_during_scheduling_ignored_during_execution
     )
 
 
-def _spread(given: tuple[arguments.DefaultSpreadConstraint, ...]) -> tuple[SpreadConstraint, ...]:
+def _spread(specs: tuple[arguments.DefaultSpreadConstraint, ...]) -> tuple[SpreadConstraint, ...]:
     return tuple(
         SpreadConstraint(
-            max_skew=each.max_skew,
-            topology_key=each.topology_key,
-            is_hard=each.when_unsatisfiable == HARD,
-            domains_min=1 if each.min_domains is None else each.min_domains,
-            honors_affinity=(each.node_affinity_policy or HONOR) == HONOR,
-            honors_taints=each.node_taints_policy == HONOR,
-            match_label_keys=each.match_label_keys,
+            max_skew=spec.max_skew,
+            topology_key=spec.topology_key,
+            is_hard=spec.when_unsatisfiable == HARD,
+            domains_min=1 if spec.min_domains is None else spec.min_domains,
+            honors_affinity=(spec.node_affinity_policy or HONOR) == HONOR,
+            honors_taints=spec.node_taints_policy == HONOR,
+            match_label_keys=spec.match_label_keys,
         )
-        for each in given
+        for spec in specs
     )

@@ -15,12 +15,12 @@ class DynamicResourcesScore:
 
     name = dynamic_resources.DynamicResources.name
 
-    def __init__(self, rule: dynamic_resources.DynamicResources) -> None:
-        self._rule = rule
+    def __init__(self, plugin: dynamic_resources.DynamicResources) -> None:
+        self._filter = plugin
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         """Score by subrequest order; without claims, all nodes score 0."""
-        prepared = self._rule.prepare(ask.framework, ledger)
+        prepared = self._filter.prepare(info.base, ledger)
         if not isinstance(prepared, PreFilterSuccess) or not isinstance(
             prepared.check, ClaimsCheck
         ):

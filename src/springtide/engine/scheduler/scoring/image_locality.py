@@ -24,7 +24,7 @@ BYTES_MAX: Final = 1000 * MIB
 """The size per container at which the score reaches its maximum."""
 LEDGERS_MAX: Final = 8
 
-_NOWHERE: Final = (np.zeros(0, np.int64), np.zeros(0, np.int64))
+_NO_SETS: Final = (np.zeros(0, np.int64), np.zeros(0, np.int64))
 
 ImageSets = Interner[tuple[NodeImage, ...]]
 
@@ -32,19 +32,19 @@ ImageSets = Interner[tuple[NodeImage, ...]]
 class ImageLocality:
     name = "ImageLocality"
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         """Sum the scaled image sizes once per distinct image set."""
-        images = ask.preferences.images
-        worth: Int64 = np.zeros(len(ledger.imagesets), np.int64)
+        images = info.preferences.images
+        totals: Int64 = np.zeros(len(ledger.imagesets), np.int64)
         index = _image_index(ledger.imagesets)
         nodes = np.bincount(ledger.imageset[: ledger.count], minlength=len(ledger.imagesets))
         for name in images:
-            sets, sizes = index.of(_full_name(name))
+            sets, sizes = index.lookup(_full_name(name))
             if len(sets):
                 spread = int(nodes[sets].sum()) / ledger.count
-                worth[sets] += (sizes * spread).astype(np.int64)
+                totals[sets] += (sizes * spread).astype(np.int64)
         highest = BYTES_MAX * max(len(images), 1)
-        scores = SCORE_MAX * (np.clip(worth, BYTES_MIN, highest) - BYTES_MIN)
+        scores = SCORE_MAX * (np.clip(totals, BYTES_MIN, highest) - BYTES_MIN)
         return unnormalized((scores // (highest - BYTES_MIN)).take(ledger.imageset[selected.cells]))
 
 
@@ -53,8 +53,8 @@ def has_largest_image(images: Iterable[str], ledger: Ledger) -> Bool:
     index = _image_index(ledger.imagesets)
     # The container runtime reports short names with the default registry.
     prefixes = ("", "docker.io/", "docker.io/library/")
-    known = (index.of(prefix + _full_name(name)) for name in images for prefix in prefixes)
-    sets, _ = max(known, key=lambda each: int(each[1].max(initial=0)), default=_NOWHERE)
+    matches = (index.lookup(prefix + _full_name(name)) for name in images for prefix in prefixes)
+    sets, _ = max(matches, key=lambda match: int(match[1].max(initial=0)), default=_NO_SETS)
     has_image = np.zeros(len(ledger.imagesets), np.bool_)
     has_image[sets] = True
     return has_image.take(ledger.imageset[: ledger.count])
@@ -65,30 +65,30 @@ class _ImageIndex:
 
     def __init__(self, imagesets: ImageSets) -> None:
         self._imagesets = imagesets
-        self._known = 0
+        self._indexed_count = 0
         self._sizes: dict[str, dict[int, int]] = {}
         self._columns: dict[str, tuple[Int64, Int64]] = {}
 
-    def of(self, name: str) -> tuple[Int64, Int64]:
+    def lookup(self, name: str) -> tuple[Int64, Int64]:
         """Return the codes of the sets that hold the image, and its sizes there."""
-        self._follow()
+        self._refresh()
         sizes = self._sizes.get(name)
         if sizes is None:
-            return _NOWHERE
-        found = self._columns.get(name)
-        if found is None:
-            found = self._columns[name] = _column(sizes.keys()), _column(sizes.values())
-        return found
+            return _NO_SETS
+        columns = self._columns.get(name)
+        if columns is None:
+            columns = self._columns[name] = _column(sizes.keys()), _column(sizes.values())
+        return columns
 
-    def _follow(self) -> None:
-        fresh = self._imagesets.values[self._known :]
-        if not fresh:
+    def _refresh(self) -> None:
+        added = self._imagesets.values[self._indexed_count :]
+        if not added:
             return
-        for code, images in enumerate(fresh, self._known):
+        for code, images in enumerate(added, self._indexed_count):
             for image in images:
                 for name in image.names:
                     self._sizes.setdefault(name, {}).setdefault(code, image.size_bytes)
-        self._known = len(self._imagesets)
+        self._indexed_count = len(self._imagesets)
         self._columns.clear()
 
 

@@ -28,29 +28,29 @@ from springtide.model.preferences import Preferences
 class InterPodAffinityScore:
     name = "InterPodAffinity"
 
-    def __init__(self, *, required_weight: int, ignores_others: bool) -> None:
+    def __init__(self, *, required_weight: int, ignores_existing: bool) -> None:
         self._required_weight = required_weight
-        self._ignores_others = ignores_others
+        self._ignores_existing = ignores_existing
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         """Add up the weights of each domain."""
-        preferences = ask.preferences
+        preferences = info.preferences
         # ignorePreferredTermsOfExistingPods applies only to pods without preferred terms.
-        if self._ignores_others and not (preferences.near or preferences.away):
+        if self._ignores_existing and not (preferences.near or preferences.away):
             return UNSCORED
-        errors = affinity_errors(ask.framework.spec.neighbours)
+        errors = affinity_errors(info.base.spec.neighbours)
         if errors:
             return PluginFailure(f"parsing pod: {join_errors(errors)}")
         sums = _Sums(ledger, selected)
-        _add_own(preferences, ask.framework, ledger, sums)
-        for key, lines in ledger.presences.leanings.answer(
-            _incoming_pod(ask.framework, ledger)
+        _add_own_terms(preferences, info.base, ledger, sums)
+        for key, table in ledger.pod_index.affinity_scores.scores(
+            _incoming_pod(info.base, ledger)
         ).items():
-            here = lines[:, : ledger.count]
-            weights, terms = here[WEIGHT], here[PREFERRED_COUNT]
+            active = table[:, : ledger.count]
+            weights, terms = active[WEIGHT], active[PREFERRED_COUNT]
             if self._required_weight > 0:
-                weights = weights + self._required_weight * here[REQUIRED_COUNT]
-                terms = terms + here[REQUIRED_COUNT]
+                weights = weights + self._required_weight * active[REQUIRED_COUNT]
+                terms = terms + active[REQUIRED_COUNT]
             sums.add(key, weights, terms)
         return _normalize(sums.total) if sums.has_any else UNSCORED
 
@@ -71,17 +71,17 @@ class _Sums:
             return
         self.has_any = True
         # The sums stay far below 2**53, so they are exact as floats.
-        found = np.bincount(codes, weights=weights, minlength=size).astype(np.int64)
-        found[0] = 0
-        self.total += found[codes[self._cells]]
+        by_domain = np.bincount(codes, weights=weights, minlength=size).astype(np.int64)
+        by_domain[0] = 0
+        self.total += by_domain[codes[self._cells]]
 
 
-def _add_own(preferences: Preferences, pod: PodInfo, ledger: Ledger, sums: _Sums) -> None:
+def _add_own_terms(preferences: Preferences, pod: PodInfo, ledger: Ledger, sums: _Sums) -> None:
     for preferred, sign in ((preferences.near, 1), (preferences.away, -1)):
-        for each in preferred:
-            query = PodQuery((scope_of(each.term, pod, ledger),))
-            pods = ledger.presences.answer(query)[: ledger.count]
-            sums.add(each.term.topology_key, sign * each.weight * pods, pods)
+        for weighted in preferred:
+            query = PodQuery((scope_of(weighted.term, pod, ledger),))
+            pods = ledger.pod_index.match_counts(query)[: ledger.count]
+            sums.add(weighted.term.topology_key, sign * weighted.weight * pods, pods)
 
 
 def _incoming_pod(pod: PodInfo, ledger: Ledger) -> IncomingPod:

@@ -19,7 +19,7 @@ class RowScores(msgspec.Struct, frozen=True):
     """Raw and normalized scores, in the order of the selected rows."""
 
     raw: Int64
-    normalised: Int64
+    normalized: Int64
 
 
 class ScoreSkip(msgspec.Struct, frozen=True):
@@ -37,7 +37,7 @@ class ScorePlugin(Protocol):
         """Return the upstream plugin name."""
         ...
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         """Score the selected rows, which must be feasible."""
         ...
 

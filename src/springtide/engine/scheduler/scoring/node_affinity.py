@@ -26,10 +26,10 @@ class NodeAffinityScore:
 
     def __init__(self, added: Preferred = ()) -> None:
         self._added = added
-        self._recent: LedgerCache[Preferred, _WeightedTerms] = LedgerCache()
+        self._cache: LedgerCache[Preferred, _WeightedTerms] = LedgerCache()
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        preferred = ask.preferences.nodes
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+        preferred = info.preferences.nodes
         if not preferred and not self._added:
             return UNSCORED
         errors = _errors(preferred)
@@ -37,14 +37,14 @@ class NodeAffinityScore:
             return PluginFailure(join_errors(errors))
         terms = _effective_terms((*self._added, *preferred))
         columns = columns_of(ledger.labelsets)
-        weighted = self._recent.get(ledger.labelsets, terms, lambda: _WeightedTerms(terms, columns))
+        weighted = self._cache.get(ledger.labelsets, terms, lambda: _WeightedTerms(terms, columns))
         return normalize(weighted.sums(ledger, selected))
 
 
 class _WeightedTerms:
     def __init__(self, preferred: Sequence[PreferredNodes], columns: LabelColumns) -> None:
         self._terms = [
-            (each.weight, NodeMatcher(from_terms([each.term]), columns)) for each in preferred
+            (entry.weight, NodeMatcher(from_terms([entry.term]), columns)) for entry in preferred
         ]
 
     def sums(self, ledger: Ledger, selected: RowSelection) -> Int64:
@@ -58,15 +58,17 @@ class _WeightedTerms:
 def _effective_terms(preferred: Preferred) -> Preferred:
     """Drop empty and zero-weight terms."""
     return tuple(
-        each for each in preferred if each.weight and (each.term.expressions or each.term.fields)
+        entry
+        for entry in preferred
+        if entry.weight and (entry.term.expressions or entry.term.fields)
     )
 
 
 def _errors(preferred: Preferred) -> list[str]:
-    counting = set(_effective_terms(preferred))
+    effective = set(_effective_terms(preferred))
     return [
         error
-        for index, each in enumerate(preferred)
-        if each in counting
-        for error in term_errors(each.term, path=f"[{index}]")
+        for index, entry in enumerate(preferred)
+        if entry in effective
+        for error in term_errors(entry.term, path=f"[{index}]")
     ]

@@ -34,56 +34,56 @@ class NodeResourcesFitScore:
         self._resources = strategy.resources
         self._score_function = _scorer(strategy)
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        requested = nonzero_requests(ask.framework.spec)
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+        requested = nonzero_requests(info.base.spec)
         amounts = list(nonzero_amounts(self._resources, requested, ledger, selected))
         return unnormalized(self._score_function(amounts, len(selected.rows)))
 
 
 def _scorer(strategy: ScoringStrategy) -> ResourceScorer:
     if strategy.type == RATIO:
-        line = PiecewiseLinear((strategy.requested_to_capacity_ratio or CapacityRatio()).shape)
-        return lambda amounts, rows: _by_line(line, amounts, rows)
-    of_each = _BY_TYPE[strategy.type]
-    return lambda amounts, rows: _average(of_each, amounts, rows)
+        curve = PiecewiseLinear((strategy.requested_to_capacity_ratio or CapacityRatio()).shape)
+        return lambda amounts, rows: _by_curve(curve, amounts, rows)
+    score_one = _BY_TYPE[strategy.type]
+    return lambda amounts, rows: _average(score_one, amounts, rows)
 
 
-def _least(needed: Int64, allocatable: Int64) -> Int64:
+def _least_allocated(needed: Int64, allocatable: Int64) -> Int64:
     return np.where(
         needed > allocatable, 0, (allocatable - needed) * SCORE_MAX // or_one(allocatable)
     )
 
 
-def _most(needed: Int64, allocatable: Int64) -> Int64:
+def _most_allocated(needed: Int64, allocatable: Int64) -> Int64:
     return np.minimum(needed, allocatable) * SCORE_MAX // or_one(allocatable)
 
 
 _BY_TYPE: Final[Mapping[str, Callable[[Int64, Int64], Int64]]] = {
-    LEAST_ALLOCATED: _least,
-    MOST_ALLOCATED: _most,
+    LEAST_ALLOCATED: _least_allocated,
+    MOST_ALLOCATED: _most_allocated,
 }
 
 
 def _average(
-    of_each: Callable[[Int64, Int64], Int64], amounts: Sequence[ScoredResource], rows: int
+    score_one: Callable[[Int64, Int64], Int64], amounts: Sequence[ScoredResource], rows: int
 ) -> Int64:
     """Return the weighted mean over the resources that a row has."""
     sums: Int64 = np.zeros(rows, np.int64)
     weights: Int64 = np.zeros(rows, np.int64)
-    for each in amounts:
-        weight = np.where(each.there == 0, 0, each.weight)
-        sums += weight * of_each(each.used + each.asked, each.there)
+    for amount in amounts:
+        weight = np.where(amount.allocatable == 0, 0, amount.weight)
+        sums += weight * score_one(amount.used + amount.requested, amount.allocatable)
         weights += weight
     return sums // or_one(weights)
 
 
-def _by_line(line: PiecewiseLinear, amounts: Sequence[ScoredResource], rows: int) -> Int64:
+def _by_curve(curve: PiecewiseLinear, amounts: Sequence[ScoredResource], rows: int) -> Int64:
     """Return the weighted mean over the resources with a non-zero score."""
     sums: Int64 = np.zeros(rows, np.int64)
     weights: Int64 = np.zeros(rows, np.int64)
-    for each in amounts:
-        scores = line.at(each.used + each.asked, each.there)
-        weight = np.where((each.there == 0) | (scores == 0), 0, each.weight)
+    for amount in amounts:
+        scores = curve.at(amount.used + amount.requested, amount.allocatable)
+        weight = np.where((amount.allocatable == 0) | (scores == 0), 0, amount.weight)
         sums += weight * scores
         weights += weight
     return round_half_up(sums / or_one(weights))

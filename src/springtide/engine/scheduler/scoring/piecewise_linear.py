@@ -18,14 +18,14 @@ class PiecewiseLinear:
 
     def __init__(self, shape: Sequence[ShapePoint]) -> None:
         utilizations = np.arange(UTILIZATION_MAX + 1)
-        self._scores: Int64 = np.array([_at(each, shape) for each in utilizations.tolist()])
+        self._scores: Int64 = np.array([_at(percent, shape) for percent in utilizations.tolist()])
 
-    def at(self, used: Int64, there: Int64) -> Int64:
-        """Return the score for `used` out of `there`. Zero capacity counts as full."""
-        full = (used > there) | (there == 0)
+    def at(self, used: Int64, capacity: Int64) -> Int64:
+        """Return the score for `used` out of `capacity`. Zero capacity counts as full."""
+        full = (used > capacity) | (capacity == 0)
         # Keep upstream's order of operations, so that huge amounts overflow identically.
-        part = used * UTILIZATION_MAX // np.maximum(there, 1)
-        utilization = np.where(full, UTILIZATION_MAX, part)
+        percent = used * UTILIZATION_MAX // np.maximum(capacity, 1)
+        utilization = np.where(full, UTILIZATION_MAX, percent)
         return self._scores.take(np.clip(utilization, 0, UTILIZATION_MAX))
 
 
@@ -39,8 +39,8 @@ def _at(utilization: int, shape: Sequence[ShapePoint]) -> int:
             rise = (point.score - before.score) * scale
             run = point.utilization - before.utilization
             # Truncate towards zero, even on a negative slope.
-            part = abs(rise) * (utilization - before.utilization) // run
-            return before.score * scale + (part if rise > 0 else -part)
+            delta = abs(rise) * (utilization - before.utilization) // run
+            return before.score * scale + (delta if rise > 0 else -delta)
     return shape[-1].score * scale
 
 

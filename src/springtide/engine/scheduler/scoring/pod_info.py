@@ -12,7 +12,7 @@ from springtide.model.preferences import NO_PREFERENCES, Preferences
 class ScoringPodInfo(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     """A `PodInfo`, including namespace and labels, and the pod's soft preferences."""
 
-    framework: PodInfo
+    base: PodInfo
     preferences: Preferences = NO_PREFERENCES
 
 
@@ -21,4 +21,4 @@ def build_scoring_info(pod: Pod, default_selector: Selector | None = None) -> Sc
     info = build_pod_info(pod, with_identity=True)
     if default_selector is not None:
         info = replace(info, default_selector=default_selector)
-    return ScoringPodInfo(framework=info, preferences=pod.preferences)
+    return ScoringPodInfo(base=info, preferences=pod.preferences)

@@ -45,39 +45,45 @@ class PodTopologySpreadScore:
     name = "PodTopologySpread"
 
     def __init__(self, defaults: tuple[SpreadConstraint, ...], *, is_lenient: bool) -> None:
-        self._defaults = tuple(each for each in defaults if not each.is_hard)
+        self._defaults = tuple(entry for entry in defaults if not entry.is_hard)
         self._is_lenient = is_lenient
         self._included = PodTopologySpread().included
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
-        pod = ask.framework
-        own = pod.spec.neighbours.spread
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+        pod = info.base
+        explicit = pod.spec.neighbours.spread
         try:
-            soft = _own(own, dict(pod.labels)) if own else self._by_default(pod)
+            soft = (
+                _soft_constraints(explicit, dict(pod.labels))
+                if explicit
+                else self._default_constraints(pod)
+            )
         except MalformedSelectorError as error:
             return PluginFailure(f"{MALFORMED}: {error.reason}")
         if not soft or not ledger.count:
             return UNSCORED
-        is_lenient = self._is_lenient and not own
-        spread = _SpreadDomains([each for each, _ in soft], ledger, selected, is_lenient=is_lenient)
+        is_lenient = self._is_lenient and not explicit
+        spread = _SpreadDomains(
+            [entry for entry, _ in soft], ledger, selected, is_lenient=is_lenient
+        )
         sums: Float64 = np.zeros(len(selected.rows))
         for index, (constraint, selector) in enumerate(soft):
             counted = spread.labelled & self._included(constraint, pod, ledger)
             pods = count_matching(selector, pod, ledger)
-            sums += spread.marks(index, np.where(counted, pods, 0), pods)
+            sums += spread.scores(index, np.where(counted, pods, 0), pods)
         return _normalize(round_half_up(np.where(spread.ignored, 0.0, sums)), spread.ignored)
 
-    def _by_default(self, pod: PodInfo) -> list[tuple[SpreadConstraint, Selector]]:
+    def _default_constraints(self, pod: PodInfo) -> list[tuple[SpreadConstraint, Selector]]:
         selector = pod.default_selector
         if selector is None or selector.is_empty:
             return []
-        return [(each, selector) for each in self._defaults]
+        return [(constraint, selector) for constraint in self._defaults]
 
 
-def _own(
+def _soft_constraints(
     constraints: Sequence[SpreadConstraint], labels: Mapping[str, str]
 ) -> list[tuple[SpreadConstraint, Selector]]:
-    return [(each, spread_selector(each, labels)) for each in constraints if not each.is_hard]
+    return [(entry, spread_selector(entry, labels)) for entry in constraints if not entry.is_hard]
 
 
 class _SpreadDomains:
@@ -93,25 +99,28 @@ class _SpreadDomains:
     ) -> None:
         self._constraints = constraints
         self._cells = selected.cells
-        self._domains = [topology_domains(ledger, each.topology_key) for each in constraints]
+        self._domains = [topology_domains(ledger, entry.topology_key) for entry in constraints]
         self.labelled: Bool = np.ones(ledger.count, np.bool_)
         if not is_lenient:
             for codes, _ in self._domains:
                 self.labelled &= codes != 0
         self.ignored = ~self.labelled[selected.cells]
 
-    def marks(self, index: int, counted: Int64, pods: Int64) -> Float64:
+    def scores(self, index: int, counted: Int64, pods: Int64) -> Float64:
         """Return what one constraint adds to each row."""
         constraint = self._constraints[index]
         codes, size = self._domains[index]
-        here = codes[self._cells]
+        row_codes = codes[self._cells]
         if constraint.topology_key == HOSTNAME_LABEL:
             # A node is a domain of its own, even if another has the same label.
-            found, number = pods[self._cells], int(np.count_nonzero(~self.ignored))
+            counts, domains = pods[self._cells], int(np.count_nonzero(~self.ignored))
         else:
-            found, number = _sums(codes, counted, size)[here], _distinct(here[~self.ignored], size)
-        scores = found * math.log(number + 2) + (constraint.max_skew - 1)
-        return np.where(here == 0, 0.0, scores)
+            counts, domains = (
+                _sums(codes, counted, size)[row_codes],
+                _distinct(row_codes[~self.ignored], size),
+            )
+        scores = counts * math.log(domains + 2) + (constraint.max_skew - 1)
+        return np.where(row_codes == 0, 0.0, scores)
 
 
 def _sums(codes: Codes, counts: Int64, size: int) -> Int64:

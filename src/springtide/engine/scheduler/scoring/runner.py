@@ -45,7 +45,7 @@ class PluginScores(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     weight: int
     raw: Int64
-    normalised: Int64
+    normalized: Int64
 
 
 class NodeScores(msgspec.Struct, frozen=True, kw_only=True):
@@ -67,15 +67,15 @@ class NodeScores(msgspec.Struct, frozen=True, kw_only=True):
         best = np.flatnonzero(self.totals == self.totals.max())
         return int(self.rows[best[0 if rng is None else rng.choice_index(len(best))]])
 
-    def with_extender(self, given: Int64, *, weight: int) -> "NodeScores":
+    def with_extender(self, scores: Int64, *, weight: int) -> "NodeScores":
         """Add an extender's scores, which range from 0 to 10."""
-        return msgspec.structs.replace(self, totals=self.totals + given * weight * EXTENDER_SCALE)
+        return msgspec.structs.replace(self, totals=self.totals + scores * weight * EXTENDER_SCALE)
 
 
 class ScoreRunner:
     """The score plugins of one scheduler profile, reusable across ledgers.
 
-    Volume claims are ignored without `storage`. `others` overrides plugins by name.
+    Volume claims are ignored without `storage`. `overrides` replaces plugins by name.
     """
 
     def __init__(
@@ -83,32 +83,32 @@ class ScoreRunner:
         config: ScoringConfig | None = None,
         storage: StorageObjects | None = None,
         *,
-        others: Mapping[str, ScorePlugin] | None = None,
+        overrides: Mapping[str, ScorePlugin] | None = None,
     ) -> None:
         config = config or ScoringConfig()
         built = {name: make(config, storage) for name, make in _SCORERS.items()}
-        table = {**built, **(others or {})}
-        self._prepared = config.prepared
+        table = {**built, **(overrides or {})}
+        self._pre_score = config.pre_score
         self._weights = dict(config.weights)
         self._scorers = [
-            table[name] for name in dict.fromkeys((*(config.prepared or ()), *self._weights))
+            table[name] for name in dict.fromkeys((*(config.pre_score or ()), *self._weights))
         ]
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, rows: Rows) -> NodeScores:
+    def score(self, info: ScoringPodInfo, ledger: Ledger, rows: Rows) -> NodeScores:
         """Score the rows, which must be feasible."""
         selected = select_rows(rows)
-        found: list[PluginScores] = []
+        plugins: list[PluginScores] = []
         skipped: list[str] = []
         totals: Int64 = np.zeros(len(rows), np.int64)
         for scorer in self._scorers:
             # A plugin without a weight still runs PreScore, which can fail.
             weight = self._weights.get(scorer.name)
-            match self._answer(scorer, ask, ledger, selected):
-                case RowScores(raw=raw, normalised=normalised) if weight is not None:
-                    totals += weight * normalised
-                    found.append(
+            match self._run_plugin(scorer, info, ledger, selected):
+                case RowScores(raw=raw, normalized=normalized) if weight is not None:
+                    totals += weight * normalized
+                    plugins.append(
                         PluginScores(
-                            name=scorer.name, weight=weight, raw=raw, normalised=normalised
+                            name=scorer.name, weight=weight, raw=raw, normalized=normalized
                         )
                     )
                 case PluginFailure(message=message):
@@ -117,17 +117,17 @@ class ScoreRunner:
                     skipped.append(scorer.name)
                 case RowScores():
                     pass
-        return NodeScores(rows=rows, totals=totals, plugins=tuple(found), skipped=tuple(skipped))
+        return NodeScores(rows=rows, totals=totals, plugins=tuple(plugins), skipped=tuple(skipped))
 
-    def _answer(
-        self, scorer: ScorePlugin, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection
+    def _run_plugin(
+        self, scorer: ScorePlugin, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection
     ) -> ScoreResult:
         name = scorer.name
-        is_prepared = self._prepared is None or name in self._prepared
-        if not is_prepared and name in NEEDS_PRE_SCORE:
+        has_pre_score = self._pre_score is None or name in self._pre_score
+        if not has_pre_score and name in NEEDS_PRE_SCORE:
             reason = f'reading "PreScore{name}" from cycleState: not found'
             return PluginFailure(f'running Score plugin "{name}": {reason}')
-        result = scorer.score(ask, ledger, selected)
+        result = scorer.score(info, ledger, selected)
         if isinstance(result, PluginFailure):
             return PluginFailure(f'running PreScore plugin "{name}": {result.message}')
         return result
@@ -139,7 +139,7 @@ class _ZeroScore:
     def __init__(self, name: str) -> None:
         self.name = name
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         return unnormalized(np.zeros(len(selected.rows), np.int64))
 
 
@@ -153,9 +153,9 @@ _SCORERS: Final[Mapping[str, Callable[[ScoringConfig, StorageObjects | None], Sc
     ),
     "InterPodAffinity": lambda config, _storage: InterPodAffinityScore(
         required_weight=config.required_affinity_weight,
-        ignores_others=config.ignores_preferences_of_others,
+        ignores_existing=config.ignores_existing_preferences,
     ),
-    # Callers that evaluate ResourceClaims supply the real plugin through `others`.
+    # Callers that evaluate ResourceClaims supply the real plugin through `overrides`.
     "DynamicResources": lambda _config, _storage: _ZeroScore("DynamicResources"),
     "NodeResourcesBalancedAllocation": lambda config, _storage: BalancedAllocation(config.balanced),
     "ImageLocality": lambda _config, _storage: ImageLocality(),

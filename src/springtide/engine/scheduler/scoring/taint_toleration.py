@@ -21,15 +21,15 @@ class TaintTolerationScore:
     name = "TaintToleration"
 
     def __init__(self) -> None:
-        self._recent: LedgerCache[tuple[Toleration, ...], _IntolerableCounts] = LedgerCache()
+        self._cache: LedgerCache[tuple[Toleration, ...], _IntolerableCounts] = LedgerCache()
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         """Count the taints of each distinct set once."""
-        tolerations = ask.framework.spec.tolerations
-        counts = self._recent.get(
+        tolerations = info.base.spec.tolerations
+        counts = self._cache.get(
             ledger.taintsets, tolerations, lambda: _IntolerableCounts(tolerations, ledger.taintsets)
         )
-        return normalize(counts.of(ledger.taintset[selected.cells]), reverse=True)
+        return normalize(counts.lookup(ledger.taintset[selected.cells]), reverse=True)
 
 
 class _IntolerableCounts:
@@ -40,16 +40,16 @@ class _IntolerableCounts:
         self._taintsets = taintsets
         self._counts: Int64 = np.zeros(0, np.int64)
 
-    def of(self, codes: Int32) -> Int64:
-        known = len(self._counts)
-        if known < len(self._taintsets):
-            fresh = [self._count(taints) for taints in self._taintsets.values[known:]]
-            self._counts = np.concatenate([self._counts, np.array(fresh, np.int64)])
+    def lookup(self, codes: Int32) -> Int64:
+        cached = len(self._counts)
+        if cached < len(self._taintsets):
+            added = [self._count(taints) for taints in self._taintsets.values[cached:]]
+            self._counts = np.concatenate([self._counts, np.array(added, np.int64)])
         return self._counts.take(codes)
 
     def _count(self, taints: Sequence[Taint]) -> int:
         return sum(
             taint.effect == PREFER_NO_SCHEDULE
-            and not any(tolerates(each, taint) for each in self._tolerations)
+            and not any(tolerates(toleration, taint) for toleration in self._tolerations)
             for taint in taints
         )

@@ -34,79 +34,79 @@ class VolumeBindingScore:
     name = "VolumeBinding"
 
     def __init__(self, shape: Sequence[ShapePoint], storage: StorageObjects | None = None) -> None:
-        self._line = PiecewiseLinear(shape)
+        self._curve = PiecewiseLinear(shape)
         self._storage = storage or StorageObjects()
         self._filter = VolumeBinding(storage)
 
-    def score(self, ask: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
+    def score(self, info: ScoringPodInfo, ledger: Ledger, selected: RowSelection) -> ScoreResult:
         """Score requested against available storage, by storage class."""
         zeros: Int64 = np.zeros(len(selected.rows), np.int64)
-        prepared = self._filter.prepare(ask.framework, ledger)
+        prepared = self._filter.prepare(info.base, ledger)
         if not isinstance(prepared, PreFilterSuccess) or not isinstance(
             prepared.check, VolumeBindingCheck
         ):
             return unnormalized(zeros)
-        waiting = prepared.check.waiting
-        if waiting is None:
+        delayed = prepared.check.delayed
+        if delayed is None:
             return unnormalized(zeros)
-        served = waiting.served(ledger, selected)
+        matches = delayed.match_volumes(ledger, selected)
         has_volume: Bool = np.zeros(len(zeros), np.bool_)
-        for each in served:
-            has_volume |= each.chosen != NONE
-        by_volume = self._average(_of_volumes(served, len(zeros)), len(zeros))
-        by_capacity = self._average(self._usage_by_capacity(waiting, ledger, selected), len(zeros))
+        for match in matches:
+            has_volume |= match.chosen != NONE
+        by_volume = self._average(_usage_by_volume(matches, len(zeros)), len(zeros))
+        by_capacity = self._average(self._usage_by_capacity(delayed, ledger, selected), len(zeros))
         return unnormalized(np.where(has_volume, by_volume, by_capacity))
 
-    def _average(self, uses: dict[str, "_StorageUsage"], rows: int) -> Int64:
+    def _average(self, usages: dict[str, "_StorageUsage"], rows: int) -> Int64:
         """Return the average over the storage classes of each row."""
         sums: Int64 = np.zeros(rows, np.int64)
         classes: Int64 = np.zeros(rows, np.int64)
-        for use in uses.values():
-            sums += np.where(use.counts, self._line.at(use.asked, use.there), 0)
-            classes += use.counts
+        for usage in usages.values():
+            sums += np.where(usage.is_counted, self._curve.at(usage.requested, usage.capacity), 0)
+            classes += usage.is_counted
         return round_half_up(sums / np.maximum(classes, 1))
 
     def _usage_by_capacity(
-        self, waiting: DelayedClaims, ledger: Ledger, selected: RowSelection
+        self, delayed: DelayedClaims, ledger: Ledger, selected: RowSelection
     ) -> dict[str, "_StorageUsage"]:
         columns = columns_of(ledger.labelsets)
-        uses: dict[str, _StorageUsage] = {}
-        for claim in waiting.claims:
+        usages: dict[str, _StorageUsage] = {}
+        for claim in delayed.claims:
             storage_class = self._storage.classes[claim.class_name]
-            found = sufficient_capacities(claim, storage_class, self._storage) or ()
-            use = uses.setdefault(claim.class_name, _StorageUsage(len(selected.rows)))
-            left: Bool = np.ones(len(selected.rows), np.bool_)
-            for each in found:
-                assert each.nodes is not None
-                here = left & selected_by([each.nodes], columns).where(ledger, selected)
+            capacities = sufficient_capacities(claim, storage_class, self._storage) or ()
+            usage = usages.setdefault(claim.class_name, _StorageUsage(len(selected.rows)))
+            unmatched: Bool = np.ones(len(selected.rows), np.bool_)
+            for entry in capacities:
+                assert entry.nodes is not None
+                matched = unmatched & selected_by([entry.nodes], columns).where(ledger, selected)
                 # Claims of one class share the capacity, so it is not summed.
-                use.there[here] = _value(each.capacity)
-                use.asked[here] += _value(claim.requested)
-                use.counts |= here
-                left &= ~here
-        return uses
+                usage.capacity[matched] = _value(entry.capacity)
+                usage.requested[matched] += _value(claim.requested)
+                usage.is_counted |= matched
+                unmatched &= ~matched
+        return usages
 
 
 class _StorageUsage:
-    """Requested and available storage of one class, valid on the rows in `counts`."""
+    """Requested and available storage of one class, valid on the rows in `is_counted`."""
 
     def __init__(self, rows: int) -> None:
-        self.asked: Int64 = np.zeros(rows, np.int64)
-        self.there: Int64 = np.zeros(rows, np.int64)
-        self.counts: Bool = np.zeros(rows, np.bool_)
+        self.requested: Int64 = np.zeros(rows, np.int64)
+        self.capacity: Int64 = np.zeros(rows, np.int64)
+        self.is_counted: Bool = np.zeros(rows, np.bool_)
 
 
-def _of_volumes(served: Sequence[ClaimMatch], rows: int) -> dict[str, _StorageUsage]:
-    uses: dict[str, _StorageUsage] = {}
-    for each in served:
-        use = uses.setdefault(each.claim.class_name, _StorageUsage(rows))
+def _usage_by_volume(matches: Sequence[ClaimMatch], rows: int) -> dict[str, _StorageUsage]:
+    usages: dict[str, _StorageUsage] = {}
+    for match in matches:
+        usage = usages.setdefault(match.claim.class_name, _StorageUsage(rows))
         # The trailing 0 is selected by `NONE` (-1).
-        sizes = np.array([*(_value(volume.capacity) for volume in each.volumes), 0], np.int64)
-        is_served = each.chosen != NONE
-        use.there += sizes[each.chosen]
-        use.asked += np.where(is_served, _value(each.claim.requested), 0)
-        use.counts |= is_served
-    return uses
+        sizes = np.array([*(_value(volume.capacity) for volume in match.volumes), 0], np.int64)
+        is_matched = match.chosen != NONE
+        usage.capacity += sizes[match.chosen]
+        usage.requested += np.where(is_matched, _value(match.claim.requested), 0)
+        usage.is_counted |= is_matched
+    return usages
 
 
 def _value(quantity: Quantity | None) -> int:

@@ -26,7 +26,7 @@ from springtide.wire.delegation import (
 )
 from springtide.wire.errors import MalformedObjectError
 
-REREAD_S: Final = 30.0
+RELOAD_INTERVAL_S: Final = 30.0
 TOKEN_TTL_S: Final = 10.0
 TOKENS_MAX: Final = 1024
 TOKEN_CHARS_MAX: Final = 16 << 10
@@ -39,19 +39,19 @@ class Authenticator:
         self._api = api
         self._log = log
         self._tokens = TtlCache(
-            self._review, clock=clock, keep_s=TOKEN_TTL_S, entries_max=TOKENS_MAX
+            self._review, clock=clock, ttl_s=TOKEN_TTL_S, entries_max=TOKENS_MAX
         )
-        self.front: FrontProxy | None = None
+        self.front_proxy: FrontProxy | None = None
 
-    async def of(self, asked: HttpRequest) -> UserInfo | None:
+    async def authenticate(self, request: HttpRequest) -> UserInfo | None:
         """Return the user, or None if unauthenticated.
 
         Raises `ClusterError` or `MalformedObjectError` if the TokenReview fails.
         """
-        front = self.front
-        if front is not None and asked.peer and front.allows(asked.peer):
-            return _authenticated(user_from_headers(front, asked.headers))
-        scheme, _, token = asked.header("authorization").partition(" ")
+        front_proxy = self.front_proxy
+        if front_proxy is not None and request.peer and front_proxy.allows(request.peer):
+            return _authenticated(user_from_headers(front_proxy, request.headers))
+        scheme, _, token = request.header("authorization").partition(" ")
         token = token.strip()
         if scheme.lower() != _BEARER or not token or len(token) > TOKEN_CHARS_MAX:
             return None
@@ -62,21 +62,21 @@ class Authenticator:
         response = await self._api.send(ApiRequest(method="GET", path=CONFIG_MAP_PATH))
         if response.status not in _SUCCESS:
             raise object_error(response, "ConfigMap kube-system/extension-apiserver-authentication")
-        front = read_front_proxy(response.body)
-        if front is None:
+        front_proxy = read_front_proxy(response.body)
+        if front_proxy is None:
             raise NotFoundError(
                 "The API server has no front-proxy CA: start it with "
                 "--requestheader-client-ca-file, or set `frontProxy: none` to accept only tokens."
             )
-        is_new = certificates is not None and certificates.trust(front.authority_pem)
-        if is_new or front != self.front:
-            self._log("front_proxy", names=list(front.allowed_names))
-        self.front = front
+        is_new = certificates is not None and certificates.trust(front_proxy.authority_pem)
+        if is_new or front_proxy != self.front_proxy:
+            self._log("front_proxy", names=list(front_proxy.allowed_names))
+        self.front_proxy = front_proxy
 
-    async def follow_front_proxy(self, certificates: ServerCertificates | None) -> Never:
+    async def reload_front_proxy(self, certificates: ServerCertificates | None) -> Never:
         """Reload the front-proxy configuration periodically, keeping the old one on errors."""
         while True:
-            await asyncio.sleep(REREAD_S)
+            await asyncio.sleep(RELOAD_INTERVAL_S)
             try:
                 await self.read_front_proxy(certificates)
             except (ClusterError, MalformedObjectError, CertificateError) as error:
@@ -91,4 +91,4 @@ class Authenticator:
 
 
 def _authenticated(user: UserInfo | None) -> UserInfo | None:
-    return None if user is None else user.as_known()
+    return None if user is None else user.as_authenticated()

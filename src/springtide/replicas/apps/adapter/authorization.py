@@ -25,15 +25,15 @@ _ALLOWED: Final = AccessDecision(is_allowed=True)
 class Authorizer:
     def __init__(self, api: ApiTransport, *, clock: Clock) -> None:
         self._api = api
-        self._verdicts = TtlCache(
-            self._review, clock=clock, keep_s=DECISION_TTL_S, entries_max=DECISIONS_MAX
+        self._decisions = TtlCache(
+            self._review, clock=clock, ttl_s=DECISION_TTL_S, entries_max=DECISIONS_MAX
         )
 
-    async def verdict(self, user: UserInfo, attributes: AccessAttributes) -> AccessDecision:
+    async def authorize(self, user: UserInfo, attributes: AccessAttributes) -> AccessDecision:
         """Return the decision; raise `ClusterError` or `MalformedObjectError` if the review fails."""
         if MASTERS in user.groups:
             return _ALLOWED
-        return await self._verdicts.get((user, attributes))
+        return await self._decisions.get((user, attributes))
 
     async def _review(self, key: tuple[UserInfo, AccessAttributes]) -> AccessDecision:
         request = ApiRequest(method="POST", path=ACCESS_REVIEWS_PATH, body=access_review(*key))

@@ -20,7 +20,7 @@ ABOUT: Final = ApiInfo(
 
 
 def _error_response(description: str) -> Content:
-    return Content(holds=Status, description=description)
+    return Content(body_type=Status, description=description)
 
 
 _AUTH_ERRORS: Final = {
@@ -32,21 +32,21 @@ _SELECTOR: Final = Parameter(
     name="labelSelector", description="Label selector that identifies one workload."
 )
 _NAMESPACE: Final = Parameter(
-    name="namespace", description="The namespace of the workload.", place="path"
+    name="namespace", description="The namespace of the workload.", location="path"
 )
-_METRIC: Final = Parameter(name="metric", description="The metric name.", place="path")
+_METRIC: Final = Parameter(name="metric", description="The metric name.", location="path")
 _NO_VALUE: Final = {
     400: _error_response("The selector is invalid or does not identify a workload."),
     404: _error_response("The metric is unknown or has no samples."),
 }
 
 
-def _discovery_endpoint(path: str, summary: str, *, holds: Any = dict[str, Any]) -> Endpoint:
+def _discovery_endpoint(path: str, summary: str, *, schema: Any = dict[str, Any]) -> Endpoint:
     return Endpoint(
         method="GET",
         path=path,
         summary=summary,
-        replies={200: Content(holds=holds), **_AUTH_ERRORS},
+        responses={200: Content(body_type=schema), **_AUTH_ERRORS},
     )
 
 
@@ -54,18 +54,18 @@ EXTERNAL_METRIC: Final = Endpoint(
     method="GET",
     path="/apis/external.metrics.k8s.io/v1beta1/namespaces/{namespace}/{metric}",
     summary="Get an external metric for a workload",
-    replies={200: Content(holds=ExternalMetricValueList), **_NO_VALUE, **_AUTH_ERRORS},
+    responses={200: Content(body_type=ExternalMetricValueList), **_NO_VALUE, **_AUTH_ERRORS},
     parameters=(_NAMESPACE, _METRIC, _SELECTOR),
 )
 CUSTOM_METRIC: Final = Endpoint(
     method="GET",
     path="/apis/custom.metrics.k8s.io/v1beta2/namespaces/{namespace}/{resource}/{name}/{metric}",
     summary="Get a custom metric for an object",
-    replies={200: Content(holds=MetricValueList), **_NO_VALUE, **_AUTH_ERRORS},
+    responses={200: Content(body_type=MetricValueList), **_NO_VALUE, **_AUTH_ERRORS},
     parameters=(
         _NAMESPACE,
-        Parameter(name="resource", description="For example, statefulsets.apps.", place="path"),
-        Parameter(name="name", description="The name of the object.", place="path"),
+        Parameter(name="resource", description="For example, statefulsets.apps.", location="path"),
+        Parameter(name="name", description="The name of the object.", location="path"),
         _METRIC,
         Parameter(name="metricLabelSelector", description="Label selector for the series."),
     ),
@@ -113,7 +113,7 @@ def _public_endpoint(
         method="GET",
         path=path,
         summary=summary,
-        replies={200: content, **(_FAILING if is_probe else {})},
+        responses={200: content, **(_FAILING if is_probe else {})},
         parameters=_VERBOSE if is_probe else (),
         is_public=True,
     )
@@ -122,7 +122,7 @@ def _public_endpoint(
 HEALTHZ: Final = _public_endpoint("/healthz", "Check liveness", _PLAIN_TEXT, is_probe=True)
 LIVEZ: Final = _public_endpoint("/livez", "Check liveness", _PLAIN_TEXT, is_probe=True)
 READYZ: Final = _public_endpoint("/readyz", "Check readiness", _PLAIN_TEXT, is_probe=True)
-VERSION: Final = _public_endpoint("/version", "Get the version", Content(holds=Version))
+VERSION: Final = _public_endpoint("/version", "Get the version", Content(body_type=Version))
 METRICS: Final = _public_endpoint(
     "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE_LATEST)
 )
@@ -152,8 +152,8 @@ def custom_openapi() -> bytes:
 
 
 def openapi() -> dict[str, Any]:
-    pages = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
-    return build_openapi(ABOUT, (*EXTERNAL_ENDPOINTS, *CUSTOM_ENDPOINTS, *pages))
+    public_endpoints = (HEALTHZ, LIVEZ, READYZ, VERSION, METRICS)
+    return build_openapi(ABOUT, (*EXTERNAL_ENDPOINTS, *CUSTOM_ENDPOINTS, *public_endpoints))
 
 
 def digest_of(*documents: bytes) -> str:

@@ -55,32 +55,32 @@ class AdapterHandlers:
         self,
         settings: AdapterSettings,
         *,
-        identity: Authenticator,
-        permission: Authorizer,
-        values: MetricProvider,
+        authenticator: Authenticator,
+        authorizer: Authorizer,
+        provider: MetricProvider,
         upstream: UpstreamClient | None,
-        figures: AdapterMetrics,
+        metrics: AdapterMetrics,
         registry: CollectorRegistry,
         clock: Clock,
-        calendar: WallClock,
+        wall_clock: WallClock,
         log: Log,
     ) -> None:
-        self._served = {each.metric.name: each for each in settings.served}
+        self._served = {served.metric.name: served for served in settings.served}
         self._serves_custom = settings.serves_custom_metrics
-        self._identity = identity
-        self._permission = permission
-        self._values = values
+        self._authenticator = authenticator
+        self._authorizer = authorizer
+        self._provider = provider
         self._upstream = upstream
-        self._metrics = figures
+        self._metrics = metrics
         self._registry = registry
         self._clock = clock
-        self._wall_clock = calendar
+        self._wall_clock = wall_clock
         self._log = log
         self._external = external_group(settings)
         self._custom = custom_group(settings)
         self.readiness = ReadinessChecks()
 
-    def calls(self) -> tuple[Route, ...]:
+    def routes(self) -> tuple[Route, ...]:
         """Return the routes of the API listener."""
         groups = [self._external, *([self._custom] if self._serves_custom else [])]
         documents = {f"apis/{self._external.group_version}": endpoints.external_openapi()}
@@ -90,22 +90,24 @@ class AdapterHandlers:
         plain, aggregated = metrics_api.api_group_list(groups), metrics_api.discovery_list(groups)
         return (
             self._non_resource_route(endpoints.GROUPS, partial(_groups, plain, aggregated)),
-            self._fixed(endpoints.EXTERNAL_GROUP, metrics_api.api_group(self._external)),
-            self._fixed(endpoints.EXTERNAL_RESOURCES, metrics_api.resource_list(self._external)),
+            self._static_route(endpoints.EXTERNAL_GROUP, metrics_api.api_group(self._external)),
+            self._static_route(
+                endpoints.EXTERNAL_RESOURCES, metrics_api.resource_list(self._external)
+            ),
             self._route(endpoints.EXTERNAL_METRIC, self._external_value, _external_attributes),
-            self._fixed(
+            self._static_route(
                 endpoints.OPENAPI_V2,
                 metrics_api.openapi_v2(endpoints.ABOUT.title, endpoints.ABOUT.version),
             ),
-            self._fixed(
+            self._static_route(
                 endpoints.OPENAPI_V3, metrics_api.openapi_v3_index(list(documents), digest)
             ),
-            self._fixed(endpoints.EXTERNAL_OPENAPI, endpoints.external_openapi()),
-            *(self._custom_calls() if self._serves_custom else ()),
+            self._static_route(endpoints.EXTERNAL_OPENAPI, endpoints.external_openapi()),
+            *(self._custom_routes() if self._serves_custom else ()),
             *self._probes(),
         )
 
-    def pages(self) -> tuple[Route, ...]:
+    def metrics_routes(self) -> tuple[Route, ...]:
         """Return the routes of the metrics listener."""
         return (
             *self._probes(),
@@ -113,54 +115,54 @@ class AdapterHandlers:
             metrics_route(self._registry, endpoints.METRICS),
         )
 
-    def _custom_calls(self) -> tuple[Route, ...]:
+    def _custom_routes(self) -> tuple[Route, ...]:
         return (
-            self._fixed(endpoints.CUSTOM_GROUP, metrics_api.api_group(self._custom)),
-            self._fixed(endpoints.CUSTOM_RESOURCES, metrics_api.resource_list(self._custom)),
+            self._static_route(endpoints.CUSTOM_GROUP, metrics_api.api_group(self._custom)),
+            self._static_route(endpoints.CUSTOM_RESOURCES, metrics_api.resource_list(self._custom)),
             self._route(endpoints.CUSTOM_METRIC, self._custom_value, _custom_attributes),
-            self._fixed(endpoints.CUSTOM_OPENAPI, endpoints.custom_openapi()),
+            self._static_route(endpoints.CUSTOM_OPENAPI, endpoints.custom_openapi()),
         )
 
     def _probes(self) -> tuple[Route, ...]:
         return probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.LIVEZ, endpoints.READYZ))
 
-    def _fixed(self, endpoint: Endpoint, body: bytes) -> Route:
+    def _static_route(self, endpoint: Endpoint, body: bytes) -> Route:
         return self._non_resource_route(endpoint, partial(_static_response, body))
 
-    def _non_resource_route(self, endpoint: Endpoint, answer: RequestHandler) -> Route:
-        return self._route(endpoint, answer, _non_resource_attributes)
+    def _non_resource_route(self, endpoint: Endpoint, handler: RequestHandler) -> Route:
+        return self._route(endpoint, handler, _non_resource_attributes)
 
     def _route(
-        self, endpoint: Endpoint, answer: RequestHandler, attributes: AttributesGetter
+        self, endpoint: Endpoint, handler: RequestHandler, get_attributes: AttributesGetter
     ) -> Route:
-        guarded = partial(self._guarded, answer, attributes)
+        guarded = partial(self._authorize_and_handle, handler, get_attributes)
         return Route(endpoint=endpoint, answer=guarded, refuse=status_response)
 
-    async def _guarded(
-        self, answer: RequestHandler, attributes: AttributesGetter, request: HttpRequest
+    async def _authorize_and_handle(
+        self, handler: RequestHandler, get_attributes: AttributesGetter, request: HttpRequest
     ) -> HttpResponse:
         """Authenticate and authorize the request, then call the handler."""
         try:
-            user = await self._identity.of(request)
+            user = await self._authenticator.authenticate(request)
             if user is None:
                 return status_response(UNAUTHENTICATED, 401)
-            wanted = attributes(request)
-            verdict = await self._permission.verdict(user, wanted)
+            attributes = get_attributes(request)
+            decision = await self._authorizer.authorize(user, attributes)
         except (ClusterError, MalformedObjectError) as error:
             self._log("access_undecided", is_fault=True, path=request.path, message=str(error))
             return status_response(AUTH_UNAVAILABLE, 503)
-        if not verdict.is_allowed:
-            return status_response(_forbidden(user.name, wanted, verdict.why), 403)
-        return await answer(request)
+        if not decision.is_allowed:
+            return status_response(_forbidden(user.name, attributes, decision.why), 403)
+        return await handler(request)
 
     async def _external_value(self, request: HttpRequest) -> HttpResponse:
         name = request.values["metric"]
         served = self._served.get(name)
         if served is None and self._upstream is not None:
-            return await self._passed(self._upstream, request)
-        return await self._timed(served, partial(self._external_reply, served, request))
+            return await self._proxy(self._upstream, request)
+        return await self._timed(served, partial(self._external_response, served, request))
 
-    async def _external_reply(
+    async def _external_response(
         self, served: ServedMetric | None, request: HttpRequest
     ) -> HttpResponse:
         if served is None:
@@ -168,7 +170,7 @@ class AdapterHandlers:
         metric_request = parse_metric_request(
             served.metric, request.values["namespace"], _query_parameter(request, _SELECTOR)
         )
-        result = await self._found(served, metric_request)
+        result = await self._resolve(served, metric_request)
         if isinstance(result, MetricRejection) or isinstance(metric_request, MetricRejection):
             assert isinstance(result, MetricRejection)
             return _no_value_response(served, result)
@@ -180,14 +182,14 @@ class AdapterHandlers:
 
     async def _custom_value(self, request: HttpRequest) -> HttpResponse:
         served = self._served.get(request.values["metric"])
-        return await self._timed(served, partial(self._custom_reply, served, request))
+        return await self._timed(served, partial(self._custom_response, served, request))
 
-    async def _custom_reply(
+    async def _custom_response(
         self, served: ServedMetric | None, request: HttpRequest
     ) -> HttpResponse:
         if served is None or request.values["resource"] not in _resources(served):
             return _rejection_response(_unknown_metric(request.values["metric"]))
-        text = ",".join(
+        selector = ",".join(
             filter(
                 None,
                 (
@@ -196,8 +198,8 @@ class AdapterHandlers:
                 ),
             )
         )
-        metric_request = parse_metric_request(served.metric, request.values["namespace"], text)
-        result = await self._found(served, metric_request)
+        metric_request = parse_metric_request(served.metric, request.values["namespace"], selector)
+        result = await self._resolve(served, metric_request)
         if isinstance(result, MetricRejection):
             return _rejection_response(result)
         subject = Subject(
@@ -211,33 +213,37 @@ class AdapterHandlers:
         )
         return HttpResponse(body=body)
 
-    async def _found(
+    async def _resolve(
         self, served: ServedMetric, metric_request: MetricRequest | MetricRejection
     ) -> MetricResult | MetricRejection:
         result = (
             metric_request
             if isinstance(metric_request, MetricRejection)
-            else await self._values.of(served, metric_request)
+            else await self._provider.get_metric(served, metric_request)
         )
         if isinstance(result, MetricRejection):
-            self._metrics.refused(served.metric.name, result.reason)
+            self._metrics.record_rejection(served.metric.name, result.reason)
         else:
-            self._metrics.answered(served.metric.name, self._wall_clock.unix_s() - result.unix_s)
+            self._metrics.record_value(
+                served.metric.name, self._wall_clock.unix_s() - result.unix_s
+            )
         return result
 
     async def _timed(
-        self, served: ServedMetric | None, reply: Callable[[], Awaitable[HttpResponse]]
+        self, served: ServedMetric | None, respond: Callable[[], Awaitable[HttpResponse]]
     ) -> HttpResponse:
         started_s = self._clock.monotonic_s()
-        response = await reply()
+        response = await respond()
         name = OTHER if served is None else served.metric.name
-        self._metrics.asked(name, response.status, self._clock.monotonic_s() - started_s)
+        self._metrics.record_request(name, response.status, self._clock.monotonic_s() - started_s)
         return response
 
-    async def _passed(self, upstream: UpstreamClient, request: HttpRequest) -> HttpResponse:
+    async def _proxy(self, upstream: UpstreamClient, request: HttpRequest) -> HttpResponse:
         query = [(name, value) for name, values in request.query.items() for value in values]
         try:
-            return await upstream.ask(request.values["namespace"], request.values["metric"], query)
+            return await upstream.get_metric(
+                request.values["namespace"], request.values["metric"], query
+            )
         except UpstreamError as error:
             self._log("upstream_failed", is_fault=True, message=str(error))
             return status_response("The upstream metrics server did not respond. Retry later.", 503)
@@ -256,19 +262,21 @@ def status_response(text: str, code: int) -> HttpResponse:
 
 
 def external_group(settings: AdapterSettings) -> MetricsApiGroup:
-    listed = [
-        MetricResource(name=each.metric.name, kind="ExternalMetricValueList")
-        for each in settings.served
+    resources = [
+        MetricResource(name=served.metric.name, kind="ExternalMetricValueList")
+        for served in settings.served
     ]
-    return MetricsApiGroup(name=EXTERNAL_GROUP, version="v1beta1", resources=tuple(listed))
+    return MetricsApiGroup(name=EXTERNAL_GROUP, version="v1beta1", resources=tuple(resources))
 
 
 def custom_group(settings: AdapterSettings) -> MetricsApiGroup:
-    listed = [
-        MetricResource(name=each.metric.name, kind="MetricValueList", of=f"{each.resource}.apps")
-        for each in settings.served
+    resources = [
+        MetricResource(
+            name=served.metric.name, kind="MetricValueList", of=f"{served.resource}.apps"
+        )
+        for served in settings.served
     ]
-    return MetricsApiGroup(name=CUSTOM_GROUP, version="v1beta2", resources=tuple(listed))
+    return MetricsApiGroup(name=CUSTOM_GROUP, version="v1beta2", resources=tuple(resources))
 
 
 async def _static_response(body: bytes, _request: HttpRequest) -> HttpResponse:
@@ -330,10 +338,10 @@ def _rejection_response(rejection: MetricRejection) -> HttpResponse:
     return status_response(f"{rejection.reason}: {rejection.message}", rejection.code)
 
 
-def _forbidden(user: str, wanted: AccessAttributes, why: str) -> str:
-    what = wanted.path or f"{wanted.resource}.{wanted.group}"
-    where = f' in the namespace "{wanted.namespace}"' if wanted.namespace else ""
+def _forbidden(user: str, attributes: AccessAttributes, reason: str) -> str:
+    resource = attributes.path or f"{attributes.resource}.{attributes.group}"
+    scope = f' in the namespace "{attributes.namespace}"' if attributes.namespace else ""
     return (
-        f'User "{user}" may not get {what}{where}{f": {why}" if why else ""}. Grant the RBAC '
+        f'User "{user}" may not get {resource}{scope}{f": {reason}" if reason else ""}. Grant the RBAC '
         "permission."
     )

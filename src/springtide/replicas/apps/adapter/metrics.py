@@ -14,14 +14,14 @@ class AdapterMetrics:
     """Request and query metrics. Only configured metric names are used as labels."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
-        self.answer_s = Histogram(
+        self.latency_s = Histogram(
             f"{PREFIX}_answer_seconds",
             "Latency of metric requests, excluding authentication and authorization.",
             ("metric", "code"),
             buckets=_LATENCY_BUCKETS_S,
             registry=registry,
         )
-        self._answers = Counter(
+        self._responses = Counter(
             f"{PREFIX}_answers", "Metric responses by reason.", ("metric", "reason"),
             registry=registry,
         )  # fmt: skip
@@ -42,27 +42,27 @@ class AdapterMetrics:
             registry=registry,
         )
 
-    def asked(self, metric: str, code: int, took_s: float) -> None:
+    def record_request(self, metric: str, code: int, elapsed_s: float) -> None:
         """Record the latency of a request."""
-        self.answer_s.labels(metric, str(code)).observe(took_s)
+        self.latency_s.labels(metric, str(code)).observe(elapsed_s)
 
-    def answered(self, metric: str, age_s: float) -> None:
+    def record_value(self, metric: str, age_s: float) -> None:
         """Count a served value and record the age of its oldest sample."""
-        self._answers.labels(metric, ANSWERED).inc()
+        self._responses.labels(metric, ANSWERED).inc()
         self._age.labels(metric).set(max(age_s, 0.0))
 
-    def refused(self, metric: str, reason: str) -> None:
+    def record_rejection(self, metric: str, reason: str) -> None:
         """Count a rejected request."""
-        self._answers.labels(metric, reason).inc()
+        self._responses.labels(metric, reason).inc()
 
-    def renewed(self, metric: str) -> None:
+    def record_query(self, metric: str) -> None:
         """Count a successful Prometheus query."""
         self._queries.labels(metric, ANSWERED).inc()
 
-    def checked(self, metric: str, *, is_clear: bool) -> None:
+    def record_selfcheck(self, metric: str, *, is_unambiguous: bool) -> None:
         """Record whether the metric resolves to at most one series name."""
-        self._selfcheck.labels(metric).set(is_clear)
+        self._selfcheck.labels(metric).set(is_unambiguous)
 
-    def failed(self, metric: str, fault: str) -> None:
+    def record_query_failure(self, metric: str, outcome: str) -> None:
         """Count a failed Prometheus query."""
-        self._queries.labels(metric, fault).inc()
+        self._queries.labels(metric, outcome).inc()

@@ -24,16 +24,16 @@ KIND_LABEL: Final = "hpa_target_kind"
 
 
 class MetricProvider:
-    def __init__(self, tables: SampleCache, workloads: WorkloadCache, *, clock: Clock) -> None:
-        self._tables = tables
+    def __init__(self, samples: SampleCache, workloads: WorkloadCache, *, clock: Clock) -> None:
+        self._samples = samples
         self._workloads = workloads
         self._clock = clock
 
-    async def of(
-        self, served: ServedMetric, asked: MetricRequest
+    async def get_metric(
+        self, served: ServedMetric, request: MetricRequest
     ) -> MetricResult | MetricRejection:
         """Return the metric's value, or the reason why there is none."""
-        table = await self._tables.table(served.metric, asked.place)
+        table = await self._samples.table(served.metric, request.place)
         if table is None:
             return MetricRejection(
                 reason=MetricReason.SOURCE_UNAVAILABLE,
@@ -41,30 +41,30 @@ class MetricProvider:
                 "adapter's log and its Prometheus URL.",
             )
         if not served.metric.checks_members:
-            return self._decided(served, asked, table, None)
-        return await self._checked(served, asked, table)
+            return self._evaluate(served, request, table, None)
+        return await self._evaluate_with_workload(served, request, table)
 
-    async def _checked(
+    async def _evaluate_with_workload(
         self, served: ServedMetric, request: MetricRequest, table: SampleTable
     ) -> MetricResult | MetricRejection:
         """Evaluate the metric and validate it against the workload's pods."""
-        place = _workload_key(served, request)
-        scale = await self._workloads.scale(place)
+        key = _workload_key(served, request)
+        scale = await self._workloads.scale(key)
         workload = None if scale is None else scale.workload
         if workload is not None and served.metric.counts_records:
-            workload = replace(workload, recorded=await self._workloads.recorded(place))
-        result = self._decided(served, request, table, workload)
+            workload = replace(workload, recorded=await self._workloads.recorded_index(key))
+        result = self._evaluate(served, request, table, workload)
         if _lacks_members(result) and scale is not None and workload is not None:
-            members = await self._workloads.members(place, scale)
+            members = await self._workloads.members(key, scale)
             workload = None if members is None else replace(workload, members=members)
-            result = self._decided(served, request, table, workload)
+            result = self._evaluate(served, request, table, workload)
         if isinstance(result, MetricRejection) or workload is None:
             return result
-        is_beyond = result.value > workload.replicas + SURGE_MAX
-        beyond_s = self._workloads.beyond(place, is_beyond=is_beyond)
-        return self._decided(served, request, table, replace(workload, beyond_s=beyond_s))
+        is_excess = result.value > workload.replicas + SURGE_MAX
+        excess_s = self._workloads.excess_duration_s(key, is_excess=is_excess)
+        return self._evaluate(served, request, table, replace(workload, beyond_s=excess_s))
 
-    def _decided(
+    def _evaluate(
         self,
         served: ServedMetric,
         request: MetricRequest,
@@ -77,11 +77,11 @@ class MetricProvider:
 
 def _workload_key(served: ServedMetric, request: MetricRequest) -> WorkloadKey:
     required = served.metric.required
-    bound = dict(zip(required, request.place[-len(required) :], strict=True))
+    label_values = dict(zip(required, request.place[-len(required) :], strict=True))
     kind = dict(request.labels).get(KIND_LABEL, "")
     resource = RESOURCES.get(kind, served.resource)
     return WorkloadKey(
-        namespace=request.namespace, resource=resource, name=bound[served.name_label]
+        namespace=request.namespace, resource=resource, name=label_values[served.name_label]
     )
 
 

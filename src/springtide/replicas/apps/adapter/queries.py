@@ -25,9 +25,9 @@ _NAME: Final = "__name__"
 _Key = frozenset[tuple[str, str]]
 
 
-def metric_query(metric: MetricDefinition, place: SampleKey | None = None) -> str:
-    """Return the query for all workloads, or only for the one at `place`."""
-    return series_query(metric.series, _matchers(metric, place))
+def metric_query(metric: MetricDefinition, key: SampleKey | None = None) -> str:
+    """Return the query for all workloads, or only for the one with this `key`."""
+    return series_query(metric.series, _matchers(metric, key))
 
 
 def series_query(series: Iterable[str], matchers: Sequence[LabelMatcher]) -> str:
@@ -35,17 +35,17 @@ def series_query(series: Iterable[str], matchers: Sequence[LabelMatcher]) -> str
     return " or ".join(_with_timestamps(name, selector(name, matchers)) for name in series)
 
 
-def _with_timestamps(name: str, chosen: str) -> str:
-    return f'{chosen} or label_replace(timestamp({chosen}), "{TIMESTAMP_LABEL}", "{name}", "", "")'
+def _with_timestamps(name: str, expression: str) -> str:
+    return f'{expression} or label_replace(timestamp({expression}), "{TIMESTAMP_LABEL}", "{name}", "", "")'
 
 
 def build_table_from_vector(
-    metric: MetricDefinition, vector: InstantVector, *, unix_s: float, seen_s: float
+    metric: MetricDefinition, vector: InstantVector, *, unix_s: float, fetched_s: float
 ) -> Generator[None, None, SampleTable]:
     """Build a table, yielding between batches. `unix_s` is used if the vector is empty."""
-    marked = [each for each in vector.elements if TIMESTAMP_LABEL in each.metric]
-    plain = [each for each in vector.elements if TIMESTAMP_LABEL not in each.metric]
-    names = tuple(sorted({each.metric[TIMESTAMP_LABEL] for each in marked}))
+    marked = [element for element in vector.elements if TIMESTAMP_LABEL in element.metric]
+    plain = [element for element in vector.elements if TIMESTAMP_LABEL not in element.metric]
+    names = tuple(sorted({element.metric[TIMESTAMP_LABEL] for element in marked}))
     evaluated_s = vector.elements[0].value[0] if vector.elements else unix_s
     times: dict[_Key, float] = {}
     for start in range(0, len(marked), STEP_ELEMENTS):
@@ -61,34 +61,35 @@ def build_table_from_vector(
             samples,
             names=names,
             unix_s=evaluated_s,
-            seen_s=seen_s,
+            seen_s=fetched_s,
             is_partial=bool(vector.warnings),
         )
     )
 
 
-def _matchers(metric: MetricDefinition, place: SampleKey | None) -> list[LabelMatcher]:
-    labels = metric.place_labels
-    if place is None:
+def _matchers(metric: MetricDefinition, key: SampleKey | None) -> list[LabelMatcher]:
+    labels = metric.key_labels
+    if key is None:
         return [
-            LabelMatcher(label=each, value="", operator=MatchOperator.NOT_EQUAL) for each in labels
+            LabelMatcher(label=label, value="", operator=MatchOperator.NOT_EQUAL)
+            for label in labels
         ]
-    bound = zip(labels, place, strict=True)
-    return [LabelMatcher(label=label, value=value) for label, value in bound]
+    pairs = zip(labels, key, strict=True)
+    return [LabelMatcher(label=label, value=value) for label, value in pairs]
 
 
 def _timestamps(elements: Iterable[VectorElement]) -> Generator[tuple[_Key, float], None, None]:
-    for each in elements:
-        del each.metric[TIMESTAMP_LABEL]
-        yield frozenset(each.metric.items()), float(each.value[1])
+    for element in elements:
+        del element.metric[TIMESTAMP_LABEL]
+        yield frozenset(element.metric.items()), float(element.value[1])
 
 
 def _samples(
     elements: Iterable[VectorElement], times: dict[_Key, float]
 ) -> Generator[LabeledSample, None, None]:
-    for each in elements:
-        each.metric.pop(_NAME, None)
-        taken_s = times.get(frozenset(each.metric.items()))
+    for element in elements:
+        element.metric.pop(_NAME, None)
+        sampled_s = times.get(frozenset(element.metric.items()))
         # A sample without a timestamp could be of any age.
-        if taken_s is not None:
-            yield LabeledSample(labels=each.metric, text=each.value[1], unix_s=taken_s)
+        if sampled_s is not None:
+            yield LabeledSample(labels=element.metric, text=element.value[1], unix_s=sampled_s)

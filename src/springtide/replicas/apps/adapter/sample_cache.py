@@ -42,87 +42,87 @@ class SampleCache:
     def __init__(
         self,
         prometheus: PrometheusClient,
-        metrics: Iterable[MetricDefinition],
+        definitions: Iterable[MetricDefinition],
         *,
         clock: Clock,
-        calendar: WallClock,
-        figures: AdapterMetrics,
+        wall_clock: WallClock,
+        metrics: AdapterMetrics,
         log: Log,
     ) -> None:
         self._prometheus = prometheus
         self._clock = clock
-        self._wall_clock = calendar
-        self._metrics = figures
+        self._wall_clock = wall_clock
+        self._metrics = metrics
         self._log = log
-        self._entries = {each.name: _CacheEntry(each) for each in metrics}
+        self._entries = {metric.name: _CacheEntry(metric) for metric in definitions}
 
-    async def table(self, metric: MetricDefinition, place: SampleKey) -> SampleTable | None:
-        """Return a table that covers `place`, or None if no query has succeeded yet."""
+    async def table(self, metric: MetricDefinition, key: SampleKey) -> SampleTable | None:
+        """Return a table that covers `key`, or None if no query has succeeded yet."""
         entry = self._entries[metric.name]
         table, now_s = entry.table, self._clock.monotonic_s()
         age_s = None if table is None else now_s - table.seen_s
         if age_s is not None and age_s < metric.refresh_s:
             return table
         if entry.task is None and now_s >= entry.retry_s:
-            entry.task = asyncio.create_task(self._renew(entry))
+            entry.task = asyncio.create_task(self._refresh(entry))
         if age_s is not None and age_s < STALE_FACTOR * metric.refresh_s:
             return table
-        if entry.may_be_narrow(now_s):
-            narrow = await self._narrow(entry, place)
+        if entry.allows_narrow_query(now_s):
+            narrow = await self._query_narrow(entry, key)
             if narrow is not None:
                 return narrow
         if entry.task is not None:
             await asyncio.shield(entry.task)
         return entry.table
 
-    async def look(self) -> Never:
+    async def refresh_periodically(self) -> Never:
         """Refresh every metric at start and each minute, to detect ambiguous series names."""
         while True:
             for entry in self._entries.values():
                 if entry.task is None:
-                    entry.task = asyncio.create_task(self._renew(entry))
+                    entry.task = asyncio.create_task(self._refresh(entry))
                 await asyncio.shield(entry.task)
             await asyncio.sleep(IDLE_REFRESH_S)
 
     async def close(self) -> None:
         """Cancel the queries in flight."""
         tasks: list[asyncio.Task[None] | asyncio.Task[SampleTable | None]] = []
-        for each in self._entries.values():
-            tasks += each.narrow.values()
-            tasks += [] if each.task is None else [each.task]
+        for entry in self._entries.values():
+            tasks += entry.narrow_tasks.values()
+            tasks += [] if entry.task is None else [entry.task]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _renew(self, entry: "_CacheEntry") -> None:
+    async def _refresh(self, entry: "_CacheEntry") -> None:
         metric = entry.metric
         try:
-            entry.table = await self._request(metric, None)
-            self._metrics.checked(metric.name, is_clear=entry.table.is_clear)
+            entry.table = await self._query(metric, None)
+            self._metrics.record_selfcheck(metric.name, is_unambiguous=entry.table.is_unambiguous)
             self._log_outcome(entry, "")
         except PrometheusError as error:
             now_s = self._clock.monotonic_s()
             if isinstance(error, OVERLOAD_ERRORS):
-                entry.retry_s = now_s + (OVERLOAD_BACKOFF_S if entry.fault else RETRY_S)
+                entry.retry_s = now_s + (OVERLOAD_BACKOFF_S if entry.error else RETRY_S)
             else:
                 entry.retry_s = entry.narrow_retry_s = now_s + RETRY_S
             self._log_outcome(entry, str(error))
-            self._metrics.failed(metric.name, error.outcome)
+            self._metrics.record_query_failure(metric.name, error.outcome)
         finally:
-            entry.task, entry.was_asked = None, True
+            entry.task, entry.was_queried = None, True
 
-    async def _narrow(self, entry: "_CacheEntry", place: SampleKey) -> SampleTable | None:
+    async def _query_narrow(self, entry: "_CacheEntry", key: SampleKey) -> SampleTable | None:
         """Query one workload, or return None on failure. Concurrent callers share the query."""
-        task = entry.narrow.get(place)
+        task = entry.narrow_tasks.get(key)
         if task is None:
-            task = entry.narrow[place] = asyncio.create_task(self._narrowed(entry, place))
-            task.add_done_callback(lambda _: entry.narrow.pop(place, None))
+            task = entry.narrow_tasks[key] = asyncio.create_task(self._run_narrow_query(entry, key))
+            task.add_done_callback(lambda _: entry.narrow_tasks.pop(key, None))
         return await asyncio.shield(task)
 
-    async def _narrowed(self, entry: "_CacheEntry", place: SampleKey) -> SampleTable | None:
+    async def _run_narrow_query(self, entry: "_CacheEntry", key: SampleKey) -> SampleTable | None:
         try:
             async with asyncio.timeout(QUEUE_TIMEOUT_S):
-                await entry.turns.acquire()
+                await entry.slots.acquire()
         except TimeoutError:
             return None
         try:
@@ -131,44 +131,44 @@ class SampleCache:
                 return entry.table
             if now_s < entry.narrow_retry_s:
                 return None
-            found = await self._request(entry.metric, place)
-            entry.narrow_fault = ""
+            table = await self._query(entry.metric, key)
+            entry.narrow_error = ""
         except PrometheusError as error:
             entry.retry_s = entry.narrow_retry_s = self._clock.monotonic_s() + RETRY_S
-            self._metrics.failed(entry.metric.name, error.outcome)
-            if str(error) not in (entry.fault, entry.narrow_fault):
+            self._metrics.record_query_failure(entry.metric.name, error.outcome)
+            if str(error) not in (entry.error, entry.narrow_error):
                 self._log(
                     "query_failed", is_fault=True, metric=entry.metric.name, message=str(error)
                 )
-            entry.narrow_fault = str(error)
+            entry.narrow_error = str(error)
             return None
         else:
-            return found
+            return table
         finally:
-            entry.turns.release()
+            entry.slots.release()
 
-    async def _request(self, metric: MetricDefinition, place: SampleKey | None) -> SampleTable:
-        seen_s, unix_s = self._clock.monotonic_s(), self._wall_clock.unix_s()
-        vector = await self._prometheus.query(metric_query(metric, place))
+    async def _query(self, metric: MetricDefinition, key: SampleKey | None) -> SampleTable:
+        fetched_s, unix_s = self._clock.monotonic_s(), self._wall_clock.unix_s()
+        vector = await self._prometheus.query(metric_query(metric, key))
         if vector.warnings:
             self._log("query_warned", is_fault=True, metric=metric.name, said=vector.warnings[0])
-        steps = build_table_from_vector(metric, vector, unix_s=unix_s, seen_s=seen_s)
+        steps = build_table_from_vector(metric, vector, unix_s=unix_s, fetched_s=fetched_s)
         while True:
             try:
                 next(steps)
             except StopIteration as done:
                 table: SampleTable = done.value
-                self._metrics.renewed(metric.name)
+                self._metrics.record_query(metric.name)
                 return table
             await asyncio.sleep(0)
 
     def _log_outcome(self, entry: "_CacheEntry", error: str) -> None:
         """Log each distinct error once, and the recovery from it."""
-        if error and error != entry.fault:
+        if error and error != entry.error:
             self._log("query_failed", is_fault=True, metric=entry.metric.name, message=error)
-        elif entry.fault and not error:
+        elif entry.error and not error:
             self._log("query_answered", metric=entry.metric.name)
-        entry.fault = error
+        entry.error = error
 
 
 class _CacheEntry:
@@ -176,20 +176,20 @@ class _CacheEntry:
         self.metric = metric
         self.table: SampleTable | None = None
         self.task: asyncio.Task[None] | None = None
-        self.turns = asyncio.Semaphore(NARROW_MAX)
-        self.narrow: dict[SampleKey, asyncio.Task[SampleTable | None]] = {}
-        self.narrow_fault = ""
-        self.was_asked = False
+        self.slots = asyncio.Semaphore(NARROW_MAX)
+        self.narrow_tasks: dict[SampleKey, asyncio.Task[SampleTable | None]] = {}
+        self.narrow_error = ""
+        self.was_queried = False
         self.retry_s = 0.0
         self.narrow_retry_s = 0.0
-        self.fault = ""
+        self.error = ""
 
-    def may_be_narrow(self, now_s: float) -> bool:
+    def allows_narrow_query(self, now_s: float) -> bool:
         """Return whether a narrow query is allowed.
 
         A full query must have been tried, and the series name must be unambiguous. Queuing for a
         slot pays off only while the full query is failing.
         """
-        is_clear = self.table is None or self.table.is_clear
-        is_open = self.was_asked and (bool(self.fault) or not self.turns.locked())
-        return is_open and is_clear and now_s >= self.narrow_retry_s
+        is_unambiguous = self.table is None or self.table.is_unambiguous
+        is_worthwhile = self.was_queried and (bool(self.error) or not self.slots.locked())
+        return is_worthwhile and is_unambiguous and now_s >= self.narrow_retry_s

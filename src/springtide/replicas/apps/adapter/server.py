@@ -10,6 +10,7 @@ from functools import partial
 import msgspec
 from prometheus_client import CollectorRegistry
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.json_log import Log
 from springtide.edge.kube.transport import ApiTransport
@@ -31,6 +32,7 @@ class AdapterClocks(msgspec.Struct, frozen=True):
     calendar: WallClock
 
 
+@deprecated_aliases(tables="samples", identity="authenticator", surface="handlers")
 class AdapterServer:
     def __init__(
         self,
@@ -46,46 +48,46 @@ class AdapterServer:
         self._log = log
         self.registry = CollectorRegistry()
         metrics = AdapterMetrics(self.registry)
-        clock, calendar = times.clock, times.calendar
-        self.tables = SampleCache(
+        clock, wall_clock = times.clock, times.calendar
+        self.samples = SampleCache(
             prometheus,
-            [each.metric for each in settings.served],
+            [served.metric for served in settings.served],
             clock=clock,
-            calendar=calendar,
-            figures=metrics,
+            wall_clock=wall_clock,
+            metrics=metrics,
             log=log,
         )
-        self.identity = Authenticator(api, clock=clock, log=log)
-        self.surface = AdapterHandlers(
+        self.authenticator = Authenticator(api, clock=clock, log=log)
+        self.handlers = AdapterHandlers(
             settings,
-            identity=self.identity,
-            permission=Authorizer(api, clock=clock),
-            values=MetricProvider(
-                self.tables, WorkloadCache(api, clock=clock, log=log), clock=clock
+            authenticator=self.authenticator,
+            authorizer=Authorizer(api, clock=clock),
+            provider=MetricProvider(
+                self.samples, WorkloadCache(api, clock=clock, log=log), clock=clock
             ),
             upstream=upstream,
-            figures=metrics,
+            metrics=metrics,
             registry=self.registry,
             clock=clock,
-            calendar=calendar,
+            wall_clock=wall_clock,
             log=log,
         )
 
     async def run(self, endpoints: Listeners, stop: asyncio.Event) -> None:
         """Serve until `stop` is set. Fails if the front-proxy configuration is unreadable."""
         certificates = endpoints.certificates
-        tasks: list[AsyncCallback] = [self.tables.look]
+        tasks: list[AsyncCallback] = [self.samples.refresh_periodically]
         if self._settings.knows_front_proxy:
-            await self.identity.read_front_proxy(certificates)
-            tasks.append(partial(self.identity.follow_front_proxy, certificates))
+            await self.authenticator.read_front_proxy(certificates)
+            tasks.append(partial(self.authenticator.reload_front_proxy, certificates))
         service = Service(
-            routes=self.surface.calls(),
-            metrics_routes=self.surface.pages(),
+            routes=self.handlers.routes(),
+            metrics_routes=self.handlers.metrics_routes(),
             error_response=status_response,
             tasks=tasks,
-            readiness=self.surface.readiness,
+            readiness=self.handlers.readiness,
             shutdown_delay_s=self._settings.deadlines.leave_s,
             drain_s=self._settings.deadlines.drain_s,
-            on_drained=self.tables.close,
+            on_drained=self.samples.close,
         )
         await serve(service, endpoints, stop, log=self._log)

@@ -54,8 +54,8 @@ class AdapterSettings(msgspec.Struct, frozen=True, kw_only=True):
 def adapter_settings(document: AdapterDocument, *, origin: Origin) -> AdapterSettings:
     return AdapterSettings(
         served=tuple(
-            served_metric(each, ("metrics", index), origin=origin)
-            for index, each in enumerate(document.metrics)
+            served_metric(entry, ("metrics", index), origin=origin)
+            for index, entry in enumerate(document.metrics)
         ),
         knows_front_proxy=document.front_proxy == "required",
         serves_custom_metrics=document.serves_custom_metrics,
@@ -81,5 +81,5 @@ def served_metric(entry: MetricEntry, path: FieldPath, *, origin: Origin) -> Ser
         checks_members=entry.checks_members,
         counts_records=entry.coverage == "records",
     )
-    about: ObjectEntry = entry.object
-    return ServedMetric(metric=metric, kind=about.kind, name_label=about.name_label)
+    object_entry: ObjectEntry = entry.object
+    return ServedMetric(metric=metric, kind=object_entry.kind, name_label=object_entry.name_label)

@@ -15,15 +15,15 @@ class TtlCache(Generic[K, V]):
 
     def __init__(
         self,
-        ask: Callable[[K], Awaitable[V]],
+        load: Callable[[K], Awaitable[V]],
         *,
         clock: Clock,
-        keep_s: float,
+        ttl_s: float,
         entries_max: int,
     ) -> None:
-        self._load = ask
+        self._load = load
         self._clock = clock
-        self._keep_s = keep_s
+        self._ttl_s = ttl_s
         self._entries_max = entries_max
         self._entries: dict[K, tuple[float, V]] = {}
         self._in_flight: dict[K, asyncio.Task[V]] = {}
@@ -40,7 +40,7 @@ class TtlCache(Generic[K, V]):
         if task is None:
             task = asyncio.ensure_future(self._fill(key))
             self._in_flight[key] = task
-            task.add_done_callback(lambda done: self._done(key, done))
+            task.add_done_callback(lambda done: self._on_done(key, done))
         # A cancelled caller must not cancel the request for the others.
         return await asyncio.shield(task)
 
@@ -49,10 +49,10 @@ class TtlCache(Generic[K, V]):
         self._entries.pop(key, None)
         while len(self._entries) >= self._entries_max:
             del self._entries[next(iter(self._entries))]
-        self._entries[key] = (self._clock.monotonic_s() + self._keep_s, value)
+        self._entries[key] = (self._clock.monotonic_s() + self._ttl_s, value)
         return value
 
-    def _done(self, key: K, task: asyncio.Task[V]) -> None:
+    def _on_done(self, key: K, task: asyncio.Task[V]) -> None:
         del self._in_flight[key]
         if not task.cancelled():
             # Mark the exception as retrieved, in case no caller is left.

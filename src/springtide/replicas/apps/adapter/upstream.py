@@ -36,21 +36,21 @@ class UpstreamConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class UpstreamClient(HttpClientOwner):
-    def __init__(self, other: UpstreamConfig) -> None:
-        self._config = other
+    def __init__(self, config: UpstreamConfig) -> None:
+        self._config = config
         limits = httpx2.Limits(
             max_connections=CONNECTIONS_MAX, max_keepalive_connections=CONNECTIONS_MAX
         )
         super().__init__(
             new_client(
                 {"Accept": "application/json"},
-                tls=other.tls,
+                tls=config.tls,
                 limits=limits,
-                server_name=other.server_name,
+                server_name=config.server_name,
             )
         )
 
-    async def ask(
+    async def get_metric(
         self, namespace: str, metric: str, query: Sequence[tuple[str, str]]
     ) -> HttpResponse:
         """Return the upstream response, or raise UpstreamError."""
@@ -73,8 +73,8 @@ class UpstreamClient(HttpClientOwner):
         headers = dict(bearer(self._config.token_file))
         async with self._client.stream("GET", url, params=list(query), headers=headers) as response:
             body = bytearray()
-            async for part in response.aiter_bytes():
-                body += part
+            async for chunk in response.aiter_bytes():
+                body += chunk
                 if len(body) > RESPONSE_BYTES_MAX:
                     raise UpstreamError(
                         f"The upstream response is more than {RESPONSE_BYTES_MAX >> 20} MiB."

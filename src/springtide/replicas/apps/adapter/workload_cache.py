@@ -38,8 +38,8 @@ class WorkloadKey(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def path(self) -> str:
         """The API path of the scale subresource."""
-        space, name = quote(self.namespace, safe=""), quote(self.name, safe="")
-        return f"/apis/apps/v1/namespaces/{space}/{self.resource}/{name}/scale"
+        namespace, name = quote(self.namespace, safe=""), quote(self.name, safe="")
+        return f"/apis/apps/v1/namespaces/{namespace}/{self.resource}/{name}/scale"
 
 
 class _ScaleSpec(msgspec.Struct, frozen=True):
@@ -98,91 +98,91 @@ class WorkloadCache:
         self._clock = clock
         self._log = log
         self._scales = TtlCache(
-            self._read_scale, clock=clock, keep_s=CACHE_TTL_S, entries_max=WORKLOADS_MAX
+            self._read_scale, clock=clock, ttl_s=CACHE_TTL_S, entries_max=WORKLOADS_MAX
         )
         self._members = TtlCache(
-            self._counted, clock=clock, keep_s=CACHE_TTL_S, entries_max=WORKLOADS_MAX
+            self._count_members, clock=clock, ttl_s=CACHE_TTL_S, entries_max=WORKLOADS_MAX
         )
         self._recorded = TtlCache(
-            self._read_records, clock=clock, keep_s=CACHE_TTL_S, entries_max=WORKLOADS_MAX
+            self._read_records, clock=clock, ttl_s=CACHE_TTL_S, entries_max=WORKLOADS_MAX
         )
         self._ready: dict[str, None] = {}
-        self._beyond_s: dict[WorkloadKey, float] = {}
+        self._excess_since_s: dict[WorkloadKey, float] = {}
 
-    async def scale(self, place: WorkloadKey) -> ScaleSubresource | None:
+    async def scale(self, key: WorkloadKey) -> ScaleSubresource | None:
         """Return the workload's scale, or None if it cannot be read."""
         try:
-            return await self._scales.get(place)
+            return await self._scales.get(key)
         except ClusterError as error:
-            self._log("scale_unread", is_fault=True, workload=place.name, message=str(error))
+            self._log("scale_unread", is_fault=True, workload=key.name, message=str(error))
             return None
 
-    async def members(self, place: WorkloadKey, scale: ScaleSubresource) -> int | None:
+    async def members(self, key: WorkloadKey, scale: ScaleSubresource) -> int | None:
         """Return the number of pods that have ever been ready, or None if listing fails."""
         try:
-            return await self._members.get((place.namespace, scale.status.selector))
+            return await self._members.get((key.namespace, scale.status.selector))
         except ClusterError as error:
-            self._log("pods_unread", is_fault=True, workload=place.name, message=str(error))
+            self._log("pods_unread", is_fault=True, workload=key.name, message=str(error))
             return None
 
-    async def recorded(self, place: WorkloadKey) -> int | None:
+    async def recorded_index(self, key: WorkloadKey) -> int | None:
         """Return the highest index with a protection record, or None if that is unknown."""
-        if place.resource != STATEFUL_SETS:
+        if key.resource != STATEFUL_SETS:
             # Only a StatefulSet deletes pods in index order.
             return None
         try:
-            return await self._recorded.get(place)
+            return await self._recorded.get(key)
         except ClusterError as error:
-            self._log("records_unread", is_fault=True, workload=place.name, message=str(error))
+            self._log("records_unread", is_fault=True, workload=key.name, message=str(error))
             return None
 
-    def beyond(self, place: WorkloadKey, *, is_beyond: bool) -> float:
+    def excess_duration_s(self, key: WorkloadKey, *, is_excess: bool) -> float:
         """Return for how many seconds the index has exceeded the replica count."""
-        if not is_beyond:
-            self._beyond_s.pop(place, None)
+        if not is_excess:
+            self._excess_since_s.pop(key, None)
             return 0.0
         now_s = self._clock.monotonic_s()
-        while len(self._beyond_s) >= WORKLOADS_MAX and place not in self._beyond_s:
-            del self._beyond_s[next(iter(self._beyond_s))]
-        return now_s - self._beyond_s.setdefault(place, now_s)
+        while len(self._excess_since_s) >= WORKLOADS_MAX and key not in self._excess_since_s:
+            del self._excess_since_s[next(iter(self._excess_since_s))]
+        return now_s - self._excess_since_s.setdefault(key, now_s)
 
-    async def _read_scale(self, place: WorkloadKey) -> ScaleSubresource | None:
-        response = await self._api.send(ApiRequest(method="GET", path=place.path))
+    async def _read_scale(self, key: WorkloadKey) -> ScaleSubresource | None:
+        response = await self._api.send(ApiRequest(method="GET", path=key.path))
         if response.status == _NOT_FOUND:
             return None
         if response.status != _OK:
-            raise object_error(response, f"the scale of {place.resource} {place.name}")
+            raise object_error(response, f"the scale of {key.resource} {key.name}")
         try:
             return _SCALE.decode(response.body)
         except msgspec.DecodeError as error:
             raise MalformedApiResponseError(
-                f"The scale of {place.name} cannot be read: {error}."
+                f"The scale of {key.name} cannot be read: {error}."
             ) from error
 
-    async def _read_records(self, place: WorkloadKey) -> int | None:
-        space, name = (
-            quote(place.namespace, safe=""),
-            quote(store_object_names(place.name).records, safe=""),
+    async def _read_records(self, key: WorkloadKey) -> int | None:
+        namespace, name = (
+            quote(key.namespace, safe=""),
+            quote(store_object_names(key.name).records, safe=""),
         )
-        path = f"/api/v1/namespaces/{space}/configmaps/{name}"
+        path = f"/api/v1/namespaces/{namespace}/configmaps/{name}"
         response = await self._api.send(ApiRequest(method="GET", path=path))
         if response.status == _NOT_FOUND:
             return None
         if response.status == _FORBIDDEN:
             # Cache this result: a missing permission is not transient.
-            error = object_error(response, f"the records of {place.name}")
-            self._log("records_unread", is_fault=True, workload=place.name, message=str(error))
+            error = object_error(response, f"the records of {key.name}")
+            self._log("records_unread", is_fault=True, workload=key.name, message=str(error))
             return None
         if response.status != _OK:
-            raise object_error(response, f"the records of {place.name}")
+            raise object_error(response, f"the records of {key.name}")
         try:
             return max(read_records(decode_config_map(response.body)), default=0)
         except MalformedObjectError as error:
             raise MalformedApiResponseError(
-                f"The records of {place.name} cannot be read: {error}"
+                f"The records of {key.name} cannot be read: {error}"
             ) from error
 
-    async def _counted(self, key: tuple[str, str]) -> int:
+    async def _count_members(self, key: tuple[str, str]) -> int:
         namespace, selector = key
         path = f"/api/v1/namespaces/{quote(namespace, safe='')}/pods"
         query = (("labelSelector", selector),)
@@ -195,14 +195,19 @@ class WorkloadCache:
             raise MalformedApiResponseError(
                 f"The pods of {namespace} cannot be read: {error}."
             ) from error
-        return sum(self._has_been_ready(each) for each in pods)
+        return sum(self._has_been_ready(pod) for pod in pods)
 
     def _has_been_ready(self, pod: _Pod) -> bool:
         """Return whether a pod may hold state. A restarted pod is assumed to have been ready."""
         uid, status = pod.metadata.uid, pod.status
-        if any(each.type == "Ready" and each.status == "True" for each in status.conditions):
+        if any(
+            condition.type == "Ready" and condition.status == "True"
+            for condition in status.conditions
+        ):
             while len(self._ready) >= READY_PODS_MAX and uid not in self._ready:
                 del self._ready[next(iter(self._ready))]
             self._ready[uid] = None
             return True
-        return uid in self._ready or any(each.restart_count for each in status.container_statuses)
+        return uid in self._ready or any(
+            container.restart_count for container in status.container_statuses
+        )

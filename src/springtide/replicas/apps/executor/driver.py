@@ -12,6 +12,7 @@ from typing import Final, Protocol, assert_never
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.edge.files import FileUnwritableError
 from springtide.edge.json_log import Log
@@ -32,8 +33,8 @@ from springtide.replicas.engine.executor import (
     MembersObserved,
     ObservationFailed,
     Observe,
-    Refuse,
-    Remember,
+    ReportRejection,
+    SaveGeneration,
     Scaled,
     ScaleTo,
     Start,
@@ -83,7 +84,7 @@ class ActionRunner:
         return int(self._clock.monotonic_s() * _MS)
 
     async def observe(self) -> MembersObserved | ObservationFailed:
-        asked_ms = self.now_ms()
+        requested_ms = self.now_ms()
         try:
             async with asyncio.timeout(self._timeout_s):
                 result = await self._executor.observe()
@@ -92,22 +93,22 @@ class ActionRunner:
         except ObservationError as error:
             return ObservationFailed(words=str(error), now_ms=self.now_ms(), cause="look")
         return MembersObserved(
-            observation=result, asked_ms=asked_ms, now_ms=self.now_ms(), cause="look"
+            observation=result, asked_ms=requested_ms, now_ms=self.now_ms(), cause="look"
         )
 
-    async def order(self, order: ExecutorAction) -> Event:
+    async def perform(self, action: ExecutorAction) -> Event:
         """Perform an action. After a timeout its outcome is unknown."""
-        index = order.order.desired if isinstance(order, ScaleTo) else order.index
+        index = action.order.desired if isinstance(action, ScaleTo) else action.index
         try:
             async with asyncio.timeout(self._timeout_s):
-                await self._given(order)
+                await self._dispatch(action)
         except ActionFailedError as error:
             return ActionFailed(index=index, words=str(error), now_ms=self.now_ms(), cause="order")
         except (OutcomeUnknownError, TimeoutError) as error:
             message = str(error) or TIMED_OUT
             return ActionTimedOut(index=index, words=message, now_ms=self.now_ms(), cause="order")
         now_ms = self.now_ms()
-        match order:
+        match action:
             case Start():
                 return Started(index=index, now_ms=now_ms, cause="order")
             case ScaleTo():
@@ -115,18 +116,18 @@ class ActionRunner:
             case _:
                 return Stopped(index=index, now_ms=now_ms, cause="order")
 
-    def _given(self, order: ExecutorAction) -> Awaitable[None]:
-        match self._executor, order:
+    def _dispatch(self, action: ExecutorAction) -> Awaitable[None]:
+        match self._executor, action:
             case IndexExecutor() as executor, Start(index=index):
                 return executor.start(index)
             case IndexExecutor() as executor, StopGracefully(index=index):
                 return executor.stop(index)
             case IndexExecutor() as executor, Kill(index=index):
                 return executor.kill(index)
-            case CountExecutor() as executor, ScaleTo(order=found):
-                return executor.scale(found)
+            case CountExecutor() as executor, ScaleTo(order=scale_order):
+                return executor.scale(scale_order)
             case _:
-                raise AssertionError(f"{self._executor} does not support {order}")
+                raise AssertionError(f"{self._executor} does not support {action}")
 
 
 class DriverIntervals(msgspec.Struct, frozen=True, kw_only=True):
@@ -137,7 +138,7 @@ class DriverIntervals(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ActionRecord(msgspec.Struct, frozen=True, kw_only=True):
-    """A past action (`order`), with its reason and outcome."""
+    """A past action, with its reason and outcome."""
 
     order: str
     number: int
@@ -145,8 +146,9 @@ class ActionRecord(msgspec.Struct, frozen=True, kw_only=True):
     outcome: str
 
 
+@deprecated_aliases(tell="process", orders="history", blind="observation_error")
 class ExecutorDriver:
-    """`orders` holds recent actions; `blind` is the reason why members cannot be observed."""
+    """`observation_error` is empty while members can be observed."""
 
     def __init__(
         self,
@@ -162,15 +164,15 @@ class ExecutorDriver:
         self._rules = rules
         self._runner = performing
         self._source = wishes
-        self._applied = applied
-        self._timing = pace
+        self._generation_file = applied
+        self._intervals = pace
         self._metrics = figures
         self._log = log
         self._stop = asyncio.Event()
         self._last_rejection = ""
         self.state = ExecutorState(generation=applied.read())
-        self.orders: deque[ActionRecord] = deque(maxlen=HISTORY_MAX)
-        self.blind = "nothing has been observed yet"
+        self.history: deque[ActionRecord] = deque(maxlen=HISTORY_MAX)
+        self.observation_error = "nothing has been observed yet"
 
     def stop(self) -> None:
         """Stop after the current action."""
@@ -181,86 +183,88 @@ class ExecutorDriver:
         next_poll_s = loop.time()
         while not self._stop.is_set():
             if loop.time() >= next_poll_s:
-                next_poll_s = loop.time() + self._timing.interval_s
+                next_poll_s = loop.time() + self._intervals.interval_s
                 desired = await self._source.wish()
                 now_ms = self._runner.now_ms()
-                await self.tell(DesiredStateRead(wish=desired, now_ms=now_ms, cause="wish"))
+                await self.process(DesiredStateRead(wish=desired, now_ms=now_ms, cause="wish"))
             else:
-                await self.tell(Tick(now_ms=self._runner.now_ms(), cause="clock"))
-            is_steady = self.state.phase is ExecutorPhase.STEADY and not self.blind
+                await self.process(Tick(now_ms=self._runner.now_ms(), cause="clock"))
+            is_steady = self.state.phase is ExecutorPhase.STEADY and not self.observation_error
             wait_s = next_poll_s - loop.time()
-            await self._pause(wait_s if is_steady else min(self._timing.look_s, wait_s))
+            await self._pause(wait_s if is_steady else min(self._intervals.look_s, wait_s))
 
-    async def tell(self, event: Event) -> None:
+    async def process(self, event: Event) -> None:
         """Process an event and all events that follow from it."""
         events = deque([event])
         for _ in range(EVENTS_MAX):
             if not events or self._stop.is_set():
                 return
-            before = self.state.why
+            previous_reason = self.state.why
             self.state, commands = step(self._rules, self.state, events.popleft())
-            if self.state.why != before:
+            if self.state.why != previous_reason:
                 self._log("decision", phase=self.state.phase, message=self.state.why)
             for command in commands:
                 result = await self._perform(command)
                 events += () if result is None else (result,)
-            self._show()
+            self._update_gauges()
         raise AssertionError(f"one event caused more than {EVENTS_MAX} others")
 
     async def _perform(self, command: Command) -> Event | None:
         match command:
             case Observe():
-                return await self._observed()
+                return await self._observe()
             case Start() | StopGracefully() | Kill() | ScaleTo():
-                return None if self._stop.is_set() else await self._ordered(command)
-            case Remember(generation=generation):
-                self._remember(generation)
-            case Refuse(why=why):
-                self._record_rejection(why)
+                return None if self._stop.is_set() else await self._run_action(command)
+            case SaveGeneration(generation=generation):
+                self._save_generation(generation)
+            case ReportRejection(why=reason):
+                self._record_rejection(reason)
             case _:
                 assert_never(command)
         return None
 
-    async def _observed(self) -> MembersObserved | ObservationFailed:
+    async def _observe(self) -> MembersObserved | ObservationFailed:
         result = await self._runner.observe()
-        self.blind = result.words if isinstance(result, ObservationFailed) else ""
+        self.observation_error = result.words if isinstance(result, ObservationFailed) else ""
         return result
 
-    async def _ordered(self, order: ExecutorAction) -> Event:
-        kind = type(order).__name__
-        number = order.order.desired if isinstance(order, ScaleTo) else order.index
-        self._log(_LOG_EVENTS[kind], number=number, message=order.why)
-        result = await self._runner.order(order)
-        if isinstance(order, Kill) and not isinstance(result, ActionFailed):
+    async def _run_action(self, action: ExecutorAction) -> Event:
+        kind = type(action).__name__
+        number = action.order.desired if isinstance(action, ScaleTo) else action.index
+        self._log(_LOG_EVENTS[kind], number=number, message=action.why)
+        result = await self._runner.perform(action)
+        if isinstance(action, Kill) and not isinstance(result, ActionFailed):
             self._metrics.kills.inc()
         outcome = "done"
         if isinstance(result, ActionTimedOut | ActionFailed):
             is_unknown = isinstance(result, ActionTimedOut)
             outcome = ("unknown: " if is_unknown else "failed: ") + result.words
             if is_unknown:
-                self._metrics.unknown.inc()
+                self._metrics.unknown_outcomes.inc()
             name = "outcome_unknown" if is_unknown else "order_failed"
             self._log(name, is_fault=True, order=kind, number=number, message=result.words)
-        self.orders.append(ActionRecord(order=kind, number=number, why=order.why, outcome=outcome))
+        self.history.append(
+            ActionRecord(order=kind, number=number, why=action.why, outcome=outcome)
+        )
         return result
 
-    def _record_rejection(self, why: str) -> None:
+    def _record_rejection(self, reason: str) -> None:
         """Count every rejection, but log a repeated one only once."""
-        self._metrics.refused.inc()
-        if why != self._last_rejection:
-            self._log("refused", is_fault=True, message=why)
-        self._last_rejection = why
+        self._metrics.rejections.inc()
+        if reason != self._last_rejection:
+            self._log("refused", is_fault=True, message=reason)
+        self._last_rejection = reason
 
-    def _remember(self, generation: int) -> None:
+    def _save_generation(self, generation: int) -> None:
         try:
-            self._applied.write(generation)
+            self._generation_file.write(generation)
         except FileUnwritableError as error:
             self._log("unremembered", is_fault=True, message=str(error))
 
-    def _show(self) -> None:
+    def _update_gauges(self) -> None:
         nodes = self.state.nodes
-        observed = None if self.blind or nodes is None else len(nodes)
-        self._metrics.show(desired=self.state.desired, observed=observed)
+        observed = None if self.observation_error or nodes is None else len(nodes)
+        self._metrics.set_gauges(desired=self.state.desired, observed=observed)
 
     async def _pause(self, wait_s: float) -> None:
         with suppress(TimeoutError):

@@ -47,7 +47,7 @@ _VERBOSE: Final = (
 
 def _public_endpoint(path: str, summary: str, content: Content) -> Endpoint:
     return Endpoint(
-        method="GET", path=path, summary=summary, replies={200: content}, is_public=True
+        method="GET", path=path, summary=summary, responses={200: content}, is_public=True
     )
 
 
@@ -56,7 +56,7 @@ def _probe(path: str, summary: str) -> Endpoint:
         method="GET",
         path=path,
         summary=summary,
-        replies=_PROBE,
+        responses=_PROBE,
         parameters=_VERBOSE,
         is_public=True,
     )
@@ -68,5 +68,5 @@ METRICS: Final = _public_endpoint(
     "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE_LATEST)
 )
 STATUS: Final = _public_endpoint(
-    "/v1/status", "Explain the last decision", Content(holds=ExecutorStatusResponse)
+    "/v1/status", "Explain the last decision", Content(body_type=ExecutorStatusResponse)
 )

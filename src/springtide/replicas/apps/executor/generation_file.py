@@ -20,8 +20,8 @@ class _Document(msgspec.Struct, frozen=True):
 
 
 class GenerationFile:
-    def __init__(self, folder: Path) -> None:
-        self._path = folder / NAME
+    def __init__(self, directory: Path) -> None:
+        self._path = directory / NAME
 
     def read(self) -> int:
         """Return the generation, or 0 if there is no file; raises GenerationFileError."""

@@ -18,20 +18,22 @@ class ExecutorHandlers:
         self._workload = workload
         self._executor = executor
         self._registry = registry
-        self.readiness = ReadinessChecks(lambda: [HealthCheck(name="members", why=driver.blind)])
+        self.readiness = ReadinessChecks(
+            lambda: [HealthCheck(name="members", why=driver.observation_error)]
+        )
 
     def routes(self) -> tuple[Route, ...]:
         return (
             *probe_routes(self.readiness, (endpoints.HEALTHZ, endpoints.READYZ)),
             metrics_route(self._registry, endpoints.METRICS),
-            Route(endpoint=endpoints.STATUS, answer=self._status),
+            Route(endpoint=endpoints.STATUS, answer=self._get_status),
         )
 
-    def standing(self) -> ExecutorStatusResponse:
+    def status(self) -> ExecutorStatusResponse:
         """Return the body of `/v1/status`."""
         state = self._driver.state
-        wish = state.wish
-        nodes = None if self._driver.blind else state.nodes
+        desired = state.wish
+        nodes = None if self._driver.observation_error else state.nodes
         return ExecutorStatusResponse(
             workload=self._workload,
             executor=self._executor,
@@ -41,16 +43,16 @@ class ExecutorHandlers:
             observed=None if nodes is None else len(nodes),
             generation=state.generation,
             wish=DesiredStateResponse(
-                generation=wish.generation,
-                expect=wish.expect,
-                floor=wish.floor,
-                ready=None if wish.ready is None else sorted(wish.ready),
-                spoken=wish.spoken,
-                why=wish.why,
+                generation=desired.generation,
+                expect=desired.expect,
+                floor=desired.floor,
+                ready=None if desired.ready is None else sorted(desired.ready),
+                spoken=desired.spoken,
+                why=desired.why,
             ),
             members=list(nodes or ()),
-            orders=list(self._driver.orders),
+            orders=list(self._driver.history),
         )
 
-    async def _status(self, _request: HttpRequest) -> HttpResponse:
-        return HttpResponse(body=msgspec.json.encode(self.standing()))
+    async def _get_status(self, _request: HttpRequest) -> HttpResponse:
+        return HttpResponse(body=msgspec.json.encode(self.status()))

@@ -26,24 +26,27 @@ class ExecutorMetrics:
         kills = Counter(
             f"{PREFIX}_forced_kills", "Members that were killed.", (TARGET,), registry=registry
         )
-        unknown = Counter(
+        unknown_outcomes = Counter(
             f"{PREFIX}_unknown_outcome",
             "Actions with an unknown outcome.",
             (TARGET,),
             registry=registry,
         )
-        refused = Counter(
+        rejections = Counter(
             f"{PREFIX}_refused",
             "Desired states rejected for an outdated generation.",
             (TARGET,),
             registry=registry,
         )
         self._desired, self._observed = desired.labels(workload), observed.labels(workload)
-        self.kills, self.unknown = kills.labels(workload), unknown.labels(workload)
-        self.refused = refused.labels(workload)
-        self.show(desired=None, observed=None)
+        self.kills, self.unknown_outcomes = (
+            kills.labels(workload),
+            unknown_outcomes.labels(workload),
+        )
+        self.rejections = rejections.labels(workload)
+        self.set_gauges(desired=None, observed=None)
 
-    def show(self, *, desired: int | None, observed: int | None) -> None:
+    def set_gauges(self, *, desired: int | None, observed: int | None) -> None:
         """Set the gauges; None is exported as NaN."""
         self._desired.set(nan if desired is None else desired)
         self._observed.set(nan if observed is None else observed)

@@ -35,21 +35,21 @@ class PrometheusSource:
     def __init__(
         self,
         prometheus: PrometheusClient,
-        sought: SeriesSelection,
+        selection: SeriesSelection,
         *,
         clock: Clock,
-        calendar: WallClock,
+        wall_clock: WallClock,
     ) -> None:
         self._prometheus = prometheus
-        self._selection = sought
+        self._selection = selection
         self._clock = clock
-        self._wall_clock = calendar
+        self._wall_clock = wall_clock
 
     async def wish(self) -> DesiredState:
         selection = self._selection
         try:
             expected, index, generation = await asyncio.gather(
-                *(self._table(getattr(selection, each)) for each in _METRICS)
+                *(self._table(getattr(selection, name)) for name in _METRICS)
             )
         except PrometheusError as error:
             return DesiredState(why=str(error).rstrip("."))
@@ -63,11 +63,11 @@ class PrometheusSource:
         return desired_from_samples(samples)
 
     async def _table(self, series: tuple[str, ...]) -> SampleTable:
-        seen_s, unix_s = self._clock.monotonic_s(), self._wall_clock.unix_s()
+        fetched_s, unix_s = self._clock.monotonic_s(), self._wall_clock.unix_s()
         vector = await self._prometheus.query(series_query(series, self._selection.matchers))
         metric = MetricDefinition(name=series[0], series=series)
         return _run_to_completion(
-            build_table_from_vector(metric, vector, unix_s=unix_s, seen_s=seen_s)
+            build_table_from_vector(metric, vector, unix_s=unix_s, fetched_s=fetched_s)
         )
 
 

@@ -5,6 +5,7 @@ import asyncio
 import msgspec
 from prometheus_client import CollectorRegistry
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.edge.json_log import Log
 from springtide.edge.serving import Listener
@@ -28,10 +29,11 @@ class ExecutorSettings(msgspec.Struct, frozen=True, kw_only=True):
     workload: str
     kind: str
     rules: ExecutionRules
-    pace: DriverIntervals = DriverIntervals()
+    intervals: DriverIntervals = DriverIntervals()
     timeout_s: float = 10.0
 
 
+@deprecated_aliases(surface="handlers")
 class ExecutorServer:
     def __init__(
         self,
@@ -50,11 +52,11 @@ class ExecutorServer:
             ActionRunner(executor, clock=clock, timeout_s=settings.timeout_s),
             wishes,
             applied=applied,
-            pace=settings.pace,
+            pace=settings.intervals,
             figures=ExecutorMetrics(registry, settings.workload),
             log=log,
         )
-        self.surface = ExecutorHandlers(
+        self.handlers = ExecutorHandlers(
             self.driver, workload=settings.workload, executor=settings.kind, registry=registry
         )
 
@@ -71,9 +73,9 @@ class ExecutorServer:
             await finished.wait()
 
         service = Service(
-            routes=self.surface.routes(),
+            routes=self.handlers.routes(),
             tasks=[run_driver],
-            readiness=self.surface.readiness,
+            readiness=self.handlers.readiness,
             before_drain=stop_driver,
             start_log_event="executing",
         )

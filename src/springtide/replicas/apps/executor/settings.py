@@ -21,13 +21,15 @@ _MS = 1000
 
 
 def executor_settings(document: ExecutorDocument, *, origin: Origin) -> ExecutorSettings:
-    (kind,) = document.executor.given
+    (kind,) = document.executor.configured
     interval_s = seconds(document.interval, ("interval",), origin=origin)
     return ExecutorSettings(
         workload=document.workload,
         kind=kind,
         rules=_rules(document, origin),
-        pace=DriverIntervals(interval_s=interval_s, look_s=min(OBSERVE_INTERVAL_S_MAX, interval_s)),
+        intervals=DriverIntervals(
+            interval_s=interval_s, look_s=min(OBSERVE_INTERVAL_S_MAX, interval_s)
+        ),
         timeout_s=seconds(document.call_timeout, ("callTimeout",), origin=origin),
     )
 
@@ -58,7 +60,7 @@ def _rules(document: ExecutorDocument, origin: Origin) -> ExecutionRules:
     return ExecutionRules(
         least=document.bounds.min,
         most=document.bounds.max,
-        by_number=not BY_INDEX.intersection(document.executor.given),
+        by_number=not BY_INDEX.intersection(document.executor.configured),
         grace_ms=whole_ms(document.grace, "grace"),
         force_after_ms=whole_ms(force, "forceAfter") if force else None,
         settle_ms=whole_ms(document.settle, "settle"),

@@ -32,27 +32,27 @@ from springtide.replicas.store import (
 
 class StoreSource:
     def __init__(
-        self, store: Store, workload: str, *, clock: Clock, calendar: WallClock, age_s_max: float
+        self, store: Store, workload: str, *, clock: Clock, wall_clock: WallClock, age_s_max: float
     ) -> None:
         self._store = store
         self._workload = workload
         self._clock = clock
-        self._wall_clock = calendar
+        self._wall_clock = wall_clock
         self._age_s_max = age_s_max
         self._status: ScalingStatus | None = None
         self._members: tuple[Member, ...] = ()
         self._records: dict[int, ProtectionRecord] | None = None
         self._confirmed_s: float | None = None
-        self._why = "the store has not been read yet"
+        self._reason = "the store has not been read yet"
 
-    async def follow(self) -> Never:
+    async def watch(self) -> Never:
         """Watch the store until cancelled."""
-        await self._store.follow(self._take)
+        await self._store.follow(self._on_event)
 
     async def wish(self) -> DesiredState:
         age_s = self._age_s()
         if age_s is None or age_s > self._age_s_max:
-            return DesiredState(why=self._why)
+            return DesiredState(why=self._reason)
         status, records = self._status, self._records
         expect = None
         if status is not None:
@@ -63,40 +63,42 @@ class StoreSource:
             expect=expect,
             floor=None if records is None else floor(records, ready),
             ready=None if records is None else ready | frozenset(records),
-            why=self._why if status is None else "",
+            why=self._reason if status is None else "",
         )
 
-    def _take(self, event: StoreEvent) -> None:
+    def _on_event(self, event: StoreEvent) -> None:
         match event:
-            case StoreUnavailable(why=why):
-                self._why = f"the store is unavailable: {why}"
+            case StoreUnavailable(why=reason):
+                self._reason = f"the store is unavailable: {reason}"
                 return
             case StatusRead(status=status):
-                self._take_status(status)
-            case StatusDamaged(why=why):
-                self._why = f"the stored status cannot be read: {why}"
+                self._on_status(status)
+            case StatusDamaged(why=reason):
+                self._reason = f"the stored status cannot be read: {reason}"
             case MembersRead(members=members):
-                self._members = tuple(each for each in members if each.target == self._workload)
+                self._members = tuple(
+                    member for member in members if member.target == self._workload
+                )
             case RecordsRead(records=records):
                 self._records = records
             case Confirmed() | LockRead() | ValuesRead() | NumbersRead():
                 pass
         self._confirmed_s = self._clock.monotonic_s()
 
-    def _take_status(self, status: ScalingStatus | None) -> None:
+    def _on_status(self, status: ScalingStatus | None) -> None:
         if status is None:
-            self._status, self._why = None, "there is no status"
+            self._status, self._reason = None, "there is no status"
             return
         now_ms = int(self._wall_clock.unix_s() * 1000)
         problem = status_problem(status, limits=ReplicaLimits(), now_ms=now_ms)
         if problem:
-            self._why = f"the stored status is invalid: {problem}"
+            self._reason = f"the stored status is invalid: {problem}"
         else:
             self._status = status
 
     def _ready(self) -> frozenset[int]:
         indexes = member_indexes(self._members)
-        return frozenset(indexes[each.name] for each in self._members if each.is_ready)
+        return frozenset(indexes[member.name] for member in self._members if member.is_ready)
 
     def _age_s(self) -> float | None:
         if self._confirmed_s is None:

@@ -10,6 +10,6 @@ VALIDATE: Final = Endpoint(
     path="/validate",
     summary="Review a replica change",
     description="An AdmissionReview of admission.k8s.io, v1 or v1beta1.",
-    body=Content(holds=dict[str, Any]),
-    replies={200: Content(holds=dict[str, Any]), **OVERLOAD_RESPONSES},
+    body=Content(body_type=dict[str, Any]),
+    responses={200: Content(body_type=dict[str, Any]), **OVERLOAD_RESPONSES},
 )

@@ -35,27 +35,27 @@ class GuardMetrics:
             registry=registry,
         )
 
-    def reviewed(self, outcome: str, took_s: float) -> None:
+    def record_review(self, outcome: str, elapsed_s: float) -> None:
         self._reviews.labels(outcome).inc()
-        self._review_s.observe(took_s)
+        self._review_s.observe(elapsed_s)
 
 
 class GuardHandlers:
     def __init__(
         self,
-        reviewing: ScaleReviewer,
+        reviewer: ScaleReviewer,
         *,
-        figures: GuardMetrics,
+        metrics: GuardMetrics,
         registry: CollectorRegistry,
         clock: Clock,
     ) -> None:
-        self._reviewer = reviewing
-        self._metrics = figures
+        self._reviewer = reviewer
+        self._metrics = metrics
         self._registry = registry
         self._clock = clock
         self.readiness = ReadinessChecks()
 
-    def calls(self) -> tuple[Route, ...]:
+    def routes(self) -> tuple[Route, ...]:
         """Return the routes of the webhook listener."""
         limits = BodyLimits(size_max=REVIEW_BYTES_MAX, time_s_max=REVIEW_S_MAX)
         return (
@@ -68,7 +68,7 @@ class GuardHandlers:
             *probe_routes(self.readiness),
         )
 
-    def pages(self) -> tuple[Route, ...]:
+    def metrics_routes(self) -> tuple[Route, ...]:
         """Return the routes of the metrics listener."""
         return (*probe_routes(self.readiness), metrics_route(self._registry))
 
@@ -77,10 +77,10 @@ class GuardHandlers:
         try:
             review = read_scale_review(bytes(request.body))
         except (DocumentError, MalformedObjectError) as error:
-            self._metrics.reviewed("malformed", self._clock.monotonic_s() - started_s)
+            self._metrics.record_review("malformed", self._clock.monotonic_s() - started_s)
             return _error_response(f"Invalid AdmissionReview: {error}", BAD_REQUEST)
         result = await self._reviewer.review(review)
-        self._metrics.reviewed(result.outcome, self._clock.monotonic_s() - started_s)
+        self._metrics.record_review(result.outcome, self._clock.monotonic_s() - started_s)
         if result.message:
             return HttpResponse(body=admission.deny_response(review.review, result.message))
         return HttpResponse(body=admission.allow_response(review.review))

@@ -26,24 +26,24 @@ from springtide.replicas.wire.scale_review import ScaledWorkloadRef, ScaleReview
 
 
 class FloorReader:
-    def __init__(self, values: MetricProvider, settings: GuardSettings) -> None:
-        self._values = values
+    def __init__(self, provider: MetricProvider, settings: GuardSettings) -> None:
+        self._provider = provider
         self._settings = settings
 
-    async def of(self, workload: ScaledWorkloadRef) -> int | UnknownFloor:
+    async def read(self, workload: ScaledWorkloadRef) -> int | UnknownFloor:
         """Return the highest index that holds state, or the reason why it is unknown."""
         index = self._settings.of_kind(workload.kind)
         request = parse_metric_request(
             index.metric, workload.namespace, f"{index.name_label}={workload.name}"
         )
-        found = (
+        result = (
             request
             if isinstance(request, MetricRejection)
-            else await self._values.of(index, request)
+            else await self._provider.get_metric(index, request)
         )
-        if isinstance(found, MetricRejection):
-            return UnknownFloor(reason=GuardReason.FLOOR_UNKNOWN, why=found.message)
-        return int(found.value)
+        if isinstance(result, MetricRejection):
+            return UnknownFloor(reason=GuardReason.FLOOR_UNKNOWN, why=result.message)
+        return int(result.value)
 
 
 class AllowReason(StrEnum):
@@ -70,24 +70,24 @@ class ScaleReviewer:
         self._settings = settings
         self._log = log
 
-    async def review(self, asked: ScaleReview) -> ScaleReviewResult:
-        workload = asked.workload
+    async def review(self, request: ScaleReview) -> ScaleReviewResult:
+        workload = request.workload
         if workload is None:
             return ScaleReviewResult(outcome=AllowReason.ELSEWHERE)
-        if asked.before is not None and asked.after >= asked.before:
+        if request.before is not None and request.after >= request.before:
             return ScaleReviewResult(outcome=AllowReason.RAISED)
-        found = await self._seen(workload)
-        change = _change(asked, workload, found)
-        if not change.is_lowering:
+        current = await self._read_workload(workload)
+        change = _change(request, workload, current)
+        if not change.is_scale_down:
             return ScaleReviewResult(outcome=AllowReason.RAISED)
-        if not self._is_guarded(workload, found):
+        if not self._is_guarded(workload, current):
             return ScaleReviewResult(outcome=AllowReason.UNGUARDED)
-        rejection = await self._rejection(change, workload, found)
+        rejection = await self._rejection(change, workload, current)
         if rejection is None:
             return ScaleReviewResult(outcome=AllowReason.DRAINED)
-        return self._answered(asked, change, rejection)
+        return self._reject_unless_exempt(request, change, rejection)
 
-    def _answered(
+    def _reject_unless_exempt(
         self, request: ScaleReview, change: ReplicaChange, rejection: ScaleDownRejection
     ) -> ScaleReviewResult:
         """Reject the change unless the user is exempt."""
@@ -106,53 +106,55 @@ class ScaleReviewer:
         )
 
     def _is_guarded(
-        self, workload: ScaledWorkloadRef, found: workloads.GuardedWorkload | UnknownFloor
+        self, workload: ScaledWorkloadRef, current: workloads.GuardedWorkload | UnknownFloor
     ) -> bool:
         """An unreadable workload is treated as guarded."""
-        if workload in self._settings.listed or isinstance(found, UnknownFloor):
+        if workload in self._settings.listed or isinstance(current, UnknownFloor):
             return True
-        return found.has(self._settings.mark)
+        return current.has_mark(self._settings.mark)
 
     async def _rejection(
         self,
         change: ReplicaChange,
         workload: ScaledWorkloadRef,
-        found: workloads.GuardedWorkload | UnknownFloor,
+        current: workloads.GuardedWorkload | UnknownFloor,
     ) -> ScaleDownRejection | None:
         is_listed = workload in self._settings.listed
-        if isinstance(found, UnknownFloor) and not is_listed:
-            return check_scale_down(change, found)
+        if isinstance(current, UnknownFloor) and not is_listed:
+            return check_scale_down(change, current)
         return check_scale_down(change, await self._floor(workload))
 
-    async def _seen(self, workload: ScaledWorkloadRef) -> workloads.GuardedWorkload | UnknownFloor:
+    async def _read_workload(
+        self, workload: ScaledWorkloadRef
+    ) -> workloads.GuardedWorkload | UnknownFloor:
         """Read the workload; a missing one is returned with default values."""
         try:
             async with asyncio.timeout(self._settings.deadlines.request_s):
                 return await workloads.read(self._api, workload) or workloads.GuardedWorkload()
         except (ClusterError, TimeoutError) as error:
             self._log("workload_unread", is_fault=True, workload=workload.name, message=str(error))
-            why = "The guard cannot read the workload; check the guard's log."
-            return UnknownFloor(reason=GuardReason.WORKLOAD_UNREAD, why=why)
+            reason = "The guard cannot read the workload; check the guard's log."
+            return UnknownFloor(reason=GuardReason.WORKLOAD_UNREAD, why=reason)
 
     async def _floor(self, workload: ScaledWorkloadRef) -> int | UnknownFloor:
         try:
             async with asyncio.timeout(self._settings.deadlines.request_s):
-                return await self._floors.of(workload)
+                return await self._floors.read(workload)
         except TimeoutError:
-            why = "Prometheus or the API server timed out; check the guard's log."
-            return UnknownFloor(reason=GuardReason.FLOOR_UNKNOWN, why=why)
+            reason = "Prometheus or the API server timed out; check the guard's log."
+            return UnknownFloor(reason=GuardReason.FLOOR_UNKNOWN, why=reason)
 
 
 def _change(
     request: ScaleReview,
     workload: ScaledWorkloadRef,
-    found: workloads.GuardedWorkload | UnknownFloor,
+    current: workloads.GuardedWorkload | UnknownFloor,
 ) -> ReplicaChange:
     """Build the change. A new HPA is compared with the workload's current replicas."""
     before = request.before
     if before is None:
         # If the workload is unreadable, assume a scale-down.
-        before = request.after + 1 if isinstance(found, UnknownFloor) else found.spec.replicas
+        before = request.after + 1 if isinstance(current, UnknownFloor) else current.spec.replicas
     return ReplicaChange(
         kind=workload.kind,
         namespace=workload.namespace,

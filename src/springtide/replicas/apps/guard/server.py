@@ -8,6 +8,7 @@ from typing import Final
 
 from prometheus_client import CollectorRegistry
 
+from springtide._compat.members import deprecated_aliases
 from springtide.edge.json_log import Log
 from springtide.edge.kube.transport import ApiTransport
 from springtide.edge.serving import RENEWAL_S
@@ -26,6 +27,7 @@ REVIEWS_MAX: Final = 8
 """Body memory budget, in reviews of the maximum size."""
 
 
+@deprecated_aliases(surface="handlers")
 class GuardServer:
     def __init__(
         self,
@@ -39,21 +41,23 @@ class GuardServer:
     ) -> None:
         self._settings = settings
         self._log = log
-        self._renewal_s = renewal_s
+        self._certificate_reload_s = renewal_s
         self.registry = CollectorRegistry()
         clock = times.clock
-        self._tables = SampleCache(
+        self._samples = SampleCache(
             prometheus,
             [settings.index.metric],
             clock=clock,
-            calendar=times.calendar,
-            figures=AdapterMetrics(self.registry),
+            wall_clock=times.calendar,
+            metrics=AdapterMetrics(self.registry),
             log=log,
         )
-        values = MetricProvider(self._tables, WorkloadCache(api, clock=clock, log=log), clock=clock)
-        self.surface = GuardHandlers(
-            ScaleReviewer(api, FloorReader(values, settings), settings, log=log),
-            figures=GuardMetrics(self.registry),
+        provider = MetricProvider(
+            self._samples, WorkloadCache(api, clock=clock, log=log), clock=clock
+        )
+        self.handlers = GuardHandlers(
+            ScaleReviewer(api, FloorReader(provider, settings), settings, log=log),
+            metrics=GuardMetrics(self.registry),
             registry=self.registry,
             clock=clock,
         )
@@ -61,13 +65,13 @@ class GuardServer:
     async def run(self, endpoints: Listeners, stop: asyncio.Event) -> None:
         """Serve until `stop` is set."""
         service = Service(
-            routes=self.surface.calls(),
-            metrics_routes=self.surface.pages(),
+            routes=self.handlers.routes(),
+            metrics_routes=self.handlers.metrics_routes(),
             bodies_bytes_max=REVIEWS_MAX * REVIEW_BYTES_MAX,
-            readiness=self.surface.readiness,
-            certificate_reload_s=self._renewal_s,
+            readiness=self.handlers.readiness,
+            certificate_reload_s=self._certificate_reload_s,
             shutdown_delay_s=self._settings.deadlines.leave_s,
             drain_s=self._settings.deadlines.drain_s,
-            on_drained=self._tables.close,
+            on_drained=self._samples.close,
         )
         await serve(service, endpoints, stop, log=self._log)

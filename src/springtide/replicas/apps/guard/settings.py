@@ -45,8 +45,8 @@ def guard_settings(document: GuardDocument, *, origin: Origin) -> GuardSettings:
         index=served_metric(document.index, ("index",), origin=origin),
         mark=document.mark,
         listed=frozenset(
-            ScaledWorkloadRef(kind=each.kind, namespace=each.namespace, name=each.name)
-            for each in document.workloads
+            ScaledWorkloadRef(kind=entry.kind, namespace=entry.namespace, name=entry.name)
+            for entry in document.workloads
         ),
         users=frozenset(document.exempt.users),
         groups=frozenset(document.exempt.groups),

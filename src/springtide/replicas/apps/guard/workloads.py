@@ -31,11 +31,11 @@ class GuardedWorkload(msgspec.Struct, frozen=True):
     metadata: _Metadata = _Metadata()
     spec: _Spec = _Spec()
 
-    def has(self, mark: str) -> bool:
+    def has_mark(self, mark: str) -> bool:
         """Return whether the label or annotation `mark` is "true"."""
-        found = self.metadata
-        given = ((found.labels or {}).get(mark), (found.annotations or {}).get(mark))
-        return bool(mark) and TRUE in given
+        metadata = self.metadata
+        values = ((metadata.labels or {}).get(mark), (metadata.annotations or {}).get(mark))
+        return bool(mark) and TRUE in values
 
 
 _DECODER: Final = msgspec.json.Decoder(GuardedWorkload)
@@ -43,8 +43,8 @@ _DECODER: Final = msgspec.json.Decoder(GuardedWorkload)
 
 async def read(api: ApiTransport, workload: ScaledWorkloadRef) -> GuardedWorkload | None:
     """Return the workload, or None if it does not exist; raises `ClusterError`."""
-    space, name = quote(workload.namespace, safe=""), quote(workload.name, safe="")
-    path = f"/apis/apps/v1/namespaces/{space}/{workload.resource}/{name}"
+    namespace, name = quote(workload.namespace, safe=""), quote(workload.name, safe="")
+    path = f"/apis/apps/v1/namespaces/{namespace}/{workload.resource}/{name}"
     response = await api.send(ApiRequest(method="GET", path=path))
     if response.status == _NOT_FOUND:
         return None

@@ -40,8 +40,8 @@ _REPLICAS: Final = {
 class AlertScope(msgspec.Struct, frozen=True, kw_only=True):
     """The workload to alert on, or every workload of a kind if `name` is empty.
 
-    With `replicas_max` 0, only the HPA's limit is used. `is_shrunk` means that scale-down is
-    enabled; without it, surplus replicas are expected.
+    With `replicas_max` 0, only the HPA's limit is used. Without `allows_scale_down`, surplus
+    replicas are expected.
     """
 
     namespace: str = ""
@@ -49,23 +49,23 @@ class AlertScope(msgspec.Struct, frozen=True, kw_only=True):
     kind: str = "StatefulSet"
     replicas_max: int = 0
     pull_s: int = PULL_S
-    is_shrunk: bool = True
+    allows_scale_down: bool = True
 
-    def of(self, metric: str) -> str:
+    def member_selector(self, metric: str) -> str:
         """Return the selector for a member metric."""
         return self._matching(metric, NAMESPACE_LABEL, TARGET_NAME)
 
-    def told(self, metric: str, label: str) -> str:
+    def kube_state_query(self, metric: str, label: str) -> str:
         """Return a kube-state-metrics query, relabeled to join with member metrics."""
-        found = self._matching(metric, "namespace", label)
+        query = self._matching(metric, "namespace", label)
         for target, source in ((NAMESPACE_LABEL, "namespace"), (TARGET_NAME, label)):
-            found = f'label_replace({found}, "{target}", "$1", "{source}", "(.*)")'
-        return f"max by ({WORKLOAD_LABELS}) ({found})"
+            query = f'label_replace({query}, "{target}", "$1", "{source}", "(.*)")'
+        return f"max by ({WORKLOAD_LABELS}) ({query})"
 
     def _matching(self, metric: str, namespace_label: str, name_label: str) -> str:
-        given = ((namespace_label, self.namespace), (name_label, self.name))
+        pairs = ((namespace_label, self.namespace), (name_label, self.name))
         return selector(
-            metric, [LabelMatcher(label=label, value=text) for label, text in given if text]
+            metric, [LabelMatcher(label=label, value=text) for label, text in pairs if text]
         )
 
 
@@ -78,14 +78,14 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True):
     description: str
 
 
-def scope_of(settings: ReplicaSettings, choices: ManifestOptions) -> AlertScope:
+def scope_of(settings: ReplicaSettings, options: ManifestOptions) -> AlertScope:
     return AlertScope(
-        namespace=choices.namespace,
+        namespace=options.namespace,
         name=settings.workload.name,
         kind=settings.workload.kind,
-        replicas_max=settings.limits.most,
+        replicas_max=settings.limits.maximum,
         pull_s=-(-settings.pull.interval_ms // 1000),
-        is_shrunk=choices.scale_down.is_allowed,
+        allows_scale_down=options.scale_down.is_allowed,
     )
 
 
@@ -94,10 +94,10 @@ def alerts(scope: AlertScope) -> tuple[Alert, ...]:
 
 
 def _decision_alerts(scope: AlertScope) -> Iterator[Alert]:
-    leaders = f"sum by ({WORKLOAD_LABELS}) ({scope.of('hpa_leader')})"
+    leaders = f"sum by ({WORKLOAD_LABELS}) ({scope.member_selector('hpa_leader')})"
     yield Alert(
         name="SpringtideReplicasInputUnknown",
-        expression=f"max by ({WORKLOAD_LABELS}, policy, direction) ({scope.of('hpa_policy_valid')}) == 0",
+        expression=f"max by ({WORKLOAD_LABELS}, policy, direction) ({scope.member_selector('hpa_policy_valid')}) == 0",
         for_s=PULLS * scope.pull_s,
         summary=f"The metric {{{{ $labels.policy }}}} of {_WORKLOAD} is unknown.",
         description="This metric cannot trigger a scale-{{ $labels.direction }}, and an unknown "
@@ -106,7 +106,7 @@ def _decision_alerts(scope: AlertScope) -> Iterator[Alert]:
     )
     yield Alert(
         name="SpringtideReplicasStatusOld",
-        expression=f"max by ({WORKLOAD_LABELS}) ({scope.of('hpa_status_age_seconds')}) > {STATUS_AGE_S_MAX}",
+        expression=f"max by ({WORKLOAD_LABELS}) ({scope.member_selector('hpa_status_age_seconds')}) > {STATUS_AGE_S_MAX}",
         summary=f"A member of {_WORKLOAD} has not seen the status for {{{{ $value | humanizeDuration }}}}.",
         description="It keeps its labels and misses new rounds. Check hpa_backend_errors_total "
         "for its pod, and its connection to the store.",
@@ -133,17 +133,20 @@ def _decision_alerts(scope: AlertScope) -> Iterator[Alert]:
 
 
 def _scaling_alerts(scope: AlertScope) -> Iterator[Alert]:
-    floor, wanted = (
-        f"max by ({WORKLOAD_LABELS}) ({scope.of(each)})" for each in (_INDEX, _EXPECTED)
+    floor, desired = (
+        f"max by ({WORKLOAD_LABELS}) ({scope.member_selector(name)})"
+        for name in (_INDEX, _EXPECTED)
     )
-    limit = scope.told("kube_horizontalpodautoscaler_spec_max_replicas", "horizontalpodautoscaler")
+    limit = scope.kube_state_query(
+        "kube_horizontalpodautoscaler_spec_max_replicas", "horizontalpodautoscaler"
+    )
     if scope.replicas_max:
         limit = f"({limit} or {floor} * 0 + {scope.replicas_max})"
     metric, label = _REPLICAS[scope.kind]
-    differs = "!=" if scope.is_shrunk else ">"
+    operator = "!=" if scope.allows_scale_down else ">"
     yield Alert(
         name="SpringtideReplicasDrainOverdue",
-        expression=f"max by ({WORKLOAD_LABELS}, instance) ({scope.of('hpa_drain_overdue_seconds')}) > {DRAIN_OVERDUE_S_MAX}",
+        expression=f"max by ({WORKLOAD_LABELS}, instance) ({scope.member_selector('hpa_drain_overdue_seconds')}) > {DRAIN_OVERDUE_S_MAX}",
         summary=f"The drain of {_MEMBER} is overdue by {{{{ $value | humanizeDuration }}}}.",
         description="This member and all lower indexes stay until it drains. Check its remaining "
         "state; if that cannot be saved, make its stateful check return false.",
@@ -158,7 +161,7 @@ def _scaling_alerts(scope: AlertScope) -> Iterator[Alert]:
     )
     yield Alert(
         name="SpringtideReplicasNotFollowed",
-        expression=f"{wanted} {differs} on ({WORKLOAD_LABELS}) {scope.told(metric, label)}",
+        expression=f"{desired} {operator} on ({WORKLOAD_LABELS}) {scope.kube_state_query(metric, label)}",
         for_s=NOT_FOLLOWED_S,
         summary=f"{_WORKLOAD} has not reached its desired {{{{ $value }}}} replicas.",
         description="Check the HPA's conditions and the adapter, and whether a member with a "
@@ -172,11 +175,11 @@ def _count_pods(series: str) -> str:
 
 def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
     # `up` exists for every scrape target, and a pod may have several targets.
-    targets = scope.of("up") if scope.name else f'up{{{TARGET_NAME}!=""}}'
-    pods, reporting = _count_pods(targets), _count_pods(scope.of(_INDEX))
+    targets = scope.member_selector("up") if scope.name else f'up{{{TARGET_NAME}!=""}}'
+    pods, reporting = _count_pods(targets), _count_pods(scope.member_selector(_INDEX))
     yield Alert(
         name="SpringtideReplicasNumberMissing",
-        expression=f"{pods} unless on ({WORKLOAD_LABELS}) {scope.of(_EXPECTED)}",
+        expression=f"{pods} unless on ({WORKLOAD_LABELS}) {scope.member_selector(_EXPECTED)}",
         for_s=MISSING_S,
         severity="critical",
         summary=f"None of the {{{{ $value }}}} pods of {_WORKLOAD} exports a desired replica "
@@ -194,7 +197,7 @@ def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
     )
     yield Alert(
         name="SpringtideReplicasClockOff",
-        expression=f"max by ({WORKLOAD_LABELS}, instance) (abs({scope.of('hpa_clock_offset_seconds')})) > {CLOCK_OFFSET_S_MAX}",
+        expression=f"max by ({WORKLOAD_LABELS}, instance) (abs({scope.member_selector('hpa_clock_offset_seconds')})) > {CLOCK_OFFSET_S_MAX}",
         for_s=NO_LEADER_S,
         summary=f"The clock of {_MEMBER} is off by {{{{ $value | humanizeDuration }}}}.",
         description="Its labels change that much earlier or later than those of its peers. Check "
@@ -202,7 +205,7 @@ def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
     )
     yield Alert(
         name="SpringtideAdapterErrors",
-        expression=_errors(),
+        expression=_error_ratio_expression(),
         for_s=NO_LEADER_S,
         summary="{{ $value | humanizePercentage }} of the requests for {{ $labels.metric }} fail.",
         description="HPAs hold their current count. Check springtide_adapter_answers_total for "
@@ -210,31 +213,33 @@ def _monitoring_alerts(scope: AlertScope) -> Iterator[Alert]:
     )
 
 
-def _errors() -> str:
-    counted = f'springtide_adapter_answers_total{{metric=~"{"|".join(METRICS)}"%s}}[{ERROR_WINDOW}]'
-    failed, every = (
-        f"sum by (metric) (rate({counted % more}))" for more in (',reason!="answered"', "")
+def _error_ratio_expression() -> str:
+    template = (
+        f'springtide_adapter_answers_total{{metric=~"{"|".join(METRICS)}"%s}}[{ERROR_WINDOW}]'
     )
-    return f"{failed} / {every} > {ERROR_RATIO_MAX}"
+    failed, total = (
+        f"sum by (metric) (rate({template % matcher}))" for matcher in (',reason!="answered"', "")
+    )
+    return f"{failed} / {total} > {ERROR_RATIO_MAX}"
 
 
 def rule_file(scope: AlertScope) -> Document:
     return {"groups": [_group(RULE_GROUP, alerts(scope))]}
 
 
-def build_prometheus_rule(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
+def build_prometheus_rule(settings: ReplicaSettings, options: ManifestOptions) -> Document:
     name = f"{settings.workload.name}-replicas"
-    labels = {"labels": dict(choices.monitor_labels)} if choices.monitor_labels else {}
+    labels = {"labels": dict(options.monitor_labels)} if options.monitor_labels else {}
     return {
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "PrometheusRule",
-        "metadata": {"name": name, "namespace": choices.namespace, **labels},
-        "spec": {"groups": [_group(name, alerts(scope_of(settings, choices)))]},
+        "metadata": {"name": name, "namespace": options.namespace, **labels},
+        "spec": {"groups": [_group(name, alerts(scope_of(settings, options)))]},
     }
 
 
-def _group(name: str, every: Iterable[Alert]) -> Document:
-    return {"name": name, "rules": [_rule(each) for each in every]}
+def _group(name: str, rules: Iterable[Alert]) -> Document:
+    return {"name": name, "rules": [_rule(alert) for alert in rules]}
 
 
 def _rule(alert: Alert) -> Document:

@@ -37,31 +37,33 @@ def compose(
     settings: ReplicaSettings, choices: ManifestOptions, *, without: Container[str] = ()
 ) -> tuple[Document, ...]:
     """Return the objects. The HPA is last, because it acts as soon as it exists."""
-    return tuple(each for each in _all(settings, choices) if each["kind"] not in without)
+    return tuple(
+        document for document in _documents(settings, choices) if document["kind"] not in without
+    )
 
 
-def _all(settings: ReplicaSettings, choices: ManifestOptions) -> Iterator[Document]:
-    yield build_service_account(choices)
-    if choices.in_cluster:
-        yield build_role(settings, choices)
-        yield build_role_binding(settings, choices)
-    yield build_disruption_budget(settings, choices)
-    yield build_pod_monitor(settings, choices)
-    yield build_prometheus_rule(settings, choices)
-    if choices.ca_bundle:
-        yield build_api_service(choices.ca_bundle, is_custom=choices.uses_custom_metrics)
+def _documents(settings: ReplicaSettings, options: ManifestOptions) -> Iterator[Document]:
+    yield build_service_account(options)
+    if options.in_cluster:
+        yield build_role(settings, options)
+        yield build_role_binding(settings, options)
+    yield build_disruption_budget(settings, options)
+    yield build_pod_monitor(settings, options)
+    yield build_prometheus_rule(settings, options)
+    if options.ca_bundle:
+        yield build_api_service(options.ca_bundle, is_custom=options.uses_custom_metrics)
     # An HPA and an executor would conflict.
-    if choices.fallback is not ToleranceFallback.EXECUTOR:
-        yield build_hpa(settings, choices)
+    if options.fallback is not ToleranceFallback.EXECUTOR:
+        yield build_hpa(settings, options)
 
 
-def build_disruption_budget(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
+def build_disruption_budget(settings: ReplicaSettings, options: ManifestOptions) -> Document:
     """Allow node drains to evict one member at a time. This does not restrict the HPA."""
     return {
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
-        "metadata": {"name": settings.workload.name, "namespace": choices.namespace},
-        "spec": {"maxUnavailable": 1, "selector": dict(choices.selector)},
+        "metadata": {"name": settings.workload.name, "namespace": options.namespace},
+        "spec": {"maxUnavailable": 1, "selector": dict(options.selector)},
     }
 
 

@@ -4,6 +4,7 @@ from enum import StrEnum
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath, format_path
 
@@ -47,6 +48,7 @@ class ManifestOutput(StrEnum):
     PATCH = "patch"
 
 
+@deprecated_aliases(stops="blocks")
 class LintFinding(msgspec.Struct, frozen=True, kw_only=True):
     """An error (`is_fault`) or a warning.
 
@@ -66,14 +68,14 @@ class LintFinding(msgspec.Struct, frozen=True, kw_only=True):
         """The formatted field path."""
         return format_path(self.path)
 
-    def stops(self, printed: ManifestOutput) -> bool:
+    def blocks(self, printed: ManifestOutput) -> bool:
         """Return whether this finding blocks the given output."""
         return self.is_fault and (
             printed is ManifestOutput.NOTHING or self.mended_by is not printed
         )
 
     def __str__(self) -> str:
-        return f"{self.origin.fault(self.path, self.reason)} ({self.rule})"
+        return f"{self.origin.error(self.path, self.reason)} ({self.rule})"
 
 
 def lint_error(
@@ -82,9 +84,9 @@ def lint_error(
     path: FieldPath,
     reason: str,
     *,
-    mended_by: ManifestOutput = ManifestOutput.NOTHING,
+    fixed_by: ManifestOutput = ManifestOutput.NOTHING,
 ) -> LintFinding:
-    return LintFinding(rule=rule, origin=origin, path=path, reason=reason, mended_by=mended_by)
+    return LintFinding(rule=rule, origin=origin, path=path, reason=reason, mended_by=fixed_by)
 
 
 def lint_warning(
@@ -93,8 +95,8 @@ def lint_warning(
     path: FieldPath,
     reason: str,
     *,
-    mended_by: ManifestOutput = ManifestOutput.NOTHING,
+    fixed_by: ManifestOutput = ManifestOutput.NOTHING,
 ) -> LintFinding:
     return LintFinding(
-        rule=rule, origin=origin, path=path, reason=reason, is_fault=False, mended_by=mended_by
+        rule=rule, origin=origin, path=path, reason=reason, is_fault=False, mended_by=fixed_by
     )

@@ -17,21 +17,21 @@ PERIOD_S: Final = 15
 """The default HPA sync period."""
 
 
-def build_hpa(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
+def build_hpa(settings: ReplicaSettings, options: ManifestOptions) -> Document:
     workload = settings.workload
-    metric = _object_metric if choices.uses_custom_metrics else _metric
+    build_metric = _object_metric if options.uses_custom_metrics else _metric
     return {
         "apiVersion": "autoscaling/v2",
         "kind": "HorizontalPodAutoscaler",
-        "metadata": {"name": workload.name, "namespace": choices.namespace},
+        "metadata": {"name": workload.name, "namespace": options.namespace},
         "spec": {
             "scaleTargetRef": _reference(settings),
-            "minReplicas": settings.limits.least,
-            "maxReplicas": settings.limits.most,
-            "metrics": [metric(each, settings) for each in METRICS],
+            "minReplicas": settings.limits.minimum,
+            "maxReplicas": settings.limits.maximum,
+            "metrics": [build_metric(name, settings) for name in METRICS],
             "behavior": {
-                "scaleUp": _scale_up(settings, choices),
-                "scaleDown": _scale_down(choices),
+                "scaleUp": _scale_up(settings, options),
+                "scaleDown": _scale_down(options),
             },
         },
     }
@@ -58,26 +58,26 @@ def _metric(name: str, settings: ReplicaSettings) -> Document:
     return {"type": "External", "external": {"metric": metric, "target": dict(TARGET)}}
 
 
-def _scale_up(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
-    policy = {"type": "Pods", "value": settings.limits.most, "periodSeconds": PERIOD_S}
+def _scale_up(settings: ReplicaSettings, options: ManifestOptions) -> Document:
+    policy = {"type": "Pods", "value": settings.limits.maximum, "periodSeconds": PERIOD_S}
     return {
-        **_tolerance(choices),
+        **_tolerance(options),
         "stabilizationWindowSeconds": 0,
         "selectPolicy": "Max",
         "policies": [policy],
     }
 
 
-def _scale_down(choices: ManifestOptions) -> Document:
-    chosen = choices.scale_down
-    policy = {"type": "Pods", "value": chosen.pods, "periodSeconds": chosen.period_s}
+def _scale_down(options: ManifestOptions) -> Document:
+    behavior = options.scale_down
+    policy = {"type": "Pods", "value": behavior.pods, "periodSeconds": behavior.period_s}
     return {
-        **_tolerance(choices),
-        "stabilizationWindowSeconds": chosen.window_s,
-        "selectPolicy": "Max" if chosen.is_allowed else "Disabled",
+        **_tolerance(options),
+        "stabilizationWindowSeconds": behavior.window_s,
+        "selectPolicy": "Max" if behavior.is_allowed else "Disabled",
         "policies": [policy],
     }
 
 
-def _tolerance(choices: ManifestOptions) -> Document:
-    return {"tolerance": "0"} if choices.has_tolerance else {}
+def _tolerance(options: ManifestOptions) -> Document:
+    return {"tolerance": "0"} if options.has_tolerance else {}

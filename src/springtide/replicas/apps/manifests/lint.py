@@ -26,18 +26,19 @@ class WorkloadNotFoundError(SpringtideError):
 def find_workload(
     scaled: ScalingObjects, settings: ReplicaSettings, namespace: str
 ) -> SourcedObject[WorkloadManifest]:
-    wanted = settings.workload
-    for each in scaled.workloads:
-        metadata = each.value.metadata
-        is_match = (each.value.kind, metadata.name) == (wanted.kind, wanted.name)
+    configured = settings.workload
+    for workload in scaled.workloads:
+        metadata = workload.value.metadata
+        is_match = (workload.value.kind, metadata.name) == (configured.kind, configured.name)
         if is_match and (not namespace or metadata.namespace in ("", namespace)):
-            return each
+            return workload
     present = ", ".join(
-        f"{each.value.kind} {_qualified_name(each.value.metadata)}" for each in scaled.workloads
+        f"{workload.value.kind} {_qualified_name(workload.value.metadata)}"
+        for workload in scaled.workloads
     )
-    sought = f"{namespace}/{wanted.name}" if namespace else wanted.name
+    qualified_name = f"{namespace}/{configured.name}" if namespace else configured.name
     raise WorkloadNotFoundError(
-        f"--workload does not contain {wanted.kind} {sought} (found {present or 'no workloads'}): "
+        f"--workload does not contain {configured.kind} {qualified_name} (found {present or 'no workloads'}): "
         "pass the right file, or correct --namespace or `workload` in the configuration."
     )
 
@@ -55,29 +56,29 @@ def lint(
     origin: Origin,
 ) -> tuple[LintFinding, ...]:
     """Return all findings in file order."""
-    return tuple(_all(scaled, settings, choices, target, origin))
+    return tuple(_findings(scaled, settings, choices, target, origin))
 
 
-def _all(
-    scaled: ScalingObjects,
+def _findings(
+    objects: ScalingObjects,
     settings: ReplicaSettings,
-    choices: ManifestOptions,
+    options: ManifestOptions,
     target: SourcedObject[WorkloadManifest] | None,
     origin: Origin,
 ) -> Iterator[LintFinding]:
-    yield from _configuration(settings, choices, origin)
+    yield from _lint_configuration(settings, options, origin)
     if target is not None:
-        yield from lint_workload(target, settings, choices)
-    elif choices.is_sidecar and not choices.app_containers:
+        yield from lint_workload(target, settings, options)
+    elif options.is_sidecar and not options.app_containers:
         reason = "the patch cannot add a preStop hook to the application; pass --workload or --app-container."
         yield lint_warning(origin, LintRule.PRESTOP, ("application",), reason)
-    for each in scaled.autoscalers:
-        if _targets_workload(each.value, settings, choices):
-            yield from check_hpa(each, settings, choices)
+    for hpa in objects.autoscalers:
+        if _targets_workload(hpa.value, settings, options):
+            yield from check_hpa(hpa, settings, options)
 
 
-def _configuration(
-    settings: ReplicaSettings, choices: ManifestOptions, origin: Origin
+def _lint_configuration(
+    settings: ReplicaSettings, options: ManifestOptions, origin: Origin
 ) -> Iterator[LintFinding]:
     if settings.knobs.mode is ControllerMode.OBSERVE:
         reason = (
@@ -87,16 +88,16 @@ def _configuration(
         yield lint_warning(origin, LintRule.OBSERVE, ("mode",), reason)
     for policy in (*settings.built_in, *settings.custom):
         if policy.query and "namespace" not in policy.query:
-            reason = f'the query of {policy.name} spans all namespaces; add {NAMESPACE_LABEL}="{choices.namespace}".'
+            reason = f'the query of {policy.name} spans all namespaces; add {NAMESPACE_LABEL}="{options.namespace}".'
             yield lint_warning(origin, LintRule.NAMESPACE, ("policies",), reason)
-    if not choices.reaches:
+    if not options.reaches:
         reason = (
             "the preStop hook calls /hpa/prestop on the metrics port, where it is not served; set "
             "this to true."
         )
         yield lint_warning(origin, LintRule.REACH, ("process", "prestopOnMetrics"), reason)
-    if choices.has_tolerance and choices.kubernetes < TOLERANCE_ON_SINCE:
-        version = ".".join(map(str, choices.kubernetes))
+    if options.has_tolerance and options.kubernetes < TOLERANCE_ON_SINCE:
+        version = ".".join(map(str, options.kubernetes))
         yield lint_warning(
             origin,
             LintRule.GATE,
@@ -109,8 +110,8 @@ def _configuration(
 
 
 def _targets_workload(
-    found: HorizontalPodAutoscaler, settings: ReplicaSettings, choices: ManifestOptions
+    hpa: HorizontalPodAutoscaler, settings: ReplicaSettings, options: ManifestOptions
 ) -> bool:
-    reference, workload = found.spec.scale_target_ref, settings.workload
-    is_here = found.metadata.namespace in ("", choices.namespace)
-    return is_here and (reference.kind, reference.name) == (workload.kind, workload.name)
+    reference, workload = hpa.spec.scale_target_ref, settings.workload
+    is_same_namespace = hpa.metadata.namespace in ("", options.namespace)
+    return is_same_namespace and (reference.kind, reference.name) == (workload.kind, workload.name)

@@ -31,30 +31,34 @@ _DIRECTIONS: Final = ("scaleUp", "scaleDown")
 
 
 def check_hpa(
-    found: SourcedObject[HorizontalPodAutoscaler],
+    hpa: SourcedObject[HorizontalPodAutoscaler],
     settings: ReplicaSettings,
-    choices: ManifestOptions,
+    options: ManifestOptions,
 ) -> Iterator[LintFinding]:
-    named, ours = found.value.metadata.name, settings.workload.name
-    if choices.fallback is ToleranceFallback.EXECUTOR:
-        reason = f"this HPA would conflict with the executor that scales {ours}; delete {named}."
-        yield lint_error(found.origin, LintRule.TWO, ("metadata", "name"), reason)
+    hpa_name, workload = hpa.value.metadata.name, settings.workload.name
+    if options.fallback is ToleranceFallback.EXECUTOR:
+        reason = (
+            f"this HPA would conflict with the executor that scales {workload}; delete {hpa_name}."
+        )
+        yield lint_error(hpa.origin, LintRule.TWO, ("metadata", "name"), reason)
         return
-    if named != ours:
-        reason = f"{ours} gets a generated HPA, and two HPAs block each other; delete {named}."
-        yield lint_error(found.origin, LintRule.TWO, ("metadata", "name"), reason)
+    if hpa_name != workload:
+        reason = (
+            f"{workload} gets a generated HPA, and two HPAs block each other; delete {hpa_name}."
+        )
+        yield lint_error(hpa.origin, LintRule.TWO, ("metadata", "name"), reason)
         return
-    yield from _bounds(found, settings, choices)
-    if not found.value.api_version.startswith("autoscaling/v2"):
-        reason = f"{found.value.api_version} does not support these metrics; use autoscaling/v2."
-        yield _fixable(found, LintRule.VERSION, ("apiVersion",), reason)
+    yield from _check_bounds(hpa, settings, options)
+    if not hpa.value.api_version.startswith("autoscaling/v2"):
+        reason = f"{hpa.value.api_version} does not support these metrics; use autoscaling/v2."
+        yield _fixable(hpa, LintRule.VERSION, ("apiVersion",), reason)
         return
-    for index, metric in enumerate(found.value.spec.metrics):
-        yield from _metric(found, metric, ("spec", "metrics", index), ours)
-    yield from _missing(found)
-    if choices.has_tolerance:
-        yield from _tolerances(found)
-    yield from _scale_down(found, choices)
+    for index, metric in enumerate(hpa.value.spec.metrics):
+        yield from _check_metric(hpa, metric, ("spec", "metrics", index), workload)
+    yield from _check_missing_metrics(hpa)
+    if options.has_tolerance:
+        yield from _check_tolerances(hpa)
+    yield from _check_scale_down(hpa, options)
 
 
 def _fixable(
@@ -63,7 +67,7 @@ def _fixable(
     path: FieldPath,
     reason: str,
     *,
-    is_fault: bool = True,
+    is_error: bool = True,
 ) -> LintFinding:
     """Return a finding that applying the generated HPA fixes."""
     return LintFinding(
@@ -71,35 +75,35 @@ def _fixable(
         origin=hpa.origin,
         path=path,
         reason=reason,
-        is_fault=is_fault,
+        is_fault=is_error,
         mended_by=ManifestOutput.OBJECTS,
     )
 
 
-def _bounds(
+def _check_bounds(
     hpa: SourcedObject[HorizontalPodAutoscaler],
     settings: ReplicaSettings,
-    choices: ManifestOptions,
+    options: ManifestOptions,
 ) -> Iterator[LintFinding]:
-    spec, most = hpa.value.spec, settings.limits.most
+    spec, replicas_max = hpa.value.spec, settings.limits.maximum
     path: FieldPath = ("spec", "maxReplicas")
-    if most < spec.max_replicas and choices.floor is None:
+    if replicas_max < spec.max_replicas and options.floor is None:
         yield lint_error(
             hpa.origin,
             LintRule.MAX,
             path,
             (
-                f"replicas.max lowers this from {spec.max_replicas} to {most}, which deletes "
+                f"replicas.max lowers this from {spec.max_replicas} to {replicas_max}, which deletes "
                 "higher replicas even if they hold state; pass the current hpa_stateful_index as "
                 "--floor."
             ),
         )
-    elif spec.max_replicas < most:
-        reason = f"this is below replicas.max ({most}) and would cap scale-ups; use {most}."
+    elif spec.max_replicas < replicas_max:
+        reason = f"this is below replicas.max ({replicas_max}) and would cap scale-ups; use {replicas_max}."
         yield _fixable(hpa, LintRule.MAX, path, reason)
-    if choices.floor is not None and spec.max_replicas < choices.floor:
+    if options.floor is not None and spec.max_replicas < options.floor:
         reason = (
-            f"index {choices.floor} holds state and would be deleted; use {choices.floor} or more."
+            f"index {options.floor} holds state and would be deleted; use {options.floor} or more."
         )
         yield _fixable(hpa, LintRule.MAX, path, reason)
     if spec.min_replicas == 0:
@@ -107,7 +111,7 @@ def _bounds(
         yield _fixable(hpa, LintRule.ZERO, ("spec", "minReplicas"), reason)
 
 
-def _metric(
+def _check_metric(
     hpa: SourcedObject[HorizontalPodAutoscaler],
     metric: HpaMetricSpec,
     path: FieldPath,
@@ -115,23 +119,25 @@ def _metric(
 ) -> Iterator[LintFinding]:
     name = metric.source.metric.name
     if metric.type not in {"External", "Object"} or name not in METRICS:
-        what = name or metric.type
+        label = name or metric.type
         reason = (
-            f"{what} can override the desired count, because the HPA uses the largest result; "
+            f"{label} can override the desired count, because the HPA uses the largest result; "
             "remove it and configure it as a policy."
         )
         yield _fixable(hpa, LintRule.FOREIGN, path, reason)
         return
-    inner: FieldPath = (*path, metric.type.lower())
-    yield from _target(hpa, metric.source, (*inner, "target"))
+    source_path: FieldPath = (*path, metric.type.lower())
+    yield from _check_target(hpa, metric.source, (*source_path, "target"))
     if metric.type == "External":
-        yield from _selector(hpa, metric.external, (*inner, "metric", "selector"), workload)
+        yield from _check_selector(
+            hpa, metric.external, (*source_path, "metric", "selector"), workload
+        )
     elif metric.object.described_object != hpa.value.spec.scale_target_ref:
         reason = "this is not the workload being scaled; make it equal to scaleTargetRef."
-        yield _fixable(hpa, LintRule.SCOPE, (*inner, "describedObject"), reason)
+        yield _fixable(hpa, LintRule.SCOPE, (*source_path, "describedObject"), reason)
 
 
-def _target(
+def _check_target(
     hpa: SourcedObject[HorizontalPodAutoscaler], external: ExternalMetricSource, path: FieldPath
 ) -> Iterator[LintFinding]:
     target = external.target
@@ -145,51 +151,51 @@ def _target(
         yield _fixable(hpa, LintRule.VALUE, (*path, "averageValue"), reason)
 
 
-def _selector(
+def _check_selector(
     hpa: SourcedObject[HorizontalPodAutoscaler],
     external: ExternalMetricSource,
     path: FieldPath,
     workload: str,
 ) -> Iterator[LintFinding]:
     labels = external.metric.selector.match_labels
-    place: FieldPath = (*path, "matchLabels")
+    labels_path: FieldPath = (*path, "matchLabels")
     if labels.get(_TARGET_NAME) != workload:
         reason = (
             f"this label must select the workload, or other workloads would count; use {workload}."
         )
-        yield _fixable(hpa, LintRule.SCOPE, (*place, MapKey(_TARGET_NAME)), reason)
+        yield _fixable(hpa, LintRule.SCOPE, (*labels_path, MapKey(_TARGET_NAME)), reason)
     if "/" in labels.get(_VERSION_LABEL, ""):
         reason = (
             "label values cannot contain a slash, so the HPA never calls the adapter; remove the "
             "label."
         )
-        yield _fixable(hpa, LintRule.SLASH, (*place, MapKey(_VERSION_LABEL)), reason)
+        yield _fixable(hpa, LintRule.SLASH, (*labels_path, MapKey(_VERSION_LABEL)), reason)
 
 
-def _missing(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
-    given = {each.source.metric.name for each in hpa.value.spec.metrics}
+def _check_missing_metrics(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
+    names = {metric.source.metric.name for metric in hpa.value.spec.metrics}
     for name in METRICS:
-        if name not in given:
+        if name not in names:
             reason = f"{name} is missing, and both metrics are needed to protect state; add it."
             yield _fixable(hpa, LintRule.BOTH, ("spec", "metrics"), reason)
 
 
-def _tolerances(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
+def _check_tolerances(hpa: SourcedObject[HorizontalPodAutoscaler]) -> Iterator[LintFinding]:
     behavior = hpa.value.spec.behavior
-    both = zip(_DIRECTIONS, (behavior.scale_up, behavior.scale_down), strict=True)
-    for direction, rules in both:
+    directions = zip(_DIRECTIONS, (behavior.scale_up, behavior.scale_down), strict=True)
+    for direction, rules in directions:
         if not _equals(rules.tolerance, 0):
-            given = "defaults to 10%" if rules.tolerance is None else "is not 0"
+            problem = "defaults to 10%" if rules.tolerance is None else "is not 0"
             yield _fixable(
                 hpa,
                 LintRule.TOLERANCE,
                 ("spec", "behavior", direction, "tolerance"),
-                f'the tolerance {given}, so small changes are ignored; use "0".',
+                f'the tolerance {problem}, so small changes are ignored; use "0".',
             )
 
 
-def _scale_down(
-    hpa: SourcedObject[HorizontalPodAutoscaler], choices: ManifestOptions
+def _check_scale_down(
+    hpa: SourcedObject[HorizontalPodAutoscaler], options: ManifestOptions
 ) -> Iterator[LintFinding]:
     rules: HpaScalingRules = hpa.value.spec.behavior.scale_down
     path: FieldPath = ("spec", "behavior", "scaleDown")
@@ -199,9 +205,9 @@ def _scale_down(
             f"a change takes up to {WINDOW_S_MIN} s to reach the HPA; use {WINDOW_S_MIN} or more."
         )
         yield _fixable(
-            hpa, LintRule.WINDOW, (*path, "stabilizationWindowSeconds"), reason, is_fault=False
+            hpa, LintRule.WINDOW, (*path, "stabilizationWindowSeconds"), reason, is_error=False
         )
-    if rules.select_policy != "Disabled" and not choices.scale_down.is_allowed:
+    if rules.select_policy != "Disabled" and not options.scale_down.is_allowed:
         yield lint_warning(
             hpa.origin,
             LintRule.CLOSED,
@@ -211,8 +217,8 @@ def _scale_down(
         )
 
 
-def _equals(given: str | float | None, number: int) -> bool:
+def _equals(quantity: str | float | None, number: int) -> bool:
     try:
-        return given is not None and compare(from_json(given), from_int(number)) == 0
+        return quantity is not None and compare(from_json(quantity), from_int(number)) == 0
     except MalformedQuantityError:
         return False

@@ -34,28 +34,28 @@ _POD: Final[FieldPath] = ("spec", "template", "spec")
 
 
 def lint_pods(
-    target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, choices: ManifestOptions
+    target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, options: ManifestOptions
 ) -> Iterator[LintFinding]:
-    yield from _labels(target)
-    yield from _grace(target, settings, choices)
-    yield from _account(target, choices)
+    yield from _check_labels(target)
+    yield from _check_grace_period(target, settings, options)
+    yield from _check_service_account(target, options)
     pod = target.value.spec.template.spec
-    container = container_of(target.value, choices.container)
+    container = container_of(target.value, options.container)
     if container is None:
-        yield _unknown_container(target, "--container", choices.container, pod.long_running)
+        yield _unknown_container(target, "--container", options.container, pod.long_running)
         return
-    place: FieldPath
+    container_path: FieldPath
     if container in pod.containers:
-        place = (*_POD, "containers", pod.containers.index(container))
+        container_path = (*_POD, "containers", pod.containers.index(container))
     else:
-        place = (*_POD, "initContainers", pod.init_containers.index(container))
-    yield from _hook(target, container, place)
-    yield from _environment(target, container, (*place, "env"), choices)
-    yield from _port(target, choices)
-    others = {each.name: each for each in pod.containers if each is not container}
-    for name in choices.app_containers:
+        container_path = (*_POD, "initContainers", pod.init_containers.index(container))
+    yield from _check_hook(target, container, container_path)
+    yield from _check_environment(target, container, (*container_path, "env"), options)
+    yield from _check_port(target, options)
+    others = {other.name: other for other in pod.containers if other is not container}
+    for name in options.app_containers:
         if name in others:
-            yield from _application_hook(target, others[name])
+            yield from _check_application_hook(target, others[name])
         else:
             yield _unknown_container(target, "--app-container", name, others.values())
 
@@ -66,107 +66,109 @@ def _unknown_container(
     name: str,
     candidates: Iterable[WorkloadContainer],
 ) -> LintFinding:
-    known = ", ".join(each.name for each in candidates) or "no others"
-    reason = f'{option}: no container is named "{name}"; found {known}.'
+    names = ", ".join(container.name for container in candidates) or "no others"
+    reason = f'{option}: no container is named "{name}"; found {names}.'
     return lint_error(target.origin, LintRule.CONTAINER, (*_POD, "containers"), reason)
 
 
-def _application_hook(
+def _check_application_hook(
     target: SourcedObject[WorkloadManifest], container: WorkloadContainer
 ) -> Iterator[LintFinding]:
-    place: FieldPath = (
+    container_path: FieldPath = (
         *_POD,
         "containers",
         target.value.spec.template.spec.containers.index(container),
     )
-    path: FieldPath = (*place, "lifecycle", "preStop")
+    path: FieldPath = (*container_path, "lifecycle", "preStop")
     match container.lifecycle.pre_stop:
         case hook if not hook:
             reason = (
                 f"{container.name} gets SIGTERM before the member has drained; call {PRESTOP} here."
             )
             yield lint_warning(
-                target.origin, LintRule.PRESTOP, path, reason, mended_by=ManifestOutput.PATCH
+                target.origin, LintRule.PRESTOP, path, reason, fixed_by=ManifestOutput.PATCH
             )
-        case {"httpGet": {"port": str(port)}} if all(each.name != port for each in container.ports):
+        case {"httpGet": {"port": str(port)}} if all(
+            declared.name != port for declared in container.ports
+        ):
             reason = (
                 f'{container.name} has no port named "{port}", so the hook fails; use the number.'
             )
             yield lint_warning(target.origin, LintRule.PRESTOP, (*path, "httpGet", "port"), reason)
         case _:
-            yield from _hook(target, container, place)
+            yield from _check_hook(target, container, container_path)
 
 
-def _labels(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
+def _check_labels(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
     spec = target.value.spec
-    places: tuple[tuple[FieldPath, list[str]], ...] = (
+    label_sets: tuple[tuple[FieldPath, list[str]], ...] = (
         (("spec", "selector", "matchLabels"), [*spec.selector.match_labels]),
         (("spec", "template", "metadata", "labels"), [*spec.template.metadata.labels]),
     )
-    for path, labels in places:
+    for path, labels in label_sets:
         for label in labels:
             if label in OWN_LABELS:
                 reason = "members set this label on their own pods; remove it here."
                 yield lint_error(target.origin, LintRule.LABELS, (*path, MapKey(label)), reason)
-    for index, each in enumerate(spec.selector.match_expressions):
-        if each.key in OWN_LABELS:
+    for index, expression in enumerate(spec.selector.match_expressions):
+        if expression.key in OWN_LABELS:
             yield lint_error(
                 target.origin,
                 LintRule.LABELS,
                 ("spec", "selector", "matchExpressions", index),
-                f"members set {each.key} on their own pods; remove it here.",
+                f"members set {expression.key} on their own pods; remove it here.",
             )
 
 
-def _grace(
-    target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, choices: ManifestOptions
+def _check_grace_period(
+    target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, options: ManifestOptions
 ) -> Iterator[LintFinding]:
-    given = target.value.spec.template.spec.termination_grace_period_seconds
-    needed = grace_s(settings, choices)
-    if given < needed:
+    actual_s = target.value.spec.template.spec.termination_grace_period_seconds
+    required_s = grace_s(settings, options)
+    if actual_s < required_s:
         yield lint_error(
             target.origin,
             LintRule.GRACE,
             (*_POD, "terminationGracePeriodSeconds"),
             (
-                f"a member is killed after {given} s, but needs {drain_s(settings)} s to drain "
-                f"and {choices.stop_s} s to exit; use {needed} or more."
+                f"a member is killed after {actual_s} s, but needs {drain_s(settings)} s to drain "
+                f"and {options.stop_s} s to exit; use {required_s} or more."
             ),
-            mended_by=ManifestOutput.PATCH,
+            fixed_by=ManifestOutput.PATCH,
         )
 
 
-def _account(
-    target: SourcedObject[WorkloadManifest], choices: ManifestOptions
+def _check_service_account(
+    target: SourcedObject[WorkloadManifest], options: ManifestOptions
 ) -> Iterator[LintFinding]:
-    given = target.value.spec.template.spec.service_account_name
-    if given == choices.service_account:
+    account = target.value.spec.template.spec.service_account_name
+    if account == options.service_account:
         return
-    named = "the default service account" if given in DEFAULT_ACCOUNTS else f'"{given}"'
+    description = "the default service account" if account in DEFAULT_ACCOUNTS else f'"{account}"'
     yield lint_warning(
         target.origin,
         LintRule.ACCOUNT,
         (*_POD, "serviceAccountName"),
         (
-            f"members run as {named}, but the role is bound to {choices.service_account}; use "
-            f"{choices.service_account}."
+            f"members run as {description}, but the role is bound to {options.service_account}; use "
+            f"{options.service_account}."
         ),
-        mended_by=ManifestOutput.PATCH,
+        fixed_by=ManifestOutput.PATCH,
     )
 
 
-def _hook(
-    target: SourcedObject[WorkloadManifest], container: WorkloadContainer, place: FieldPath
+def _check_hook(
+    target: SourcedObject[WorkloadManifest], container: WorkloadContainer, container_path: FieldPath
 ) -> Iterator[LintFinding]:
     hook = container.lifecycle.pre_stop
-    path: FieldPath = (*place, "lifecycle", "preStop")
+    path: FieldPath = (*container_path, "lifecycle", "preStop")
     if not hook:
         yield lint_warning(
             target.origin,
             LintRule.PRESTOP,
             path,
             f"no hook drains the member before it is stopped; call {PRESTOP} here.",
-            mended_by=ManifestOutput.PATCH,
+            fixed_by=ManifestOutput.PATCH,
         )
     elif PRESTOP not in str(hook):
         yield lint_warning(
@@ -178,22 +180,22 @@ def _hook(
         )
 
 
-def _environment(
+def _check_environment(
     target: SourcedObject[WorkloadManifest],
     container: WorkloadContainer,
     path: FieldPath,
-    choices: ManifestOptions,
+    options: ManifestOptions,
 ) -> Iterator[LintFinding]:
-    given = {each.name: each.value for each in container.env}
-    if POD_NAME not in given:
+    env = {variable.name: variable.value for variable in container.env}
+    if POD_NAME not in env:
         yield lint_warning(
             target.origin,
             LintRule.NAME,
             path,
             f"the member needs its pod name; add {POD_NAME} from metadata.name.",
-            mended_by=ManifestOutput.PATCH,
+            fixed_by=ManifestOutput.PATCH,
         )
-    if POD_NAMESPACE not in given:
+    if POD_NAMESPACE not in env:
         yield lint_warning(
             target.origin,
             LintRule.NAMESPACE,
@@ -202,10 +204,10 @@ def _environment(
                 "load from a workload of the same name in another namespace would be counted; "
                 f"add {POD_NAMESPACE} from metadata.namespace."
             ),
-            mended_by=ManifestOutput.PATCH,
+            fixed_by=ManifestOutput.PATCH,
         )
-    start = choices.ordinals_start or 0
-    configured = given.get(ORDINALS_START, "") or "0"
+    start = options.ordinals_start or 0
+    configured = env.get(ORDINALS_START, "") or "0"
     if configured != str(start):
         yield lint_error(
             target.origin,
@@ -215,21 +217,23 @@ def _environment(
                 f"ordinals start at {start}, but members assume {configured}, so every index is "
                 f'wrong; set {ORDINALS_START} to "{start}".'
             ),
-            mended_by=ManifestOutput.PATCH,
+            fixed_by=ManifestOutput.PATCH,
         )
 
 
-def _port(
-    target: SourcedObject[WorkloadManifest], choices: ManifestOptions
+def _check_port(
+    target: SourcedObject[WorkloadManifest], options: ManifestOptions
 ) -> Iterator[LintFinding]:
     containers = target.value.spec.template.spec.long_running
-    if all(port.name != choices.metrics_port for each in containers for port in each.ports):
+    if all(
+        port.name != options.metrics_port for container in containers for port in container.ports
+    ):
         yield lint_warning(
             target.origin,
             LintRule.PORT,
             (*_POD, "containers"),
             (
-                f'no port is named "{choices.metrics_port}", so nothing is scraped; give the '
+                f'no port is named "{options.metrics_port}", so nothing is scraped; give the '
                 "metrics port that name, or pass --metrics-port."
             ),
         )

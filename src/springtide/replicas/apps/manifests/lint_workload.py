@@ -17,37 +17,37 @@ from springtide.wire.validation import FieldPath
 
 
 def lint_workload(
-    target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, choices: ManifestOptions
+    target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, options: ManifestOptions
 ) -> Iterator[LintFinding]:
-    yield from _replicas(target, settings, choices)
-    yield from lint_pods(target, settings, choices)
+    yield from _check_replicas(target, settings, options)
+    yield from lint_pods(target, settings, options)
     if target.value.kind == "StatefulSet":
-        yield from _ordinals(target, choices)
-        yield from _order(target)
-        yield from _volumes(target)
-        yield from _update(target, choices)
+        yield from _check_ordinals(target, options)
+        yield from _check_pod_management(target)
+        yield from _check_volumes(target)
+        yield from _check_update_strategy(target, options)
 
 
-def _replicas(
-    target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, choices: ManifestOptions
+def _check_replicas(
+    target: SourcedObject[WorkloadManifest], settings: ReplicaSettings, options: ManifestOptions
 ) -> Iterator[LintFinding]:
-    given = target.value.spec.replicas
+    replicas = target.value.spec.replicas
     path: FieldPath = ("spec", "replicas")
-    if given is None:
+    if replicas is None:
         return
-    most = settings.limits.most
-    if given > most and choices.floor is None:
+    replicas_max = settings.limits.maximum
+    if replicas > replicas_max and options.floor is None:
         yield lint_error(
             target.origin,
             LintRule.MAX,
             path,
             (
-                f"{given} exceeds replicas.max ({most}), so the HPA would delete replicas even if "
+                f"{replicas} exceeds replicas.max ({replicas_max}), so the HPA would delete replicas even if "
                 "they hold state; raise replicas.max, or pass the current hpa_stateful_index as "
                 "--floor."
             ),
         )
-    if given == 0:
+    if replicas == 0:
         reason = "0 replicas disables the HPA; scale to 1 or more once."
         yield lint_warning(target.origin, LintRule.ZERO, path, reason)
     elif not target.value.metadata.uid:
@@ -60,19 +60,19 @@ def _replicas(
         )
 
 
-def _ordinals(
-    target: SourcedObject[WorkloadManifest], choices: ManifestOptions
+def _check_ordinals(
+    target: SourcedObject[WorkloadManifest], options: ManifestOptions
 ) -> Iterator[LintFinding]:
     start = target.value.spec.ordinals.start
-    if start != (choices.ordinals_start or 0):
+    if start != (options.ordinals_start or 0):
         reason = (
-            f"ordinals start at {start}, but --ordinals-start is {choices.ordinals_start}; pass "
+            f"ordinals start at {start}, but --ordinals-start is {options.ordinals_start}; pass "
             f"{start}."
         )
         yield lint_error(target.origin, LintRule.ORDINALS, ("spec", "ordinals", "start"), reason)
 
 
-def _order(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
+def _check_pod_management(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
     spec = target.value.spec
     if spec.pod_management_policy != "OrderedReady":
         return
@@ -94,7 +94,7 @@ def _order(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
         )
 
 
-def _volumes(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
+def _check_volumes(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
     if target.value.spec.retention.when_scaled == "Delete":
         yield lint_warning(
             target.origin,
@@ -105,11 +105,11 @@ def _volumes(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:
         )
 
 
-def _update(
-    target: SourcedObject[WorkloadManifest], choices: ManifestOptions
+def _check_update_strategy(
+    target: SourcedObject[WorkloadManifest], options: ManifestOptions
 ) -> Iterator[LintFinding]:
     strategy = target.value.spec.update_strategy
-    container = container_of(target.value, choices.container)
+    container = container_of(target.value, options.container)
     has_hook = container is None or bool(container.lifecycle.pre_stop)
     if strategy.type != "OnDelete" and not strategy.rolling_update.partition and not has_hook:
         yield lint_warning(

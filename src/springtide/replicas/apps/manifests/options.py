@@ -103,15 +103,17 @@ def resolve_options(
     name = settings.workload.name
     manifest = target.value if target is not None else WorkloadManifest()
     pod = manifest.spec.template.spec
-    chosen = container_of(manifest, choices.container)
+    member = container_of(manifest, choices.container)
     account = "" if pod.service_account_name in DEFAULT_ACCOUNTS else pod.service_account_name
     start = choices.ordinals_start
     port = choices.prestop_port or choices.metrics_port
     others = tuple(
-        each.name for each in pod.containers if each is not chosen and choices.is_sidecar
+        candidate.name
+        for candidate in pod.containers
+        if candidate is not member and choices.is_sidecar
     )
     app_containers = choices.app_containers or others
-    container = choices.container or (chosen.name if chosen is not None else name)
+    container = choices.container or (member.name if member is not None else name)
     if container in app_containers:
         raise MissingOptionError(
             f"--app-container {container} is the member's container: name the sidecar with --container."
@@ -124,23 +126,25 @@ def resolve_options(
         container=container,
         ordinals_start=manifest.spec.ordinals.start if start is None else start,
         prestop_port=port,
-        prestop_number=_port_number(chosen, port, choices.prestop_number) if app_containers else 0,
-        is_native_sidecar=chosen in pod.init_containers,
+        prestop_number=_port_number(member, port, choices.prestop_number) if app_containers else 0,
+        is_native_sidecar=member in pod.init_containers,
         app_containers=app_containers,
-        container_order=tuple(each.name for each in pod.containers),
-        hooked_containers=tuple(each.name for each in pod.containers if each.lifecycle.pre_stop),
-        has_hook=chosen is not None and bool(chosen.lifecycle.pre_stop),
+        container_order=tuple(candidate.name for candidate in pod.containers),
+        hooked_containers=tuple(
+            candidate.name for candidate in pod.containers if candidate.lifecycle.pre_stop
+        ),
+        has_hook=member is not None and bool(member.lifecycle.pre_stop),
     )
 
 
 def container_of(manifest: WorkloadManifest, name: str) -> WorkloadContainer | None:
     """Return the named container, or the first one if `name` is empty."""
-    every = manifest.spec.template.spec.long_running
-    return next((each for each in every if not name or each.name == name), None)
+    containers = manifest.spec.template.spec.long_running
+    return next((container for container in containers if not name or container.name == name), None)
 
 
 def _port_number(member: WorkloadContainer | None, port: str, default: int) -> int:
-    declared = {each.name: each.container_port for each in member.ports} if member else {}
+    declared = {entry.name: entry.container_port for entry in member.ports} if member else {}
     number = int(port) if port.isdecimal() else declared.get(port, default)
     if not number:
         raise MissingOptionError(
@@ -150,35 +154,35 @@ def _port_number(member: WorkloadContainer | None, port: str, default: int) -> i
     return number
 
 
-def _namespace(chosen: str, manifest: WorkloadManifest, name: str) -> str:
-    found = chosen or manifest.metadata.namespace
-    if not found:
+def _namespace(option: str, manifest: WorkloadManifest, name: str) -> str:
+    namespace = option or manifest.metadata.namespace
+    if not namespace:
         raise MissingOptionError(
             f"The namespace of {name} is unknown: pass --namespace, or a --workload that "
             "specifies it."
         )
-    return found
+    return namespace
 
 
 def _selector(
-    manifest: WorkloadManifest, met_by: Mapping[str, Any], name: str
+    manifest: WorkloadManifest, store_selector: Mapping[str, Any], name: str
 ) -> Mapping[str, Any]:
     selector = manifest.spec.selector
     fields: Document = {
         "matchLabels": dict(selector.match_labels),
         "matchExpressions": [
             {
-                "key": each.key,
-                "operator": each.operator,
-                **({"values": [*each.values]} if each.values else {}),
+                "key": expression.key,
+                "operator": expression.operator,
+                **({"values": [*expression.values]} if expression.values else {}),
             }
-            for each in selector.match_expressions
+            for expression in selector.match_expressions
         ],
     }
-    found = {key: each for key, each in fields.items() if each} or met_by
-    if not found:
+    resolved = {key: value for key, value in fields.items() if value} or store_selector
+    if not resolved:
         raise MissingOptionError(
             f"The pod selector of {name} is unknown: pass --selector (for example app={name}) or "
             "--workload."
         )
-    return found
+    return resolved

@@ -44,7 +44,7 @@ def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document
     lists["initContainers" if choices.is_native_sidecar else "containers"].insert(0, container)
     # A strategic merge puts containers in the order of the patch.
     position = {name: index for index, name in enumerate(choices.container_order)}
-    lists["containers"].sort(key=lambda each: position.get(each["name"], 0))
+    lists["containers"].sort(key=lambda entry: position.get(entry["name"], 0))
     return {
         "apiVersion": workload.api_version,
         "kind": workload.kind,
@@ -56,21 +56,21 @@ def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document
                 "spec": {
                     "serviceAccountName": choices.service_account,
                     "terminationGracePeriodSeconds": grace_s(settings, choices),
-                    **{name: each for name, each in lists.items() if each},
+                    **{name: entries for name, entries in lists.items() if entries},
                 },
             }
         },
     }
 
 
-def environment(settings: ReplicaSettings, choices: ManifestOptions) -> Iterator[Document]:
+def environment(settings: ReplicaSettings, options: ManifestOptions) -> Iterator[Document]:
     """Yield the member's environment variables. Only StatefulSet pods have ordinals."""
     yield _from_field(POD_NAME, "metadata.name")
     yield _from_field(POD_NAMESPACE, "metadata.namespace")
     yield _from_field(POD_IP, "status.podIP")
     if settings.workload.kind == "StatefulSet":
         yield _from_field(POD_INDEX, f"metadata.labels['{INDEX_LABEL}']")
-        yield {"name": ORDINALS_START, "value": str(choices.ordinals_start or 0)}
+        yield {"name": ORDINALS_START, "value": str(options.ordinals_start or 0)}
 
 
 def _from_field(name: str, path: str) -> Document:
@@ -78,21 +78,21 @@ def _from_field(name: str, path: str) -> Document:
 
 
 def _hook(
-    settings: ReplicaSettings, choices: ManifestOptions, port: str | int, query: str = ""
+    settings: ReplicaSettings, options: ManifestOptions, port: str | int, query: str = ""
 ) -> Document:
-    waits_s = max(drain_s(settings), grace_s(settings, choices) - choices.stop_s)
-    request = {"path": f"{PRESTOP}?timeout={waits_s}{query}", "port": port}
+    timeout_s = max(drain_s(settings), grace_s(settings, options) - options.stop_s)
+    request = {"path": f"{PRESTOP}?timeout={timeout_s}{query}", "port": port}
     return {"lifecycle": {"preStop": {"httpGet": request}}}
 
 
 def drain_s(settings: ReplicaSettings) -> int:
     """Return the time a drain needs, including one export and scrape of the final index."""
     schedule, pull = settings.schedule, settings.pull
-    moving_ms = schedule.start_delay_ms + schedule.period_ms
-    shown_ms = pull.export_interval_ms + pull.scrape_interval_ms
-    return -(-(moving_ms + shown_ms + POLLING_MARGIN_MS) // _SECOND_MS)
+    migration_ms = schedule.start_delay_ms + schedule.period_ms
+    export_ms = pull.export_interval_ms + pull.scrape_interval_ms
+    return -(-(migration_ms + export_ms + POLLING_MARGIN_MS) // _SECOND_MS)
 
 
-def grace_s(settings: ReplicaSettings, choices: ManifestOptions) -> int:
+def grace_s(settings: ReplicaSettings, options: ManifestOptions) -> int:
     """Return the termination grace period: the drain plus the time to exit."""
-    return max(drain_s(settings) + choices.stop_s, choices.grace_s_min)
+    return max(drain_s(settings) + options.stop_s, options.grace_s_min)

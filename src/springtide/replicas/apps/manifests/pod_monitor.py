@@ -18,25 +18,25 @@ _DUPLICATE_LABELS: Final = (
 )
 
 
-def build_pod_monitor(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
+def build_pod_monitor(settings: ReplicaSettings, options: ManifestOptions) -> Document:
     return {
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "PodMonitor",
         "metadata": {
             "name": f"{settings.workload.name}-replicas",
-            "namespace": choices.namespace,
-            **({"labels": dict(choices.monitor_labels)} if choices.monitor_labels else {}),
+            "namespace": options.namespace,
+            **({"labels": dict(options.monitor_labels)} if options.monitor_labels else {}),
         },
         "spec": {
-            "selector": dict(choices.selector),
-            "podMetricsEndpoints": [_endpoint(settings, choices)],
+            "selector": dict(options.selector),
+            "podMetricsEndpoints": [_endpoint(settings, options)],
         },
     }
 
 
-def _endpoint(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
+def _endpoint(settings: ReplicaSettings, options: ManifestOptions) -> Document:
     return {
-        "port": choices.metrics_port,
+        "port": options.metrics_port,
         "path": PATH,
         "interval": f"{INTERVAL_S}s",
         "scrapeTimeout": f"{TIMEOUT_S}s",

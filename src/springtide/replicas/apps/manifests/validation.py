@@ -30,9 +30,9 @@ def _check_kind(settings: ReplicaSettings, origin: Origin) -> None:
     kind = settings.workload.kind
     if kind not in WORKLOADS:
         reason = f"the pod deletion order of a {kind} is unknown; use {' or '.join(WORKLOADS)}."
-        raise origin.fault(("workload", "kind"), reason)
+        raise origin.error(("workload", "kind"), reason)
     if kind == DEPLOYMENT and not settings.is_coordinated:
-        raise origin.fault(
+        raise origin.error(
             ("deployment", "coordination"),
             "a Deployment does not delete pods in index order, so the index cannot protect state; "
             "set this to true, or use a StatefulSet.",
@@ -43,17 +43,17 @@ def _check_bounds(settings: ReplicaSettings, origin: Origin) -> None:
     limits = settings.limits
     if limits.replicas_min == 0:
         reason = "with 0 replicas no member can request a scale-up; use 1 or more."
-        raise origin.fault(("replicas", "min"), reason)
+        raise origin.error(("replicas", "min"), reason)
     if limits.replicas_max == 0:
         reason = "an HPA requires a limit; set the maximum number of replicas."
-        raise origin.fault(("replicas", "max"), reason)
+        raise origin.error(("replicas", "max"), reason)
 
 
-def _check_floor(settings: ReplicaSettings, choices: ManifestOptions, origin: Origin) -> None:
-    most, floor = settings.limits.most, choices.floor
-    if floor is not None and most < floor:
-        raise origin.fault(
+def _check_floor(settings: ReplicaSettings, options: ManifestOptions, origin: Origin) -> None:
+    replicas_max, floor = settings.limits.maximum, options.floor
+    if floor is not None and replicas_max < floor:
+        raise origin.error(
             ("replicas", "max"),
-            f"{most} is below {floor}, the highest index that holds state, and the HPA "
+            f"{replicas_max} is below {floor}, the highest index that holds state, and the HPA "
             f"immediately deletes pods above its limit; use {floor} or more, or drain first.",
         )

@@ -12,6 +12,7 @@ from typing import Any, Final, Never, assert_never
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.backoff import backoff_delays
 from springtide.edge.http import CallbackClient, HttpError, HttpUnreachableError
 from springtide.edge.json_log import Log
@@ -42,6 +43,7 @@ RETRY_S_MAX: Final = 5.0
 _COALESCED: Final = (TargetChanged, ReadyChanged, LeaderChanged, MembersChanged, RoundChanged)
 
 
+@deprecated_aliases(join="register")
 class ApplicationClient:
     def __init__(self, entry: ApplicationEntry, calling: CallbackClient, *, log: Log) -> None:
         self._entry = entry
@@ -50,7 +52,7 @@ class ApplicationClient:
         self._events: deque[MemberEvent] = deque(maxlen=EVENTS_MAX)
         self._wakeup = asyncio.Event()
 
-    def join(self, controller: ReplicaController, *, timeout_s: float) -> None:
+    def register(self, controller: ReplicaController, *, timeout_s: float) -> None:
         """Register the application's checks and event listeners with the controller."""
         if self._entry.ready:
             controller.set_ready_check(self._check(self._entry.ready), timeout_s=timeout_s)
@@ -74,16 +76,16 @@ class ApplicationClient:
             await probe_application(controller, self._is_ready)
 
     async def _is_ready(self) -> bool:
-        result = await self._client.yes_or_no(self._entry.ready or self._entry.stateful)
+        result = await self._client.get_boolean(self._entry.ready or self._entry.stateful)
         return result or not self._entry.ready
 
     def _check(self, url: str) -> Callable[[], Any]:
-        return lambda: self._client.yes_or_no(url)
+        return lambda: self._client.get_boolean(url)
 
     def _put(self, event: MemberEvent) -> None:
         if isinstance(event, _COALESCED):
             self._events = deque(
-                (each for each in self._events if type(each) is not type(event)), EVENTS_MAX
+                (queued for queued in self._events if type(queued) is not type(event)), EVENTS_MAX
             )
         self._events.append(event)
         self._wakeup.set()
@@ -93,7 +95,7 @@ class ApplicationClient:
         body = msgspec.json.encode(event_payload(event))
         while not self._is_outdated(event):
             try:
-                await self._client.tell(self._entry.events, body)
+                await self._client.post(self._entry.events, body)
             except HttpError as error:
                 self._log("news_not_taken", is_fault=True, why=str(error))
             else:
@@ -102,14 +104,14 @@ class ApplicationClient:
 
     def _is_outdated(self, event: MemberEvent) -> bool:
         """Return whether a newer event of the same kind is queued."""
-        is_latest_kind = isinstance(event, _COALESCED)
-        return is_latest_kind and any(type(each) is type(event) for each in self._events)
+        is_coalesced = isinstance(event, _COALESCED)
+        return is_coalesced and any(type(queued) is type(event) for queued in self._events)
 
 
-def event_payload(news: MemberEvent) -> dict[str, object]:
+def event_payload(event: MemberEvent) -> dict[str, object]:
     """Return the JSON body of an event."""
     fields: dict[str, object]
-    match news:
+    match event:
         case TargetChanged(is_target=is_on):
             fields = {"isTarget": is_on}
         case ReadyChanged(is_ready=is_on):
@@ -117,18 +119,18 @@ def event_payload(news: MemberEvent) -> dict[str, object]:
         case LeaderChanged(is_leader=is_on):
             fields = {"isLeader": is_on}
         case RoundChanged():
-            fields = _round(news)
+            fields = _round(event)
         case MembersChanged(members=members):
-            fields = {"members": [to_member_page(each) for each in members]}
+            fields = {"members": [to_member_page(member) for member in members]}
         case MemberLost(index=index, record=record):
             fields = {"index": index, "member": record.member}
-        case InputUnknown(policy=policy, reason=reason, words=words):
-            fields = {"policy": policy, "reason": reason, "message": words}
-        case Complaint(words=words):
-            fields = {"message": words}
+        case InputUnknown(policy=policy, reason=reason, words=message):
+            fields = {"policy": policy, "reason": reason, "message": message}
+        case Complaint(words=message):
+            fields = {"message": message}
         case _:
-            assert_never(news)
-    return {"kind": kind_of(news), **fields}
+            assert_never(event)
+    return {"kind": kind_of(event), **fields}
 
 
 def _round(event: RoundChanged) -> dict[str, object]:

@@ -37,7 +37,7 @@ class Version(msgspec.Struct, frozen=True):
 _PLAIN_TEXT: Final = Content(media_type=TEXT)
 _UNAUTHORIZED: Final = {401: Content(media_type=TEXT, description="The token is missing or wrong.")}
 _OVERRIDE_RESPONSES: Final = {
-    200: Content(holds=Said),
+    200: Content(body_type=Said),
     400: Content(media_type=TEXT, description="The request is invalid."),
     409: Content(media_type=TEXT, description="This member is not the leader; the body names it."),
     503: Content(
@@ -47,13 +47,13 @@ _OVERRIDE_RESPONSES: Final = {
 }
 
 
-def _override_endpoint(path: str, summary: str, holds: Any) -> Endpoint:
+def _override_endpoint(path: str, summary: str, schema: Any) -> Endpoint:
     return Endpoint(
         method="POST",
         path=path,
         summary=summary,
-        body=Content(holds=holds),
-        replies=_OVERRIDE_RESPONSES,
+        body=Content(body_type=schema),
+        responses=_OVERRIDE_RESPONSES,
     )
 
 
@@ -62,29 +62,29 @@ def _get_endpoint(path: str, summary: str, content: Content, *parameters: Parame
         method="GET",
         path=path,
         summary=summary,
-        replies={200: content, **_UNAUTHORIZED},
+        responses={200: content, **_UNAUTHORIZED},
         parameters=parameters,
     )
 
 
 STATUS: Final = _get_endpoint(
-    "/v1/status", "Get labels, round and inputs", Content(holds=StatusPage)
+    "/v1/status", "Get labels, round and inputs", Content(body_type=StatusPage)
 )
 MEMBERS: Final = _get_endpoint(
     "/v1/members",
     "List the Ready or Target members",
-    Content(holds=list[MemberPage]),
+    Content(body_type=list[MemberPage]),
     Parameter(name="service", description="Only members of this service."),
     Parameter(name="mode", description="ready (the default), target, or all."),
 )
 CONFIGURATION: Final = _get_endpoint(
-    "/v1/configuration", "Get the active configuration", Content(holds=dict[str, Any])
+    "/v1/configuration", "Get the active configuration", Content(body_type=dict[str, Any])
 )
 PRESTOP: Final = Endpoint(
     method="GET",
     path="/hpa/prestop",
     summary="Drain this member and wait for completion",
-    replies={
+    responses={
         200: Content(media_type=TEXT, description="The member has drained."),
         504: Content(media_type=TEXT, description="Timed out; the drain continues."),
         400: Content(media_type=TEXT, description="The timeout is invalid."),
@@ -119,7 +119,7 @@ def _public(path: str, summary: str, content: Content = _PLAIN_TEXT) -> Endpoint
         method="GET",
         path=path,
         summary=summary,
-        replies={200: content, **failing},
+        responses={200: content, **failing},
         parameters=(
             Parameter(name="verbose", description="List the individual checks.", is_flag=True),
         ),
@@ -130,10 +130,10 @@ def _public(path: str, summary: str, content: Content = _PLAIN_TEXT) -> Endpoint
 HEALTHZ: Final = _public("/healthz", "Check liveness")
 LIVEZ: Final = _public("/livez", "Check liveness")
 READYZ: Final = _public("/readyz", "Check the connection to the store")
-VERSION: Final = _public("/version", "Get the version", Content(holds=Version))
+VERSION: Final = _public("/version", "Get the version", Content(body_type=Version))
 METRICS: Final = _public("/metrics", "Get Prometheus metrics")
 OPENAPI: Final = _public(
-    "/openapi.json", "Get this OpenAPI document", Content(holds=dict[str, Any])
+    "/openapi.json", "Get this OpenAPI document", Content(body_type=dict[str, Any])
 )
 
 ENDPOINTS: Final = (

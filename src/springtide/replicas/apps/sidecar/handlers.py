@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 import msgspec
 from prometheus_client import CollectorRegistry
 
+from springtide._compat.members import deprecated_aliases
 from springtide.edge.http import HttpConfigError, bearer
 from springtide.edge.json_log import Log
 from springtide.edge.serving import (
@@ -45,6 +46,7 @@ STATUS_AGE_S_MAX: Final = 60.0
 T = TypeVar("T")
 
 
+@deprecated_aliases(calls="routes", pages="metrics_routes")
 class SidecarHandlers:
     def __init__(
         self,
@@ -64,23 +66,23 @@ class SidecarHandlers:
         self._prestop_on_metrics = prestop_on_metrics
         self._log = log
 
-    def calls(self) -> tuple[Route, ...]:
+    def routes(self) -> tuple[Route, ...]:
         """Return the routes of the admin listener."""
         return (
             Route(endpoint=endpoints.STATUS, answer=self._status),
             Route(endpoint=endpoints.MEMBERS, answer=self._members),
             Route(endpoint=endpoints.CONFIGURATION, answer=self._configuration),
             Route(endpoint=endpoints.PRESTOP, answer=self._prestop),
-            self._order(endpoints.REPLICAS, OrderAsked, self._replicas),
-            self._order(endpoints.SCHEDULE, ScheduleAsked, self._schedule),
-            self._order(endpoints.SHUTDOWN, ShutdownAsked, self._shutdown),
-            self._order(endpoints.RELEASE, ReleaseAsked, self._release),
-            self._order(endpoints.THAW, ThawAsked, self._thaw),
-            self._order(endpoints.RECOVERED, RecoveredAsked, self._recovered),
-            *self.pages(has_prestop=False),
+            self._override_route(endpoints.REPLICAS, OrderAsked, self._replicas),
+            self._override_route(endpoints.SCHEDULE, ScheduleAsked, self._schedule),
+            self._override_route(endpoints.SHUTDOWN, ShutdownAsked, self._shutdown),
+            self._override_route(endpoints.RELEASE, ReleaseAsked, self._release),
+            self._override_route(endpoints.THAW, ThawAsked, self._thaw),
+            self._override_route(endpoints.RECOVERED, RecoveredAsked, self._recovered),
+            *self.metrics_routes(has_prestop=False),
         )
 
-    def pages(self, *, has_prestop: bool | None = None) -> tuple[Route, ...]:
+    def metrics_routes(self, *, has_prestop: bool | None = None) -> tuple[Route, ...]:
         """Return the routes of the metrics listener, with the preStop hook if enabled."""
         wants_prestop = self._prestop_on_metrics if has_prestop is None else has_prestop
         prestop = Route(endpoint=endpoints.PRESTOP, answer=self._prestop)
@@ -97,12 +99,12 @@ class SidecarHandlers:
         if route.endpoint.is_public or not self._token_file:
             return ""
         try:
-            wanted = bearer(self._token_file)["Authorization"]
+            expected = bearer(self._token_file)["Authorization"]
         except HttpConfigError as error:
             self._log("token_unreadable", is_fault=True, why=str(error))
             return text_response("The token of this member cannot be read; see its log.", 503)
         presented = asked.header("authorization")
-        if not hmac.compare_digest(presented.encode(), wanted.encode()):
+        if not hmac.compare_digest(presented.encode(), expected.encode()):
             return text_response(
                 "A valid token is required: send Authorization: Bearer TOKEN.", 401
             )
@@ -118,13 +120,13 @@ class SidecarHandlers:
         )
         if mode not in {"ready", "target", "all"}:
             return text_response(f'Invalid mode "{mode}"; use ready, target or all.', 400)
-        found = [
-            to_member_page(each)
-            for each in self._controller.everybody()
-            if (not service or each.service == service)
-            and (mode == "all" or (each.is_target if mode == "target" else each.is_ready))
+        members = [
+            to_member_page(member)
+            for member in self._controller.all_members()
+            if (not service or member.service == service)
+            and (mode == "all" or (member.is_target if mode == "target" else member.is_ready))
         ]
-        return HttpResponse(body=msgspec.json.encode(found))
+        return HttpResponse(body=msgspec.json.encode(members))
 
     async def _configuration(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(body=msgspec.json.encode(redact(self.configuration)))
@@ -140,44 +142,46 @@ class SidecarHandlers:
                 f"replicas: {request.replicas} is out of range; use 1 to {REPLICAS_MAX}, or null "
                 "to clear the override."
             )
-        await self._controller.orders.replicas(request.replicas, is_forced=request.force)
+        await self._controller.overrides.replicas(request.replicas, is_forced=request.force)
         if request.replicas is None:
             return "Override cleared; scaling follows the load again."
         return f"Override set to {request.replicas} replicas, subject to the bounds."
 
     async def _schedule(self, request: ScheduleAsked) -> str:
         times = (request.start_seconds, request.end_seconds, request.scaling_seconds)
-        for name, each in zip(("startSeconds", "endSeconds", "scalingSeconds"), times, strict=True):
-            _check_seconds(name, each)
-        start, end, scaling = (int(each * 1000) for each in times)
+        for name, seconds in zip(
+            ("startSeconds", "endSeconds", "scalingSeconds"), times, strict=True
+        ):
+            _check_seconds(name, seconds)
+        start, end, scaling = (int(seconds * 1000) for seconds in times)
         schedule = RoundSchedule(start_delay_ms=start, period_ms=end, scaling_delay_ms=scaling)
-        await self._controller.orders.reschedule(schedule)
+        await self._controller.overrides.reschedule(schedule)
         return "The current round will run no earlier than requested."
 
     async def _shutdown(self, request: ShutdownAsked) -> str:
         _check_seconds("inSeconds", request.in_seconds)
-        self._controller.orders.shutdown(request.in_seconds)
+        self._controller.overrides.shutdown(request.in_seconds)
         return f"This member starts draining in {request.in_seconds:g} s."
 
     async def _release(self, request: ReleaseAsked) -> str:
         _check_operator(request.operator)
-        return await self._controller.orders.release(request.index, operator=request.operator)
+        return await self._controller.overrides.release(request.index, operator=request.operator)
 
     async def _thaw(self, request: ThawAsked) -> str:
         _check_operator(request.operator)
-        self._controller.orders.thaw()
+        self._controller.overrides.thaw()
         return f"{request.operator} resumed scale-down."
 
     async def _recovered(self, request: RecoveredAsked) -> str:
         await self._controller.declare_recovered(holds_state=request.holds_state)
         return "Recovery recorded."
 
-    def _order(
-        self, endpoint: Endpoint, kind: type[T], answer: Callable[[T], Awaitable[str]]
+    def _override_route(
+        self, endpoint: Endpoint, kind: type[T], apply: Callable[[T], Awaitable[str]]
     ) -> Route:
-        async def ordered(request: HttpRequest) -> HttpResponse:
+        async def handle(request: HttpRequest) -> HttpResponse:
             try:
-                message = await answer(msgspec.json.decode(bytes(request.body or b"{}"), type=kind))
+                message = await apply(msgspec.json.decode(bytes(request.body or b"{}"), type=kind))
             except (msgspec.DecodeError, ValueError) as error:
                 return text_response(str(error), 400)
             except NotLeaderError as error:
@@ -187,7 +191,7 @@ class SidecarHandlers:
             self._log("ordered", path=endpoint.path, message=message)
             return HttpResponse(body=msgspec.json.encode(Said(message=message)))
 
-        return Route(endpoint=endpoint, answer=ordered, limits=BODY)
+        return Route(endpoint=endpoint, answer=handle, limits=BODY)
 
     def _checks(self) -> list[HealthCheck]:
         snapshot = self._controller.snapshot()

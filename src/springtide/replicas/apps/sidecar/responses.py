@@ -12,38 +12,38 @@ from springtide.replicas.wire.sidecar_api import (
 )
 
 
-def to_status_page(found: Snapshot) -> StatusPage:
+def to_status_page(snapshot: Snapshot) -> StatusPage:
     return StatusPage(
-        name=found.name,
-        at=format_timestamp(found.at_ms),
-        mode=found.mode,
-        is_enabled=found.is_enabled,
-        index=found.index,
-        is_target=found.is_target,
-        is_ready=found.is_ready,
-        is_leader=found.is_leader,
-        is_stopping=found.is_stopping,
-        leader=found.leader,
-        expected=found.expected,
-        stateful_index=found.stateful_index,
-        floor=found.floor,
-        status_age_seconds=found.status_age_s(found.at_ms),
-        store_fault=found.store_fault,
-        drain_overdue_seconds=found.overdue_ms / 1000,
-        clock_offset_seconds=_seconds(found.clock_offset_ms),
-        has_ready_check=found.has_ready_check,
-        has_stateful_check=found.has_stateful_check,
-        ordered=found.ordered,
-        suggested_up=found.suggestion_up,
-        suggested_down=found.suggestion_down,
-        why=found.why,
-        next_evaluation=format_timestamp(found.next_evaluation_ms),
-        round=_round(found),
-        inputs=tuple(_input(each) for each in found.policies),
-        members=tuple(to_member_page(each) for each in found.members),
+        name=snapshot.name,
+        at=format_timestamp(snapshot.at_ms),
+        mode=snapshot.mode,
+        is_enabled=snapshot.is_enabled,
+        index=snapshot.index,
+        is_target=snapshot.is_target,
+        is_ready=snapshot.is_ready,
+        is_leader=snapshot.is_leader,
+        is_stopping=snapshot.is_stopping,
+        leader=snapshot.leader,
+        expected=snapshot.expected,
+        stateful_index=snapshot.stateful_index,
+        floor=snapshot.floor,
+        status_age_seconds=snapshot.status_age_s(snapshot.at_ms),
+        store_fault=snapshot.store_fault,
+        drain_overdue_seconds=snapshot.overdue_ms / 1000,
+        clock_offset_seconds=_seconds(snapshot.clock_offset_ms),
+        has_ready_check=snapshot.has_ready_check,
+        has_stateful_check=snapshot.has_stateful_check,
+        ordered=snapshot.ordered,
+        suggested_up=snapshot.suggestion_up,
+        suggested_down=snapshot.suggestion_down,
+        why=snapshot.why,
+        next_evaluation=format_timestamp(snapshot.next_evaluation_ms),
+        round=_round(snapshot),
+        inputs=tuple(_input(policy) for policy in snapshot.policies),
+        members=tuple(to_member_page(member) for member in snapshot.members),
         complaints=tuple(
-            ComplaintPage(at=format_timestamp(each.at_ms), message=each.words)
-            for each in found.complaints
+            ComplaintPage(at=format_timestamp(problem.at_ms), message=problem.words)
+            for problem in snapshot.complaints
         ),
     )
 

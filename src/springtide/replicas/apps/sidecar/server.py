@@ -35,8 +35,8 @@ class SidecarServer:
     async def run(self, endpoints: Listeners) -> bool:
         """Serve until SIGTERM or SIGINT, then drain; return whether the drain completed."""
         service = Service(
-            routes=self._handlers.calls(),
-            metrics_routes=self._handlers.pages(),
+            routes=self._handlers.routes(),
+            metrics_routes=self._handlers.metrics_routes(),
             guard=self._handlers.guard,
             bodies_bytes_max=BODIES_BYTES,
             tasks=[

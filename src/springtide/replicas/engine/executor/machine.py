@@ -22,8 +22,8 @@ from springtide.replicas.engine.executor.records import (
     MembersObserved,
     ObservationFailed,
     Observe,
-    Refuse,
-    Remember,
+    ReportRejection,
+    SaveGeneration,
     Scaled,
     Started,
     Stopped,
@@ -39,8 +39,8 @@ def step(rules: ExecutionRules, state: ExecutorState, event: Event) -> Transitio
             return _on_desired(state, event)
         case MembersObserved():
             return _on_observed(rules, state, event)
-        case ObservationFailed(words=told):
-            state = replace(state, is_looking=False, why=messages.observation_failed(told))
+        case ObservationFailed(words=message):
+            state = replace(state, is_looking=False, why=messages.observation_failed(message))
             return state, ()
         case Started() | Stopped() | Scaled() | ActionTimedOut() | ActionFailed():
             return _on_result(rules, state, event)
@@ -53,14 +53,14 @@ def step(rules: ExecutionRules, state: ExecutorState, event: Event) -> Transitio
 def _on_desired(state: ExecutorState, event: DesiredStateRead) -> Transition:
     generation = event.wish.generation
     if generation is not None and generation < state.generation:
-        rejection = Refuse(messages.outdated(generation, state.generation))
+        rejection = ReportRejection(messages.outdated(generation, state.generation))
         updated, commands = _observe(state, messages.OBSERVE_AGAIN)
         return updated, (rejection, *commands)
     state = replace(state, wish=event.wish, wished_ms=event.now_ms)
     if generation is None or generation == state.generation:
         return _observe(state, messages.OBSERVE_FIRST)
     updated, commands = _observe(replace(state, generation=generation), messages.OBSERVE_FIRST)
-    return updated, (Remember(generation, messages.generation_applied(generation)), *commands)
+    return updated, (SaveGeneration(generation, messages.generation_applied(generation)), *commands)
 
 
 def _on_observed(rules: ExecutionRules, state: ExecutorState, event: MembersObserved) -> Transition:
@@ -76,15 +76,16 @@ def _on_result(rules: ExecutionRules, state: ExecutorState, event: ActionResult)
     index = event.desired if isinstance(event, Scaled) else event.index
     state = replace(state, awaited=state.awaited - {index}, touched_ms=event.now_ms)
     match event:
-        case ActionTimedOut(words=told):
+        case ActionTimedOut(words=message):
             state = _delay_retry(rules, state, index, event.now_ms)
             return _observe(
-                replace(state, why=messages.outcome_unknown(index, told)), messages.OBSERVE_UNKNOWN
+                replace(state, why=messages.outcome_unknown(index, message)),
+                messages.OBSERVE_UNKNOWN,
             )
-        case ActionFailed(words=told):
+        case ActionFailed(words=message):
             state = _roll_back_stop(state, index)
             return _observe(
-                replace(state, why=messages.failed(index, told)), messages.OBSERVE_AGAIN
+                replace(state, why=messages.failed(index, message)), messages.OBSERVE_AGAIN
             )
         case _:
             return _observe(state, messages.OBSERVE_RESULT)
@@ -100,9 +101,9 @@ def _delay_retry(
     rules: ExecutionRules, state: ExecutorState, index: int, now_ms: int
 ) -> ExecutorState:
     last = state.attempts.get(index)
-    again_ms = max(now_ms + rules.settle_ms, 0 if last is None else last.again_ms)
+    retry_ms = max(now_ms + rules.settle_ms, 0 if last is None else last.again_ms)
     attempt = ActionAttempt(
-        tries=1 if last is None else last.tries, at_ms=now_ms, again_ms=again_ms
+        tries=1 if last is None else last.tries, at_ms=now_ms, again_ms=retry_ms
     )
     return replace(state, attempts={**state.attempts, index: attempt})
 
@@ -110,9 +111,9 @@ def _delay_retry(
 def _roll_back_stop(state: ExecutorState, index: int) -> ExecutorState:
     """Undo a failed stop. After a failed kill, the earlier stop stays pending."""
     stops = tuple(
-        replace(each, is_forced=False) if each.index == index else each
-        for each in state.stops
-        if each.index != index or each.is_forced
+        replace(stop, is_forced=False) if stop.index == index else stop
+        for stop in state.stops
+        if stop.index != index or stop.is_forced
     )
     return replace(state, stops=stops)
 
@@ -126,24 +127,24 @@ def apply_observation(
     until it has been running again for `steady_ms`.
     """
     nodes = event.observation.members
-    present = {each.index: each for each in nodes}
+    present = {node.index: node for node in nodes}
     steady = {
         index for index, node in present.items() if _is_steady(rules, state, node, event.now_ms)
     }
-    ended = {each.index for each in state.stops} - present.keys()
+    ended = {stop.index for stop in state.stops} - present.keys()
     lost = frozenset() if rules.by_number else (state.lost | _lost_members(state, present)) - steady
     return replace(
         state,
         nodes=nodes,
         grown_ms=event.now_ms if _has_new_members(state, present) else state.grown_ms,
-        stops=tuple(each for each in state.stops if each.index in present),
+        stops=tuple(stop for stop in state.stops if stop.index in present),
         attempts=_unsettled(rules, state, steady | ended, len(nodes)),
         lost=frozenset(index for index in lost if index <= rules.most),
     )
 
 
 def _has_new_members(state: ExecutorState, present: dict[int, MemberInstance]) -> bool:
-    return state.nodes is not None and bool(present.keys() - {each.index for each in state.nodes})
+    return state.nodes is not None and bool(present.keys() - {node.index for node in state.nodes})
 
 
 def _is_steady(
@@ -156,14 +157,14 @@ def _is_steady(
 
 def _lost_members(state: ExecutorState, present: dict[int, MemberInstance]) -> frozenset[int]:
     """Return the Ready members that exited without being stopped."""
-    stopping = {each.index for each in state.stops}
+    stopping = {stop.index for stop in state.stops}
     return frozenset(
-        each.index
-        for each in state.nodes or ()
-        if each.index not in present
-        and each.index not in stopping
-        and each.state is not InstanceState.STOPPING
-        and each.index in (state.wish.ready or ())
+        node.index
+        for node in state.nodes or ()
+        if node.index not in present
+        and node.index not in stopping
+        and node.state is not InstanceState.STOPPING
+        and node.index in (state.wish.ready or ())
     )
 
 
@@ -171,5 +172,5 @@ def _unsettled(
     rules: ExecutionRules, state: ExecutorState, settled: set[int], count: int
 ) -> dict[int, ActionAttempt]:
     if rules.by_number:
-        return {number: each for number, each in state.attempts.items() if number != count}
-    return {index: each for index, each in state.attempts.items() if index not in settled}
+        return {number: attempt for number, attempt in state.attempts.items() if number != count}
+    return {index: attempt for index, attempt in state.attempts.items() if index not in settled}

@@ -25,35 +25,35 @@ def generation_applied(generation: int) -> str:
     return f"Generation {generation} is now current; older ones are rejected."
 
 
-def observation_failed(told: str) -> str:
-    return f"The members cannot be observed, so none is started or stopped: {told}"
+def observation_failed(error: str) -> str:
+    return f"The members cannot be observed, so none is started or stopped: {error}"
 
 
-def outcome_unknown(number: int, told: str) -> str:
-    return f"The outcome of the action for {number} is unknown: {told}"
+def outcome_unknown(number: int, error: str) -> str:
+    return f"The outcome of the action for {number} is unknown: {error}"
 
 
-def failed(number: int, told: str) -> str:
-    return f"The action for {number} had no effect: {told}"
+def failed(number: int, error: str) -> str:
+    return f"The action for {number} had no effect: {error}"
 
 
 def expired(age_ms: int) -> str:
     return f"no update for {age_ms / _SECOND_MS:g} s"
 
 
-def desired_unknown(wish: DesiredState, count: int) -> str:
-    why = wish.why or "not reported by the source"
+def desired_unknown(desired: DesiredState, count: int) -> str:
+    why = desired.why or "not reported by the source"
     return f"The desired count is unknown ({why}); keeping {count}."
 
 
-def steady(wish: DesiredState, desired: int) -> str:
-    return f"{_members(desired)} running, as desired: {_inputs(wish)}."
+def steady(target: DesiredState, desired: int) -> str:
+    return f"{_members(desired)} running, as desired: {_inputs(target)}."
 
 
 def scaling_up(state: ExecutorState, due: Sequence[int]) -> str:
     target = f"{_members(state.desired or 0)} desired ({_inputs(state.wish)}{_lost(state)})"
     if due:
-        return f"{target}, {_members(len(state.nodes or ()))} running: starting {_listed(due)}."
+        return f"{target}, {_members(len(state.nodes or ()))} running: starting {_format_members(due)}."
     return f"{target}; backing off before starting the missing ones again."
 
 
@@ -67,18 +67,18 @@ def awaiting_effect(number: int, count: int) -> str:
     return f"{_members(number)} requested, {count} running; waiting for the change to take effect."
 
 
-def floor_unknown(wish: DesiredState) -> str:
-    why = wish.why or "not reported by the source"
+def floor_unknown(desired: DesiredState) -> str:
+    why = desired.why or "not reported by the source"
     return f"The Ready members are unknown ({why}), so none is stopped."
 
 
-def reports_missing(spoken: int, staying: int) -> str:
-    return f"Only {spoken} of {staying} members have reported their state, so none is stopped."
+def reports_missing(reporting: int, active: int) -> str:
+    return f"Only {reporting} of {active} members have reported their state, so none is stopped."
 
 
-def floor_above_max(index: int, floor: int, most: int) -> str:
+def floor_above_max(index: int, floor: int, maximum: int) -> str:
     return (
-        f"Member {index} stays: the floor of {floor} exceeds the maximum of {most}. Raise "
+        f"Member {index} stays: the floor of {floor} exceeds the maximum of {maximum}. Raise "
         "bounds.max, or wait for the drain."
     )
 
@@ -88,8 +88,8 @@ def serving(index: int) -> str:
 
 
 def stopping(state: ExecutorState, index: int) -> str:
-    given = _inputs(state.wish)
-    return f"{_members(state.desired or 0)} desired ({given}): stopping drained member {index}."
+    inputs = _inputs(state.wish)
+    return f"{_members(state.desired or 0)} desired ({inputs}): stopping drained member {index}."
 
 
 def stop_later(index: int) -> str:
@@ -114,9 +114,9 @@ def forced(index: int, since_ms: int) -> str:
     )
 
 
-def _inputs(wish: DesiredState) -> str:
-    floor = "unknown" if wish.floor is None else wish.floor
-    return f"expected {wish.expect}, floor {floor}"
+def _inputs(desired: DesiredState) -> str:
+    floor = "unknown" if desired.floor is None else desired.floor
+    return f"expected {desired.expect}, floor {floor}"
 
 
 def _lost(state: ExecutorState) -> str:
@@ -130,7 +130,7 @@ def _members(count: int) -> str:
     return "1 member" if count == 1 else f"{count} members"
 
 
-def _listed(indexes: Sequence[int]) -> str:
+def _format_members(indexes: Sequence[int]) -> str:
     if len(indexes) == 1:
         return f"member {indexes[0]}"
     return f"members {', '.join(map(str, indexes[:-1]))} and {indexes[-1]}"

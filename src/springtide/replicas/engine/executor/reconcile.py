@@ -54,7 +54,7 @@ def _diff(
     """Return the missing indexes, and whether there are surplus members."""
     if rules.by_number:
         return list(range(len(nodes) + 1, desired + 1)), len(nodes) > desired
-    present = {each.index for each in nodes}
+    present = {node.index for node in nodes}
     missing = [index for index in range(1, desired + 1) if index not in present]
     return missing, any(index > desired for index in present)
 
@@ -66,8 +66,8 @@ def _expire_desired(rules: ExecutionRules, state: ExecutorState, now_ms: int) ->
 
 
 def _desired(rules: ExecutionRules, state: ExecutorState, expect: int) -> int:
-    wanted = max(expect, state.wish.floor or 0, *state.lost, 0)
-    return max(rules.least, min(rules.most, wanted))
+    required = max(expect, state.wish.floor or 0, *state.lost, 0)
+    return max(rules.least, min(rules.most, required))
 
 
 def _start_missing(
@@ -85,11 +85,11 @@ def _scale_to(rules: ExecutionRules, state: ExecutorState, number: int, now_ms: 
     if _is_backing_off(state, number, now_ms):
         return replace(state, why=messages.awaiting_effect(number, count)), ()
     protected = (target.ready or frozenset()) | set(range(1, min(target.floor or 0, count) + 1))
-    order = ScaleRequest(
+    request = ScaleRequest(
         generation=state.generation, desired=number, current=count, keep=tuple(sorted(protected))
     )
     why = messages.scaled(state, number, count)
-    return _issue(rules, state, [ScaleTo(order, why)], now_ms)
+    return _issue(rules, state, [ScaleTo(request, why)], now_ms)
 
 
 def _scale_down(rules: ExecutionRules, state: ExecutorState, now_ms: int) -> Transition:
@@ -98,17 +98,17 @@ def _scale_down(rules: ExecutionRules, state: ExecutorState, now_ms: int) -> Tra
     reason = _reason_to_keep(rules, state, node, nodes)
     if reason:
         return replace(state, why=reason), ()
-    leaving = [each for each in nodes if each.state is InstanceState.STOPPING]
+    stopping = [member for member in nodes if member.state is InstanceState.STOPPING]
     if rules.by_number:
-        if leaving:
-            return replace(state, why=messages.leaving(leaving[0].index)), ()
+        if stopping:
+            return replace(state, why=messages.leaving(stopping[0].index)), ()
         return _scale_to(rules, state, len(nodes) - 1, now_ms)
-    others = [each for each in state.stops if each.index != node.index]
-    others_leaving = [each for each in leaving if each.index != node.index]
-    if others or others_leaving:
-        index = (others or others_leaving)[0].index
+    other_stops = [stop for stop in state.stops if stop.index != node.index]
+    others_stopping = [member for member in stopping if member.index != node.index]
+    if other_stops or others_stopping:
+        index = (other_stops or others_stopping)[0].index
         return replace(state, why=messages.leaving(index)), ()
-    pending = next((each for each in state.stops if each.index == node.index), None)
+    pending = next((stop for stop in state.stops if stop.index == node.index), None)
     if pending is None:
         return _request_stop(rules, state, node.index, now_ms)
     return _await_stop(rules, state, node, pending, now_ms)
@@ -128,9 +128,9 @@ def _reason_to_keep(
         return messages.floor_above_max(node.index, target.floor, rules.most)
     if node.index in target.ready:
         return messages.serving(node.index)
-    staying = sum(each.state is not InstanceState.STOPPING for each in nodes)
-    if rules.checks_members and target.spoken is not None and target.spoken < staying:
-        return messages.reports_missing(target.spoken, staying)
+    active = sum(member.state is not InstanceState.STOPPING for member in nodes)
+    if rules.checks_members and target.spoken is not None and target.spoken < active:
+        return messages.reports_missing(target.spoken, active)
     if state.wished_ms <= state.grown_ms:
         return messages.NEW_MEMBER
     return ""
@@ -143,8 +143,8 @@ def _request_stop(
         return replace(state, why=messages.stop_later(index)), ()
     stop = PendingStop(index=index, since_ms=now_ms)
     state = replace(state, stops=(*state.stops, stop))
-    order = StopGracefully(index, messages.stopping(state, index))
-    return _issue(rules, state, [order], now_ms)
+    action = StopGracefully(index, messages.stopping(state, index))
+    return _issue(rules, state, [action], now_ms)
 
 
 def _await_stop(
@@ -158,13 +158,13 @@ def _await_stop(
     since_ms, force_ms = now_ms - pending.since_ms, rules.force_after_ms
     if force_ms is not None and since_ms >= force_ms and not pending.is_forced:
         stops = tuple(
-            replace(each, is_forced=True) if each is pending else each for each in state.stops
+            replace(stop, is_forced=True) if stop is pending else stop for stop in state.stops
         )
         kill = Kill(node.index, messages.forced(node.index, since_ms))
         return _issue(rules, replace(state, stops=stops), [kill], now_ms)
     if node.state is not InstanceState.STOPPING and not _is_backing_off(state, node.index, now_ms):
-        order = StopGracefully(node.index, messages.stopping(state, node.index))
-        return _issue(rules, state, [order], now_ms)
+        action = StopGracefully(node.index, messages.stopping(state, node.index))
+        return _issue(rules, state, [action], now_ms)
     is_overdue = since_ms >= rules.grace_ms
     return replace(state, why=messages.leaving(node.index, overdue_ms=since_ms * is_overdue)), ()
 
@@ -175,21 +175,23 @@ def _is_backing_off(state: ExecutorState, number: int, now_ms: int) -> bool:
 
 
 def _issue(
-    rules: ExecutionRules, state: ExecutorState, orders: Iterable[ExecutorAction], now_ms: int
+    rules: ExecutionRules, state: ExecutorState, actions: Iterable[ExecutorAction], now_ms: int
 ) -> Transition:
     """Issue actions and advance their exponential backoff."""
-    listed = tuple(orders)
+    issued = tuple(actions)
     attempts = dict(state.attempts)
-    for order in listed:
-        number = order.order.desired if isinstance(order, ScaleTo) else order.index
+    for action in issued:
+        number = action.order.desired if isinstance(action, ScaleTo) else action.index
         tries = min(DOUBLINGS_MAX, attempts[number].tries + 1) if number in attempts else 1
-        again_ms = now_ms + int(backoff_delay(tries - 1, rules.retry_ms))
-        attempts[number] = ActionAttempt(tries=tries, at_ms=now_ms, again_ms=again_ms)
+        retry_ms = now_ms + int(backoff_delay(tries - 1, rules.retry_ms))
+        attempts[number] = ActionAttempt(tries=tries, at_ms=now_ms, again_ms=retry_ms)
     return (
-        replace(state, attempts=attempts, awaited=frozenset(_numbers(listed)), why=listed[0].why),
-        listed,
+        replace(state, attempts=attempts, awaited=frozenset(_numbers(issued)), why=issued[0].why),
+        issued,
     )
 
 
-def _numbers(orders: Iterable[ExecutorAction]) -> Iterable[int]:
-    return (each.order.desired if isinstance(each, ScaleTo) else each.index for each in orders)
+def _numbers(actions: Iterable[ExecutorAction]) -> Iterable[int]:
+    return (
+        action.order.desired if isinstance(action, ScaleTo) else action.index for action in actions
+    )

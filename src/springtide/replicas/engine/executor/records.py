@@ -193,14 +193,14 @@ class ScaleTo(msgspec.Struct, frozen=True):
     why: str
 
 
-class Remember(msgspec.Struct, frozen=True):
+class SaveGeneration(msgspec.Struct, frozen=True):
     """Persist the applied generation."""
 
     generation: int
     why: str
 
 
-class Refuse(msgspec.Struct, frozen=True):
+class ReportRejection(msgspec.Struct, frozen=True):
     """Report that an outdated desired state was rejected."""
 
     why: str
@@ -209,5 +209,5 @@ class Refuse(msgspec.Struct, frozen=True):
 ActionResult: TypeAlias = Started | Stopped | Scaled | ActionTimedOut | ActionFailed
 Event: TypeAlias = DesiredStateRead | MembersObserved | ObservationFailed | ActionResult | Tick
 ExecutorAction: TypeAlias = Start | StopGracefully | Kill | ScaleTo
-Command: TypeAlias = Observe | ExecutorAction | Remember | Refuse
+Command: TypeAlias = Observe | ExecutorAction | SaveGeneration | ReportRejection
 Transition: TypeAlias = tuple[ExecutorState, tuple[Command, ...]]

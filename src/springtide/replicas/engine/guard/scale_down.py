@@ -5,6 +5,8 @@ from typing import Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
+
 
 class GuardReason(StrEnum):
     HOLDS_STATE = "HoldsState"
@@ -12,6 +14,7 @@ class GuardReason(StrEnum):
     WORKLOAD_UNREAD = "WorkloadUnread"
 
 
+@deprecated_aliases(is_lowering="is_scale_down")
 class ReplicaChange(msgspec.Struct, frozen=True, kw_only=True):
     """`autoscaler` names the HPA if the change is to its `maxReplicas`."""
 
@@ -27,7 +30,7 @@ class ReplicaChange(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.kind} {self.namespace}/{self.name}"
 
     @property
-    def is_lowering(self) -> bool:
+    def is_scale_down(self) -> bool:
         return self.after < self.before
 
 
@@ -46,7 +49,7 @@ EXEMPT: Final = "or make the change as a user who is exempt in the guard's confi
 
 def check_scale_down(change: ReplicaChange, floor: int | UnknownFloor) -> ScaleDownRejection | None:
     """Return a rejection, or None. `floor` is the highest index that holds state."""
-    if not change.is_lowering:
+    if not change.is_scale_down:
         return None
     if isinstance(floor, UnknownFloor):
         return ScaleDownRejection(

@@ -22,11 +22,11 @@ from springtide.replicas.engine.metrics.table import EMPTY, SampleTable
 
 VALUE_MAX: Final = Decimal(9_200_000_000_000_000)
 """The HPA represents values as milli-units in an int64."""
-BEYOND_S_MAX: Final = 120.0
+EXCESS_S_MAX: Final = 120.0
 SURGE_MAX: Final = 1
 """Tolerated excess of the index over the replica count, for a pod in transition."""
 
-_Valued = tuple[Decimal, LabeledSample]
+_ParsedSample = tuple[Decimal, LabeledSample]
 
 
 def evaluate_metric(
@@ -41,15 +41,19 @@ def evaluate_metric(
     rejection = _check_table(metric, table, now_s)
     if rejection is not None:
         return rejection
-    samples = [each for each in table.samples.get(asked.place, EMPTY) if asked.matches(each.labels)]
+    samples = [
+        sample for sample in table.samples.get(asked.place, EMPTY) if asked.matches(sample.labels)
+    ]
     if not samples:
         return MetricRejection(
             reason=MetricReason.NO_SAMPLES,
             message=f"There are no samples of {metric.name} for {_subject(asked)}. Check the "
             "selector, and that the pods export the metric.",
         )
-    later_s = now_s - table.seen_s
-    fresh = [each for each in samples if table.unix_s - each.unix_s + later_s <= metric.age_s_max]
+    elapsed_s = now_s - table.seen_s
+    fresh = [
+        sample for sample in samples if table.unix_s - sample.unix_s + elapsed_s <= metric.age_s_max
+    ]
     if not fresh:
         return MetricRejection(
             reason=MetricReason.STALE_SAMPLES,
@@ -59,8 +63,8 @@ def evaluate_metric(
     return _evaluate_samples(metric, asked, _numbers(fresh), workload)
 
 
-def count_members(metric: MetricDefinition, valued: Sequence[_Valued]) -> int:
-    return len({each.labels.get(metric.member_label, "") for _, each in valued})
+def count_members(metric: MetricDefinition, parsed: Sequence[_ParsedSample]) -> int:
+    return len({sample.labels.get(metric.member_label, "") for _, sample in parsed})
 
 
 def _check_table(
@@ -72,7 +76,7 @@ def _check_table(
             message=f"No query for {metric.name} has succeeded for more than {metric.hold_s:g} s. "
             "Check the adapter's log and its Prometheus URL.",
         )
-    if not table.is_clear:
+    if not table.is_unambiguous:
         return MetricRejection(
             reason=MetricReason.AMBIGUOUS_SERIES,
             message=f"{metric.name} exists under several names: {', '.join(table.names)}. Set "
@@ -86,9 +90,9 @@ def _check_table(
     return None
 
 
-def _numbers(samples: Sequence[LabeledSample]) -> list[_Valued]:
-    found = [(_number(each.text), each) for each in samples]
-    return [(number, each) for number, each in found if number is not None]
+def _numbers(samples: Sequence[LabeledSample]) -> list[_ParsedSample]:
+    parsed = [(_number(sample.text), sample) for sample in samples]
+    return [(number, sample) for number, sample in parsed if number is not None]
 
 
 def _number(text: str) -> Decimal | None:
@@ -103,25 +107,25 @@ def _number(text: str) -> Decimal | None:
 def _evaluate_samples(
     metric: MetricDefinition,
     request: MetricRequest,
-    valued: Sequence[_Valued],
+    parsed: Sequence[_ParsedSample],
     workload: WorkloadCounts | None,
 ) -> MetricResult | MetricRejection:
-    if not valued:
+    if not parsed:
         return MetricRejection(
             reason=MetricReason.NO_VALID_SAMPLES,
             message=f"No sample of {metric.name} for {_subject(request)} is a non-negative number.",
         )
-    value = _aggregate(metric.aggregator, [number for number, _ in valued])
+    value = _aggregate(metric.aggregator, [number for number, _ in parsed])
     if workload is not None and workload.recorded is not None:
         value = max(value, Decimal(workload.recorded))
     if metric.is_whole:
         value = value.to_integral_value(ROUND_CEILING)
     rejection = _check_bounds(metric, request, value)
     if rejection is None and metric.checks_members:
-        rejection = _check_against_workload(metric, request, valued, value, workload)
+        rejection = _check_against_workload(metric, request, parsed, value, workload)
     if rejection is not None:
         return rejection
-    return MetricResult(value=value, unix_s=min(each.unix_s for _, each in valued))
+    return MetricResult(value=value, unix_s=min(sample.unix_s for _, sample in parsed))
 
 
 def _aggregate(aggregator: Aggregator, numbers: Sequence[Decimal]) -> Decimal:
@@ -154,7 +158,7 @@ def _check_bounds(
 def _check_against_workload(
     metric: MetricDefinition,
     request: MetricRequest,
-    valued: Sequence[_Valued],
+    parsed: Sequence[_ParsedSample],
     value: Decimal,
     workload: WorkloadCounts | None,
 ) -> MetricRejection | None:
@@ -164,14 +168,14 @@ def _check_against_workload(
             message=f"The member count of {_subject(request)} is unknown. Check its name and "
             "kind, and the adapter's RBAC permissions.",
         )
-    found = count_members(metric, valued)
-    if found < workload.members and workload.recorded is None:
+    reporting = count_members(metric, parsed)
+    if reporting < workload.members and workload.recorded is None:
         return MetricRejection(
             reason=MetricReason.MEMBERS_MISSING,
-            message=f"Only {found} of {workload.members} members of {_subject(request)} report "
+            message=f"Only {reporting} of {workload.members} members of {_subject(request)} report "
             f"{metric.name}. Check that all its pods are scraped.",
         )
-    if value > workload.replicas + SURGE_MAX and workload.beyond_s > BEYOND_S_MAX:
+    if value > workload.replicas + SURGE_MAX and workload.beyond_s > EXCESS_S_MAX:
         return MetricRejection(
             reason=MetricReason.BEYOND_WORKLOAD,
             message=f"{metric.name} for {_subject(request)} is {value}, well above its "

@@ -5,6 +5,8 @@ from enum import StrEnum
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
+
 
 class MetricRole(StrEnum):
     """The meaning of a metric.
@@ -24,6 +26,7 @@ class Aggregator(StrEnum):
     SUM = "sum"
 
 
+@deprecated_aliases(place_labels="key_labels")
 class MetricDefinition(msgspec.Struct, frozen=True, kw_only=True):
     """A metric that the adapter serves.
 
@@ -48,7 +51,7 @@ class MetricDefinition(msgspec.Struct, frozen=True, kw_only=True):
     counts_records: bool = False
 
     @property
-    def place_labels(self) -> tuple[str, ...]:
+    def key_labels(self) -> tuple[str, ...]:
         """The labels that form a `SampleKey`, in order."""
         return (self.namespace_label, *self.required) if self.namespace_label else self.required
 

@@ -32,7 +32,9 @@ class MetricRequest(msgspec.Struct, frozen=True, kw_only=True):
     labels: tuple[tuple[str, str], ...]
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        return all(_matches(each, labels.get(each.key, "")) for each in self.rest)
+        return all(
+            _matches(requirement, labels.get(requirement.key, "")) for requirement in self.rest
+        )
 
 
 @lru_cache(maxsize=REQUEST_CACHE_ENTRIES)
@@ -51,7 +53,7 @@ def parse_metric_request(
         return _malformed(
             f"The selector has more than {REQUIREMENTS_MAX} requirements. Shorten it."
         )
-    if any(each.operator in _ORDERED for each in requirements):
+    if any(requirement.operator in _ORDERED for requirement in requirements):
         return _malformed("The operators < and > are not supported. Remove them from the selector.")
     return _build_request(metric, namespace, requirements)
 
@@ -59,7 +61,11 @@ def parse_metric_request(
 def _build_request(
     metric: MetricDefinition, namespace: str, requirements: tuple[Requirement, ...]
 ) -> MetricRequest | MetricRejection:
-    equal = {_name(each.key): each.values[0] for each in requirements if _is_equal(each)}
+    equal = {
+        _name(requirement.key): requirement.values[0]
+        for requirement in requirements
+        if _is_equal(requirement)
+    }
     missing = [key for key in metric.required if not equal.get(key)]
     if missing:
         return MetricRejection(
@@ -67,14 +73,21 @@ def _build_request(
             message=f"The selector of {metric.name} must give exactly one value for "
             f"{' and '.join(missing)}: add {missing[0]}=NAME.",
         )
-    place = tuple(equal[key] for key in metric.required)
+    sample_key = tuple(equal[key] for key in metric.required)
     if metric.namespace_label:
-        place = (namespace, *place)
+        sample_key = (namespace, *sample_key)
     return MetricRequest(
         namespace=namespace,
-        place=place,
-        rest=tuple(msgspec.structs.replace(each, key=_name(each.key)) for each in requirements),
-        labels=tuple((each.key, each.values[0]) for each in requirements if _is_equal(each)),
+        place=sample_key,
+        rest=tuple(
+            msgspec.structs.replace(requirement, key=_name(requirement.key))
+            for requirement in requirements
+        ),
+        labels=tuple(
+            (requirement.key, requirement.values[0])
+            for requirement in requirements
+            if _is_equal(requirement)
+        ),
     )
 
 

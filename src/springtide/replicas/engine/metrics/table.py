@@ -1,6 +1,6 @@
-"""The samples of all workloads, each found at once.
+"""The samples of all workloads, indexed by workload.
 
-A table is made of one answer for all of them, in steps, so that others have their turn while it is made.
+A table is built from one query result, in batches, so that other tasks can run in between.
 """
 
 from collections.abc import Generator, Sequence
@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.replicas.engine.metrics.records import LabeledSample, MetricDefinition
 
 STEP_SAMPLES: Final = 1000
@@ -16,6 +17,7 @@ SampleKey = tuple[str, ...]
 EMPTY: Final[tuple[LabeledSample, ...]] = ()
 
 
+@deprecated_aliases(is_clear="is_unambiguous")
 class SampleTable(msgspec.Struct, frozen=True, kw_only=True):
     """Samples by workload, and the series `names` they were found under.
 
@@ -29,7 +31,7 @@ class SampleTable(msgspec.Struct, frozen=True, kw_only=True):
     is_partial: bool = False
 
     @property
-    def is_clear(self) -> bool:
+    def is_unambiguous(self) -> bool:
         """Whether the series name is unambiguous."""
         return len(self.names) <= 1
 
@@ -44,12 +46,12 @@ def build_table(
     is_partial: bool,
 ) -> Generator[None, None, SampleTable]:
     """Build a table, yielding between batches so that other tasks can run."""
-    keys = metric.place_labels
+    keys = metric.key_labels
     by_key: dict[SampleKey, list[LabeledSample]] = {}
     for start in range(0, len(samples), STEP_SAMPLES):
         for sample in samples[start : start + STEP_SAMPLES]:
-            place = tuple(sample.labels.get(key, "") for key in keys)
-            by_key.setdefault(place, []).append(sample)
+            sample_key = tuple(sample.labels.get(key, "") for key in keys)
+            by_key.setdefault(sample_key, []).append(sample)
         yield
     return SampleTable(
         samples=by_key, names=names, unix_s=unix_s, seen_s=seen_s, is_partial=is_partial

@@ -51,9 +51,8 @@ class TxnResponse(msgspec.Struct, frozen=True, kw_only=True):
     responses: tuple[_Response, ...] = ()
 
     @property
-    def found(self) -> tuple[RangeResponse, ...]:
-        """The range responses."""
-        return tuple(each.response_range for each in self.responses)
+    def ranges(self) -> tuple[RangeResponse, ...]:
+        return tuple(response.response_range for response in self.responses)
 
 
 class LeaseResponse(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,9 +73,10 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     error: "str | GatewayStatus" = ""
 
     @property
-    def words(self) -> str:
-        """The error message."""
-        return self.message or (self.error if isinstance(self.error, str) else self.error.words)
+    def error_message(self) -> str:
+        return self.message or (
+            self.error if isinstance(self.error, str) else self.error.error_message
+        )
 
 
 class KeepAliveResponse(msgspec.Struct, frozen=True, kw_only=True):
@@ -106,13 +106,13 @@ class WatchLine(msgspec.Struct, frozen=True, kw_only=True):
     error: GatewayStatus | None = None
 
 
-def decode_response(body: bytes, kind: type[T], what: str) -> T:
+def decode_response(body: bytes, response_type: type[T], path: str) -> T:
     """Decode a response, or raise StoreDataError."""
     try:
-        return msgspec.json.decode(body, type=kind, strict=False)
+        return msgspec.json.decode(body, type=response_type, strict=False)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise StoreDataError(
-            f"The response for {what} is not from etcd ({error}). Correct the endpoints."
+            f"The response for {path} is not from etcd ({error}). Correct the endpoints."
         ) from error
 
 
@@ -137,8 +137,8 @@ def key_range(key: str, *, is_prefix: bool) -> Fields:
 
 def get(key: str, *, is_prefix: bool = False, since: int = 0) -> Fields:
     """Return a range operation for keys modified after revision `since`."""
-    newer = {"min_mod_revision": str(since + 1)} if since else {}
-    return {"request_range": {**key_range(key, is_prefix=is_prefix), **newer}}
+    revision_filter = {"min_mod_revision": str(since + 1)} if since else {}
+    return {"request_range": {**key_range(key, is_prefix=is_prefix), **revision_filter}}
 
 
 def count(key: str) -> Fields:
@@ -147,8 +147,8 @@ def count(key: str) -> Fields:
 
 
 def put(key: str, value: str | bytes, *, lease: int = 0) -> Fields:
-    held = {"lease": str(lease)} if lease else {}
-    return {"request_put": {"key": to_base64(key), "value": to_base64(value), **held}}
+    lease_field = {"lease": str(lease)} if lease else {}
+    return {"request_put": {"key": to_base64(key), "value": to_base64(value), **lease_field}}
 
 
 def delete(key: str) -> Fields:

@@ -44,29 +44,29 @@ class EtcdConfig(msgspec.Struct, frozen=True, kw_only=True):
     pace: EtcdTiming = EtcdTiming()
 
 
-def validate_config(access: EtcdConfig) -> EtcdConfig:
+def validate_config(config: EtcdConfig) -> EtcdConfig:
     """Return the settings, or raise `HttpConfigError` for the first invalid field."""
-    if not 0 < len(access.endpoints) <= ENDPOINTS_MAX:
+    if not 0 < len(config.endpoints) <= ENDPOINTS_MAX:
         raise HttpConfigError(
-            "endpoints", f"expected 1 to {ENDPOINTS_MAX} URLs, got {len(access.endpoints)}."
+            "endpoints", f"expected 1 to {ENDPOINTS_MAX} URLs, got {len(config.endpoints)}."
         )
-    for index, endpoint in enumerate(access.endpoints):
-        _check_endpoint(f"endpoints[{index}]", endpoint, access)
+    for index, endpoint in enumerate(config.endpoints):
+        _check_endpoint(f"endpoints[{index}]", endpoint, config)
     for field in ("prefix", "discovery"):
-        if not getattr(access, field).startswith("/"):
+        if not getattr(config, field).startswith("/"):
             raise HttpConfigError(field, "the key prefix must start with a slash.")
-    if access.user and not access.password_file:
+    if config.user and not config.password_file:
         raise HttpConfigError(
-            "passwordFile", f"user {access.user} needs a password; set passwordFile."
+            "passwordFile", f"user {config.user} needs a password; set passwordFile."
         )
-    if access.password_file and not access.user:
+    if config.password_file and not config.user:
         raise HttpConfigError("user", "passwordFile is set without a user; set user.")
-    if access.pace.member_ttl_s < 1:
+    if config.pace.member_ttl_s < 1:
         raise HttpConfigError("pace.memberTtlS", "etcd leases use whole seconds; use at least 1.")
-    return access
+    return config
 
 
-def _check_endpoint(field: str, endpoint: str, access: EtcdConfig) -> None:
+def _check_endpoint(field: str, endpoint: str, config: EtcdConfig) -> None:
     try:
         parts = urlsplit(endpoint)
         is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
@@ -74,9 +74,9 @@ def _check_endpoint(field: str, endpoint: str, access: EtcdConfig) -> None:
         is_valid = False
         parts = urlsplit("")
     if not is_valid or parts.path.strip("/") or parts.query:
-        why = f'"{endpoint}" is not a valid URL; use the form https://etcd-0:2379.'
-        raise HttpConfigError(field, why)
-    if access.tls is not None and parts.scheme == "http":
+        reason = f'"{endpoint}" is not a valid URL; use the form https://etcd-0:2379.'
+        raise HttpConfigError(field, reason)
+    if config.tls is not None and parts.scheme == "http":
         raise HttpConfigError(
             field, "TLS is configured, but this endpoint is plaintext; use https."
         )

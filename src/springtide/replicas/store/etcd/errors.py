@@ -60,25 +60,25 @@ _KNOWN: Final = (
 def from_response(status: int, body: bytes, path: str, *, has_user: bool) -> StoreFault:
     message = _error_message(body)
     if message is None:
-        why = f"The response for {path} is not from etcd (HTTP {status}). Correct the endpoints."
-        return StoreUnreachableError(why) if status not in _CLIENT else StoreDataError(why)
+        reason = f"The response for {path} is not from etcd (HTTP {status}). Correct the endpoints."
+        return StoreUnreachableError(reason) if status not in _CLIENT else StoreDataError(reason)
     return _classify(status, message, has_user=has_user)
 
 
-def from_stream(words: str, *, has_user: bool) -> StoreFault:
-    return _classify(0, words, has_user=has_user)
+def from_stream(message: str, *, has_user: bool) -> StoreFault:
+    return _classify(0, message, has_user=has_user)
 
 
 def _classify(status: int, message: str, *, has_user: bool) -> StoreFault:
-    if any(each in message for each in _AUTH_REQUIRED) and has_user:
+    if any(fragment in message for fragment in _AUTH_REQUIRED) and has_user:
         return AuthTokenExpiredError(f"etcd rejected the auth token: {message}.")
-    if any(each in message for each in _AUTH_REQUIRED):
+    if any(fragment in message for fragment in _AUTH_REQUIRED):
         return StoreDeniedError(
             f"etcd requires authentication ({message}). Set user and passwordFile."
         )
-    for known, kind, why in _KNOWN:
-        if known in message:
-            return kind(why.format(message))
+    for fragment, error_type, template in _KNOWN:
+        if fragment in message:
+            return error_type(template.format(message))
     if status in (_FORBIDDEN, _UNAUTHENTICATED):
         return StoreDeniedError(_DENIED.format(message))
     if status in _CLIENT and status not in (_TOO_MANY, _MISSING):
@@ -88,6 +88,6 @@ def _classify(status: int, message: str, *, has_user: bool) -> StoreFault:
 
 def _error_message(body: bytes) -> str | None:
     try:
-        return msgspec.json.decode(body, type=GatewayStatus).words or None
+        return msgspec.json.decode(body, type=GatewayStatus).error_message or None
     except (msgspec.DecodeError, UnicodeDecodeError):
         return None

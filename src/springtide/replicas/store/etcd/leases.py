@@ -26,19 +26,18 @@ class EtcdLeases:
     def __init__(self, gateway: EtcdGateway) -> None:
         self._gateway = gateway
 
-    async def ask(self, txn: Fields, kind: type[T]) -> T:
-        """Run a transaction."""
-        return await self._gateway.ask(TXN, txn, kind)
+    async def run_txn(self, txn: Fields, response_type: type[T]) -> T:
+        return await self._gateway.request(TXN, txn, response_type)
 
     async def grant(self, ttl_s: float) -> int:
         """Return a new lease ID. etcd uses whole seconds and may grant a longer TTL."""
         fields = {"TTL": str(ceil(ttl_s))}
-        return (await self._gateway.ask("/v3/lease/grant", fields, LeaseResponse)).id
+        return (await self._gateway.request("/v3/lease/grant", fields, LeaseResponse)).id
 
-    async def keep(self, lease: int) -> bool:
+    async def keep_alive(self, lease: int) -> bool:
         """Send a keepalive; return False if the lease has expired."""
         try:
-            response = await self._gateway.ask(
+            response = await self._gateway.request(
                 "/v3/lease/keepalive", {"ID": str(lease)}, KeepAliveResponse
             )
         except LeaseExpiredError:
@@ -51,4 +50,4 @@ class EtcdLeases:
 
     async def revoke(self, lease: int) -> None:
         with suppress(LeaseExpiredError):
-            await self._gateway.ask("/v3/lease/revoke", {"ID": str(lease)}, _Revoked)
+            await self._gateway.request("/v3/lease/revoke", {"ID": str(lease)}, _Revoked)

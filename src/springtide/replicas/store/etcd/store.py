@@ -4,6 +4,7 @@ from collections.abc import Set
 from types import TracebackType
 from typing import Final, Never, Self
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Rng
 from springtide.edge.http import HttpConfigError
 from springtide.edge.http.tls_config import files_of
@@ -53,30 +54,31 @@ _TRIES_MAX: Final = 3
 class EtcdValues:
     """Application values, one key each. The last write wins."""
 
-    def __init__(self, leases: EtcdLeases, place: KeyScope) -> None:
+    def __init__(self, leases: EtcdLeases, scope: KeyScope) -> None:
         self._leases = leases
-        self._place = place
+        self._scope = scope
 
     def key_of(self, folder: ValueFolder) -> str:
-        return folder_key(self._place, folder)
+        return folder_key(self._scope, folder)
 
     async def put(self, key: ValueKey, text: str) -> int:
         """Write a value and return its revision. Concurrent writes may exceed VALUES_MAX."""
-        why = key_problem(key) or size_problem(key, text)
-        if why:
-            raise StoreLimitError(why)
-        at = value_key(self._place, key)
-        if text and not await self._has_capacity(at, key.folder):
+        problem = key_problem(key) or size_problem(key, text)
+        if problem:
+            raise StoreLimitError(problem)
+        etcd_key = value_key(self._scope, key)
+        if text and not await self._has_capacity(etcd_key, key.folder):
             raise StoreLimitError(folder_full_message(key))
-        txn = api.put(at, text) if text else api.delete(at)
-        return (await self._leases.ask(api.txn([txn]), TxnResponse)).header.revision
+        operation = api.put(etcd_key, text) if text else api.delete(etcd_key)
+        return (await self._leases.run_txn(api.txn([operation]), TxnResponse)).header.revision
 
-    async def _has_capacity(self, at: str, folder: ValueFolder) -> bool:
-        txn = api.txn([api.get(at), api.count(f"{self.key_of(folder)}/")])
-        own, below = (await self._leases.ask(txn, TxnResponse)).found
-        return bool(own.kvs) or below.count < VALUES_MAX
+    async def _has_capacity(self, etcd_key: str, folder: ValueFolder) -> bool:
+        txn = api.txn([api.get(etcd_key), api.count(f"{self.key_of(folder)}/")])
+        existing, siblings = (await self._leases.run_txn(txn, TxnResponse)).ranges
+        return bool(existing.kvs) or siblings.count < VALUES_MAX
 
 
+@deprecated_aliases(asked="request_count")
 class EtcdStore:
     """Use as an async context manager. Raises `HttpConfigError` for invalid settings."""
 
@@ -92,22 +94,24 @@ class EtcdStore:
         self._config = validate_config(access)
         self._rng = rng
         self._workload = workload
-        place = KeyScope(
+        scope = KeyScope(
             workload=workload,
             prefix=access.prefix,
             discovery=discovery,
             is_observing=is_observing,
         )
-        self._keys = workload_keys(place)
+        self._keys = workload_keys(scope)
         self._watched = WatchedFolders()
         self._gateway = EtcdGateway(access)
         self._leases = EtcdLeases(self._gateway)
-        self._values = EtcdValues(self._leases, place)
+        self._values = EtcdValues(self._leases, scope)
         self._lock = EtcdLock(self._leases, self._keys.leader)
-        found = DiscoveryConfig(
+        discovery_config = DiscoveryConfig(
             workload=workload, discovery=access.discovery, type_id=access.type_id
         )
-        self._membership = EtcdMembership(self._leases, found, ttl_s=access.pace.member_ttl_s)
+        self._membership = EtcdMembership(
+            self._leases, discovery_config, ttl_s=access.pace.member_ttl_s
+        )
 
     async def __aenter__(self) -> Self:
         return self
@@ -115,28 +119,28 @@ class EtcdStore:
     async def __aexit__(
         self,
         kind: type[BaseException] | None,
-        fault: BaseException | None,
+        error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
         await self._gateway.close()
 
     @property
-    def asked(self) -> int:
+    def request_count(self) -> int:
         """The number of requests sent so far."""
-        return self._gateway.asked
+        return self._gateway.request_count
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
         ranges = workload_ranges(self._keys, members_prefix(self._config.discovery))
         cache = EtcdWatchCache(self._keys, ranges, self._workload)
-        notifier = EtcdNotifier(cache, deliver, gather_s=self._config.pace.gather_s)
+        notifier = EtcdNotifier(cache, deliver, batch_s=self._config.pace.gather_s)
         watcher = EtcdWatcher(
             self._gateway,
-            mirror=cache,
-            teller=notifier,
+            cache=cache,
+            notifier=notifier,
             membership=self._membership,
-            pace=self._config.pace,
+            timing=self._config.pace,
             rng=self._rng,
-            looking=self._watched,
+            watched=self._watched,
             key_of=self._values.key_of,
         )
         try:
@@ -160,39 +164,42 @@ class EtcdStore:
         await self._lock.release(token)
 
     async def put_status(self, offer: StatusWrite) -> int:
-        leader, before = await self._stored()
-        _check(offer, leader, before)
-        has_objects = before is not None and has_object_times(before.value)
+        leader, existing = await self._read_lock_and_status()
+        _check_write(offer, leader, existing)
+        has_objects = existing is not None and has_object_times(existing.value)
         value = write_status(offer.status, has_objects=has_objects)
         status = self._keys.status
         txn = api.txn(
             [api.put(status, value)],
-            compare=[*self._lock.is_held(offer.token), api.has_revision(status, offer.revision)],
+            compare=[
+                *self._lock.held_conditions(offer.token),
+                api.has_revision(status, offer.revision),
+            ],
             otherwise=[api.get(self._keys.leader), api.get(status)],
         )
-        response = await self._leases.ask(txn, TxnResponse)
+        response = await self._leases.run_txn(txn, TxnResponse)
         if not response.succeeded:
-            _check(offer, *_both(response))
+            _check_write(offer, *_first_two(response))
             # Token and revision match, so etcd was reset and this is a different lock.
             raise _conflict(FenceReason.DEPOSED)
         return response.header.revision
 
     async def read_status(self) -> StatusRead | StatusDamaged:
-        return status_of((await self._stored())[1])
+        return status_of((await self._read_lock_and_status())[1])
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
         """Write the record without a lease, so that it outlives the member."""
         put = api.put(self._keys.record(index), write_record(record))
-        await self._leases.ask(api.txn([put]), TxnResponse)
+        await self._leases.run_txn(api.txn([put]), TxnResponse)
 
     async def delete_record(self, index: int, boot: str) -> None:
         key = self._keys.record(index)
         for _ in range(_TRIES_MAX):
-            existing = await self._at(key)
+            existing = await self._get(key)
             if existing is None or read_record(existing.value).boot != boot:
                 return
             txn = api.txn([api.delete(key)], compare=[api.has_revision(key, existing.mod_revision)])
-            if (await self._leases.ask(txn, TxnResponse)).succeeded:
+            if (await self._leases.run_txn(txn, TxnResponse)).succeeded:
                 return
         raise StoreConflictError(
             FenceReason.CHANGED,
@@ -200,13 +207,13 @@ class EtcdStore:
         )
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
-        self._watched.at(folders)
+        self._watched.replace(folders)
 
     async def put_value(self, key: ValueKey, text: str) -> int:
         return await self._values.put(key, text)
 
     async def claim_index(self, index: int) -> bool:
-        return await self._membership.claim(self._keys.number(index))
+        return await self._membership.claim(self._keys.claim(index))
 
     async def set_cost(self, member: str, cost: int) -> None:
         raise StoreDeniedError(
@@ -216,28 +223,28 @@ class EtcdStore:
     async def replicas(self) -> int | None:
         return None
 
-    async def _stored(self) -> tuple[KeyValue | None, KeyValue | None]:
+    async def _read_lock_and_status(self) -> tuple[KeyValue | None, KeyValue | None]:
         txn = api.txn([api.get(self._keys.leader), api.get(self._keys.status)])
-        return _both(await self._leases.ask(txn, TxnResponse))
+        return _first_two(await self._leases.run_txn(txn, TxnResponse))
 
-    async def _at(self, key: str) -> KeyValue | None:
-        response = await self._leases.ask(api.txn([api.get(key)]), TxnResponse)
+    async def _get(self, key: str) -> KeyValue | None:
+        response = await self._leases.run_txn(api.txn([api.get(key)]), TxnResponse)
         return _first(response, 0)
 
 
-def _both(response: TxnResponse) -> tuple[KeyValue | None, KeyValue | None]:
+def _first_two(response: TxnResponse) -> tuple[KeyValue | None, KeyValue | None]:
     return _first(response, 0), _first(response, 1)
 
 
-def _first(response: TxnResponse, place: int) -> KeyValue | None:
-    return next(iter(response.found[place].kvs), None)
+def _first(response: TxnResponse, index: int) -> KeyValue | None:
+    return next(iter(response.ranges[index].kvs), None)
 
 
-def _check(offer: StatusWrite, leader: KeyValue | None, before: KeyValue | None) -> None:
-    found = status_of(before)
-    status = found.status if isinstance(found, StatusRead) else None
-    stored = StoredStatus(token=lock_of(leader).token, revision=found.revision, status=status)
-    reason = check_fence(stored, offer)
+def _check_write(write: StatusWrite, leader: KeyValue | None, existing: KeyValue | None) -> None:
+    current = status_of(existing)
+    status = current.status if isinstance(current, StatusRead) else None
+    stored = StoredStatus(token=lock_of(leader).token, revision=current.revision, status=status)
+    reason = check_fence(stored, write)
     if reason is not None:
         raise _conflict(reason)
 
@@ -260,8 +267,8 @@ def etcd_store(
     def seconds(text: str, field: str) -> float:
         return parse_ms(text, origin, (*path, field)) / 1000
 
-    is_plaintext = all(each.startswith("http:") for each in entry.endpoints)
-    access = EtcdConfig(
+    is_plaintext = all(endpoint.startswith("http:") for endpoint in entry.endpoints)
+    config = EtcdConfig(
         endpoints=entry.endpoints,
         prefix=entry.prefix,
         discovery=entry.discovery,
@@ -276,6 +283,6 @@ def etcd_store(
         ),
     )
     try:
-        return EtcdStore(access, workload, rng=rng, is_observing=is_observing)
+        return EtcdStore(config, workload, rng=rng, is_observing=is_observing)
     except HttpConfigError as error:
-        raise origin.fault((*path, error.field), error.why) from error
+        raise origin.error((*path, error.field), error.reason) from error

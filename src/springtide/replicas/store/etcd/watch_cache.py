@@ -46,7 +46,7 @@ class RangeSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     """A read of all ranges at one revision, each limited to keys newer than its `since`."""
 
     revision: int
-    found: tuple[RangeResponse, ...]
+    ranges: tuple[RangeResponse, ...]
     since: tuple[int, ...]
 
 
@@ -54,132 +54,142 @@ class EtcdWatchCache:
     def __init__(
         self,
         keys: WorkloadKeys,
-        looked_at: tuple[KeyRange, ...],
+        ranges: tuple[KeyRange, ...],
         workload: WorkloadIdentity | None = None,
     ) -> None:
         self._workload = workload
         self._keys = keys
-        self._fixed = looked_at
+        self._fixed_ranges = ranges
         self._folders: dict[ValueFolder, str] = {}
-        self.spans = looked_at
-        self._held: tuple[dict[str, KeyValue], ...] = tuple({} for _ in looked_at)
+        self.ranges = ranges
+        self._entries: tuple[dict[str, KeyValue], ...] = tuple({} for _ in ranges)
         self._members: dict[str, Member] = {}
-        self._seen = [ABSENT for _ in looked_at]
+        self._revisions = [ABSENT for _ in ranges]
 
-    def look_at(self, folders: Mapping[ValueFolder, str]) -> None:
+    def set_folders(self, folders: Mapping[ValueFolder, str]) -> None:
         """Set the watched value folders, keeping the data of unchanged ranges."""
-        known = dict(zip(self.spans, zip(self._held, self._seen, strict=True), strict=True))
+        previous = dict(
+            zip(self.ranges, zip(self._entries, self._revisions, strict=True), strict=True)
+        )
         self._folders = dict(folders)
-        self.spans = (*self._fixed, *folder_ranges(self._folders.values()))
-        kept = [known.get(each, ({}, ABSENT)) for each in self.spans]
-        self._held, self._seen = tuple(cached for cached, _ in kept), [seen for _, seen in kept]
+        self.ranges = (*self._fixed_ranges, *folder_ranges(self._folders.values()))
+        states = [previous.get(key_range, ({}, ABSENT)) for key_range in self.ranges]
+        self._entries, self._revisions = (
+            tuple(cached for cached, _ in states),
+            [revision for _, revision in states],
+        )
 
     @property
-    def seen(self) -> tuple[int, ...]:
+    def revisions(self) -> tuple[int, ...]:
         """The revision up to which each range is current."""
-        return tuple(self._seen)
+        return tuple(self._revisions)
 
-    def forget(self) -> None:
+    def invalidate(self) -> None:
         """Make the next read a full relist."""
-        self._seen = [ABSENT for _ in self.spans]
+        self._revisions = [ABSENT for _ in self.ranges]
 
-    def take(self, reading: RangeSnapshot) -> bool:
+    def apply_read(self, snapshot: RangeSnapshot) -> bool:
         """Apply a read; return False if the key count reveals a missed deletion."""
-        taken = [self._take(each, reading) for each in range(len(self.spans))]
-        return all(taken)
+        results = [self._apply_range(position, snapshot) for position in range(len(self.ranges))]
+        return all(results)
 
-    def see(self, events: Iterable[KeyEvent]) -> set[CacheSection]:
+    def apply_events(self, events: Iterable[KeyEvent]) -> set[CacheSection]:
         """Apply watch events and return the affected sections."""
-        return {part for each in events if (part := self._see(each)) is not None}
+        return {section for event in events if (section := self._apply_event(event)) is not None}
 
-    def lacks(self, key: str, revision: int) -> bool:
+    def was_deleted(self, key: str, revision: int) -> bool:
         """Return whether a key written at `revision` has since been deleted."""
-        position = self._place(key)
+        position = self._position(key)
         return (
             position is not None
-            and revision <= self._seen[position]
-            and key not in self._held[position]
+            and revision <= self._revisions[position]
+            and key not in self._entries[position]
         )
 
     @property
     def status(self) -> StatusRead | StatusDamaged:
-        return status_of(self._at(self._keys.status))
+        return status_of(self._get(self._keys.status))
 
     @property
     def lock(self) -> LockRead:
-        return lock_of(self._at(self._keys.leader))
+        return lock_of(self._get(self._keys.leader))
 
     @property
     def members(self) -> MembersRead:
-        return MembersRead(tuple(sorted(self._members.values(), key=lambda e: (e.id, e.name))))
+        return MembersRead(
+            tuple(sorted(self._members.values(), key=lambda member: (member.id, member.name)))
+        )
 
     @property
     def records(self) -> RecordsRead:
-        found: dict[int, ProtectionRecord] = {}
-        for cached in self._held:
+        records: dict[int, ProtectionRecord] = {}
+        for cached in self._entries:
             for key, kv in cached.items():
-                index = self._keys.index(key)
+                index = self._keys.record_index(key)
                 if index is not None:
-                    found[index] = read_record(kv.value)
-        return RecordsRead(dict(sorted(found.items())))
+                    records[index] = read_record(kv.value)
+        return RecordsRead(dict(sorted(records.items())))
 
     @property
-    def numbers(self) -> NumbersRead:
+    def index_claims(self) -> NumbersRead:
         """The holder of each claimed index."""
-        found: dict[int, str] = {}
-        for cached in self._held:
+        holders: dict[int, str] = {}
+        for cached in self._entries:
             for key, kv in cached.items():
-                index = self._keys.claimed(key)
+                index = self._keys.claim_index(key)
                 if index is not None:
-                    found[index] = kv.value.decode(errors="replace")
-        return NumbersRead(dict(sorted(found.items())))
+                    holders[index] = kv.value.decode(errors="replace")
+        return NumbersRead(dict(sorted(holders.items())))
 
     @property
     def values(self) -> ValuesRead:
         return ValuesRead(
-            {each: limit_values(self._in(key)) for each, key in self._folders.items()}
+            {
+                folder: limit_values(self._folder_values(key))
+                for folder, key in self._folders.items()
+            }
         )
 
-    def _in(self, folder: str) -> dict[str, str]:
+    def _folder_values(self, folder: str) -> dict[str, str]:
         """Return a folder's values by subkey."""
-        own, below = folder_ranges([folder])
+        own, subtree = folder_ranges([folder])
         return {
             key.removeprefix(own.key).removeprefix("/"): kv.value.decode(errors="replace")
-            for span, cached in zip(self.spans, self._held, strict=True)
-            if span in (own, below)
+            for key_range, cached in zip(self.ranges, self._entries, strict=True)
+            if key_range in (own, subtree)
             for key, kv in cached.items()
         }
 
-    def _take(self, position: int, reading: RangeSnapshot) -> bool:
-        cached, found = self._held[position], reading.found[position]
-        if self._seen[position] > reading.revision:
+    def _apply_range(self, position: int, snapshot: RangeSnapshot) -> bool:
+        cached, response = self._entries[position], snapshot.ranges[position]
+        if self._revisions[position] > snapshot.revision:
             # The watch is already ahead of this response.
             return True
-        if not reading.since[position]:
+        if not snapshot.since[position]:
             for key in list(cached):
                 self._drop(cached, key)
-        for each in found.kvs:
-            self._put(cached, each)
-        is_complete = len(cached) == found.count
+        for kv in response.kvs:
+            self._put(cached, kv)
+        is_complete = len(cached) == response.count
         if is_complete:
-            self._seen[position] = reading.revision
+            self._revisions[position] = snapshot.revision
         return is_complete
 
-    def _see(self, event: KeyEvent) -> CacheSection | None:
+    def _apply_event(self, event: KeyEvent) -> CacheSection | None:
         key = event.kv.key.decode(errors="replace")
-        position = self._place(key)
-        if position is None or event.kv.mod_revision <= self._seen[position]:
+        position = self._position(key)
+        if position is None or event.kv.mod_revision <= self._revisions[position]:
             return None
-        cached = self._held[position]
+        cached = self._entries[position]
         if event.type == DELETE:
             self._drop(cached, key)
         else:
             self._put(cached, event.kv)
-        return self._part(key)
+        return self._section(key)
 
-    def reach(self, watch: int, revision: int) -> None:
+    def advance(self, position: int, revision: int) -> None:
         """Record that a watch has delivered everything up to `revision`."""
-        self._seen[watch] = max(self._seen[watch], revision)
+        self._revisions[position] = max(self._revisions[position], revision)
 
     def _drop(self, cached: dict[str, KeyValue], key: str) -> None:
         cached.pop(key, None)
@@ -187,7 +197,7 @@ class EtcdWatchCache:
 
     def _put(self, cached: dict[str, KeyValue], kv: KeyValue) -> None:
         key = kv.key.decode(errors="replace")
-        is_member = self._part(key) is CacheSection.MEMBERS
+        is_member = self._section(key) is CacheSection.MEMBERS
         # Members are cached only in decoded form.
         cached[key] = msgspec.structs.replace(kv, value=b"") if is_member else kv
         if not is_member:
@@ -199,33 +209,38 @@ class EtcdWatchCache:
                 self._members[key] = member
 
     def _is_visible(self, member: Member, environment: str | None) -> bool:
-        own = self._workload
-        if own is None or environment in {None, own.environment}:
+        workload = self._workload
+        if workload is None or environment in {None, workload.environment}:
             return True
         # A different workload without an environment, such as a gateway, is shared by all.
-        return member.target != own.name and not (environment and own.environment)
+        return member.target != workload.name and not (environment and workload.environment)
 
-    def _place(self, key: str) -> int | None:
-        return next((at for at, span in enumerate(self.spans) if span.holds(key)), None)
+    def _position(self, key: str) -> int | None:
+        return next(
+            (position for position, key_range in enumerate(self.ranges) if key_range.contains(key)),
+            None,
+        )
 
-    def _part(self, key: str) -> CacheSection:
+    def _section(self, key: str) -> CacheSection:
         if key == self._keys.status:
             return CacheSection.STATUS
         if key == self._keys.leader:
             return CacheSection.LOCK
-        if key.startswith(self._keys.beside):
+        if key.startswith(self._keys.internal_prefix):
             return (
-                CacheSection.NUMBERS if key.startswith(self._keys.numbers) else CacheSection.RECORDS
+                CacheSection.NUMBERS
+                if key.startswith(self._keys.claims_prefix)
+                else CacheSection.RECORDS
             )
-        position = self._place(key)
+        position = self._position(key)
         return (
             CacheSection.VALUES
-            if position is not None and position >= len(self._fixed)
+            if position is not None and position >= len(self._fixed_ranges)
             else CacheSection.MEMBERS
         )
 
-    def _at(self, key: str) -> KeyValue | None:
-        return next((cached[key] for cached in self._held if key in cached), None)
+    def _get(self, key: str) -> KeyValue | None:
+        return next((cached[key] for cached in self._entries if key in cached), None)
 
 
 def status_of(kv: KeyValue | None) -> StatusRead | StatusDamaged:

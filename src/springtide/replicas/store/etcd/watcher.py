@@ -46,26 +46,26 @@ class WatchClosedError(StoreFault):
 
 
 async def watch_ranges(
-    gateway: EtcdGateway, looked_at: tuple[KeyRange, ...], seen: tuple[int, ...]
+    gateway: EtcdGateway, ranges: tuple[KeyRange, ...], revisions: tuple[int, ...]
 ) -> AsyncGenerator[WatchResponse]:
-    """Yield watch responses after the revisions `seen`; raise StoreFault when it ends."""
-    async with gateway.stream(WATCH_PATH, watch_requests(looked_at, seen)) as parts:
-        async for line in split_lines(parts):
+    """Yield watch responses after `revisions`; raise StoreFault when the watch ends."""
+    async with gateway.stream(WATCH_PATH, watch_requests(ranges, revisions)) as chunks:
+        async for line in split_lines(chunks):
             yield parse_watch_line(line, has_user=gateway.has_user)
     raise WatchClosedError("etcd closed the watch.")
 
 
-async def split_lines(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     """Yield complete, non-empty lines."""
-    kept: list[bytes] = []
+    buffer: list[bytes] = []
     size = 0
-    async for part in parts:
-        *ended, rest = part.split(b"\n")
-        for line in _complete_lines(kept, ended):
+    async for chunk in chunks:
+        *lines, rest = chunk.split(b"\n")
+        for line in _complete_lines(buffer, lines):
             yield line
-        if ended:
-            kept, size = [], 0
-        kept.append(rest)
+        if lines:
+            buffer, size = [], 0
+        buffer.append(rest)
         size += len(rest)
         if size > LINE_BYTES_MAX:
             raise StoreDataError(
@@ -73,18 +73,18 @@ async def split_lines(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
             )
 
 
-def _complete_lines(kept: list[bytes], ended: list[bytes]) -> Iterator[bytes]:
-    for number, line in enumerate(ended):
-        whole = b"".join((*kept, line)) if number == 0 else line
-        if whole.strip():
-            yield whole
+def _complete_lines(buffer: list[bytes], lines: list[bytes]) -> Iterator[bytes]:
+    for number, line in enumerate(lines):
+        full_line = b"".join((*buffer, line)) if number == 0 else line
+        if full_line.strip():
+            yield full_line
 
 
 def parse_watch_line(line: bytes, *, has_user: bool) -> WatchResponse:
     """Decode a line, or raise the error that ended the watch."""
     event = decode_response(line, WatchLine, WATCH_PATH)
     if event.error is not None:
-        raise errors.from_stream(event.error.words, has_user=has_user)
+        raise errors.from_stream(event.error.error_message, has_user=has_user)
     if event.result is None:
         raise StoreDataError("A watch message has no result. Correct the endpoints.")
     if event.result.compact_revision:
@@ -92,12 +92,12 @@ def parse_watch_line(line: bytes, *, has_user: bool) -> WatchResponse:
             f"etcd compacted the revisions before {event.result.compact_revision}."
         )
     if event.result.canceled:
-        why = event.result.cancel_reason
-        if errors.COMPACTED in why:
-            raise CompactedError(f"etcd compacted the start revision of the watch ({why}).")
+        reason = event.result.cancel_reason
+        if errors.COMPACTED in reason:
+            raise CompactedError(f"etcd compacted the start revision of the watch ({reason}).")
         raise (
-            errors.from_stream(why, has_user=has_user)
-            if why
+            errors.from_stream(reason, has_user=has_user)
+            if reason
             else StoreUnreachableError("The watch was cancelled.")
         )
     return event.result
@@ -108,157 +108,168 @@ class EtcdWatcher:
         self,
         gateway: EtcdGateway,
         *,
-        mirror: EtcdWatchCache,
-        teller: EtcdNotifier,
+        cache: EtcdWatchCache,
+        notifier: EtcdNotifier,
         membership: EtcdMembership,
-        pace: EtcdTiming,
+        timing: EtcdTiming,
         rng: Rng,
-        looking: WatchedFolders,
+        watched: WatchedFolders,
         key_of: Callable[[ValueFolder], str],
     ) -> None:
         self._gateway = gateway
-        self._watched = looking
+        self._watched = watched
         self._key_of = key_of
-        self._cache = mirror
-        self._notifier = teller
+        self._cache = cache
+        self._notifier = notifier
         self._membership = membership
-        self._timing = pace
+        self._timing = timing
         self._rng = rng
-        self._known = ResponseHeader()
-        self._owed: dict[int, int] = {}
-        self._watched_to: dict[int, int] = {}
-        self._tries = 0
+        self._latest_header = ResponseHeader()
+        self._read_revisions: dict[int, int] = {}
+        self._watch_revisions: dict[int, int] = {}
+        self._retries = 0
 
     async def run(self) -> Never:
         """Emit the current state and then changes, until cancelled."""
         while True:
             watched = self._watched.folders
-            self._cache.look_at({each: self._key_of(each) for each in sorted(watched)})
+            self._cache.set_folders({folder: self._key_of(folder) for folder in sorted(watched)})
             try:
                 await self._catch_up()
             except StoreFault as error:
-                self._notifier.away(str(error))
+                self._notifier.on_unavailable(str(error))
             else:
-                await self._session_from(asyncio.get_running_loop().time(), watched)
-            await self._wait()
+                await self._timed_session(asyncio.get_running_loop().time(), watched)
+            await self._back_off()
 
     async def _catch_up(self) -> None:
         """Read incrementally, and relist if a deletion was missed."""
         if not await self._read():
-            self._cache.forget()
+            self._cache.invalidate()
             await self._read()
-        self._notifier.confirmed()
+        self._notifier.confirm()
 
-    async def _session_from(self, started_s: float, watched: frozenset[ValueFolder]) -> None:
+    async def _timed_session(self, started_s: float, watched: frozenset[ValueFolder]) -> None:
         await self._session(watched)
         if asyncio.get_running_loop().time() - started_s > self._timing.again_s_max:
             # The session was stable, so reset the backoff.
-            self._tries = 0
+            self._retries = 0
 
     async def _session(self, watched: frozenset[ValueFolder]) -> None:
         """Watch, resync and renew the membership until one fails or the folders change."""
-        self._owed, self._watched_to = {}, {}
+        self._read_revisions, self._watch_revisions = {}, {}
         try:
             async with asyncio.TaskGroup() as group:
                 for work in (
-                    *(self._watch(span) for span in range(len(self._cache.spans))),
+                    *(self._watch(position) for position in range(len(self._cache.ranges))),
                     self._confirm(),
-                    self._membership.keep(),
-                    self._until_other(watched),
+                    self._membership.keep_alive(),
+                    self._until_folders_change(watched),
                     self._until_failover(),
                 ):
                     group.create_task(work)
         except* CompactedError:
-            self._cache.forget()
+            self._cache.invalidate()
         except* StoreFault:
             # The next read shows whether the store is unavailable.
             pass
 
-    async def _until_other(self, watched: frozenset[ValueFolder]) -> Never:
-        await self._watched.until_other(watched)
+    async def _until_folders_change(self, watched: frozenset[ValueFolder]) -> Never:
+        await self._watched.wait_for_change(watched)
         raise WatchClosedError("The watched folders changed.")
 
     async def _until_failover(self) -> Never:
         await self._gateway.wait_for_failover()
         raise WatchClosedError("The endpoint of the watch failed.")
 
-    async def _watch(self, span: int) -> Never:
+    async def _watch(self, position: int) -> Never:
         """Watch one span on its own stream.
 
         The gateway may discard the rest of a request once it starts to respond, which silently drops
         further watches on the same stream.
         """
-        stream = watch_ranges(self._gateway, (self._cache.spans[span],), (self._cache.seen[span],))
+        stream = watch_ranges(
+            self._gateway, (self._cache.ranges[position],), (self._cache.revisions[position],)
+        )
         async with aclosing(stream):
             async for event in stream:
-                await self._see(event, span)
+                await self._on_event(event, position)
         raise AssertionError("a watch always ends with an error")
 
-    async def _see(self, event: WatchResponse, span: int) -> None:
-        changed = self._cache.see(event.events)
-        for each in event.events[-1:]:
-            self._cache.reach(span, each.kv.mod_revision)
-        self._watched_to[span] = max(self._watched_to.get(span, ABSENT), event.header.revision)
-        self._know(event.header)
-        self._membership.seen(self._cache)
+    async def _on_event(self, event: WatchResponse, position: int) -> None:
+        changed = self._cache.apply_events(event.events)
+        for last in event.events[-1:]:
+            self._cache.advance(position, last.kv.mod_revision)
+        self._watch_revisions[position] = max(
+            self._watch_revisions.get(position, ABSENT), event.header.revision
+        )
+        self._update_header(event.header)
+        self._membership.check_keys(self._cache)
         if CacheSection.RECORDS in changed and self._has_record_without_member():
             # The watch of members may lag: read both at one revision.
             if not await self._read():
                 raise WatchClosedError("A watch missed a deletion.")
             changed = set(CacheSection)
-        self._notifier.changed(changed)
+        self._notifier.on_change(changed)
 
     def _has_record_without_member(self) -> bool:
-        boots = {each.boot for each in self._cache.members.members}
-        return any(each.boot not in boots for each in self._cache.records.records.values())
+        boots = {member.boot for member in self._cache.members.members}
+        return any(record.boot not in boots for record in self._cache.records.records.values())
 
     async def _confirm(self) -> Never:
         while True:
             await asyncio.sleep(self._timing.confirm_s * (0.9 + self._jitter() / 10))
-            if any(self._watched_to.get(span, ABSENT) < owed for span, owed in self._owed.items()):
+            if any(
+                self._watch_revisions.get(position, ABSENT) < revision
+                for position, revision in self._read_revisions.items()
+            ):
                 raise WatchClosedError("The watch is lagging behind reads.")
             if not await self._read():
                 raise WatchClosedError("A watch missed a deletion.")
-            self._notifier.confirmed()
+            self._notifier.confirm()
 
     async def _read(self) -> bool:
         """Apply an incremental read; return whether the cache is now complete."""
-        since, known = self._cache.seen, self._known
-        response = await self._gateway.ask(TXN, read_request(self._cache.spans, since), TxnResponse)
-        if _was_reset(known, response.header):
-            self._known = ResponseHeader()
-            self._cache.forget()
-            self._notifier.lost()
-            self._membership.lost()
+        since, previous = self._cache.revisions, self._latest_header
+        response = await self._gateway.request(
+            TXN, read_request(self._cache.ranges, since), TxnResponse
+        )
+        if _was_reset(previous, response.header):
+            self._latest_header = ResponseHeader()
+            self._cache.invalidate()
+            self._notifier.on_data_loss()
+            self._membership.on_data_loss()
             return False
-        self._know(response.header)
-        self._owed |= {
-            span: max(kv.mod_revision for kv in found.kvs)
-            for span, found in enumerate(response.found)
-            if found.kvs
+        self._update_header(response.header)
+        self._read_revisions |= {
+            position: max(kv.mod_revision for kv in result.kvs)
+            for position, result in enumerate(response.ranges)
+            if result.kvs
         }
         revision = response.header.revision
-        is_complete = self._cache.take(
-            RangeSnapshot(revision=revision, found=response.found, since=since)
+        is_complete = self._cache.apply_read(
+            RangeSnapshot(revision=revision, ranges=response.ranges, since=since)
         )
-        self._membership.seen(self._cache)
+        self._membership.check_keys(self._cache)
         return is_complete
 
-    def _know(self, header: ResponseHeader) -> None:
-        if header.revision > self._known.revision:
-            self._known = header
+    def _update_header(self, header: ResponseHeader) -> None:
+        if header.revision > self._latest_header.revision:
+            self._latest_header = header
 
-    async def _wait(self) -> None:
-        pace = self._timing
-        delay_s = backoff_delay(self._tries, pace.again_s_min, pace.again_s_max, jitter=self._rng)
-        self._tries += 1
+    async def _back_off(self) -> None:
+        timing = self._timing
+        delay_s = backoff_delay(
+            self._retries, timing.again_s_min, timing.again_s_max, jitter=self._rng
+        )
+        self._retries += 1
         await asyncio.sleep(delay_s)
 
     def _jitter(self) -> float:
         return self._rng.choice_index(_JITTER_STEPS) / _JITTER_STEPS
 
 
-def _was_reset(known: ResponseHeader, now: ResponseHeader) -> bool:
+def _was_reset(previous: ResponseHeader, current: ResponseHeader) -> bool:
     """Return whether the cluster ID changed or the revision went backwards."""
-    is_other = bool(known.cluster_id) and known.cluster_id != now.cluster_id
-    return is_other or now.revision < known.revision
+    is_new_cluster = bool(previous.cluster_id) and previous.cluster_id != current.cluster_id
+    return is_new_cluster or current.revision < previous.revision

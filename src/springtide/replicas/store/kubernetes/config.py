@@ -100,30 +100,30 @@ class KubernetesStoreConfig(msgspec.Struct, frozen=True, kw_only=True):
         return ObjectRef(resource=CONFIG_MAPS, namespace=self.namespace, name=name)
 
 
-def validate_config(access: KubernetesStoreConfig) -> KubernetesStoreConfig:
+def validate_config(config: KubernetesStoreConfig) -> KubernetesStoreConfig:
     """Return the settings, or raise `KubeconfigError` for the first invalid field."""
     for field in _REQUIRED + _NAMED:
-        name = getattr(access, field)
+        name = getattr(config, field)
         if not name and field in _REQUIRED:
             raise _config_error(field, "a name is required.")
         if name and not is_subdomain(name):
             raise _config_error(
                 field, f'"{name}" is not a valid object name; use a DNS subdomain name.'
             )
-    if access.names.status == access.names.records:
+    if config.names.status == config.names.records:
         raise _config_error(
             "records_name", "the status ConfigMap has the same name; choose another."
         )
-    if access.names.values in (access.names.status, access.names.records):
+    if config.names.values in (config.names.status, config.names.records):
         raise _config_error("values_name", "another ConfigMap has the same name; choose another.")
-    if not 0 <= access.port <= PORT_MAX:
-        raise _config_error("port", f"{access.port} is not a valid port; use 0 to {PORT_MAX}.")
-    if (access.ordinals_start or 0) < 0:
+    if not 0 <= config.port <= PORT_MAX:
+        raise _config_error("port", f"{config.port} is not a valid port; use 0 to {PORT_MAX}.")
+    if (config.ordinals_start or 0) < 0:
         raise _config_error(
             "ordinals_start", "must not be negative; use the StatefulSet's spec.ordinals.start."
         )
-    _check_selector(access.selector)
-    return access
+    _check_selector(config.selector)
+    return config
 
 
 def _check_selector(text: str) -> None:
@@ -135,12 +135,12 @@ def _check_selector(text: str) -> None:
         raise _config_error(
             "selector", "an empty selector matches every pod; use the workload's pod labels."
         )
-    if any(each.key in (TARGET_LABEL, READY_LABEL) for each in requirements):
+    if any(requirement.key in (TARGET_LABEL, READY_LABEL) for requirement in requirements):
         raise _config_error(
             "selector",
             "the Target and Ready labels change at run time; remove them from the selector.",
         )
 
 
-def _config_error(field: str, why: str) -> KubeconfigError:
-    return KubeconfigError(f"{field}: {why}")
+def _config_error(field: str, reason: str) -> KubeconfigError:
+    return KubeconfigError(f"{field}: {reason}")

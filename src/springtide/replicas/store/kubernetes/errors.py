@@ -23,9 +23,9 @@ def translate_errors() -> Iterator[None]:
         raise to_store_error(error) from error
 
 
-def to_store_error(fault: cluster.ClusterError | DocumentError) -> StoreFault:
-    message = str(fault)
-    match fault:
+def to_store_error(error: cluster.ClusterError | DocumentError) -> StoreFault:
+    message = str(error)
+    match error:
         case cluster.ConflictError():
             return StoreConflictError(FenceReason.CHANGED, message)
         case (

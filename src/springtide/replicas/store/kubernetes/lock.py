@@ -37,10 +37,10 @@ class _HeldLease(msgspec.Struct, frozen=True, kw_only=True):
         return token_of(self.lease)
 
     @property
-    def ends_s(self) -> float:
+    def expires_s(self) -> float:
         return self.renewed_s + self.ttl_s
 
-    def is_still(self, lease: Lease | None) -> bool:
+    def matches(self, lease: Lease | None) -> bool:
         """Return whether the Lease still has this holder and token."""
         if lease is None:
             return False
@@ -54,114 +54,116 @@ class FencedLeaseLock:
         lease: Lease,
         *,
         fence: StatusMap,
-        sighting: ObservedLease,
-        pace: KubernetesStoreTiming,
+        observed: ObservedLease,
+        timing: KubernetesStoreTiming,
     ) -> None:
         self._cluster = cluster
         self._empty = lease
         self._fence = fence
-        self._observed = sighting
-        self._timing = pace
+        self._observed = observed
+        self._timing = timing
         self._token_max = 0
-        self._holding: _HeldLease | None = None
+        self._held: _HeldLease | None = None
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
-        found = await self.read()
+        current = await self.read()
         if not self._observed.is_free(self._timing.now_s()):
             return None
-        token = 1 + max(token_of(found), await self._fence.token(), self._token_max)
-        sent_s, now = self._timing.now_s(), self._timing.written_now()
-        wanted = replace(
-            found or self._empty,
+        token = 1 + max(token_of(current), await self._fence.token(), self._token_max)
+        sent_s, now = self._timing.now_s(), self._timing.lease_timestamp()
+        desired = replace(
+            current or self._empty,
             holder=holder,
             duration_s=math.ceil(ttl_ms / 1000),
             acquired=now,
             renewed=now,
             transitions=token,
         )
-        lease = await self._taken(wanted, sent_s)
+        lease = await self._try_write(desired, sent_s)
         if lease is None:
             return None
         self._token_max = token
         if not await self._fence.claim(token):
             # Another leader came and went since the fence was read.
-            await self._free(lease)
+            await self._release_lease(lease)
             return None
-        self._holding = _HeldLease(lease=lease, ttl_s=ttl_ms / 1000, renewed_s=sent_s)
+        self._held = _HeldLease(lease=lease, ttl_s=ttl_ms / 1000, renewed_s=sent_s)
         return LockGrant(token)
 
     async def renew(self, token: int) -> None:
-        holding = self._held(token)
+        held = self._require_held(token)
         for _ in range(TRIES_MAX):
             sent_s = self._timing.now_s()
             try:
                 lease = await self._cluster.replace_lease(
-                    replace(holding.lease, renewed=self._timing.written_now())
+                    replace(held.lease, renewed=self._timing.lease_timestamp())
                 )
             except (cluster_errors.ConflictError, NotFoundError):
-                holding = replace(holding, lease=await self._still(holding))
+                held = replace(held, lease=await self._reread(held))
                 continue
-            self._observed.see(lease, sent_s)
-            self._holding = replace(holding, lease=lease, renewed_s=sent_s)
+            self._observed.observe(lease, sent_s)
+            self._held = replace(held, lease=lease, renewed_s=sent_s)
             return
-        raise self._deposed()
+        raise self._lock_lost_error()
 
     async def release(self, token: int) -> None:
-        holding, self._holding = self._holding, None
-        if holding is None or holding.token != token:
+        held, self._held = self._held, None
+        if held is None or held.token != token:
             return
-        found = await self.read()
-        if found is not None and holding.is_still(found):
-            await self._free(found)
+        lease = await self.read()
+        if lease is not None and held.matches(lease):
+            await self._release_lease(lease)
 
     async def check(self, token: int) -> None:
         """Raise StoreConflictError unless `token` is current; ABSENT matches a free lock."""
-        holding = self._holding if self._holding and self._holding.token == token else None
-        if holding is not None:
-            self._held(token)
-        found = await self.read()
+        held = self._held if self._held and self._held.token == token else None
+        if held is not None:
+            self._require_held(token)
+        lease = await self.read()
         is_free = self._observed.is_free(self._timing.now_s())
-        now = ABSENT if is_free else token_of(found)
-        if now != token or (holding is not None and not holding.is_still(found)):
-            raise self._deposed()
+        current_token = ABSENT if is_free else token_of(lease)
+        if current_token != token or (held is not None and not held.matches(lease)):
+            raise self._lock_lost_error()
 
-    def _held(self, token: int) -> _HeldLease:
-        holding = self._holding
-        if holding is None or holding.token != token or self._timing.now_s() >= holding.ends_s:
-            raise self._deposed()
-        return holding
+    def _require_held(self, token: int) -> _HeldLease:
+        held = self._held
+        if held is None or held.token != token or self._timing.now_s() >= held.expires_s:
+            raise self._lock_lost_error()
+        return held
 
-    async def _still(self, holding: _HeldLease) -> Lease:
+    async def _reread(self, held: _HeldLease) -> Lease:
         """Reread the Lease, or raise if it was lost."""
-        found = await self.read()
-        if found is None or not holding.is_still(found):
-            self._holding = None
-            raise self._deposed()
-        return found
+        lease = await self.read()
+        if lease is None or not held.matches(lease):
+            self._held = None
+            raise self._lock_lost_error()
+        return lease
 
     async def read(self) -> Lease | None:
         """Read the Lease and update the observed copy."""
         try:
-            found = await self._cluster.read_lease(self._empty.namespace, self._empty.name)
+            lease = await self._cluster.read_lease(self._empty.namespace, self._empty.name)
         except NotFoundError:
-            found = None
-        self._observed.see(found, self._timing.now_s())
-        return found
+            lease = None
+        self._observed.observe(lease, self._timing.now_s())
+        return lease
 
-    async def _taken(self, lease: Lease, sent_s: float) -> Lease | None:
+    async def _try_write(self, lease: Lease, sent_s: float) -> Lease | None:
         """Write the Lease; return None on conflict."""
         write = self._cluster.replace_lease if lease.version else self._cluster.create_lease
         try:
-            taken = await write(lease)
+            written = await write(lease)
         except (cluster_errors.ConflictError, NotFoundError):
             return None
-        self._observed.see(taken, sent_s)
-        return taken
+        self._observed.observe(written, sent_s)
+        return written
 
-    async def _free(self, lease: Lease) -> None:
-        freed = replace(lease, holder="", duration_s=RELEASED_S, renewed=self._timing.written_now())
-        await self._taken(freed, self._timing.now_s())
+    async def _release_lease(self, lease: Lease) -> None:
+        released = replace(
+            lease, holder="", duration_s=RELEASED_S, renewed=self._timing.lease_timestamp()
+        )
+        await self._try_write(released, self._timing.now_s())
 
-    def _deposed(self) -> StoreConflictError:
+    def _lock_lost_error(self) -> StoreConflictError:
         message = "The lock expired; another member may hold it."
         return StoreConflictError(FenceReason.DEPOSED, message)

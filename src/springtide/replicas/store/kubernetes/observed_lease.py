@@ -15,28 +15,28 @@ FIRST_TOKEN = 1
 class ObservedLease:
     def __init__(self) -> None:
         self.lease: Lease | None = None
-        self._seen_s = 0.0
+        self._observed_s = 0.0
 
-    def see(self, lease: Lease | None, now_s: float) -> None:
+    def observe(self, lease: Lease | None, now_s: float) -> None:
         """Record an API response."""
         if lease != self.lease:
-            self.lease, self._seen_s = lease, now_s
+            self.lease, self._observed_s = lease, now_s
 
-    def hear(self, lease: Lease | None, now_s: float) -> None:
+    def on_event(self, lease: Lease | None, now_s: float) -> None:
         """Record a watch event, unless it is older than the last response."""
-        known = self.lease
-        if lease is None or known is None or not is_older(lease.version, known.version):
-            self.see(lease, now_s)
+        cached = self.lease
+        if lease is None or cached is None or not is_older(lease.version, cached.version):
+            self.observe(lease, now_s)
 
     @property
-    def ends_s(self) -> float | None:
+    def expires_s(self) -> float | None:
         """The expiry time, or None if there is no holder."""
         if self.lease is None or not self.lease.holder:
             return None
-        return self._seen_s + self.lease.duration_s
+        return self._observed_s + self.lease.duration_s
 
     def is_free(self, now_s: float) -> bool:
-        return self.ends_s is None or now_s >= self.ends_s
+        return self.expires_s is None or now_s >= self.expires_s
 
     def read(self, now_s: float) -> LockRead:
         if self.lease is None or self.is_free(now_s):

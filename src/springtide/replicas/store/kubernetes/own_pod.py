@@ -19,23 +19,23 @@ TRIES_MAX: Final = 3
 """Attempts on write conflicts."""
 
 
-def pod_kind(access: KubernetesStoreConfig) -> TypedResource[ReplicaPod]:
-    return TypedResource(PODS, partial(decode_replica_pod, container=access.container))
+def pod_kind(config: KubernetesStoreConfig) -> TypedResource[ReplicaPod]:
+    return TypedResource(PODS, partial(decode_replica_pod, container=config.container))
 
 
 class OwnPod:
-    """Patches the pod only when it differs; `due` is set when a patch may be needed."""
+    """Patches the pod only when it differs; `needs_patch` is set when it may differ."""
 
-    def __init__(self, cluster: Cluster, access: KubernetesStoreConfig) -> None:
-        self.due = asyncio.Event()
+    def __init__(self, cluster: Cluster, config: KubernetesStoreConfig) -> None:
+        self.needs_patch = asyncio.Event()
         self._cluster = cluster
-        self._kind = pod_kind(access)
-        self._target = access.own_pod
-        self._turn = asyncio.Lock()
+        self._kind = pod_kind(config)
+        self._target = config.own_pod
+        self._lock = asyncio.Lock()
         self._member: Member | None = None
         self._is_registered = False
 
-    async def sit(self, member: Member) -> None:
+    async def join(self, member: Member) -> None:
         """Publish the member and keep it published."""
         assert member.name == self._target.name, "a member must be named after its pod"
         if self._member is None or self._member.boot != member.boot:
@@ -44,12 +44,12 @@ class OwnPod:
         try:
             await self.publish()
         except BaseException:
-            self.due.set()
+            self.needs_patch.set()
             raise
 
     async def leave(self) -> None:
         """Mark the member as having left, unless another boot has taken over."""
-        async with self._turn:
+        async with self._lock:
             member, self._member = self._member, None
             if member is None:
                 return
@@ -59,19 +59,19 @@ class OwnPod:
 
     async def publish(self) -> None:
         """Write pending changes, unless a later boot has taken over."""
-        async with self._turn:
+        async with self._lock:
             if self._member is not None:
                 await self._write(self._member, has_left=False, is_first=not self._is_registered)
                 self._is_registered = True
 
-    def see(self, pod: ReplicaPod) -> None:
-        """Set `due` if a watch event shows that this pod has drifted."""
+    def on_pod(self, pod: ReplicaPod) -> None:
+        """Set `needs_patch` if a watch event shows that this pod has drifted."""
         if self._member is not None and pod.name == self._target.name:
-            is_ours = self._target.uid in ("", pod.uid)
-            if is_ours and not _is_from_other_boot(pod, self._member):
+            is_own_pod = self._target.uid in ("", pod.uid)
+            if is_own_pod and not _is_from_other_boot(pod, self._member):
                 labels, annotations = metadata_changes(pod, self._member)
                 if labels or annotations:
-                    self.due.set()
+                    self.needs_patch.set()
 
     async def read(self) -> ReplicaPod:
         """Read the pod, or raise StoreDeniedError if it was recreated under the same name."""
@@ -109,5 +109,5 @@ class OwnPod:
 
 
 def _is_from_other_boot(pod: ReplicaPod, member: Member) -> bool:
-    written = pod.written
-    return written is not None and written.boot != member.boot
+    annotation = pod.member_annotation
+    return annotation is not None and annotation.boot != member.boot

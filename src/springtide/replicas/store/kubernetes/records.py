@@ -24,7 +24,7 @@ class RecordsMap(StoreConfigMap):
     async def put(self, index: int, record: ProtectionRecord) -> None:
         """Write a record unconditionally."""
         for _ in range(TRIES_MAX):
-            if await self._patched(index, record) or await self._created(index, record):
+            if await self._try_patch(index, record) or await self._try_create(index, record):
                 return
         raise _conflict_error(index)
 
@@ -45,7 +45,7 @@ class RecordsMap(StoreConfigMap):
             return
         raise _conflict_error(index)
 
-    async def _patched(self, index: int, record: ProtectionRecord) -> bool:
+    async def _try_patch(self, index: int, record: ProtectionRecord) -> bool:
         try:
             await self._cluster.patch_data(self._target, record_data(index, record))
         except (cluster_errors.ConflictError, NotFoundError):
@@ -53,11 +53,11 @@ class RecordsMap(StoreConfigMap):
             return False
         return True
 
-    async def _created(self, index: int, record: ProtectionRecord) -> bool:
+    async def _try_create(self, index: int, record: ProtectionRecord) -> bool:
         data = {key: text for key, text in record_data(index, record).items() if text is not None}
-        made = ConfigMap(namespace=self._target.namespace, name=self._target.name, data=data)
+        config = ConfigMap(namespace=self._target.namespace, name=self._target.name, data=data)
         try:
-            await self._cluster.create_config_map(made)
+            await self._cluster.create_config_map(config)
         except AlreadyExistsError:
             return False
         return True

@@ -33,48 +33,48 @@ class StatusMap(StoreConfigMap):
     async def claim(self, token: int) -> bool:
         """Fence off lower tokens; return False if an equal or higher one is stored."""
         for _ in range(TRIES_MAX):
-            config = await self._present()
+            config = await self._read_or_create()
             if read_status_map(config).token >= token:
                 return False
-            if await self._written(config, token_data(token)):
+            if await self._try_patch(config, token_data(token)):
                 return True
         raise _conflict_error()
 
-    async def put(self, offer: StatusWrite, check: TokenCheck) -> int:
+    async def put(self, write: StatusWrite, check: TokenCheck) -> int:
         """Write the status and return its revision, or raise StoreConflictError.
 
         The lock is checked after the status is read, so a later takeover fails this write.
         """
         for _ in range(TRIES_MAX):
-            config = await self._present(token=offer.token)
-            await check(offer.token)
+            config = await self._read_or_create(token=write.token)
+            await check(write.token)
             current = read_status_map(config)
-            token = current.token if offer.token != ABSENT else ABSENT
+            token = current.token if write.token != ABSENT else ABSENT
             stored = StoredStatus(token=token, revision=current.revision, status=current.status)
-            reason = check_fence(stored, offer)
+            reason = check_fence(stored, write)
             if reason is not None:
                 raise StoreConflictError(reason, f"The status was not written ({reason}).")
-            data, revision = status_data(offer.status, over=config)
-            if await self._written(config, data):
+            data, revision = status_data(write.status, over=config)
+            if await self._try_patch(config, data):
                 return revision
         raise _conflict_error()
 
-    async def _present(self, *, token: int = 0) -> ConfigMap:
+    async def _read_or_create(self, *, token: int = 0) -> ConfigMap:
         """Read the ConfigMap, creating it if necessary."""
         for _ in range(TRIES_MAX):
-            found = await self.read()
-            if found is not None:
-                return found
+            existing = await self.read()
+            if existing is not None:
+                return existing
             data = {key: text for key, text in token_data(token).items() if text is not None}
             target = self._target
-            made = ConfigMap(namespace=target.namespace, name=target.name, data=data)
+            config = ConfigMap(namespace=target.namespace, name=target.name, data=data)
             try:
-                return await self._cluster.create_config_map(made)
+                return await self._cluster.create_config_map(config)
             except AlreadyExistsError:
                 continue
         raise _conflict_error()
 
-    async def _written(self, config: ConfigMap, data: dict[str, str | None]) -> bool:
+    async def _try_patch(self, config: ConfigMap, data: dict[str, str | None]) -> bool:
         """Patch this resourceVersion; return False on conflict."""
         target = replace(self._target, uid=config.uid, version=config.version)
         try:
@@ -86,8 +86,8 @@ class StatusMap(StoreConfigMap):
 
 def status_read(config: ConfigMap | None) -> StatusRead | StatusDamaged:
     current = read_status_map(config)
-    if current.why:
-        return StatusDamaged(why=current.why, revision=current.revision)
+    if current.error:
+        return StatusDamaged(why=current.error, revision=current.revision)
     return StatusRead(status=current.status, revision=current.revision)
 
 

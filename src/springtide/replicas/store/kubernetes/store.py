@@ -30,7 +30,7 @@ from springtide.replicas.store.watched_folders import WatchedFolders
 from springtide.replicas.wire.pods import COST, PodIndexing, unannotated_member
 from springtide.wire.k8s.scales import decode_ordinals_start
 
-_STARTS = TypedResource(STATEFUL_SETS, decode_ordinals_start)
+_ORDINALS_START = TypedResource(STATEFUL_SETS, decode_ordinals_start)
 
 
 class KubernetesStore:
@@ -49,18 +49,18 @@ class KubernetesStore:
             cluster,
             Lease(namespace=access.namespace, name=access.names.lock),
             fence=status,
-            sighting=self._observed,
-            pace=pace,
+            observed=self._observed,
+            timing=pace,
         )
         records = RecordsMap(cluster, access.records)
         self._watched = WatchedFolders()
-        self._shared = StoreObjects(
-            seat=OwnPod(cluster, access),
+        self._objects = StoreObjects(
+            own_pod=OwnPod(cluster, access),
             status=status,
             records=records,
             lock=lock,
             values=ValuesMap(cluster, access.values),
-            looking=self._watched,
+            watched=self._watched,
         )
 
     async def follow(self, deliver: StoreEventHandler) -> Never:
@@ -68,58 +68,58 @@ class KubernetesStore:
         watcher = KubernetesWatcher(
             self._cluster,
             self._config,
-            shared=self._shared,
-            hearing=cache,
-            telling=KubernetesNotifier(deliver, cache, looking=self._watched),
-            pace=self._timing,
+            objects=self._objects,
+            cache=cache,
+            notifier=KubernetesNotifier(deliver, cache, watched=self._watched),
+            timing=self._timing,
         )
         await watcher.run()
 
     async def join(self, member: Member) -> None:
         with translate_errors():
-            await self._shared.seat.sit(member)
+            await self._objects.own_pod.join(member)
 
     async def leave(self) -> None:
         with translate_errors():
-            await self._shared.seat.leave()
+            await self._objects.own_pod.leave()
 
     async def acquire(self, holder: str, *, ttl_ms: int) -> LockGrant | None:
         with translate_errors():
-            return await self._shared.lock.acquire(holder, ttl_ms=ttl_ms)
+            return await self._objects.lock.acquire(holder, ttl_ms=ttl_ms)
 
     async def renew(self, token: int) -> None:
         with translate_errors():
-            await self._shared.lock.renew(token)
+            await self._objects.lock.renew(token)
 
     async def release(self, token: int) -> None:
         with translate_errors():
-            await self._shared.lock.release(token)
+            await self._objects.lock.release(token)
 
     async def put_status(self, offer: StatusWrite) -> int:
         with translate_errors():
-            return await self._shared.status.put(offer, self._shared.lock.check)
+            return await self._objects.status.put(offer, self._objects.lock.check)
 
     async def read_status(self) -> StatusRead | StatusDamaged:
         with translate_errors():
-            return status_read(await self._shared.status.read())
+            return status_read(await self._objects.status.read())
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
         with translate_errors():
-            await self._shared.records.put(index, record)
+            await self._objects.records.put(index, record)
 
     async def delete_record(self, index: int, boot: str) -> None:
         with translate_errors():
-            await self._shared.records.delete(index, boot)
+            await self._objects.records.delete(index, boot)
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
         """Watch these folders, which must all belong to this workload."""
-        for each in folders:
-            check_owned(each)
-        self._watched.at(folders)
+        for folder in folders:
+            check_owned(folder)
+        self._watched.replace(folders)
 
     async def put_value(self, key: ValueKey, text: str) -> int:
         with translate_errors():
-            return await self._shared.values.put(key, text)
+            return await self._objects.values.put(key, text)
 
     async def claim_index(self, index: int) -> bool:
         raise StoreDeniedError(
@@ -145,17 +145,17 @@ class KubernetesStore:
 
     async def ordinals_start(self) -> int:
         """Return the first ordinal; raise StoreDeniedError if it is unset and unreadable."""
-        access = self._config
-        if access.ordinals_start is not None or not access.has_ordinals:
-            return access.ordinals_start or 0
+        config = self._config
+        if config.ordinals_start is not None or not config.has_ordinals:
+            return config.ordinals_start or 0
         with translate_errors():
             try:
                 return await self._cluster.read(
-                    _STARTS, access.workload, namespace=access.namespace
+                    _ORDINALS_START, config.workload, namespace=config.namespace
                 )
             except (cluster_errors.ForbiddenError, cluster_errors.NotFoundError) as error:
                 raise StoreDeniedError(
-                    f"Cannot read the start ordinal of {access.workload}: {error} Grant get on "
+                    f"Cannot read the start ordinal of {config.workload}: {error} Grant get on "
                     "this StatefulSet, or set ordinals_start."
                 ) from error
 
@@ -165,16 +165,16 @@ class KubernetesStore:
         `boot` must be unique, because the kubelet reports restarts with a delay.
         """
         with translate_errors():
-            own = await self._shared.seat.read()
-        return replace(unannotated_member(own, await self._indexing()), boot=boot)
+            pod = await self._objects.own_pod.read()
+        return replace(unannotated_member(pod, await self._indexing()), boot=boot)
 
     async def _indexing(self) -> PodIndexing:
-        access = self._config
+        config = self._config
         return PodIndexing(
-            target=access.workload,
+            target=config.workload,
             ordinals_start=await self.ordinals_start(),
-            has_ordinal_names=access.has_ordinals,
-            port=access.port,
+            has_ordinal_names=config.has_ordinals,
+            port=config.port,
         )
 
     async def _wait_for_indexing(self, deliver: StoreEventHandler) -> PodIndexing:
@@ -187,4 +187,4 @@ class KubernetesStore:
                 if not is_reported:
                     is_reported = True
                     deliver(StoreUnavailable(str(error)))
-            await self._timing.before_again()
+            await self._timing.sleep_before_retry()

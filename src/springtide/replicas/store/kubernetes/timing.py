@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, Rng, WallClock
 from springtide.replicas.store.port import CONFIRM_S
 
@@ -15,8 +16,14 @@ RETRY_S: Final = 1.0
 _JITTER_STEPS: Final = 1 << 16
 
 
+@deprecated_aliases(
+    confirm_again_s="confirm_delay_s",
+    answer_s_max="request_timeout_s",
+    written_now="lease_timestamp",
+    before_again="sleep_before_retry",
+)
 class KubernetesStoreTiming(msgspec.Struct, frozen=True, kw_only=True):
-    """Expiry uses the monotonic `clock`; `calendar` only supplies Lease timestamps.
+    """Expiry uses the monotonic `clock`; the wall clock only supplies Lease timestamps.
 
     Cached state is confirmed at least every `confirm_s`.
     """
@@ -28,23 +35,22 @@ class KubernetesStoreTiming(msgspec.Struct, frozen=True, kw_only=True):
     confirm_s: float = CONFIRM_S
 
     @property
-    def confirm_again_s(self) -> float:
+    def confirm_delay_s(self) -> float:
         """The delay between confirmation reads."""
-        return self.confirm_s - self.answer_s_max
+        return self.confirm_s - self.request_timeout_s
 
     @property
-    def answer_s_max(self) -> float:
+    def request_timeout_s(self) -> float:
         """The timeout of background requests."""
         return self.confirm_s / 4
 
     def now_s(self) -> float:
         return self.clock.monotonic_s()
 
-    def written_now(self) -> str:
+    def lease_timestamp(self) -> str:
         """Return the current time as a Lease timestamp."""
         now = datetime.fromtimestamp(self.calendar.unix_s(), UTC)
         return now.strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
-    async def before_again(self) -> None:
-        """Sleep before a retry."""
+    async def sleep_before_retry(self) -> None:
         await self.pause(RETRY_S * (1 + self.rng.choice_index(_JITTER_STEPS) / _JITTER_STEPS))

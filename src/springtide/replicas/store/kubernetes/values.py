@@ -33,21 +33,23 @@ class ValuesMap(StoreConfigMap):
     async def put(self, key: ValueKey, text: str) -> int:
         """Write a value, or delete it if `text` is empty; return the revision."""
         check_owned(key.folder)
-        why = key_problem(key) or size_problem(key, text)
-        if why:
-            raise StoreLimitError(why)
+        problem = key_problem(key) or size_problem(key, text)
+        if problem:
+            raise StoreLimitError(problem)
         for _ in range(TRIES_MAX):
             config = await self.read()
             _check_capacity(config, key, text)
-            made = await (
-                self._created(key, text) if config is None else self._over(config, key, text)
+            written = await (
+                self._try_create(key, text)
+                if config is None
+                else self._try_patch(config, key, text)
             )
-            if made is not None:
-                return version_number(made)
+            if written is not None:
+                return version_number(written)
         message = f'Writing the value "{key.subkey}" conflicted {TRIES_MAX} times in a row.'
         raise StoreConflictError(FenceReason.CHANGED, message)
 
-    async def _over(self, config: ConfigMap, key: ValueKey, text: str) -> ConfigMap | None:
+    async def _try_patch(self, config: ConfigMap, key: ValueKey, text: str) -> ConfigMap | None:
         """Patch this resourceVersion; return None on conflict."""
         if config.data.get(value_name(key), "") == text:
             return config
@@ -57,11 +59,11 @@ class ValuesMap(StoreConfigMap):
         except (cluster_errors.ConflictError, NotFoundError):
             return None
 
-    async def _created(self, key: ValueKey, text: str) -> ConfigMap | None:
-        data = {name: each for name, each in value_data(key, text).items() if each is not None}
-        made = ConfigMap(namespace=self._target.namespace, name=self._target.name, data=data)
+    async def _try_create(self, key: ValueKey, text: str) -> ConfigMap | None:
+        data = {name: value for name, value in value_data(key, text).items() if value is not None}
+        config = ConfigMap(namespace=self._target.namespace, name=self._target.name, data=data)
         try:
-            return await self._cluster.create_config_map(made)
+            return await self._cluster.create_config_map(config)
         except AlreadyExistsError:
             return None
 
@@ -78,11 +80,13 @@ def check_owned(folder: ValueFolder) -> None:
 def _check_capacity(config: ConfigMap | None, key: ValueKey, text: str) -> None:
     if config is None or not text:
         return
-    own = value_name(key)
-    if own not in config.data and len(read_values(config, key.folder)) >= VALUES_MAX:
+    own_name = value_name(key)
+    if own_name not in config.data and len(read_values(config, key.folder)) >= VALUES_MAX:
         raise StoreLimitError(folder_full_message(key))
-    others = sum(len(f"{name}{each}".encode()) for name, each in config.data.items() if name != own)
-    if others + len(f"{own}{text}".encode()) > MAP_BYTES_MAX:
+    other_bytes = sum(
+        len(f"{name}{value}".encode()) for name, value in config.data.items() if name != own_name
+    )
+    if other_bytes + len(f"{own_name}{text}".encode()) > MAP_BYTES_MAX:
         raise StoreLimitError(
             f"The ConfigMap {config.name} would exceed {MAP_BYTES_MAX} bytes; delete or shorten "
             "values."

@@ -41,18 +41,18 @@ class CachedConfigMap:
         self.config: ConfigMap | None = None
         self.changes = 0
 
-    def hear(self, change: InformerEvent[ConfigMap]) -> None:
+    def on_event(self, event: InformerEvent[ConfigMap]) -> None:
         """Apply a watch event unless the cache is newer."""
-        known = self.config
-        match change:
-            case Added(record=config) | Updated(record=config) if not _is_stale(config, known):
+        cached = self.config
+        match event:
+            case Added(record=config) | Updated(record=config) if not _is_stale(config, cached):
                 self.config, self.changes = config, self.changes + 1
-            case Deleted(uid=uid) if known is None or known.uid == uid:
+            case Deleted(uid=uid) if cached is None or cached.uid == uid:
                 self.config, self.changes = None, self.changes + 1
             case _:
                 pass
 
-    def read(self, config: ConfigMap | None, *, changes_before: int) -> None:
+    def apply_read(self, config: ConfigMap | None, *, changes_before: int) -> None:
         """Apply a read unless a newer watch event arrived while it was in flight."""
         is_overtaken = self.changes != changes_before
         if not (is_overtaken and (config is None or _is_stale(config, self.config))):
@@ -60,47 +60,47 @@ class CachedConfigMap:
 
 
 class KubernetesWatchCache:
-    def __init__(self, sighting: ObservedLease, numbering: PodIndexing) -> None:
+    def __init__(self, lease: ObservedLease, indexing: PodIndexing) -> None:
         self.status = CachedConfigMap()
         self.records = CachedConfigMap()
         self.values = CachedConfigMap()
-        self.sighting = sighting
+        self.lock = lease
         self.pod_changes = 0
         self._members: dict[str, Member] = {}
-        self._indexing = numbering
-        self._wanted = set(WatchedResource) - {WatchedResource.VALUES}
+        self._indexing = indexing
+        self._required = set(WatchedResource) - {WatchedResource.VALUES}
         self._synced: set[WatchedResource] = set()
-        self._silent: set[WatchedResource] = set()
+        self._interrupted: set[WatchedResource] = set()
 
     @property
-    def is_whole(self) -> bool:
+    def is_valid(self) -> bool:
         """Whether all required watches have synced and are connected."""
-        return self._wanted <= self._synced and not self._silent
+        return self._required <= self._synced and not self._interrupted
 
-    def want_values(self) -> None:
+    def require_values(self) -> None:
         """Require the values watch from now on."""
-        self._wanted.add(WatchedResource.VALUES)
+        self._required.add(WatchedResource.VALUES)
 
     @property
     def has_values(self) -> bool:
         return WatchedResource.VALUES in self._synced
 
-    def note(self, stream: WatchedResource, change: InformerEvent[T]) -> bool:
+    def track(self, resource: WatchedResource, event: InformerEvent[T]) -> bool:
         """Track a watch's state; return whether the cache has just become valid."""
-        was_valid = self.is_whole
-        match change:
+        was_valid = self.is_valid
+        match event:
             case Synced():
-                self._synced.add(stream)
+                self._synced.add(resource)
             case Interrupted():
-                self._silent.add(stream)
+                self._interrupted.add(resource)
             case Resumed():
-                self._silent.discard(stream)
+                self._interrupted.discard(resource)
             case _:
                 pass
-        return self.is_whole and not was_valid
+        return self.is_valid and not was_valid
 
-    def hear_pod(self, change: InformerEvent[ReplicaPod]) -> None:
-        match change:
+    def on_pod(self, event: InformerEvent[ReplicaPod]) -> None:
+        match event:
             case Added(key=key, record=pod) | Updated(key=key, record=pod):
                 self._put(key, member_of(pod, self._indexing))
             case Deleted(key=key):
@@ -108,17 +108,17 @@ class KubernetesWatchCache:
             case _:
                 pass
 
-    def hear_lock(self, change: InformerEvent[Lease], now_s: float) -> None:
-        match change:
+    def on_lease(self, event: InformerEvent[Lease], now_s: float) -> None:
+        match event:
             case Added(record=lease) | Updated(record=lease):
-                self.sighting.hear(lease, now_s)
+                self.lock.on_event(lease, now_s)
             case Deleted():
-                self.sighting.hear(None, now_s)
+                self.lock.on_event(None, now_s)
             case _:
                 pass
 
     def members(self) -> MembersRead:
-        members = sorted(self._members.values(), key=lambda each: (each.id, each.name))
+        members = sorted(self._members.values(), key=lambda member: (member.id, member.name))
         return MembersRead(tuple(members))
 
     def _put(self, key: str, member: Member | None) -> None:
@@ -132,9 +132,9 @@ class KubernetesWatchCache:
 
     def values_read(self, folders: Iterable[ValueFolder]) -> ValuesRead:
         config = self.values.config
-        return ValuesRead({each: limit_values(read_values(config, each)) for each in folders})
+        return ValuesRead({folder: limit_values(read_values(config, folder)) for folder in folders})
 
 
-def _is_stale(config: ConfigMap, known: ConfigMap | None) -> bool:
-    is_same = known is not None and known.uid == config.uid
-    return known is not None and is_same and is_older(config.version, known.version)
+def _is_stale(config: ConfigMap, cached: ConfigMap | None) -> bool:
+    is_same = cached is not None and cached.uid == config.uid
+    return cached is not None and is_same and is_older(config.version, cached.version)

@@ -50,46 +50,46 @@ WAIT_S_MIN: Final = 0.001
 
 
 class StoreObjects(msgspec.Struct, frozen=True, kw_only=True):
-    seat: OwnPod
+    own_pod: OwnPod
     status: StatusMap
     records: RecordsMap
     lock: FencedLeaseLock
     values: ValuesMap
-    looking: WatchedFolders
+    watched: WatchedFolders
 
 
 class KubernetesWatcher:
     def __init__(
         self,
         cluster: Cluster,
-        access: KubernetesStoreConfig,
+        config: KubernetesStoreConfig,
         *,
-        shared: StoreObjects,
-        hearing: KubernetesWatchCache,
-        telling: KubernetesNotifier,
-        pace: KubernetesStoreTiming,
+        objects: StoreObjects,
+        cache: KubernetesWatchCache,
+        notifier: KubernetesNotifier,
+        timing: KubernetesStoreTiming,
     ) -> None:
         self._cluster = cluster
-        self._config = access
-        self._shared = shared
-        self._cache = hearing
-        self._notifier = telling
-        self._timing = pace
+        self._config = config
+        self._objects = objects
+        self._cache = cache
+        self._notifier = notifier
+        self._timing = timing
         self._changed = asyncio.Event()
         self._resync = asyncio.Event()
 
     async def run(self) -> Never:
-        access, cache = self._config, self._cache
-        status, records = access.named(access.status.name), access.named(access.records.name)
+        config, cache = self._config, self._cache
+        status, records = config.named(config.status.name), config.named(config.records.name)
         async with asyncio.TaskGroup() as group:
             for work in (
-                self._follow(WatchedResource.PODS, pod_kind(access), self._on_pod, access.pods),
-                self._follow(WatchedResource.STATUS, CONFIG_MAP, cache.status.hear, status),
-                self._follow(WatchedResource.RECORDS, CONFIG_MAP, cache.records.hear, records),
-                self._follow(
-                    WatchedResource.LOCK, LEASE, self._on_lease, access.named(access.names.lock)
+                self._watch(WatchedResource.PODS, pod_kind(config), self._on_pod, config.pods),
+                self._watch(WatchedResource.STATUS, CONFIG_MAP, cache.status.on_event, status),
+                self._watch(WatchedResource.RECORDS, CONFIG_MAP, cache.records.on_event, records),
+                self._watch(
+                    WatchedResource.LOCK, LEASE, self._on_lease, config.named(config.names.lock)
                 ),
-                self._follow_values(),
+                self._watch_values(),
                 self._watch_folders(),
                 self._notify(),
                 self._confirm(),
@@ -98,109 +98,109 @@ class KubernetesWatcher:
                 group.create_task(work)
         raise AssertionError("the watches never return")
 
-    async def _follow(
+    async def _watch(
         self,
-        stream: WatchedResource,
+        resource: WatchedResource,
         kind: TypedResource[T],
         handle: Callable[[InformerEvent[T]], None],
         scope: WatchScope,
     ) -> Never:
-        async def deliver(change: InformerEvent[T]) -> None:
-            handle(change)
-            if self._cache.note(stream, change):
+        async def deliver(event: InformerEvent[T]) -> None:
+            handle(event)
+            if self._cache.track(resource, event):
                 self._resync.set()
-            if isinstance(change, Interrupted):
-                self._notifier.away(str(change.fault))
+            if isinstance(event, Interrupted):
+                self._notifier.on_unavailable(str(event.fault))
             self._changed.set()
 
         await self._cluster.follow(kind, deliver, scope=scope)
 
-    async def _follow_values(self) -> Never:
+    async def _watch_values(self) -> Never:
         """Watch the values ConfigMap once any folder is requested."""
-        await self._shared.looking.until_other(frozenset())
+        await self._objects.watched.wait_for_change(frozenset())
         cache, scope = self._cache, self._config.named(self._config.values.name)
-        cache.want_values()
-        await self._follow(WatchedResource.VALUES, CONFIG_MAP, cache.values.hear, scope)
+        cache.require_values()
+        await self._watch(WatchedResource.VALUES, CONFIG_MAP, cache.values.on_event, scope)
 
     async def _watch_folders(self) -> Never:
-        watched, folders = self._shared.looking, self._shared.looking.folders
+        watched, folders = self._objects.watched, self._objects.watched.folders
         while True:
-            await watched.until_other(folders)
+            await watched.wait_for_change(folders)
             folders = watched.folders
             self._changed.set()
 
-    def _on_pod(self, change: InformerEvent[ReplicaPod]) -> None:
-        self._cache.hear_pod(change)
-        if isinstance(change, Added | Updated):
-            self._shared.seat.see(change.record)
+    def _on_pod(self, event: InformerEvent[ReplicaPod]) -> None:
+        self._cache.on_pod(event)
+        if isinstance(event, Added | Updated):
+            self._objects.own_pod.on_pod(event.record)
 
-    def _on_lease(self, change: InformerEvent[Lease]) -> None:
-        self._cache.hear_lock(change, self._timing.now_s())
+    def _on_lease(self, event: InformerEvent[Lease]) -> None:
+        self._cache.on_lease(event, self._timing.now_s())
 
     async def _notify(self) -> Never:
         while True:
-            again_s = self._notifier.tell(self._timing.now_s())
-            await self._wait(self._changed, again_s)
+            next_s = self._notifier.emit(self._timing.now_s())
+            await self._wait(self._changed, next_s)
 
     async def _confirm(self) -> Never:
         """Reread the status periodically, and everything after the watches recover."""
         timing, cache = self._timing, self._cache
         while True:
-            needs_resync = await self._wait(self._resync, timing.now_s() + timing.confirm_again_s)
+            needs_resync = await self._wait(self._resync, timing.now_s() + timing.confirm_delay_s)
             if needs_resync:
                 # Let resumed watches deliver missed events first.
                 await timing.pause(MEMBERS_S_MIN)
-            while cache.is_whole and not await self._is_confirmed(all_of_it=needs_resync):
+            while cache.is_valid and not await self._try_confirm(is_resync=needs_resync):
                 needs_resync = True
-                await timing.before_again()
+                await timing.sleep_before_retry()
 
-    async def _is_confirmed(self, *, all_of_it: bool) -> bool:
-        why = await self._attempt(self._read_all if all_of_it else self._read_status)
-        if why:
-            self._notifier.away(why)
+    async def _try_confirm(self, *, is_resync: bool) -> bool:
+        error = await self._attempt(self._read_all if is_resync else self._read_status)
+        if error:
+            self._notifier.on_unavailable(error)
         else:
             self._notifier.confirm(self._timing.now_s())
             self._changed.set()
-        return not why
+        return not error
 
     async def _read_status(self) -> None:
-        await _refresh(self._cache.status, self._shared.status.read)
+        await _refresh(self._cache.status, self._objects.status.read)
 
     async def _read_all(self) -> None:
         await self._read_status()
-        await _refresh(self._cache.records, self._shared.records.read)
+        await _refresh(self._cache.records, self._objects.records.read)
         if self._cache.has_values:
-            await _refresh(self._cache.values, self._shared.values.read)
-        await self._shared.lock.read()
+            await _refresh(self._cache.values, self._objects.values.read)
+        await self._objects.lock.read()
 
     async def _publish(self) -> Never:
         """Restore this pod's labels and annotation whenever they drift."""
-        own_pod = self._shared.seat
+        own_pod = self._objects.own_pod
         while True:
-            await own_pod.due.wait()
-            own_pod.due.clear()
+            await own_pod.needs_patch.wait()
+            own_pod.needs_patch.clear()
             if await self._attempt(own_pod.publish):
-                own_pod.due.set()
-            await self._timing.before_again()
+                own_pod.needs_patch.set()
+            await self._timing.sleep_before_retry()
 
     async def _attempt(self, work: Callable[[], Awaitable[None]]) -> str:
         """Run `work` with a timeout; return its error message, or an empty string."""
-        limit_s = self._timing.answer_s_max
+        timeout_s = self._timing.request_timeout_s
         try:
-            async with asyncio.timeout(limit_s):
+            async with asyncio.timeout(timeout_s):
                 with translate_errors():
                     await work()
         except StoreFault as error:
             return str(error)
         except TimeoutError:
-            return f"The API server timed out after {limit_s:g} s."
+            return f"The API server timed out after {timeout_s:g} s."
         return ""
 
     async def _wait(self, event: asyncio.Event, until_s: float | None) -> bool:
         """Wait for the event until the deadline; return whether it was set."""
-        left_s = None if until_s is None else max(WAIT_S_MIN, until_s - self._timing.now_s())
+        remaining_s = None if until_s is None else max(WAIT_S_MIN, until_s - self._timing.now_s())
         try:
-            async with asyncio.timeout(left_s):
+            async with asyncio.timeout(remaining_s):
                 await event.wait()
         except TimeoutError:
             return False
@@ -208,6 +208,8 @@ class KubernetesWatcher:
         return True
 
 
-async def _refresh(copy: CachedConfigMap, read: Callable[[], Awaitable[ConfigMap | None]]) -> None:
-    changes = copy.changes
-    copy.read(await read(), changes_before=changes)
+async def _refresh(
+    cached: CachedConfigMap, read: Callable[[], Awaitable[ConfigMap | None]]
+) -> None:
+    changes = cached.changes
+    cached.apply_read(await read(), changes_before=changes)

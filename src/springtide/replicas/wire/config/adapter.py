@@ -128,7 +128,7 @@ class AdapterDocument(Strict, frozen=True, kw_only=True):
 def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:
     """Decode and validate the document, or raise `InvalidDocumentError`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
+        raise origin.error(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, AdapterDocument, origin=origin)
     for name, text in (
         ("requestTimeout", document.request_timeout),
@@ -146,27 +146,27 @@ def read_adapter(value: object, *, origin: Origin) -> AdapterDocument:
 def seconds(text: str, path: FieldPath, *, origin: Origin) -> float:
     """Parse a non-negative duration, or raise `InvalidDocumentError`."""
     try:
-        found = parse_duration_ns(text) / SECOND_NS
+        duration_s = parse_duration_ns(text) / SECOND_NS
     except MalformedDurationError as error:
         reason = f'"{text}" is not a duration; use a value like 30s, 5m or 1h.'
-        raise origin.fault(path, reason) from error
-    if found < 0:
-        raise origin.fault(path, f'"{text}" is negative; use 0s or more.')
-    return found
+        raise origin.error(path, reason) from error
+    if duration_s < 0:
+        raise origin.error(path, f'"{text}" is negative; use 0s or more.')
+    return duration_s
 
 
 def check_tls(tls: TlsFilesEntry, origin: Origin) -> None:
     for name, text in (("certFile", tls.cert_file), ("keyFile", tls.key_file)):
         if not text:
             reason = "the API server requires TLS; set the path of the PEM file."
-            raise origin.fault(("tls", name), reason)
+            raise origin.error(("tls", name), reason)
 
 
 def check_prometheus(entry: PrometheusEntry, origin: Origin) -> None:
     check_server(entry, ("prometheus",), origin)
     if not 1 <= entry.queries <= QUERIES_MAX:
         reason = f"{entry.queries} is out of range; use 1 to {QUERIES_MAX}."
-        raise origin.fault(("prometheus", "queries"), reason)
+        raise origin.error(("prometheus", "queries"), reason)
 
 
 def check_server(entry: PrometheusEntry | UpstreamEntry, path: FieldPath, origin: Origin) -> None:
@@ -180,51 +180,51 @@ def check_headers(headers: Mapping[str, str], path: FieldPath, origin: Origin) -
     """Raise InvalidDocumentError for a header that cannot be sent, without quoting its value."""
     for name, value in headers.items():
         if not _HEADER_NAME.fullmatch(name):
-            raise origin.fault(path, "a header name is invalid; use letters, digits and hyphens.")
+            raise origin.error(path, "a header name is invalid; use letters, digits and hyphens.")
         if not _HEADER_VALUE.fullmatch(value):
             reason = "the value must be printable ASCII; remove line breaks and surrounding spaces."
-            raise origin.fault((*path, MapKey(name)), reason)
+            raise origin.error((*path, MapKey(name)), reason)
 
 
 def check_address(url: str, path: FieldPath, origin: Origin) -> None:
     try:
-        found = urlsplit(url)
-        is_good = found.scheme in ("http", "https") and bool(found.hostname)
+        parts = urlsplit(url)
+        is_valid = parts.scheme in ("http", "https") and bool(parts.hostname)
     except ValueError:
-        is_good = False
-    if not is_good:
+        is_valid = False
+    if not is_valid:
         reason = f'"{url}" is not a valid URL; use the form http://prometheus.monitoring:9090.'
-        raise origin.fault(path, reason)
+        raise origin.error(path, reason)
 
 
 def check_positive(text: str, path: FieldPath, origin: Origin) -> None:
     if seconds(text, path, origin=origin) <= 0:
-        raise origin.fault(path, f'the duration must be positive, got "{text}".')
+        raise origin.error(path, f'the duration must be positive, got "{text}".')
 
 
 def _check_metrics(metrics: tuple[MetricEntry, ...], origin: Origin) -> None:
     if not 1 <= len(metrics) <= METRICS_MAX:
         reason = f"expected 1 to {METRICS_MAX} metrics, got {len(metrics)}."
-        raise origin.fault(("metrics",), reason)
+        raise origin.error(("metrics",), reason)
     names: set[str] = set()
-    for index, each in enumerate(metrics):
+    for index, metric in enumerate(metrics):
         path = ("metrics", index)
-        if each.name in names:
-            reason = f'duplicate metric "{each.name}"; use unique names.'
-            raise origin.fault((*path, "name"), reason)
-        names.add(each.name)
-        check_metric(each, path, origin)
+        if metric.name in names:
+            reason = f'duplicate metric "{metric.name}"; use unique names.'
+            raise origin.error((*path, "name"), reason)
+        names.add(metric.name)
+        check_metric(metric, path, origin)
 
 
 def check_metric(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
     if not _METRIC.fullmatch(metric.name) or len(metric.name) > NAME_CHARS_MAX:
         reason = f'"{metric.name}" is not a valid metric name; use letters, digits, _ . and -.'
-        raise origin.fault((*path, "name"), reason)
+        raise origin.error((*path, "name"), reason)
     if len(metric.names) > SERIES_MAX:
         reason = f"expected at most {SERIES_MAX} names, got {len(metric.names)}."
-        raise origin.fault((*path, "series"), reason)
-    for each in metric.names:
-        check_series(each, (*path, "series"), origin)
+        raise origin.error((*path, "series"), reason)
+    for series in metric.names:
+        check_series(series, (*path, "series"), origin)
     _check_labels(metric, path, origin)
     for name, text in (
         ("maxAge", metric.max_age), ("hold", metric.hold), ("refresh", metric.refresh),
@@ -232,42 +232,42 @@ def check_metric(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
         check_positive(text, (*path, name), origin)
     if metric.coverage == "records" and metric.role != "index":
         reason = "records requires `role: index`; set that role, or use pods or none."
-        raise origin.fault((*path, "coverage"), reason)
+        raise origin.error((*path, "coverage"), reason)
     if metric.role != "plain" and metric.aggregator != "max":
         reason = f"{metric.aggregator} would miscount replicas; use max, or `role: plain`."
-        raise origin.fault((*path, "aggregator"), reason)
+        raise origin.error((*path, "aggregator"), reason)
 
 
 def check_label(label: str, path: FieldPath, origin: Origin) -> None:
     """Raise InvalidDocumentError for an invalid Prometheus label name."""
     if not _LABEL.fullmatch(label):
         reason = f'"{label}" is not a valid Prometheus label; use letters, digits and _.'
-        raise origin.fault(path, reason)
+        raise origin.error(path, reason)
 
 
 def check_series(name: str, path: FieldPath, origin: Origin) -> None:
     """Raise InvalidDocumentError for an invalid Prometheus metric name."""
     if not _SERIES.fullmatch(name):
         reason = f'"{name}" is not a valid Prometheus metric name; use letters, digits, _ and :.'
-        raise origin.fault(path, reason)
+        raise origin.error(path, reason)
 
 
 def _check_labels(metric: MetricEntry, path: FieldPath, origin: Origin) -> None:
-    given = [
+    labels = [
         ("namespaceLabel", metric.namespace_label),
         ("memberLabel", metric.member_label),
-        *(("requiredSelector", each) for each in metric.required_selector),
+        *(("requiredSelector", label) for label in metric.required_selector),
     ]
-    for name, label in given:
+    for name, label in labels:
         if label:
             check_label(label, (*path, name), origin)
     if not all(metric.required_selector) or not metric.required_selector:
         reason = "a label is required, or the samples of all workloads would be mixed."
-        raise origin.fault((*path, "requiredSelector"), reason)
+        raise origin.error((*path, "requiredSelector"), reason)
     if not metric.member_label:
-        raise origin.fault(
+        raise origin.error(
             (*path, "memberLabel"), "a label that identifies the member is required."
         )
     if metric.checks_members and metric.object.name_label not in metric.required_selector:
         reason = f'"{metric.object.name_label}" names the workload; add it to requiredSelector.'
-        raise origin.fault((*path, "object", "nameLabel"), reason)
+        raise origin.error((*path, "object", "nameLabel"), reason)

@@ -95,7 +95,7 @@ class ExecutorEntry(Strict, frozen=True, kw_only=True):
     k8s_scale: KubeScaleEntry | None = None
 
     @property
-    def given(self) -> list[str]:
+    def configured(self) -> list[str]:
         """The keys of the configured executors."""
         return [name for name in KINDS if getattr(self, KINDS[name]) is not None]
 
@@ -189,14 +189,14 @@ class ExecutorDocument(Strict, frozen=True, kw_only=True):
 def read_executor(value: object, *, origin: Origin) -> ExecutorDocument:
     """Decode and validate the document, or raise `InvalidDocumentError`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
+        raise origin.error(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, ExecutorDocument, origin=origin)
     if not 1 <= len(document.workload) <= NAME_CHARS_MAX:
         reason = "invalid workload name; use the members' hpa_target_name label."
-        raise origin.fault(("workload",), reason)
+        raise origin.error(("workload",), reason)
     if not document.state_directory:
         reason = "a directory is required to persist state; use a separate one per workload."
-        raise origin.fault(("stateDirectory",), reason)
+        raise origin.error(("stateDirectory",), reason)
     _check_bounds(document.bounds, origin)
     _check_times(document, origin)
     _check_executor(document.executor, origin)
@@ -207,10 +207,10 @@ def read_executor(value: object, *, origin: Origin) -> ExecutorDocument:
 def _check_bounds(bounds: ExecutorBoundsEntry, origin: Origin) -> None:
     if not 1 <= bounds.min <= REPLICAS_MAX:
         reason = f"{bounds.min} is out of range; use 1 to {REPLICAS_MAX}."
-        raise origin.fault(("bounds", "min"), reason)
+        raise origin.error(("bounds", "min"), reason)
     if not bounds.min <= bounds.max <= REPLICAS_MAX:
         reason = f"{bounds.max} is out of range; use {bounds.min} to {REPLICAS_MAX}."
-        raise origin.fault(("bounds", "max"), reason)
+        raise origin.error(("bounds", "max"), reason)
 
 
 def _check_times(document: ExecutorDocument, origin: Origin) -> None:
@@ -226,21 +226,23 @@ def _check_times(document: ExecutorDocument, origin: Origin) -> None:
     grace_s = seconds(document.grace, ("grace",), origin=origin)
     if seconds(document.force_after, ("forceAfter",), origin=origin) < grace_s:
         reason = f'"{document.force_after}" is shorter than grace; use {document.grace} or more.'
-        raise origin.fault(("forceAfter",), reason)
-    if not BY_INDEX.intersection(document.executor.given):
+        raise origin.error(("forceAfter",), reason)
+    if not BY_INDEX.intersection(document.executor.configured):
         reason = "only the process and systemd executors can kill members; remove this field."
-        raise origin.fault(("forceAfter",), reason)
+        raise origin.error(("forceAfter",), reason)
 
 
 def _check_executor(entry: ExecutorEntry, origin: Origin) -> None:
-    if len(entry.given) != 1:
-        count = "no executor is" if not entry.given else f"{' and '.join(entry.given)} are"
-        raise origin.fault(("executor",), f"{count} set; use exactly one of {', '.join(KINDS)}.")
+    if len(entry.configured) != 1:
+        count = (
+            "no executor is" if not entry.configured else f"{' and '.join(entry.configured)} are"
+        )
+        raise origin.error(("executor",), f"{count} set; use exactly one of {', '.join(KINDS)}.")
     if entry.process is not None:
         _check_command(entry.process.command, ("executor", "process", "command"), origin)
     if entry.systemd is not None and not _TEMPLATE.fullmatch(entry.systemd.template):
         reason = f'"{entry.systemd.template}" is not a template unit; use the form chat@.service.'
-        raise origin.fault(("executor", "systemd", "template"), reason)
+        raise origin.error(("executor", "systemd", "template"), reason)
     if entry.exec is not None:
         _check_command(entry.exec.command, ("executor", "exec", "command"), origin)
         _check_command(entry.exec.observe, ("executor", "exec", "observe"), origin)
@@ -252,15 +254,15 @@ def _check_executor(entry: ExecutorEntry, origin: Origin) -> None:
 
 def _check_command(command: tuple[str, ...], path: FieldPath, origin: Origin) -> None:
     if not command or not command[0]:
-        raise origin.fault(path, "the command is empty; list the program and its arguments.")
-    if any("\0" in each for each in command):
-        raise origin.fault(path, "arguments cannot contain a NUL character; remove it.")
+        raise origin.error(path, "the command is empty; list the program and its arguments.")
+    if any("\0" in argument for argument in command):
+        raise origin.error(path, "arguments cannot contain a NUL character; remove it.")
 
 
 def _check_sources(source: SourceEntry, origin: Origin) -> None:
     if (source.prometheus is None) == (source.etcd is None):
         reason = "exactly one source is required; set either source.prometheus or source.etcd."
-        raise origin.fault(("source",), reason)
+        raise origin.error(("source",), reason)
     if source.prometheus is not None:
         _check_source(source.prometheus, origin)
     if source.etcd is not None:
@@ -279,7 +281,7 @@ def _check_source(entry: PrometheusSourceEntry, origin: Origin) -> None:
     ):
         if not 1 <= len(series) <= SERIES_MAX or not all(map(_SERIES.fullmatch, series)):
             reason = f"expected 1 to {SERIES_MAX} series names made of letters, digits, _ and :."
-            raise origin.fault((*path, name), reason)
+            raise origin.error((*path, name), reason)
     for name, label in (
         ("targetLabel", entry.target_label),
         ("namespaceLabel", entry.namespace_label),
@@ -287,4 +289,4 @@ def _check_source(entry: PrometheusSourceEntry, origin: Origin) -> None:
     ):
         if not _LABEL.fullmatch(label):
             reason = f'"{label}" is not a valid Prometheus label; use letters, digits and _.'
-            raise origin.fault((*path, name), reason)
+            raise origin.error((*path, name), reason)

@@ -77,7 +77,7 @@ class GuardDocument(Strict, frozen=True, kw_only=True):
 def read_guard(value: object, *, origin: Origin) -> GuardDocument:
     """Decode and validate the document, or raise `InvalidDocumentError`."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
+        raise origin.error(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     document = strict.read(value, GuardDocument, origin=origin)
     check_positive(document.request_timeout, ("requestTimeout",), origin)
     seconds(document.shutdown_delay, ("shutdownDelay",), origin=origin)
@@ -92,31 +92,31 @@ def _check_index(metric: MetricEntry, origin: Origin) -> None:
     check_metric(metric, ("index",), origin)
     if metric.role != "index":
         reason = f"the guard cannot use the role {metric.role}; use index."
-        raise origin.fault(("index", "role"), reason)
+        raise origin.error(("index", "role"), reason)
     name = metric.object.name_label
     if metric.required_selector != (name,):
         reason = f"the guard selects workloads only by name; use [{name}]."
-        raise origin.fault(("index", "requiredSelector"), reason)
+        raise origin.error(("index", "requiredSelector"), reason)
 
 
 def _check_guarded(document: GuardDocument, origin: Origin) -> None:
     if document.mark and not _MARK.fullmatch(document.mark):
         reason = f'"{document.mark}" is not a valid label key; use the form {MARK}.'
-        raise origin.fault(("mark",), reason)
+        raise origin.error(("mark",), reason)
     if not document.mark and not document.workloads:
         reason = "no workload would be guarded; set mark, or list workloads."
-        raise origin.fault(("mark",), reason)
+        raise origin.error(("mark",), reason)
     if len(document.workloads) > WORKLOADS_MAX:
         reason = f"expected at most {WORKLOADS_MAX} entries, got {len(document.workloads)}."
-        raise origin.fault(("workloads",), reason)
-    for index, each in enumerate(document.workloads):
-        for name, text in (("namespace", each.namespace), ("name", each.name)):
+        raise origin.error(("workloads",), reason)
+    for index, workload in enumerate(document.workloads):
+        for name, text in (("namespace", workload.namespace), ("name", workload.name)):
             if not text:
-                raise origin.fault(("workloads", index, name), "a non-empty value is required.")
-    for name, listed in (("users", document.exempt.users), ("groups", document.exempt.groups)):
-        if len(listed) > EXEMPT_MAX:
-            reason = f"expected at most {EXEMPT_MAX} entries, got {len(listed)}."
-            raise origin.fault(("exempt", name), reason)
-        if "" in listed:
+                raise origin.error(("workloads", index, name), "a non-empty value is required.")
+    for name, names in (("users", document.exempt.users), ("groups", document.exempt.groups)):
+        if len(names) > EXEMPT_MAX:
+            reason = f"expected at most {EXEMPT_MAX} entries, got {len(names)}."
+            raise origin.error(("exempt", name), reason)
+        if "" in names:
             reason = "the list contains an empty name; remove it."
-            raise origin.fault(("exempt", name), reason)
+            raise origin.error(("exempt", name), reason)

@@ -15,19 +15,17 @@ from springtide.wire.validation import FieldPath, format_path
 PROPAGATION_MS: Final = 5_000
 """Time for a label change to reach all members."""
 CLOCK_SKEW_MS: Final = 30_000
-_QUANTILE_OF_EACH: Final = re.compile(r"histogram_quantile\([^,]+,(?!\s*sum\b)")
+_PER_MEMBER_QUANTILE: Final = re.compile(r"histogram_quantile\([^,]+,(?!\s*sum\b)")
 
 
 class ConfigLintWarning(msgspec.Struct, frozen=True, kw_only=True):
-    """A field path and a message (`words`)."""
-
     field: str
-    words: str
+    message: str
 
 
 def lint(document: ReplicasDocument, *, origin: Origin) -> tuple[ConfigLintWarning, ...]:
     return tuple(
-        ConfigLintWarning(field=format_path(path), words=message)
+        ConfigLintWarning(field=format_path(path), message=message)
         for path, message in (
             *_lint_schedule(document, origin),
             *_lint_windows(document, origin),
@@ -40,10 +38,10 @@ def lint(document: ReplicasDocument, *, origin: Origin) -> tuple[ConfigLintWarni
 
 def _lint_schedule(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[FieldPath, str]]:
     period_ms = parse_ms(document.schedule.period, origin, ("schedule", "period"))
-    least_ms = 2 * CLOCK_SKEW_MS + PROPAGATION_MS
-    if document.controller.enabled and 0 < period_ms < least_ms:
-        early = "With clock skew, members may change labels before their peers notice"
-        yield ("schedule", "period"), f"{early}; use {least_ms // 1000}s or more."
+    min_ms = 2 * CLOCK_SKEW_MS + PROPAGATION_MS
+    if document.controller.enabled and 0 < period_ms < min_ms:
+        problem = "With clock skew, members may change labels before their peers notice"
+        yield ("schedule", "period"), f"{problem}; use {min_ms // 1000}s or more."
 
 
 def _lint_windows(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[FieldPath, str]]:
@@ -85,18 +83,18 @@ def _lint_status_age(document: ReplicasDocument, origin: Origin) -> Iterator[tup
 
 
 def _lint_policies(document: ReplicasDocument) -> Iterator[tuple[FieldPath, str]]:
-    given = document.policies
+    policies = document.policies
     named = {
-        "cpu": given.cpu,
-        "mainThreadCpu": given.main_thread_cpu,
-        "memory": given.memory,
-        "recentTasks": given.recent_tasks,
-        "controllerStatus": given.controller_status,
+        "cpu": policies.cpu,
+        "mainThreadCpu": policies.main_thread_cpu,
+        "memory": policies.memory,
+        "recentTasks": policies.recent_tasks,
+        "controllerStatus": policies.controller_status,
     }
     for name, entry in named.items():
         if entry is not None:
             yield from _lint_policy(entry, ("policies", name))
-    for index, entry in enumerate(given.custom):
+    for index, entry in enumerate(policies.custom):
         yield from _lint_policy(entry, ("policies", "custom", index))
 
 
@@ -113,7 +111,7 @@ def _lint_policy(entry: PolicyEntry, path: FieldPath) -> Iterator[tuple[FieldPat
                 (*path, "exactNames"),
                 f'Repeated underscores in "{name}" are collapsed; set this to true to keep them.',
             )
-    if _QUANTILE_OF_EACH.search(entry.query):
+    if _PER_MEMBER_QUANTILE.search(entry.query):
         yield (
             (*path, "query"),
             (
@@ -134,4 +132,4 @@ def _lint_policy(entry: PolicyEntry, path: FieldPath) -> Iterator[tuple[FieldPat
 
 def _has_rate(entry: PolicyEntry) -> bool:
     rates = {"rate", "irate", "increase"}
-    return any(each.name in rates for each in entry.functions)
+    return any(function.name in rates for function in entry.functions)

@@ -115,7 +115,7 @@ def check_member(entry: MemberSections, origin: Origin) -> None:
     store = entry.store
     if store is None or (store.etcd is None) == (store.kubernetes is None):
         reason = "exactly one store is required; set either store.etcd or store.kubernetes."
-        raise origin.fault(("store",), reason)
+        raise origin.error(("store",), reason)
     if store.etcd is not None:
         check_etcd(store.etcd, origin, ("store", "etcd"))
     if store.kubernetes is not None:
@@ -124,37 +124,37 @@ def check_member(entry: MemberSections, origin: Origin) -> None:
     _check_process(entry.process, origin)
     if entry.prometheus is not None:
         _check_url(entry.prometheus.url, ("prometheus", "url"), origin)
-        parse_ms(entry.prometheus.timeout, origin, ("prometheus", "timeout"), least_ms=100)
+        parse_ms(entry.prometheus.timeout, origin, ("prometheus", "timeout"), min_ms=100)
         check_headers(entry.prometheus.headers, ("prometheus", "headers"), origin)
 
 
 def check_etcd(entry: EtcdEntry, origin: Origin, path: FieldPath) -> None:
     if not 1 <= len(entry.endpoints) <= ENDPOINTS_MAX:
         reason = f"expected 1 to {ENDPOINTS_MAX} endpoints, got {len(entry.endpoints)}."
-        raise origin.fault((*path, "endpoints"), reason)
-    for index, each in enumerate(entry.endpoints):
-        _check_url(each, (*path, "endpoints", index), origin)
+        raise origin.error((*path, "endpoints"), reason)
+    for index, endpoint in enumerate(entry.endpoints):
+        _check_url(endpoint, (*path, "endpoints", index), origin)
     for name, text in (("prefix", entry.prefix), ("discovery", entry.discovery)):
         if not text.startswith("/"):
-            raise origin.fault(
+            raise origin.error(
                 (*path, name), f'"{text}" is not a valid key prefix; start it with a slash.'
             )
     if bool(entry.user) != bool(entry.password_file):
         missing = "passwordFile" if entry.user else "user"
-        raise origin.fault((*path, missing), "user and passwordFile must be set together.")
-    parse_ms(entry.timeout, origin, (*path, "timeout"), least_ms=TIMEOUT_MS_MIN)
-    parse_whole_seconds_ms(entry.member_ttl, origin, (*path, "memberTtl"), least_ms=MEMBER_MS_MIN)
+        raise origin.error((*path, missing), "user and passwordFile must be set together.")
+    parse_ms(entry.timeout, origin, (*path, "timeout"), min_ms=TIMEOUT_MS_MIN)
+    parse_whole_seconds_ms(entry.member_ttl, origin, (*path, "memberTtl"), min_ms=MEMBER_MS_MIN)
     path = (*path, "confirmInterval")
-    parse_ms(entry.confirm_interval, origin, path, least_ms=CONFIRM_MS_MIN)
+    parse_ms(entry.confirm_interval, origin, path, min_ms=CONFIRM_MS_MIN)
 
 
 def _check_kubernetes(entry: KubernetesEntry, origin: Origin) -> None:
     path: FieldPath = ("store", "kubernetes")
     if not entry.selector:
         reason = "an empty selector matches every pod; use the workload's pod labels."
-        raise origin.fault((*path, "selector"), reason)
+        raise origin.error((*path, "selector"), reason)
     if not 0 <= entry.port <= PORT_MAX:
-        raise origin.fault(
+        raise origin.error(
             (*path, "port"), f"{entry.port} is not a valid port; use 0 to {PORT_MAX}."
         )
 
@@ -167,7 +167,7 @@ def _check_application(entry: ApplicationEntry, origin: Origin) -> None:
     ):
         if url:
             _check_url(url, ("application", name), origin)
-    parse_ms(entry.timeout, origin, ("application", "timeout"), least_ms=TIMEOUT_MS_MIN)
+    parse_ms(entry.timeout, origin, ("application", "timeout"), min_ms=TIMEOUT_MS_MIN)
 
 
 def _check_process(entry: ProcessEntry, origin: Origin) -> None:
@@ -178,7 +178,7 @@ def _check_process(entry: ProcessEntry, origin: Origin) -> None:
         f"{entry.bind_address} would expose manual overrides without authentication; listen on "
         "127.0.0.1, or set tokenFile."
     )
-    raise origin.fault(("process", "bindAddress"), reason)
+    raise origin.error(("process", "bindAddress"), reason)
 
 
 def _is_loopback(host: str) -> bool:
@@ -192,4 +192,4 @@ def _check_url(url: str, path: FieldPath, origin: Origin) -> None:
     parts = urlsplit(url)
     if parts.scheme not in {"http", "https"} or not parts.hostname:
         reason = f'"{url}" is not a valid URL; use the form http://127.0.0.1:8080/path.'
-        raise origin.fault(path, reason)
+        raise origin.error(path, reason)

@@ -69,27 +69,27 @@ class PolicyContext(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_policy(
-    entry: PolicyEntry, reading: PolicyContext, built_in: BuiltInMetric | None = None
+    entry: PolicyEntry, context: PolicyContext, built_in: BuiltInMetric | None = None
 ) -> MetricPolicy:
     """Convert a policy, or raise `InvalidDocumentError`."""
-    origin, path = reading.origin, reading.path
+    origin, path = context.origin, context.path
     name = entry.metric or (built_in.metric if built_in is not None else "")
     if not name:
-        raise origin.fault((*path, "metric"), "the policy has no metric; set its name.")
-    _check_thresholds(entry, reading)
-    _check_steps(entry, reading)
-    _check_fallback(entry, reading)
-    aggregation = _aggregation(entry, reading)
+        raise origin.error((*path, "metric"), "the policy has no metric; set its name.")
+    _check_thresholds(entry, context)
+    _check_steps(entry, context)
+    _check_fallback(entry, context)
+    aggregation = _aggregation(entry, context)
     if entry.exact_names:
-        _check_exact_names(entry, aggregation, reading)
+        _check_exact_names(entry, aggregation, context)
     return MetricPolicy(
         name=name,
         unit=entry.unit or (built_in.unit if built_in is not None else ""),
         kind=entry.type,
         aggregation=aggregation,
         functions=tuple(
-            _function(each, origin, (*path, "functions", index))
-            for index, each in enumerate(entry.functions)
+            _function(function, origin, (*path, "functions", index))
+            for index, function in enumerate(entry.functions)
         ),
         selectors=matchers(entry.selectors),
         without_selectors=entry.without_selectors,
@@ -108,7 +108,7 @@ def read_policy(
         semantics=Semantics(entry.semantics),
         multi=entry.multi,
         reduction=entry.reduction,
-        validity=_validity(entry.validity, reading, built_in),
+        validity=_validity(entry.validity, context, built_in),
         fallback=PolicyFallback(
             replicas=entry.fallback.replicas, failures=entry.fallback.failure_threshold
         ),
@@ -126,18 +126,18 @@ def matchers(entries: Mapping[str, str | MatcherEntry]) -> tuple[LabelMatcher, .
 
 
 def check_scope(
-    selectors: Mapping[str, str | MatcherEntry], without: tuple[str, ...], reading: PolicyContext
+    selectors: Mapping[str, str | MatcherEntry], without: tuple[str, ...], context: PolicyContext
 ) -> None:
     """Raise InvalidDocumentError if queries could match the members of another workload."""
-    origin, path = reading.origin, reading.path
+    origin, path = context.origin, context.path
     scope = "hpa_target_name"
     if scope in without:
         reason = f"without {scope} the query would match other workloads; remove it from this list."
-        raise origin.fault((*path, "withoutSelectors", without.index(scope)), reason)
+        raise origin.error((*path, "withoutSelectors", without.index(scope)), reason)
     entry = selectors.get(scope)
     if isinstance(entry, MatcherEntry) and entry.op != "=":
         reason = "this can match several workloads; use one exact name."
-        raise origin.fault((*path, "selectors", MapKey(scope)), reason)
+        raise origin.error((*path, "selectors", MapKey(scope)), reason)
 
 
 def _check_thresholds(entry: PolicyEntry, context: PolicyContext) -> None:
@@ -145,12 +145,12 @@ def _check_thresholds(entry: PolicyEntry, context: PolicyContext) -> None:
     up, down = entry.thresholds.up, entry.thresholds.down
     for name, number in (("up", up), ("down", down)):
         if not 0 <= number <= THRESHOLD_MAX:
-            raise origin.fault((*path, name), f"{number} is out of range; use 0 to 2^63 - 1.")
+            raise origin.error((*path, name), f"{number} is out of range; use 0 to 2^63 - 1.")
     if up and down > up:
         reason = (
             f"{down} is above `up` ({up}), which would scale in both directions at once; lower it."
         )
-        raise origin.fault((*path, "down"), reason)
+        raise origin.error((*path, "down"), reason)
     is_mean = bool(_MEAN.match(entry.query)) or (
         not entry.query
         and entry.aggregation is not None
@@ -162,7 +162,7 @@ def _check_thresholds(entry: PolicyEntry, context: PolicyContext) -> None:
             "if the query returns a total."
         )
         field: FieldPath = ("query",) if entry.query else ("aggregation", "operator")
-        raise origin.fault((*context.path, *field), reason)
+        raise origin.error((*context.path, *field), reason)
 
 
 def _check_exact_names(
@@ -180,7 +180,7 @@ def _check_steps(entry: PolicyEntry, context: PolicyContext) -> None:
     for name, number in (("up", entry.step_max.up), ("down", entry.step_max.down)):
         if not 0 <= number <= REPLICAS_MAX:
             reason = f"{number} is out of range; use 0 for no limit, or up to {REPLICAS_MAX}."
-            raise context.origin.fault((*context.path, "stepMax", name), reason)
+            raise context.origin.error((*context.path, "stepMax", name), reason)
 
 
 def _check_fallback(entry: PolicyEntry, context: PolicyContext) -> None:
@@ -188,39 +188,44 @@ def _check_fallback(entry: PolicyEntry, context: PolicyContext) -> None:
     replicas, failures = entry.fallback.replicas, entry.fallback.failure_threshold
     if not 0 <= replicas <= REPLICAS_MAX:
         reason = f"{replicas} is out of range; use 0 for no fallback, or up to {REPLICAS_MAX}."
-        raise origin.fault((*path, "replicas"), reason)
+        raise origin.error((*path, "replicas"), reason)
     if not 1 <= failures <= FAILURES_MAX:
         reason = f"{failures} is out of range; use 1 to {FAILURES_MAX}."
-        raise origin.fault((*path, "failureThreshold"), reason)
+        raise origin.error((*path, "failureThreshold"), reason)
 
 
 def _aggregation(entry: PolicyEntry, context: PolicyContext) -> Aggregation:
-    found = entry.aggregation
-    if found is None:
+    aggregation = entry.aggregation
+    if aggregation is None:
         return Aggregation()
     path = (*context.path, "aggregation")
-    if found.by and found.without:
-        raise context.origin.fault(
+    if aggregation.by and aggregation.without:
+        raise context.origin.error(
             (*path, "without"), "`by` and `without` are mutually exclusive; remove one."
         )
-    if found.operator in {AggregationOperator.TOPK, AggregationOperator.BOTTOMK} and found.k < 1:
-        raise context.origin.fault((*path, "k"), f"{found.operator} requires k; use 1 or more.")
-    if found.operator is AggregationOperator.COUNT_VALUES and not found.value_label:
+    if (
+        aggregation.operator in {AggregationOperator.TOPK, AggregationOperator.BOTTOMK}
+        and aggregation.k < 1
+    ):
+        raise context.origin.error(
+            (*path, "k"), f"{aggregation.operator} requires k; use 1 or more."
+        )
+    if aggregation.operator is AggregationOperator.COUNT_VALUES and not aggregation.value_label:
         reason = "count_values requires a label name; set one."
-        raise context.origin.fault((*path, "valueLabel"), reason)
-    if found.operator is AggregationOperator.COUNT_VALUES:
-        check_label(found.value_label, (*path, "valueLabel"), context.origin)
+        raise context.origin.error((*path, "valueLabel"), reason)
+    if aggregation.operator is AggregationOperator.COUNT_VALUES:
+        check_label(aggregation.value_label, (*path, "valueLabel"), context.origin)
     return Aggregation(
-        operator=found.operator,
-        by=found.by,
-        without=found.without,
-        k=found.k,
-        value_label=found.value_label,
+        operator=aggregation.operator,
+        by=aggregation.by,
+        without=aggregation.without,
+        k=aggregation.k,
+        value_label=aggregation.value_label,
     )
 
 
 def _function(entry: FunctionEntry, origin: Origin, path: FieldPath) -> RangeCall:
-    range_ms = parse_whole_seconds_ms(entry.range, origin, (*path, "range"), least_ms=1000)
+    range_ms = parse_whole_seconds_ms(entry.range, origin, (*path, "range"), min_ms=1000)
     return RangeCall(entry.name, range_ms // 1000)
 
 
@@ -233,13 +238,15 @@ def _validity(
         ("coverageDownPermille", entry.coverage_down_permille),
     ):
         if not 0 <= permille <= PERMILLE:
-            raise origin.fault((*path, name), f"{permille} is out of range; use 0 to 1000.")
-    least, most = entry.value_min, entry.value_max
-    for name, bound in (("valueMin", least), ("valueMax", most)):
+            raise origin.error((*path, name), f"{permille} is out of range; use 0 to 1000.")
+    value_min, value_max = entry.value_min, entry.value_max
+    for name, bound in (("valueMin", value_min), ("valueMax", value_max)):
         if isinstance(bound, float) and math.isnan(bound):
-            raise origin.fault((*path, name), "NaN is not a bound; use a number.")
-    if least is not None and most is not None and least > most:
-        raise origin.fault((*path, "valueMin"), f"{least} is above valueMax ({most}); lower it.")
+            raise origin.error((*path, name), "NaN is not a bound; use a number.")
+    if value_min is not None and value_max is not None and value_min > value_max:
+        raise origin.error(
+            (*path, "valueMin"), f"{value_min} is above valueMax ({value_max}); lower it."
+        )
     age_ms = max(EXPORTS_MISSED * context.export_interval_ms, DATA_AGE_MIN_MS)
     if entry.data_age_max:
         age_ms = parse_ms(entry.data_age_max, origin, (*path, "dataAgeMax"))
@@ -251,8 +258,8 @@ def _validity(
         clock_skew_max_ms=parse_ms(entry.clock_skew_max, origin, (*path, "clockSkewMax")),
         coverage_up_permille=entry.coverage_up_permille,
         coverage_down_permille=entry.coverage_down_permille,
-        value_min=least,
-        value_max=most,
+        value_min=value_min,
+        value_max=value_max,
         is_empty_zero=entry.empty_means == "zero",
         is_zero_unknown=is_zero_unknown,
         is_sparse=entry.sparse,

@@ -85,7 +85,7 @@ def read_replicas(value: object, *, origin: Origin) -> ReplicaSettings:
             document.controller.lease_ttl,
             origin,
             ("controller", "leaseTtl"),
-            least_ms=LEASE_MS_MIN,
+            min_ms=LEASE_MS_MIN,
         ),
         is_coordinated=_is_coordinated(document, origin),
     )
@@ -94,7 +94,7 @@ def read_replicas(value: object, *, origin: Origin) -> ReplicaSettings:
 def read_document(value: object, *, origin: Origin) -> ReplicasDocument:
     """Return the document as written, or raise InvalidDocumentError."""
     if isinstance(value, Mapping) and value.get("kind") != KIND:
-        raise origin.fault(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
+        raise origin.error(("kind",), f"expected a {KIND}; set `kind: {KIND}`.")
     return strict.read(value, ReplicasDocument, origin=origin)
 
 
@@ -106,14 +106,14 @@ def _check_allocation(document: ReplicasDocument, origin: Origin) -> None:
             "allocated indexes need per-member leases, which store.kubernetes lacks; use "
             "store.etcd, or sorted."
         )
-        raise origin.fault(("indexAllocation",), reason)
+        raise origin.error(("indexAllocation",), reason)
 
 
 def _workload(document: ReplicasDocument, origin: Origin) -> WorkloadIdentity:
     entry = document.workload
     if not entry.name:
         reason = "a name is required, or queries would match other workloads."
-        raise origin.fault(("workload", "name"), reason)
+        raise origin.error(("workload", "name"), reason)
     return WorkloadIdentity(
         name=entry.name,
         kind=entry.kind,
@@ -131,7 +131,7 @@ def _is_coordinated(document: ReplicasDocument, origin: Origin) -> bool:
             f"coordination applies only to a Deployment, not a {document.workload.kind}; remove "
             "this field."
         )
-        raise origin.fault(("deployment", "coordination"), reason)
+        raise origin.error(("deployment", "coordination"), reason)
     return is_coordinated
 
 
@@ -149,7 +149,9 @@ def _behavior(document: ReplicasDocument) -> ScalingBehavior:
         "do_followers_export": document.followers_export,
     }
     profile = LEGACY if document.profile == "legacy" else SAFE
-    return replace(profile, **{name: each for name, each in overrides.items() if each is not None})
+    return replace(
+        profile, **{name: value for name, value in overrides.items() if value is not None}
+    )
 
 
 def _limits(document: ReplicasDocument, origin: Origin) -> ReplicaLimits:
@@ -162,15 +164,15 @@ def _limits(document: ReplicasDocument, origin: Origin) -> ReplicaLimits:
     for path, number in counts.items():
         if not 0 <= number <= REPLICAS_MAX:
             reason = f"{number} is out of range; use 0 for no limit, or up to {REPLICAS_MAX}."
-            raise origin.fault(path, reason)
-    least, most = document.replicas.min, document.replicas.max
-    if most and least > most:
-        raise origin.fault(("replicas", "min"), f"{least} is above max ({most}); lower it.")
+            raise origin.error(path, reason)
+    minimum, maximum = document.replicas.min, document.replicas.max
+    if maximum and minimum > maximum:
+        raise origin.error(("replicas", "min"), f"{minimum} is above max ({maximum}); lower it.")
     return ReplicaLimits(
         step_up_max=document.scale_up.step_max,
         step_down_max=document.scale_down.step_max,
-        replicas_min=least,
-        replicas_max=most,
+        replicas_min=minimum,
+        replicas_max=maximum,
         allows_zero=document.profile == "legacy",
     )
 
@@ -194,11 +196,11 @@ def _windows(document: ReplicasDocument, origin: Origin) -> WindowSettings:
 def _pull(document: ReplicasDocument, origin: Origin) -> PullSettings:
     entry = document.metrics
     interval_ms = parse_ms(
-        entry.pull_interval, origin, ("metrics", "pullInterval"), least_ms=_SECOND_MS
+        entry.pull_interval, origin, ("metrics", "pullInterval"), min_ms=_SECOND_MS
     )
     retry_ms = _retry_ms(entry, origin, interval_ms)
     path: FieldPath = ("metrics", "exportInterval")
-    export_ms = parse_whole_seconds_ms(entry.export_interval, origin, path, least_ms=_SECOND_MS)
+    export_ms = parse_whole_seconds_ms(entry.export_interval, origin, path, min_ms=_SECOND_MS)
     check_scope(
         entry.selectors,
         entry.without_selectors,
@@ -208,14 +210,14 @@ def _pull(document: ReplicasDocument, origin: Origin) -> PullSettings:
         interval_ms=interval_ms,
         retry_ms=retry_ms,
         timeout_ms=parse_ms(
-            entry.pull_timeout, origin, ("metrics", "pullTimeout"), least_ms=_SECOND_MS
+            entry.pull_timeout, origin, ("metrics", "pullTimeout"), min_ms=_SECOND_MS
         ),
         export_interval_ms=export_ms,
         scrape_interval_ms=parse_ms(
-            entry.scrape_interval, origin, ("metrics", "scrapeInterval"), least_ms=_SECOND_MS
+            entry.scrape_interval, origin, ("metrics", "scrapeInterval"), min_ms=_SECOND_MS
         ),
         status_max_age_ms=parse_ms(
-            entry.status_max_age, origin, ("metrics", "statusMaxAge"), least_ms=_SECOND_MS
+            entry.status_max_age, origin, ("metrics", "statusMaxAge"), min_ms=_SECOND_MS
         ),
         look_back_permille=entry.look_back_permille,
         instance_label=entry.instance_label,
@@ -230,10 +232,10 @@ def _retry_ms(entry: MetricsEntry, origin: Origin, interval_ms: int) -> int:
     path: FieldPath = ("metrics", "pullRetryInterval")
     if not entry.pull_retry_interval:
         return min(RETRY_MS, interval_ms)
-    retry_ms = parse_ms(entry.pull_retry_interval, origin, path, least_ms=_SECOND_MS)
+    retry_ms = parse_ms(entry.pull_retry_interval, origin, path, min_ms=_SECOND_MS)
     if retry_ms > interval_ms:
         reason = f"{entry.pull_retry_interval} is longer than pullInterval; shorten it."
-        raise origin.fault(path, reason)
+        raise origin.error(path, reason)
     return retry_ms
 
 
@@ -241,14 +243,14 @@ def _built_in(
     document: ReplicasDocument, origin: Origin, pull: PullSettings
 ) -> Iterator[MetricPolicy]:
     entries = document.policies
-    given = {
+    named = {
         "cpu": entries.cpu,
         "mainThreadCpu": entries.main_thread_cpu,
         "memory": entries.memory,
         "recentTasks": entries.recent_tasks,
         "controllerStatus": entries.controller_status,
     }
-    for name, entry in given.items():
+    for name, entry in named.items():
         if entry is not None:
             yield _policy(entry, origin, ("policies", name), pull, BUILT_IN[name])
 
@@ -259,16 +261,16 @@ def _custom(
     entries = document.policies.custom
     if len(entries) > POLICIES_MAX:
         reason = f"expected at most {POLICIES_MAX} policies, got {len(entries)}."
-        raise origin.fault(("policies", "custom"), reason)
-    found: dict[str, MetricPolicy] = {}
+        raise origin.error(("policies", "custom"), reason)
+    policies: dict[str, MetricPolicy] = {}
     for index, entry in enumerate(entries):
         path: FieldPath = ("policies", "custom", index)
         policy = _policy(entry, origin, path, pull, None)
-        if policy.name in found:
+        if policy.name in policies:
             reason = f"duplicate policy {policy.name}; remove one."
-            raise origin.fault((*path, "metric"), reason)
-        found[policy.name] = policy
-    return tuple(found.values())
+            raise origin.error((*path, "metric"), reason)
+        policies[policy.name] = policy
+    return tuple(policies.values())
 
 
 def _policy(

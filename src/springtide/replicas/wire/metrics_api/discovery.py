@@ -44,7 +44,7 @@ class MetricsApiGroup(msgspec.Struct, frozen=True, kw_only=True):
 def api_group_list(groups: Iterable[MetricsApiGroup]) -> bytes:
     """Return the body of `/apis`."""
     return msgspec.json.encode(
-        {"kind": "APIGroupList", "apiVersion": "v1", "groups": [_group(each) for each in groups]}
+        {"kind": "APIGroupList", "apiVersion": "v1", "groups": [_group(group) for group in groups]}
     )
 
 
@@ -55,22 +55,22 @@ def api_group(group: MetricsApiGroup) -> bytes:
 
 def resource_list(group: MetricsApiGroup) -> bytes:
     """Return the body of `/apis/GROUP/VERSION`."""
-    listed = [
+    resources = [
         {
-            "name": each.full_name,
+            "name": resource.full_name,
             "singularName": "",
             "namespaced": True,
-            "kind": each.kind,
+            "kind": resource.kind,
             "verbs": _VERBS,
         }
-        for each in group.resources
+        for resource in group.resources
     ]
     return msgspec.json.encode(
         {
             "kind": "APIResourceList",
             "apiVersion": "v1",
             "groupVersion": group.group_version,
-            "resources": listed,
+            "resources": resources,
         }
     )
 
@@ -82,14 +82,14 @@ def discovery_list(groups: Iterable[MetricsApiGroup]) -> bytes:
             "kind": "APIGroupDiscoveryList",
             "apiVersion": f"{AGGREGATED}/v2",
             "metadata": {},
-            "items": [_discovered(each) for each in groups],
+            "items": [_group_discovery(group) for group in groups],
         }
     )
 
 
 def wants_aggregated(accept: str) -> bool:
     """Return whether the Accept header includes aggregated discovery v2."""
-    return any(_is_aggregated(each) for each in accept.split(","))
+    return any(_is_aggregated(accepted) for accepted in accept.split(","))
 
 
 def openapi_v2(title: str, version: str) -> bytes:
@@ -100,10 +100,10 @@ def openapi_v2(title: str, version: str) -> bytes:
 
 def openapi_v3_index(paths: Sequence[str], digest: str) -> bytes:
     """Return the OpenAPI v3 index; `digest` is the documents' content hash."""
-    listed = {
+    urls = {
         path: {"serverRelativeURL": f"/openapi/v3/{path}?hash={digest}"} for path in sorted(paths)
     }
-    return msgspec.json.encode({"paths": listed})
+    return msgspec.json.encode({"paths": urls})
 
 
 def _group(group: MetricsApiGroup) -> Mapping[str, Any]:
@@ -113,26 +113,30 @@ def _group(group: MetricsApiGroup) -> Mapping[str, Any]:
 
 def _is_aggregated(accepted: str) -> bool:
     media, *parameters = _PARAMETER.split(accepted.strip())
-    wanted = {"g=apidiscovery.k8s.io", "v=v2", "as=APIGroupDiscoveryList"}
-    return media == "application/json" and wanted <= set(parameters)
+    required = {"g=apidiscovery.k8s.io", "v=v2", "as=APIGroupDiscoveryList"}
+    return media == "application/json" and required <= set(parameters)
 
 
-def _discovered(group: MetricsApiGroup) -> Mapping[str, Any]:
-    plain = [_resource(each, group) for each in group.resources if not each.of]
-    parents = dict.fromkeys(each.of for each in group.resources if each.of)
-    below = [
+def _group_discovery(group: MetricsApiGroup) -> Mapping[str, Any]:
+    resources = [_resource(metric, group) for metric in group.resources if not metric.of]
+    parents = dict.fromkeys(metric.of for metric in group.resources if metric.of)
+    parent_resources = [
         {
             "resource": parent,
             "scope": "Namespaced",
             "singularResource": "",
             "verbs": [],
             "subresources": [
-                _subresource(each, group) for each in group.resources if each.of == parent
+                _subresource(metric, group) for metric in group.resources if metric.of == parent
             ],
         }
         for parent in parents
     ]
-    version = {"version": group.version, "resources": [*plain, *below], "freshness": "Current"}
+    version = {
+        "version": group.version,
+        "resources": [*resources, *parent_resources],
+        "freshness": "Current",
+    }
     return {
         "metadata": {"name": group.name, "creationTimestamp": None},
         "versions": [version],

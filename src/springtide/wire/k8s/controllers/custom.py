@@ -25,18 +25,18 @@ _UNSUPPORTED: Final = (
 
 
 def custom_state(
-    read: schema.CustomResource, row: WorkloadKind, runtimes: Sequence[schema.CustomResource]
+    resource: schema.CustomResource, row: WorkloadKind, runtimes: Sequence[schema.CustomResource]
 ) -> DesiredState:
     """Return the roles and the gang of a workload, or raise MalformedObjectError."""
-    root = to_field(read)
+    root = to_field(resource)
     if _is_idle(root, row):
         return DesiredState()
-    caveats = [Caveat(each.path, _UNSUPPORTED) for each in row.unsupported if root.passes(each)]
+    caveats = [Caveat(test.path, _UNSUPPORTED) for test in row.unsupported if root.passes(test)]
     if row.runtimes:
-        root = _RESOLVERS[row.kind](root, _visible(runtimes, read, row), caveats)
+        root = _RESOLVERS[row.kind](root, _visible(runtimes, resource, row), caveats)
     if row.group == ray.GROUP:
         root = ray.resolve(root, row)
-    roles = tuple(_roles(root, row, read.metadata.name))
+    roles = tuple(_roles(root, row, resource.metadata.name))
     if not roles and not root["spec.clusterSelector"].mapping():
         path = row.roles[0].path.removesuffix(".*")
         raise MalformedObjectError(path, "this field is missing or empty; add the pod templates.")
@@ -53,27 +53,28 @@ def custom_state(
 
 def _is_idle(root: Field, row: WorkloadKind) -> bool:
     return any(map(root.passes, row.idle)) or any(
-        each["type"].value in row.idle_conditions and each["status"].value == "True"
-        for each in root.select("status.conditions.*")
+        condition["type"].value in row.idle_conditions and condition["status"].value == "True"
+        for condition in root.select("status.conditions.*")
     )
 
 
 def _visible(
-    runtimes: Sequence[schema.CustomResource], read: schema.CustomResource, row: WorkloadKind
+    runtimes: Sequence[schema.CustomResource], resource: schema.CustomResource, row: WorkloadKind
 ) -> dict[tuple[str, str], Field]:
     """Return the specs of the runtimes that the workload may use, by kind and name."""
     namespaced, cluster_scoped = row.runtimes
     return {
-        (each.kind, each.metadata.name): Field(
-            to_field(each)["spec"].value, f"{each.kind}/{each.metadata.name} spec"
+        (runtime.kind, runtime.metadata.name): Field(
+            to_field(runtime)["spec"].value, f"{runtime.kind}/{runtime.metadata.name} spec"
         )
-        for each in runtimes
-        if each.kind == cluster_scoped
-        or (each.kind, namespace_of(each.metadata)) == (namespaced, namespace_of(read.metadata))
+        for runtime in runtimes
+        if runtime.kind == cluster_scoped
+        or (runtime.kind, namespace_of(runtime.metadata))
+        == (namespaced, namespace_of(resource.metadata))
     }
 
 
-def _roles(root: Field, row: WorkloadKind, workload: str) -> Iterator[WorkloadRole]:
+def _roles(root: Field, row: WorkloadKind, workload_name: str) -> Iterator[WorkloadRole]:
     inherited = {"schedulerName": row.scheduler} if row.scheduler else {}
     inherited |= {key: value for key in row.inherited if (value := root["spec"][key].text())}
     for rule in row.roles:
@@ -84,13 +85,13 @@ def _roles(root: Field, row: WorkloadKind, workload: str) -> Iterator[WorkloadRo
                 continue
             name = _role_name(entry, rule, index)
             value = name if rule.label_value is None else rule.label_value
-            labels = dict.fromkeys(row.name_labels, workload)
+            labels = dict.fromkeys(row.name_labels, workload_name)
             if value:
                 labels[row.role_labels[0]] = value
             template = _template(entry, rule)
             defaults = {"metadata": {"labels": labels}, "spec": inherited}
             raw = msgspec.json.encode(merge(defaults, template.mapping()))
-            count = math.prod(_count(entry, each) for each in rule.counts)
+            count = math.prod(_count(entry, factor) for factor in rule.counts)
             yield WorkloadRole(
                 name=name,
                 label_value=value,
@@ -110,8 +111,8 @@ def _role_name(entry: Field, rule: RoleRule, index: int) -> str:
 
 
 def _template(entry: Field, rule: RoleRule) -> Field:
-    found = (each for path in rule.templates for each in entry.select(path))
-    return next(found, Field(rule.default_template, entry[rule.templates[-1]].path))
+    templates = (field for path in rule.templates for field in entry.select(path))
+    return next(templates, Field(rule.default_template, entry[rule.templates[-1]].path))
 
 
 def _count(entry: Field, rule: Count) -> int:
@@ -122,9 +123,9 @@ def _count(entry: Field, rule: Count) -> int:
 def _gangs(root: Field, row: WorkloadKind, roles: Sequence[WorkloadRole]) -> tuple[int, int]:
     """Return the number of gangs and the minimum size of each."""
     rule = row.gang
-    has_scheduler = any(each.template.spec.scheduler_name in _GANG_SCHEDULERS for each in roles)
+    has_scheduler = any(role.template.spec.scheduler_name in _GANG_SCHEDULERS for role in roles)
     if rule is None or not (has_scheduler or any(map(root.passes, rule.when))):
         return 0, 0
     gangs = root[rule.replicas].count(1)
-    default = sum(each.gang_minimum for each in roles) // max(1, gangs)
+    default = sum(role.gang_minimum for role in roles) // max(1, gangs)
     return gangs, root[rule.minimum].count(0) or default

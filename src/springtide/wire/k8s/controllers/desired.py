@@ -9,7 +9,7 @@ class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
     """Pods that share a template, which is at `path`. `raw` is its JSON, for a custom workload.
 
     `label_value` identifies its existing pods; a role without one takes those of no other role.
-    `reported` is the number of pods that exist according to the workload's status.
+    `status_count` is the number of pods that exist according to the workload's status.
     """
 
     count: int
@@ -18,7 +18,7 @@ class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
     raw: msgspec.Raw = schema.ABSENT
     name: str = ""
     label_value: str = ""
-    reported: int = 0
+    status_count: int = 0
     gang_minimum: int = 0
     joins_gang: bool = True
 

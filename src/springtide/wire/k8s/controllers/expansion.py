@@ -18,32 +18,37 @@ class WorkloadExpander:
     """Creates pods and `groups` under names that the input does not use."""
 
     def __init__(
-        self, parts: DecodeCache, pod_keys: Iterable[str], groups: Iterable[PodGroup]
+        self, cache: DecodeCache, pod_keys: Iterable[str], groups: Iterable[PodGroup]
     ) -> None:
-        self._parts = parts
+        self._cache = cache
         self._pod_keys = set(pod_keys)
-        self._group_keys = {(each.namespace, each.name) for each in groups}
+        self._group_keys = {(group.namespace, group.name) for group in groups}
         self.groups: list[PodGroup] = []
 
     def expand(self, missing: MissingPods) -> Iterator[tuple[MissingRole, Iterator[Pod]]]:
         """Yield each role with its new pods, which are named `<workload>[-<role>]-<number>`."""
         link = self._gang(missing)
-        for each in missing.roles:
-            yield each, self._pods(missing, each, link if each.role.joins_gang else None)
+        for missing_role in missing.roles:
+            yield (
+                missing_role,
+                self._pods(missing, missing_role, link if missing_role.role.joins_gang else None),
+            )
 
-    def _pods(self, missing: MissingPods, new: MissingRole, link: GangLink | None) -> Iterator[Pod]:
-        entry, role, gangs = missing.entry, new.role, missing.state.gangs
+    def _pods(
+        self, missing: MissingPods, missing_role: MissingRole, link: GangLink | None
+    ) -> Iterator[Pod]:
+        entry, role, gangs = missing.entry, missing_role.role, missing.state.gangs
         key, metadata, spec = entry.key, role.template.metadata, role.template.spec
         # A Volcano Job and a batch Job may have the same label.
         uid = entry.uid or (f"{key.group}/{key.label}" if role.name else key.label)
         owner = Owner(kind=key.kind, name=key.name, uid=uid)
         own_links = gang_links(metadata, spec, owner)
-        preferences = to_preferences(spec, self._parts, labels=metadata.labels)
+        preferences = to_preferences(spec, self._cache, labels=metadata.labels)
         names = self._names(key.namespace, f"{key.name}-{role.name}" if role.name else key.name)
         # A gang with pods that exist has started, so only wholly new replicas form one.
-        total = sum(each.count for each in missing.state.roles)
+        total = sum(desired.count for desired in missing.state.roles)
         started = math.ceil(len(missing.existing) * gangs / total)
-        for index in range(role.count - new.count, role.count):
+        for index in range(role.count - missing_role.count, role.count):
             links, replica = own_links, index * gangs // role.count
             if link is not None and not own_links and (gangs == 1 or replica >= started):
                 links = (replace(link, task=role.name, replica=str(replica) if gangs > 1 else ""),)
@@ -52,11 +57,11 @@ class WorkloadExpander:
                 namespace=key.namespace,
                 name=name,
                 uid=f"{key.namespace}/{name}",
-                spec=new.spec,
+                spec=missing_role.spec,
                 labels=metadata.labels,
                 annotations=metadata.annotations,
                 owner=owner,
-                created=entry.read.metadata.creation_timestamp or "",
+                created=entry.workload.metadata.creation_timestamp or "",
                 gang_links=links,
                 preferences=preferences,
                 priority_class=spec.priority_class_name,
@@ -96,8 +101,8 @@ class WorkloadExpander:
                 task_minimums=tuple(tasks) if has_tasks else (),
                 kind=key.kind,
                 queue=state.queue,
-                labels=missing.entry.read.metadata.labels,
-                annotations=missing.entry.read.metadata.annotations,
+                labels=missing.entry.workload.metadata.labels,
+                annotations=missing.entry.workload.metadata.annotations,
             )
         )
         return GangLink(api=api, name=name)

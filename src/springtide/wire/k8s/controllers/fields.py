@@ -25,36 +25,36 @@ class Field(msgspec.Struct, frozen=True):
 
     def __getitem__(self, path: str) -> "Field":
         """Return the field at a relative path; the empty path is always absent."""
-        found = self if path else Field(None)
+        field = self if path else Field(None)
         for key in steps(path):
-            found = Field(found.mapping().get(key), _join(found.path, key))
-        return found
+            field = Field(field.mapping().get(key), _join(field.path, key))
+        return field
 
     def select(self, path: str) -> list["Field"]:
         """Return the fields that exist at a path, which may contain `*`."""
         before, star, after = path.partition(".*")
-        found = self[before] if before else self
-        if found.value is None:
+        field = self[before] if before else self
+        if field.value is None:
             return []
         if not star:
-            return [found]
-        return [each for entry in found.entries() for each in entry.select(after)]
+            return [field]
+        return [match for entry in field.entries() for match in entry.select(after)]
 
     def entries(self) -> list["Field"]:
         """Return the entries of a list, or the values of a map in the order of their keys."""
         if isinstance(self.value, dict):
             return [Field(self.value[key], _join(self.path, key)) for key in sorted(self.value)]
         items: list[Any] = self.typed(list, [])
-        return [Field(each, f"{self.path}[{index}]") for index, each in enumerate(items)]
+        return [Field(item, f"{self.path}[{index}]") for index, item in enumerate(items)]
 
     def passes(self, test: When) -> bool:
         """Return whether the test passes for any field that it selects."""
         if None in test.values:
             parent, _, key = test.path.rpartition(".")
-            return any(each[key].value in test.values for each in self.select(parent))
+            return any(field[key].value in test.values for field in self.select(parent))
         return any(
-            each.value in test.values if test.values else each.value not in (False, "false")
-            for each in self.select(test.path)
+            field.value in test.values if test.values else field.value not in (False, "false")
+            for field in self.select(test.path)
         )
 
     def typed(self, expected: type[T], default: T) -> T:
@@ -81,16 +81,16 @@ class Field(msgspec.Struct, frozen=True):
 
     def requirements(self) -> dict[str, Any]:
         """Return the value as a container's `resources`, after validating its quantities."""
-        read = self.typed(schema.ResourceRequirements, schema.ResourceRequirements())
-        parse_resources(read.requests or {}, f"{self.path}.requests")
-        parse_resources(read.limits or {}, f"{self.path}.limits")
+        requirements = self.typed(schema.ResourceRequirements, schema.ResourceRequirements())
+        parse_resources(requirements.requests or {}, f"{self.path}.requests")
+        parse_resources(requirements.limits or {}, f"{self.path}.limits")
         return self.mapping()
 
 
-def to_field(read: schema.CustomResource) -> Field:
+def to_field(resource: schema.CustomResource) -> Field:
     """Return the root of a custom resource."""
-    metadata = {"labels": read.metadata.labels, "annotations": read.metadata.annotations}
-    parts = (("spec", read.spec), ("status", read.status))
+    metadata = {"labels": resource.metadata.labels, "annotations": resource.metadata.annotations}
+    parts = (("spec", resource.spec), ("status", resource.status))
     try:
         body = {key: without_nulls(decode_untyped(raw)) for key, raw in parts if raw}
     except (RecursionError, msgspec.ValidationError) as error:
@@ -103,7 +103,7 @@ def merge(base: Any, patch: Any) -> Any:
     if isinstance(base, dict) and isinstance(patch, dict):
         return base | {key: merge(base.get(key), value) for key, value in patch.items()}
     if isinstance(base, list) and isinstance(patch, list) and _are_named((*base, *patch)):
-        old, new = ({each["name"]: each for each in entries} for entries in (base, patch))
+        old, new = ({entry["name"]: entry for entry in entries} for entries in (base, patch))
         return list(merge(old, new).values())
     return base if patch is None else patch
 
@@ -122,7 +122,7 @@ def steps(path: str) -> tuple[str, ...]:
 
 
 def _are_named(entries: Iterable[object]) -> bool:
-    return all(isinstance(each, dict) and isinstance(each.get("name"), str) for each in entries)
+    return all(isinstance(entry, dict) and isinstance(entry.get("name"), str) for entry in entries)
 
 
 def _join(path: str, key: str) -> str:

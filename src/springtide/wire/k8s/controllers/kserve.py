@@ -18,12 +18,12 @@ _BACKEND: Final = 'annotations["multinode/executor-backend"]'
 _DEFAULT_RESOURCES: Final = {key: {"cpu": "1", "memory": "2Gi"} for key in ("requests", "limits")}
 
 # Snapshots keep these paths and values, which this module reads.
-TERMS: Final = (
+SNAPSHOT_PATHS: Final = (
     *FRAMEWORKS, *EXPLAINERS, _BACKEND, "model.modelFormat", "runtime", "protocolVersion",
     "protocolVersions", "disabled", "multiModel", "supportedModelFormats.autoSelect", "workerSpec",
     "pipelineParallelSize", "tensorParallelSize",
 )  # fmt: skip
-NAMES: Final = (*FRAMEWORKS, _CONTAINER, "mp", "ModelMesh")
+SNAPSHOT_VALUES: Final = (*FRAMEWORKS, _CONTAINER, "mp", "ModelMesh")
 
 
 def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: list[Caveat]) -> Field:
@@ -42,8 +42,8 @@ def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: lis
         counts["worker"] = workers * counts["predictor"]
     components = {}
     for name, spec in specs.items():
-        own = {key: spec[key].mapping() for key in ("labels", "annotations")}
-        template = {"metadata": merge(root["metadata"].value, own), "spec": spec.mapping()}
+        metadata = {key: spec[key].mapping() for key in ("labels", "annotations")}
+        template = {"metadata": merge(root["metadata"].value, metadata), "spec": spec.mapping()}
         components[name] = {"replicas": counts[name], "template": template}
     return Field({"spec": components})
 
@@ -51,9 +51,10 @@ def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: lis
 def _with_defaults(component: Field) -> Field:
     """Return the pod spec of a component that has no runtime."""
     paths = (*EXPLAINERS, "containers.*")
-    containers = [each for path in paths for each in component.select(path)]
+    containers = [field for path in paths for field in component.select(path)]
     filled = [
-        each.mapping() | {"resources": each["resources"].requirements()} for each in containers
+        container.mapping() | {"resources": container["resources"].requirements()}
+        for container in containers
     ]
     if filled:
         filled[0] = merge({"name": _CONTAINER, "resources": _DEFAULT_RESOURCES}, filled[0])
@@ -63,7 +64,7 @@ def _with_defaults(component: Field) -> Field:
 def _predictor(
     predictor: Field, runtimes: Mapping[tuple[str, str], Field], caveats: list[Caveat]
 ) -> Field:
-    key = next((each for each in ("model", *FRAMEWORKS) if predictor.select(each)), None)
+    key = next((name for name in ("model", *FRAMEWORKS) if predictor.select(name)), None)
     if key is None:
         return _with_defaults(predictor)
     model = predictor[key]
@@ -86,14 +87,14 @@ def _select_runtime(
         return runtimes.get(("ServingRuntime", name), runtimes.get(("ClusterServingRuntime", name)))
     protocol = model["protocolVersion"].text()
     ranked = [
-        (kind != "ServingRuntime", -each["priority"].count(0), kind, name)
+        (kind != "ServingRuntime", -supported["priority"].count(0), kind, name)
         for (kind, name), spec in runtimes.items()
         if not spec["disabled"].value and not spec["multiModel"].value
         if bool(spec.select("workerSpec")) == bool(predictor.select("workerSpec"))
         if not protocol or protocol in spec["protocolVersions"].typed(list[str], [protocol])
-        for each in spec.select("supportedModelFormats.*")
-        if each["autoSelect"].value
-        if each["name"].text() == (model["modelFormat.name"].text() or key)
+        for supported in spec.select("supportedModelFormats.*")
+        if supported["autoSelect"].value
+        if supported["name"].text() == (model["modelFormat.name"].text() or key)
     ]
     return runtimes[min(ranked)[2:]] if ranked else None
 
@@ -106,18 +107,18 @@ def _multi_node(head: Field) -> tuple[Field, Field, int]:
         worker["tensorParallelSize"].count(1),
     )
     total = pipeline * tensor
-    (head_name, on_head), (worker_name, on_worker) = _gpus(head), _gpus(worker)
+    (head_name, head_gpus), (worker_name, worker_gpus) = _gpus(head), _gpus(worker)
     if head[_BACKEND].text() == "mp":
-        workers, on_head, on_worker = pipeline - 1, tensor, tensor
-    elif on_worker:
-        workers = 0 if on_head >= total else (total - 1) // on_worker
-        on_head = (on_head or total - workers * on_worker) if workers else total
+        workers, head_gpus, worker_gpus = pipeline - 1, tensor, tensor
+    elif worker_gpus:
+        workers = 0 if head_gpus >= total else (total - 1) // worker_gpus
+        head_gpus = (head_gpus or total - workers * worker_gpus) if workers else total
     else:
-        on_head, on_worker = on_head or 1, 1
-        workers = total - on_head
+        head_gpus, worker_gpus = head_gpus or 1, 1
+        workers = total - head_gpus
     return (
-        _with_gpus(head, {head_name: on_head}),
-        _with_gpus(worker, {worker_name: on_worker}),
+        _with_gpus(head, {head_name: head_gpus}),
+        _with_gpus(worker, {worker_name: worker_gpus}),
         max(0, workers),
     )
 
@@ -132,6 +133,6 @@ def _gpus(spec: Field) -> tuple[str, int]:
 
 
 def _with_gpus(spec: Field, gpus: dict[str, int]) -> Field:
-    containers: list[Any] = [each.value for each in spec.select("containers.*")] or [{}]
+    containers: list[Any] = [field.value for field in spec.select("containers.*")] or [{}]
     containers[0] = merge(containers[0], nest("resources", {"requests": gpus, "limits": gpus}))
     return Field(spec.mapping() | {"containers": containers}, spec.path)

@@ -47,32 +47,32 @@ class MissingPods(msgspec.Struct, frozen=True):
     @property
     def count(self) -> int:
         """Return how many pods are missing."""
-        return sum(each.count for each in self.roles)
+        return sum(role.count for role in self.roles)
 
 
 def find_missing(
     workloads: Mapping[WorkloadKey, WorkloadEntry],
     runtimes: Sequence[schema.CustomResource],
     pods: Iterable[Pod],
-    parts: DecodeCache,
+    cache: DecodeCache,
     problems: list[InputProblem],
 ) -> Iterator[MissingPods]:
     """Yield the workloads that lack pods, sorted by key; problems are added to the list."""
     ownership = Ownership(workloads, pods)
-    for key in sorted(_deciding(workloads, ownership)):
+    for key in sorted(_root_workloads(workloads, ownership)):
         entry = workloads[key]
-        existing = _active(entry, ownership.pods[key])
+        existing = _active_pods(entry, ownership.pods[key])
         # A cluster has thousands of ReplicaSets, nearly all of them complete.
         if (
-            isinstance(entry.read, schema.ReplicaSet)
+            isinstance(entry.workload, schema.ReplicaSet)
             and not entry.is_manifest
-            and entry.read.spec.replicas == len(existing)
+            and entry.workload.spec.replicas == len(existing)
         ):
             continue
         caveats: list[Caveat] = []
         try:
             state = _desired_state(entry, runtimes)
-            roles = tuple(_missing_roles(entry, state, existing, parts, caveats))
+            roles = tuple(_missing_roles(entry, state, existing, cache, caveats))
         except MalformedObjectError as error:
             caveats = [Caveat(error.field, f"{error.reason} The object is skipped.")]
         else:
@@ -80,16 +80,16 @@ def find_missing(
                 caveats.extend(state.caveats)
                 yield MissingPods(entry, state, roles, existing)
         problems.extend(
-            InputProblem(source=entry.source, object=key.label, **msgspec.structs.asdict(each))
-            for each in caveats
+            InputProblem(source=entry.source, object=key.label, **msgspec.structs.asdict(caveat))
+            for caveat in caveats
         )
 
 
-def _deciding(
+def _root_workloads(
     workloads: Mapping[WorkloadKey, WorkloadEntry], ownership: Ownership
 ) -> Iterator[WorkloadKey]:
     """Yield the one workload of each ownership tree that decides its number of pods."""
-    parents = {each for found in ownership.ancestors.values() for each in found}
+    parents = {key for ancestors in ownership.ancestors.values() for key in ancestors}
     delegating = {
         key
         for key, entry in workloads.items()
@@ -98,18 +98,18 @@ def _deciding(
     }
     for key, entry in workloads.items():
         is_root = key not in delegating and ownership.ancestors[key] <= delegating
-        if is_root and not entry.read.metadata.deletion_timestamp:
+        if is_root and not entry.workload.metadata.deletion_timestamp:
             yield key
 
 
 def _desired_state(entry: WorkloadEntry, runtimes: Sequence[schema.CustomResource]) -> DesiredState:
-    if isinstance(entry.read, schema.CustomResource):
+    if isinstance(entry.workload, schema.CustomResource):
         # Imported late to keep start-up fast for inputs without custom workloads.
         from springtide.wire.k8s.controllers.custom import custom_state  # noqa: PLC0415
 
-        state = custom_state(entry.read, WORKLOAD_KINDS[entry.key[:2]], runtimes)
+        state = custom_state(entry.workload, WORKLOAD_KINDS[entry.key[:2]], runtimes)
     else:
-        state = builtin_state(entry.read)
+        state = builtin_state(entry.workload)
     count = sum(role.count for role in state.roles)
     if count > REPLICAS_MAX:
         raise MalformedObjectError(
@@ -120,7 +120,7 @@ def _desired_state(entry: WorkloadEntry, runtimes: Sequence[schema.CustomResourc
     return state
 
 
-def _active(entry: WorkloadEntry, pods: list[Pod]) -> list[Pod]:
+def _active_pods(entry: WorkloadEntry, pods: list[Pod]) -> list[Pod]:
     """Return the pods that the controller would not replace."""
     row = WORKLOAD_KINDS.get(entry.key[:2])
     if row is not None and row.is_batch and not entry.is_manifest:
@@ -133,20 +133,24 @@ def _missing_roles(
     entry: WorkloadEntry,
     state: DesiredState,
     pods: list[Pod],
-    parts: DecodeCache,
+    cache: DecodeCache,
     caveats: list[Caveat],
 ) -> Iterator[MissingRole]:
-    for role, own in zip(state.roles, _by_role(entry, state.roles, pods), strict=True):
-        count = role.count - max(len(own), role.reported)
-        if count <= 0 and not (entry.is_manifest and own):
+    for role, role_pods in zip(state.roles, _by_role(entry, state.roles, pods), strict=True):
+        count = role.count - max(len(role_pods), role.status_count)
+        if count <= 0 and not (entry.is_manifest and role_pods):
             continue
         path = f"{role.path}.spec"
         if not role.template.spec.containers:
-            if own and count <= 0:
+            if role_pods and count <= 0:
                 continue
             raise MalformedObjectError(f"{path}.containers", "there is no container; add one.")
-        spec = to_spec(role.template.spec, parts, path=path, is_manifest=True)
-        if entry.is_manifest and own and all(_requests_more(spec, pod.spec) for pod in own):
+        spec = to_spec(role.template.spec, cache, path=path, is_manifest=True)
+        if (
+            entry.is_manifest
+            and role_pods
+            and all(_requests_more(spec, pod.spec) for pod in role_pods)
+        ):
             message = (
                 "the template requests more than the existing pods do, and replacing them is not "
                 "planned. To plan for the replacements, give the manifest another name."
@@ -163,54 +167,60 @@ def _by_role(
     row = WORKLOAD_KINDS.get(entry.key[:2])
     if row is None:
         return [pods]
-    found: list[list[Pod]] = [[] for _ in roles]
-    by_value = {role.label_value: own for role, own in zip(roles, found, strict=True)}
-    spare: list[Pod] = []
+    by_role: list[list[Pod]] = [[] for _ in roles]
+    by_value = {role.label_value: role_pods for role, role_pods in zip(roles, by_role, strict=True)}
+    unassigned: list[Pod] = []
     for pod in sorted(pods, key=lambda pod: pod.name):
         value = next((pod.labels[key] for key in row.role_labels if key in pod.labels), "")
         if row.kind == "InferenceService" and pod.labels.get("app", "").endswith("-worker"):
             value = "worker"  # Multi-node workers carry the predictor's component label.
-        (by_value.get(value.lower(), spare) if value else spare).append(pod)
-    for role, own in sorted(zip(roles, found, strict=True), key=lambda r: bool(r[0].label_value)):
-        gap = max(0, role.count - len(own))
-        own.extend(spare[:gap])
-        del spare[:gap]
-    return found
+        (by_value.get(value.lower(), unassigned) if value else unassigned).append(pod)
+    for role, role_pods in sorted(
+        zip(roles, by_role, strict=True), key=lambda r: bool(r[0].label_value)
+    ):
+        gap = max(0, role.count - len(role_pods))
+        role_pods.extend(unassigned[:gap])
+        del unassigned[:gap]
+    return by_role
 
 
 def _requests_more(new: PodSpec, old: PodSpec) -> bool:
-    before = {each.name: dict(each.limits) | dict(each.requests) for each in old.containers}
+    old_amounts = {c.name: dict(c.limits) | dict(c.requests) for c in old.containers}
     return any(
-        amount.nano > (held[name].nano if name in held else 0)
+        amount.nano > (amounts[name].nano if name in amounts else 0)
         for container in new.containers
-        if (held := before.get(container.name)) is not None
+        if (amounts := old_amounts.get(container.name)) is not None
         for name, amount in container.requests
     )
 
 
-def builtin_state(read: Replicated) -> DesiredState:
+def builtin_state(workload: Replicated) -> DesiredState:
     """Return the single role of a workload, or raise MalformedObjectError."""
-    template = read.spec.template
+    template = workload.spec.template
     role = WorkloadRole(count=0, template=template, path=_TEMPLATE)
-    if isinstance(read, schema.Job):
-        labels = dict.fromkeys(_JOB_NAME_LABELS, read.metadata.name) | template.metadata.labels
+    if isinstance(workload, schema.Job):
+        labels = dict.fromkeys(_JOB_NAME_LABELS, workload.metadata.name) | template.metadata.labels
         template = replace(template, metadata=replace(template.metadata, labels=labels))
-        role = replace(role, count=_job_size(read), template=template, reported=read.status.active)
-        return DesiredState(roles=(role,), is_suspended=read.spec.suspend)
-    if isinstance(read, schema.StatefulSet) and read.spec.volume_claim_templates:
+        role = replace(
+            role, count=_job_size(workload), template=template, status_count=workload.status.active
+        )
+        return DesiredState(roles=(role,), is_suspended=workload.spec.suspend)
+    if isinstance(workload, schema.StatefulSet) and workload.spec.volume_claim_templates:
         # The controller replaces the volumes that are named after a claim template.
-        claims = Field([*map(decode_untyped, read.spec.volume_claim_templates)], _CLAIM_TEMPLATES)
+        claims = Field(
+            [*map(decode_untyped, workload.spec.volume_claim_templates)], _CLAIM_TEMPLATES
+        )
         names = {claim["metadata.name"].text() for claim in claims.entries()}
-        volumes = tuple(each for each in template.spec.volumes if each.name not in names)
+        volumes = tuple(volume for volume in template.spec.volumes if volume.name not in names)
         spec = replace(template.spec, volumes=volumes)
         template = replace(template, spec=spec)
-    count = Field(read.spec.replicas, "spec.replicas").count(1)
+    count = Field(workload.spec.replicas, "spec.replicas").count(1)
     return DesiredState(roles=(replace(role, count=count, template=template),))
 
 
 def _job_size(job: schema.Job) -> int:
     """Return how many pods of the Job should be active now."""
-    if any(each.type in _JOB_ENDED and each.status == "True" for each in job.status.conditions):
+    if any(c.type in _JOB_ENDED and c.status == "True" for c in job.status.conditions):
         return 0
     parallelism = Field(job.spec.parallelism, "spec.parallelism").count(1)
     if job.spec.completions is None:

@@ -25,7 +25,7 @@ class Ownership:
     """The `ancestors` of each workload, and the `pods` that it controls at any depth."""
 
     def __init__(self, workloads: Mapping[WorkloadKey, WorkloadEntry], pods: Iterable[Pod]) -> None:
-        self._by_uid = {each.uid: key for key, each in workloads.items() if each.uid}
+        self._by_uid = {entry.uid: key for key, entry in workloads.items() if entry.uid}
         self._by_name: dict[tuple[str, str, str], list[WorkloadKey]] = defaultdict(list)
         for key in workloads:
             self._by_name[key[1:]].append(key)
@@ -33,14 +33,14 @@ class Ownership:
         self._rows = [row for row in WORKLOAD_KINDS.values() if row.kind in kinds]
         self._parents = {
             key: set(self._find(key.namespace, to_owner(metadata), metadata.labels))
-            for key, each in workloads.items()
-            for metadata in (each.read.metadata,)
+            for key, entry in workloads.items()
+            for metadata in (entry.workload.metadata,)
         }
         reached = {key: self._closure(parents) for key, parents in self._parents.items()}
         # Objects that own each other in a cycle are treated as independent.
         self.ancestors = {
-            key: {each for each in found if key not in reached[each]}
-            for key, found in reached.items()
+            key: {ancestor for ancestor in ancestors if key not in reached[ancestor]}
+            for key, ancestors in reached.items()
         }
         siblings: dict[tuple[str, Owner | str], list[Pod]] = defaultdict(list)
         for pod in pods:
@@ -53,10 +53,10 @@ class Ownership:
 
     def _closure(self, keys: set[WorkloadKey]) -> set[WorkloadKey]:
         for _ in range(_DEPTH_MAX):
-            wider = keys.union(*[self._parents[key] for key in keys])
-            if len(wider) == len(keys):
+            expanded = keys.union(*[self._parents[key] for key in keys])
+            if len(expanded) == len(keys):
                 break
-            keys = wider
+            keys = expanded
         return keys
 
     def _find(

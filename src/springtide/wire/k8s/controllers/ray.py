@@ -10,7 +10,7 @@ GROUP: Final = "ray.io"
 _AUTOSCALER_RESOURCES: Final = {"limits": {"cpu": "500m", "memory": "512Mi"}}
 
 # Snapshots keep these paths and values, which this module reads.
-TERMS: Final = (
+SNAPSHOT_PATHS: Final = (
     "clusterSelector", "enableInTreeAutoscaling", "autoscalerOptions",
 )  # fmt: skip
 
@@ -28,11 +28,12 @@ def resolve(root: Field, row: WorkloadKind) -> Field:
     if not cluster["enableInTreeAutoscaling"].typed(bool, default=False):
         return root
     resources = cluster["autoscalerOptions.resources"].requirements() or _AUTOSCALER_RESOURCES
-    containers = [each.value for each in head.select("template.spec.containers.*")]
+    containers = [field.value for field in head.select("template.spec.containers.*")]
     containers.append({"name": "autoscaler", "resources": resources})
     patch = nest("headGroupSpec.template.spec.containers", containers)
     patch["workerGroupSpecs"] = [
-        each.mapping() | {"gangMinimum": each["minReplicas"].count(0) * each["numOfHosts"].count(1)}
-        for each in cluster.select("workerGroupSpecs.*")
+        group.mapping()
+        | {"gangMinimum": group["minReplicas"].count(0) * group["numOfHosts"].count(1)}
+        for group in cluster.select("workerGroupSpecs.*")
     ]
     return Field(merge(root.value, nest(cluster.path, patch)))

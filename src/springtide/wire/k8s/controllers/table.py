@@ -130,7 +130,7 @@ def _ray(kind: str, cluster: str, *more: RoleRule, idle: tuple[When, ...] = ()) 
         kind=kind,
         versions=("v1", "v1alpha1"),
         roles=(head, workers, *more),
-        gang=GangRule(when=tuple(When(f'metadata.labels["{each}"]') for each in labels)),
+        gang=GangRule(when=tuple(When(f'metadata.labels["{label}"]') for label in labels)),
         name_labels=("ray.io/cluster",) if kind == "RayCluster" else (),
         role_labels=("ray.io/group",),
         idle=idle,
@@ -269,8 +269,8 @@ TABLE: Final = (
         versions=("v1beta1",),
         runtimes=("ServingRuntime", "ClusterServingRuntime"),
         roles=tuple(
-            RoleRule(f"spec.{each}", name=each, counts=(_REPLICAS,))
-            for each in ("predictor", "worker", "transformer", "explainer")
+            RoleRule(f"spec.{name}", name=name, counts=(_REPLICAS,))
+            for name in ("predictor", "worker", "transformer", "explainer")
         ),
         name_labels=("serving.kserve.io/inferenceservice",),
         role_labels=("component",),

@@ -12,12 +12,12 @@ _POD: Final = "template.spec.template"
 _ASSUMED_RUNTIME: Final = Field(nest("template.spec.replicatedJobs", [{"name": _NODE}]))
 
 # Snapshots keep these paths and values, which this module reads.
-TERMS: Final = (
+SNAPSHOT_PATHS: Final = (
     _STEP, "runtimeRef", "trainer.numNodes", "resourcesPerNode",
     "runtimePatches.trainingRuntimeSpec", "mlPolicy.mpi.runLauncherAsNode", "podSpecOverrides",
     "podTemplateOverrides", "targetJobs",
 )  # fmt: skip
-NAMES: Final = (_NODE, "trainer")
+SNAPSHOT_VALUES: Final = (_NODE, "trainer")
 
 
 def resolve(root: Field, runtimes: Mapping[tuple[str, str], Field], caveats: list[Caveat]) -> Field:
@@ -61,6 +61,6 @@ def _apply_overrides(job: Any, spec: Field) -> Any:
     """Apply the two older forms of `runtimePatches`."""
     for field, path in (("podSpecOverrides", f"{_POD}.spec"), ("podTemplateOverrides", _POD)):
         for override in spec[field].entries():
-            if job.get("name") in [each.text() for each in override.select("targetJobs.*.name")]:
+            if job.get("name") in [name.text() for name in override.select("targetJobs.*.name")]:
                 job = merge(job, nest(path, override.mapping()))
     return job

@@ -76,12 +76,12 @@ def apply_dry_run(
     pod = decode_typed(result.pod, DECODERS["", "Pod"])
     assert isinstance(pod, schema.Pod)
     claims = {claim.name for claim in template.claims}
-    read = replace(pod.spec, volumes=tuple(v for v in pod.spec.volumes if v.name not in claims))
+    spec = replace(pod.spec, volumes=tuple(v for v in pod.spec.volumes if v.name not in claims))
     return AdmittedTemplate(
-        spec=apply_limit_defaults(to_spec(read, DecodeCache(), is_manifest=True), ranges),
+        spec=apply_limit_defaults(to_spec(spec, DecodeCache(), is_manifest=True), ranges),
         labels=pod.metadata.labels,
         annotations=pod.metadata.annotations,
-        priority_class=read.priority_class_name,
+        priority_class=spec.priority_class_name,
         is_from_server=True,
         unchecked=_unconfirmed(template, pod.metadata.annotations, plugins),
     )

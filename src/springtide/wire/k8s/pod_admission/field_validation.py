@@ -40,7 +40,7 @@ def scheduling_errors(spec: Field) -> Iterator[FieldProblem]:
     yield from _affinity_errors(spec["affinity"])
     yield from _spread_errors(spec.select("topologySpreadConstraints.*"))
     yield from _port_errors(spec)
-    yield from _repeats(spec.select("schedulingGates.*.name"))
+    yield from _duplicate_errors(spec.select("schedulingGates.*.name"))
     if spec["nodeName"].text() and spec["schedulingGates"].entries():
         yield spec["nodeName"].path, "a pod with scheduling gates cannot name a node; remove one"
 
@@ -56,7 +56,7 @@ def completeness_errors(spec: Field, claim_templates: Iterable[str]) -> Iterator
         for name in names:
             if not is_dns_label(name.text()):
                 yield name.path, f"{name.text()!r} is not a valid name; {_DNS_LABEL}"
-        yield from _repeats(names)
+        yield from _duplicate_errors(names)
     yield from _reference_errors(spec, claim_templates)
     for container in containers:
         for path in ("command.*", "args.*", "env.*.value"):
@@ -74,12 +74,12 @@ def _reference_errors(spec: Field, claim_templates: Iterable[str]) -> Iterator[F
             yield claim.path, "set exactly one of resourceClaimName and resourceClaimTemplateName"
     if spec["resources.claims"].value is not None:
         yield spec["resources.claims"].path, "a pod cannot set this; move it to a container"
-    for path, target, known in (
+    for path, target, declared in (
         ("volumeMounts.*", "volumes", {*claim_templates, *(v["name"].text() for v in volumes)}),
         ("resources.claims.*", "resourceClaims", {claim["name"].text() for claim in claims}),
     ):
-        for name in (entry["name"] for each in containers for entry in each.select(path)):
-            if name.text() not in known:
+        for name in (entry["name"] for container in containers for entry in container.select(path)):
+            if name.text() not in declared:
                 yield name.path, f"{name.text()!r} is not in {spec[target].path}; add it there"
 
 
@@ -138,9 +138,9 @@ def _expression_errors(expression: Field) -> Iterator[FieldProblem]:
 
 
 def _spread_errors(constraints: list[Field]) -> Iterator[FieldProblem]:
-    yield from _repeats(
-        [each["topologyKey"] for each in constraints],
-        [(each["topologyKey"].text(), each["whenUnsatisfiable"].text()) for each in constraints],
+    yield from _duplicate_errors(
+        [c["topologyKey"] for c in constraints],
+        [(c["topologyKey"].text(), c["whenUnsatisfiable"].text()) for c in constraints],
     )
     for constraint in constraints:
         domains = constraint["minDomains"]
@@ -159,7 +159,9 @@ def _label_keys_errors(term: Field) -> Iterator[FieldProblem]:
 def _port_errors(spec: Field) -> Iterator[FieldProblem]:
     has_host_network = spec["hostNetwork"].value is True
     for container in _containers(spec):
-        yield from _repeats([name for name in container.select("ports.*.name") if name.value])
+        yield from _duplicate_errors(
+            [name for name in container.select("ports.*.name") if name.value]
+        )
         for port in container.select("ports.*"):
             number, host = port["containerPort"].typed(int, 0), port["hostPort"].typed(int, 0)
             if number not in _PORTS or (host and host not in _PORTS):
@@ -180,7 +182,7 @@ def _port_errors(spec: Field) -> Iterator[FieldProblem]:
             addresses.append(
                 (host or number, port["protocol"].text() or "TCP", port["hostIP"].text())
             )
-    yield from _repeats(ports, addresses)
+    yield from _duplicate_errors(ports, addresses)
 
 
 def _key_errors(keys: Iterable[Field]) -> Iterator[FieldProblem]:
@@ -194,7 +196,9 @@ def _one_of(field: Field, allowed: tuple[str, ...]) -> Iterator[FieldProblem]:
         yield field.path, f"{field.value!r} is not supported; use {' or '.join(allowed)}"
 
 
-def _repeats(fields: list[Field], keys: Iterable[Hashable] | None = None) -> Iterator[FieldProblem]:
+def _duplicate_errors(
+    fields: list[Field], keys: Iterable[Hashable] | None = None
+) -> Iterator[FieldProblem]:
     """Yield the fields whose key, by default their text, has occurred before."""
     seen = set()
     for field, key in zip(fields, keys or map(Field.text, fields), strict=True):

@@ -60,7 +60,7 @@ def limit_range_errors(spec: PodSpec, ranges: LimitRanges) -> Iterator[FieldProb
 
 
 def _pod_total(spec: PodSpec, field: str) -> Resources:
-    pod_level = tuple(each for each in getattr(spec, field) if each[0] in {CPU, MEMORY})
+    pod_level = tuple(entry for entry in getattr(spec, field) if entry[0] in {CPU, MEMORY})
     return merge_resources(pod_level, tuple(container_totals(spec, attrgetter(field)).items()))
 
 
@@ -68,23 +68,26 @@ def _violations(
     rule: LimitRule, requests: Resources, limits: Resources
 ) -> Iterator[tuple[str, str]]:
     """Yield each broken bound, and what the pod has instead."""
-    stated = {"request": dict(requests), "limit": dict(limits)}
-    for word, bounds, required, sign in (
+    amounts = {"request": dict(requests), "limit": dict(limits)}
+    for bound_name, bounds, required, sign in (
         ("minimum", rule.minimum, "request", -1),
         ("maximum", rule.maximum, "limit", 1),
     ):
         for name, bound in bounds:
-            text = f"a {word} of {bound} {name}"
-            if name not in stated[required]:
+            text = f"a {bound_name} of {bound} {name}"
+            if name not in amounts[required]:
                 yield text, f"there is no {required}"
                 continue
-            for kind in sorted(stated, key=lambda each: each != required):
-                if name in stated[kind] and sign * (stated[kind][name].milli() - bound.milli()) > 0:
-                    yield text, f"the {kind} is {stated[kind][name]}"
+            for kind in sorted(amounts, key=lambda name: name != required):
+                if (
+                    name in amounts[kind]
+                    and sign * (amounts[kind][name].milli() - bound.milli()) > 0
+                ):
+                    yield text, f"the {kind} is {amounts[kind][name]}"
                     break
     for name, ratio in rule.ratio_max:
         text = f"a {name} limit of at most {ratio.milli() / 1000:g} times the request"
-        request, limit = stated["request"].get(name), stated["limit"].get(name)
+        request, limit = amounts["request"].get(name), amounts["limit"].get(name)
         if request is None or limit is None or not (request.milli() and limit.milli()):
             yield text, "the request or the limit is missing or 0"
         # In floating point, as the API server computes it.

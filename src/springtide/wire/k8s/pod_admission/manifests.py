@@ -97,18 +97,18 @@ def _admission_notes(offline: Sequence[AdmittedTemplate], admission: Admission) 
     if not admitted:
         return
     kinds = ("LimitRange", "ResourceQuota", "Namespace")
-    unseen = [kind for kind in kinds if kind not in admission.objects.complete_kinds]
+    omitted_kinds = [kind for kind in kinds if kind not in admission.objects.complete_kinds]
     assumed = sorted({name for outcome in admitted for name in outcome.assumed})
     yield " ".join(
         (
-            f"New pods are assumed to pass admission webhooks and policies{_unseen(unseen)};",
+            f"New pods are assumed to pass admission webhooks and policies{_omitted_kinds_clause(omitted_kinds)};",
             "'plan --server-dry-run' checks that.",
             *([f"Assumed to exist: {join_truncated(assumed)}."] if assumed else ()),
         )
     )
 
 
-def _unseen(kinds: Sequence[str]) -> str:
+def _omitted_kinds_clause(kinds: Sequence[str]) -> str:
     return f", and what the input omits ({', '.join(kinds)})" if kinds else ""
 
 

@@ -73,7 +73,7 @@ class NamespacePolicies:
         )
         if is_enabled or result == PolicyResult(spec):
             return result
-        return PolicyResult(spec, unchecked=_unknown(source, "PodNodeSelector"))
+        return PolicyResult(spec, unchecked=_unknown_plugin_message(source, "PodNodeSelector"))
 
     def _restrict_tolerations(self, namespace: str, field: Field, spec: PodSpec) -> PolicyResult:
         annotations = self._annotations.get(namespace, {})
@@ -92,7 +92,9 @@ class NamespacePolicies:
             result = self._with_tolerations(namespace, field, spec, defaults, allowed)
         if self._restricts_tolerations or result == PolicyResult(spec):
             return result
-        return PolicyResult(spec, unchecked=_unknown(source, "PodTolerationRestriction"))
+        return PolicyResult(
+            spec, unchecked=_unknown_plugin_message(source, "PodTolerationRestriction")
+        )
 
     def _with_tolerations(
         self,
@@ -104,8 +106,8 @@ class NamespacePolicies:
     ) -> PolicyResult:
         source = f"the annotation {platforms.ALLOWED_TOLERATIONS} of namespace {namespace}"
         own = _timed(field["tolerations"].value)
-        written = set(map(_untimed, own))
-        from_class = _timed(msgspec.to_builtins([t for t in spec.tolerations if t not in written]))
+        explicit = set(map(_untimed, own))
+        from_class = _timed(msgspec.to_builtins([t for t in spec.tolerations if t not in explicit]))
         tolerations = [*own, *defaults, *from_class, *_automatic_tolerations(own, spec)]
         containers = (*spec.containers, *spec.init_containers)
         extended = [
@@ -118,7 +120,9 @@ class NamespacePolicies:
             if any(_covers(entry, toleration) for entry in allowed):
                 continue
             if toleration not in tolerations and platforms.AKS not in self._platforms:
-                return PolicyResult(spec, unchecked=_unknown(source, "ExtendedResourceToleration"))
+                return PolicyResult(
+                    spec, unchecked=_unknown_plugin_message(source, "ExtendedResourceToleration")
+                )
             subject = f"the toleration of {toleration.key or 'all taints'}"
             remedy = "remove it, or add it there" if toleration in own else "add it there"
             return PolicyResult(spec, f"{source} does not allow {subject}; {remedy}")
@@ -153,7 +157,7 @@ class NamespacePolicies:
         return evidence.pop() if len(evidence) == 1 else None
 
 
-def _unknown(source: str, plugin: str) -> str:
+def _unknown_plugin_message(source: str, plugin: str) -> str:
     return (
         f"{source} changes or denies it if the cluster runs the {plugin} admission plugin, which "
         "the input does not show. Use --server-dry-run."
@@ -199,18 +203,18 @@ def _is_best_effort(spec: PodSpec) -> bool:
     return not any(name in {CPU, MEMORY} and amount.nano for name, amount in amounts)
 
 
-def _covers(allowed: _TimedToleration, other: _TimedToleration) -> bool:
+def _covers(allowed: _TimedToleration, toleration: _TimedToleration) -> bool:
     """Return whether a whitelist entry allows a toleration; only an equal one may omit `Equal`."""
     is_any_value = allowed.operator == "Exists"
-    is_same_value = (other.operator, other.value) == ("Equal", allowed.value)
+    is_same_value = (toleration.operator, toleration.value) == ("Equal", allowed.value)
     is_longer = (
         allowed.effect == NO_EXECUTE
         and allowed.seconds is not None
-        and (other.seconds is None or other.seconds > allowed.seconds)
+        and (toleration.seconds is None or toleration.seconds > allowed.seconds)
     )
-    return allowed == other or (
-        (allowed.key == other.key or (is_any_value and not allowed.key))
-        and allowed.effect in {other.effect, ""}
+    return allowed == toleration or (
+        (allowed.key == toleration.key or (is_any_value and not allowed.key))
+        and allowed.effect in {toleration.effect, ""}
         and (is_any_value or (allowed.operator in {"Equal", ""} and is_same_value))
         and not is_longer
     )

@@ -276,7 +276,7 @@ class AdmissionPlugins:
         runtimes: dict[str, ResolvedRuntime] = {}
         for spec, name in self.objects.runtime_users.items():
             common = runtimes.get(name, spec).node_selector
-            selector = tuple(each for each in common if each in spec.node_selector)
+            selector = tuple(pair for pair in common if pair in spec.node_selector)
             runtimes[name] = ResolvedRuntime(spec.overhead, selector)
         return runtimes
 
@@ -313,7 +313,7 @@ def _priority_errors(spec: Field, priority: ResolvedPriority) -> Iterator[FieldP
 def _runtime_errors(
     field: Field, spec: PodSpec, runtime: ResolvedRuntime
 ) -> Iterator[FieldProblem]:
-    own, expected = ({n: q.milli() for n, q in each} for each in (spec.overhead, runtime.overhead))
+    own, expected = ({n: q.milli() for n, q in r} for r in (spec.overhead, runtime.overhead))
     if own and own != expected:
         yield field["overhead"].path, "only a RuntimeClass may set the overhead; remove it"
     selector = dict(spec.node_selector)

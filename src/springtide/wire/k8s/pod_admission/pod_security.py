@@ -188,7 +188,7 @@ class _PodChecks:
             if self._has("user"):
                 users = self._of_contexts("runAsUser")
                 yield from (
-                    f"set {each.path} to a non-root user" for each in users if not each.value
+                    f"set {user.path} to a non-root user" for user in users if not user.value
                 )
         if not (self._has("windows") and self._spec["os.name"].text() == "windows"):
             yield from self._restricted_on_linux()

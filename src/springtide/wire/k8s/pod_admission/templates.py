@@ -42,76 +42,81 @@ def pod_template(pod: Pod, raw: msgspec.Raw) -> ManifestTemplate:
     )
 
 
-def role_template(missing: MissingPods, new: MissingRole, raw: msgspec.Raw) -> ManifestTemplate:
+def role_template(
+    missing: MissingPods, missing_role: MissingRole, raw: msgspec.Raw
+) -> ManifestTemplate:
     """Return the template of a workload's role; `raw` is the JSON of its pod template."""
-    entry, metadata = missing.entry, new.role.template.metadata
-    read, spec_json, error, claims = entry.read, _spec_json(raw), "", []
+    entry, metadata = missing.entry, missing_role.role.template.metadata
+    workload, spec_json, error, claims = entry.workload, _spec_json(raw), "", []
     try:
-        if isinstance(read, schema.StatefulSet):
+        if isinstance(workload, schema.StatefulSet):
             claims = [
-                to_claim_template(each, f"spec.volumeClaimTemplates[{index}]")
-                for index, each in enumerate(read.spec.volume_claim_templates)
+                to_claim_template(claim, f"spec.volumeClaimTemplates[{index}]")
+                for index, claim in enumerate(workload.spec.volume_claim_templates)
             ]
-        if entry.is_manifest and not isinstance(read, schema.CustomResource):
-            errors = _workload_errors(read, Field(decode_untyped(spec_json), TEMPLATE_PATH))
+        if entry.is_manifest and not isinstance(workload, schema.CustomResource):
+            errors = _workload_errors(workload, Field(decode_untyped(spec_json), TEMPLATE_PATH))
             error = next(map(": ".join, errors), "")
     except MalformedObjectError as malformed:
         error = str(malformed).removesuffix(".")
     return ManifestTemplate(
         namespace=entry.key.namespace,
-        path=new.role.path,
+        path=missing_role.role.path,
         labels=tuple(metadata.labels.items()),
         annotations=tuple(metadata.annotations.items()),
-        spec=new.spec,
+        spec=missing_role.spec,
         spec_json=spec_json,
         error=error,
         is_stored=not entry.is_manifest,
-        is_custom=isinstance(read, schema.CustomResource),
+        is_custom=isinstance(workload, schema.CustomResource),
         claims=tuple(claims),
     )
 
 
 def missing_ordinals(missing: MissingPods) -> Iterator[int]:
     """Yield the ordinals of the pods that a StatefulSet with claim templates lacks."""
-    read = missing.entry.read
-    if isinstance(read, schema.StatefulSet) and read.spec.volume_claim_templates:
-        existing, start = {pod.name for pod in missing.existing}, read.spec.ordinals.start
-        ordinals = range(start, start + read.spec.replicas)
-        yield from (each for each in ordinals if f"{read.metadata.name}-{each}" not in existing)
+    workload = missing.entry.workload
+    if isinstance(workload, schema.StatefulSet) and workload.spec.volume_claim_templates:
+        existing, start = {pod.name for pod in missing.existing}, workload.spec.ordinals.start
+        ordinals = range(start, start + workload.spec.replicas)
+        yield from (n for n in ordinals if f"{workload.metadata.name}-{n}" not in existing)
 
 
 def _spec_json(raw: msgspec.Raw) -> bytes:
     return bytes(_POD.decode(raw).spec) or b"{}"
 
 
-def _workload_errors(read: Replicated, spec: Field) -> Iterator[FieldProblem]:
-    name, is_job = read.metadata.name, isinstance(read, schema.Job)
-    if not (is_dns_label(name) if isinstance(read, schema.StatefulSet) else is_subdomain(name)):
+def _workload_errors(workload: Replicated, spec: Field) -> Iterator[FieldProblem]:
+    name, is_job = workload.metadata.name, isinstance(workload, schema.Job)
+    if not (is_dns_label(name) if isinstance(workload, schema.StatefulSet) else is_subdomain(name)):
         yield "metadata.name", _INVALID_NAME
     if is_job and len(name) > NAME_BYTES_MAX:
         yield "metadata.name", "a Job's name becomes a label; use at most 63 characters"
-    if not any(container.image for container in read.spec.template.spec.containers):
+    if not any(container.image for container in workload.spec.template.spec.containers):
         return  # A sketch for sizing, which is not meant to be applied.
     policy, allowed = spec["restartPolicy"], ("Never", "OnFailure") if is_job else ("Always",)
     if (policy.text() or "Always") not in allowed:
-        yield policy.path, f"a {type(read).__name__} needs {' or '.join(allowed)}; set it"
-    if isinstance(read, schema.Job):
-        if read.spec.pod_failure_policy and policy.text() != "Never":
+        yield policy.path, f"a {type(workload).__name__} needs {' or '.join(allowed)}; set it"
+    if isinstance(workload, schema.Job):
+        if workload.spec.pod_failure_policy and policy.text() != "Never":
             yield policy.path, "a Job with a podFailurePolicy needs Never; set it"
         return
     if (deadline := spec["activeDeadlineSeconds"]).value is not None:
-        yield deadline.path, f"a {type(read).__name__} cannot set this; remove it"
-    if error := _selector_error(read):
+        yield deadline.path, f"a {type(workload).__name__} cannot set this; remove it"
+    if error := _selector_error(workload):
         yield "spec.selector", error
 
 
 def _selector_error(
-    read: schema.Deployment | schema.ReplicaSet | schema.StatefulSet | schema.ReplicationController,
+    workload: schema.Deployment
+    | schema.ReplicaSet
+    | schema.StatefulSet
+    | schema.ReplicationController,
 ) -> str:
-    labels = read.spec.template.metadata.labels
-    if isinstance(read, schema.ReplicationController):
-        selector = label_selector(read.spec.selector or labels)
-    elif (converted := to_selector(read.spec.selector)) is not None:
+    labels = workload.spec.template.metadata.labels
+    if isinstance(workload, schema.ReplicationController):
+        selector = label_selector(workload.spec.selector or labels)
+    elif (converted := to_selector(workload.spec.selector)) is not None:
         selector = converted
     else:
         selector = label_selector({})

@@ -53,33 +53,33 @@ class ClaimCreator:
         self._storage = storage
         self._complete_kinds = complete_kinds
         self._claims = dict(storage.claims)
-        self._new = set(storage.new_claims)
+        self._new_keys = set(storage.new_claims)
         # The API server and the volume controller fill in what manifests leave out.
         self._volumes = {
             name: volume if volume.phase else replace(volume, phase=AVAILABLE)
             for name, volume in storage.volumes.items()
         }
         self._classes = {
-            name: each if each.binding_mode else replace(each, binding_mode=_IMMEDIATE)
-            for name, each in storage.classes.items()
+            name: cls if cls.binding_mode else replace(cls, binding_mode=_IMMEDIATE)
+            for name, cls in storage.classes.items()
         }
         self._available = {n: v for n, v in self._volumes.items() if v.phase == AVAILABLE}
-        defaults = [each for _, each in sorted(self._classes.items()) if each.is_default]
-        self._default = max(
-            defaults, key=lambda each: (not each.created, each.created), default=None
+        defaults = [cls for _, cls in sorted(self._classes.items()) if cls.is_default]
+        self._default_class = max(
+            defaults, key=lambda cls: (not cls.created, cls.created), default=None
         )
         self._static_users: dict[str, dict[str, Pod]] = defaultdict(dict)
         self.immediate_classes: set[str] = set()
 
     def storage(self) -> StorageObjects:
-        if not self._new:
+        if not self._new_keys:
             return self._storage
         return replace(
             self._storage,
             claims=self._claims,
             volumes=self._volumes,
             classes=self._classes,
-            new_claims=frozenset(self._new),
+            new_claims=frozenset(self._new_keys),
         )
 
     def with_claims(
@@ -95,21 +95,21 @@ class ClaimCreator:
         volumes: list[Volume] = [*map(ClaimVolume, generated), *pod.spec.volumes]
         for claim in ephemeral:
             key = f"{pod.namespace}/{pod.name}-{claim.name}"
-            if pod.owner is None and key in self._claims and key not in self._new:
+            if pod.owner is None and key in self._claims and key not in self._new_keys:
                 # The pod does not own this claim, and the scheduler says so.
                 volumes.append(EphemeralVolume(claim.name))
             else:
                 generated[f"{pod.name}-{claim.name}"] = claim
                 volumes.append(ClaimVolume(f"{pod.name}-{claim.name}"))
         # A StatefulSet that has run may have left claims behind.
-        may_exist = template.is_stored and bool(template.claims) and not self._shows_claims()
+        may_exist = template.is_stored and bool(template.claims) and not self._input_has_claims()
         evaluated = tuple(
             volume
             for volume in volumes
             if not isinstance(volume, ClaimVolume)
             or (not may_exist and self._resolve(pod, volume.claim, generated.get(volume.claim)))
         )
-        fields = tuple(each for each in pod.spec.fields if each != CLAIM_VOLUMES)
+        fields = tuple(name for name in pod.spec.fields if name != CLAIM_VOLUMES)
         if len(evaluated) < len(volumes) or (CLAIM_VOLUMES in pod.spec.fields and not ephemeral):
             fields += (CLAIM_VOLUMES,)
         if (evaluated, fields) == (pod.spec.volumes, pod.spec.fields):
@@ -127,9 +127,9 @@ class ClaimCreator:
                 )
                 yield next(iter(pods.values())), message
 
-    def _shows_claims(self) -> bool:
+    def _input_has_claims(self) -> bool:
         is_listed = "PersistentVolumeClaim" in self._complete_kinds
-        return is_listed or len(self._claims) > len(self._new)
+        return is_listed or len(self._claims) > len(self._new_keys)
 
     def _resolve(self, pod: Pod, name: str, template: VolumeClaim | None) -> bool:
         """Create the claim if it is new, and return False if that needs objects that are missing."""
@@ -137,13 +137,13 @@ class ClaimCreator:
         claim = self._claims.get(key)
         if claim is None and template is not None:
             claim = replace(template, namespace=pod.namespace, name=name)
-        if claim is None or not (claim.is_manifest or key in self._new):
+        if claim is None or not (claim.is_manifest or key in self._new_keys):
             return True
-        if key not in self._new:
+        if key not in self._new_keys:
             if (created := self._create(claim)) is None:
                 return False
             claim = self._claims[key] = created
-            self._new.add(key)
+            self._new_keys.add(key)
         if (storage_class := self._classes.get(claim.class_name)) is not None:
             if not claim.is_bound and not storage_class.can_provision:
                 self._static_users[claim.class_name].setdefault(key, pod)
@@ -152,9 +152,9 @@ class ClaimCreator:
         return True
 
     def _create(self, claim: VolumeClaim) -> VolumeClaim | None:
-        shows_classes = "StorageClass" in self._complete_kinds
-        if claim.uses_default_class and self._default is not None:
-            claim = replace(claim, class_name=self._default.name)
+        has_all_classes = "StorageClass" in self._complete_kinds
+        if claim.uses_default_class and self._default_class is not None:
+            claim = replace(claim, class_name=self._default_class.name)
         storage_class = self._classes.get(claim.class_name)
         is_delayed = storage_class and storage_class.binding_mode == WAIT_FOR_FIRST_CONSUMER
         if is_delayed and not claim.volume:
@@ -169,8 +169,8 @@ class ClaimCreator:
         needs_volume = (
             claim.volume or storage_class or not (claim.class_name or claim.uses_default_class)
         )
-        shows_volumes = shows_classes or "PersistentVolume" in self._complete_kinds
-        is_known = (shows_volumes or self._storage.volumes) if needs_volume else shows_classes
+        has_all_volumes = has_all_classes or "PersistentVolume" in self._complete_kinds
+        is_known = (has_all_volumes or self._storage.volumes) if needs_volume else has_all_classes
         return claim if is_known else None
 
     def _matching_volume(self, claim: VolumeClaim) -> PersistentVolume | None:
@@ -182,15 +182,15 @@ class ClaimCreator:
             if (
                 (volume.claim.namespace, volume.claim.name) == (claim.namespace, claim.name)
                 if volume.claim is not None
-                else volume.class_name == claim.class_name and volume.suits(claim)
+                else volume.class_name == claim.class_name and volume.matches(claim)
             )
         ]
         return min(
             candidates,
-            key=lambda each: (
-                each.claim is None,
-                each.capacity.nano if each.capacity else 0,
-                each.name,
+            key=lambda volume: (
+                volume.claim is None,
+                volume.capacity.nano if volume.capacity else 0,
+                volume.name,
             ),
             default=None,
         )

@@ -2,6 +2,7 @@
 
 from msgspec import Raw
 
+from springtide._compat.members import deprecated_aliases
 from springtide.wire.k8s.schema.meta import (
     ABSENT,
     ApiStruct,
@@ -50,6 +51,7 @@ class EmptyDir(ApiStruct, frozen=True):
     medium: str = ""
 
 
+@deprecated_aliases(decides="affects_filtering")
 class Volume(ApiStruct, frozen=True):
     """The volume sources that affect filtering, scoring or scale-down."""
 
@@ -66,7 +68,7 @@ class Volume(ApiStruct, frozen=True):
     empty_dir: EmptyDir | None = None
 
     @property
-    def decides(self) -> bool:
+    def affects_filtering(self) -> bool:
         """Return whether the volume can affect filtering."""
         return (
             self.persistent_volume_claim is not None

@@ -44,74 +44,73 @@ QUICK: Final = replace(
 TRUE: Final = ScriptedReply(body=b"true")
 
 
-class Beside:
+class FakeApplication:
     """A fake application that serves checks and records events."""
 
     def __init__(self) -> None:
         self.ready = TRUE
         self.stateful = TRUE
-        self.news: list[dict[str, Any]] = []
-        self.refuses = 0
+        self.events: list[dict[str, Any]] = []
+        self.failures_left = 0
 
     def __call__(self, path: str, body: Body) -> ScriptedReply:
         if path == "/ready":
             return self.ready
         if path == "/stateful":
             return self.stateful
-        if self.refuses:
-            self.refuses -= 1
+        if self.failures_left:
+            self.failures_left -= 1
             return ScriptedReply(status=503)
-        self.news.append(dict(body))
+        self.events.append(dict(body))
         return ScriptedReply()
 
-    def told(self, kind: str) -> list[dict[str, Any]]:
-        """Return the news of one kind."""
-        return [each for each in self.news if each["kind"] == kind]
+    def events_of(self, kind: str) -> list[dict[str, Any]]:
+        return [event for event in self.events if event["kind"] == kind]
 
 
 class Member:
     """A running member and how to call it."""
 
     def __init__(
-        self, controller: ReplicaController, surface: SidecarHandlers, listener: Listener
+        self, controller: ReplicaController, handlers: SidecarHandlers, listener: Listener
     ) -> None:
         self.controller = controller
-        self.surface = surface
+        self.handlers = handlers
         self._url = f"http://127.0.0.1:{listener.port}"
-        self.lines = MemberLog()
+        self.log = MemberLog()
 
-    async def ask(self, method: str, path: str, body: object = None) -> tuple[int, Any]:
-        """Return the status and the decoded body, the text where it is none."""
+    async def request(self, method: str, path: str, body: object = None) -> tuple[int, Any]:
+        """Return the status and the JSON body, or the text if it is not JSON."""
         data = b"" if body is None else json.dumps(body).encode()
-        async with CallbackClient(timeout_s=10.0) as calling:
-            status, found = await calling.answered(method, self._url + path, data)
+        async with CallbackClient(timeout_s=10.0) as client:
+            status, content = await client.request(method, self._url + path, data)
         try:
-            return status, json.loads(found)
+            return status, json.loads(content)
         except ValueError:
-            return status, found.decode().strip()
+            return status, content.decode().strip()
 
 
 @asynccontextmanager
 async def running(
-    beside: Beside | None = None,
+    app: FakeApplication | None = None,
     *,
-    site: MemoryBackend | None = None,
+    backend: MemoryBackend | None = None,
     index: int = 1,
     load: float = 10,
     token_file: str = "",
 ) -> AsyncIterator[Member]:
     """Run a sidecar, optionally with an application."""
-    lines = MemberLog()
+    log = MemberLog()
     controller = ReplicaController(
         QUICK,
         Identity(name=f"chat-{index - 1}", index=index, service="chat"),
-        store=MemoryStore(site or MemoryBackend(MachineClock())),
+        store=MemoryStore(backend or MemoryBackend(MachineClock())),
         clock=MachineClock(),
         calendar=MachineWallClock(),
-        log=lines,
-        metrics=_Now(load),
+        log=log,
+        metrics=_CurrentLoad(load),
     )
-    surface = SidecarHandlers(
+    handlers = SidecarHandlers(
         controller,
         {"kind": "ReplicasConfiguration"},
         registry=build_registry(
@@ -123,34 +122,34 @@ async def running(
         ),
         token_file=token_file,
         prestop_on_metrics=False,
-        log=lines,
+        log=log,
     )
     listener = open_listener("127.0.0.1:0")
     server = server_for(
         Served(
-            RouteTable(surface.calls()),
+            RouteTable(handlers.routes()),
             budget=BodyBudget(1 << 20),
-            tell_bug=lambda path, bug: lines("bug", path=path, bug=repr(bug)),
-            guard=surface.guard,
+            tell_bug=lambda path, bug: log("bug", path=path, bug=repr(bug)),
+            guard=handlers.guard,
         ),
         drain_s=0.1,
     )
     async with AsyncExitStack() as stack:
         tasks = [asyncio.create_task(server.serve(sockets=[listener.socket]))]
-        if beside is not None:
-            extender = ScriptedServer(beside)
+        if app is not None:
+            extender = ScriptedServer(app)
             stack.callback(extender.close)
             url = extender.url
             entry = ApplicationEntry(
                 ready=f"{url}/ready", stateful=f"{url}/stateful", events=f"{url}/events"
             )
-            calling = await stack.enter_async_context(CallbackClient(timeout_s=1.0))
-            application = ApplicationClient(entry, calling, log=lines)
-            application.join(controller, timeout_s=1.0)
+            client = await stack.enter_async_context(CallbackClient(timeout_s=1.0))
+            application = ApplicationClient(entry, client, log=log)
+            application.register(controller, timeout_s=1.0)
             tasks.append(asyncio.create_task(application.run()))
         await controller.start()
-        member = Member(controller, surface, listener)
-        member.lines = lines
+        member = Member(controller, handlers, listener)
+        member.log = log
         try:
             yield member
         finally:
@@ -162,97 +161,104 @@ async def running(
             listener.socket.close()
 
 
-class _Now(FakeLoad):
-    """Answers as of this machine's time."""
+class _CurrentLoad(FakeLoad):
+    """Stamps its samples with the current wall-clock time."""
 
     async def answer(self, text: str) -> QueryResult:
         """Return what a test set."""
-        found = await super().answer(text)
-        if not isinstance(found, QuerySucceeded):
-            return found
+        result = await super().answer(text)
+        if not isinstance(result, QuerySucceeded):
+            return result
         at_ms = int(MachineWallClock().unix_s() * 1000)
         return QuerySucceeded(
             series=tuple(
-                TimeSeries(each.labels, (TimedSample(at_ms, each.samples[0].value),))
-                for each in found.series
+                TimeSeries(series.labels, (TimedSample(at_ms, series.samples[0].value),))
+                for series in result.series
             )
         )
 
 
-async def until(holds: Callable[[], object]) -> None:
+async def until(condition: Callable[[], object]) -> None:
     """Wait for something that needs real time."""
     for _ in range(400):
-        if holds():
+        if condition():
             return
         await asyncio.sleep(0.02)
     raise AssertionError("it never came to that")
 
 
-def test_a_member_shows_its_labels_its_round_and_its_inputs() -> None:
+def test_status_shows_labels_round_and_inputs() -> None:
     async def work() -> None:
         async with running() as member:
             await until(lambda: member.controller.snapshot().status is not None)
             await until(member.controller.is_ready)
-            status, page = await member.ask("GET", "/v1/status")
-            _, members = await member.ask("GET", "/v1/members?mode=all")
-            _, configuration = await member.ask("GET", "/v1/configuration")
+            status, document = await member.request("GET", "/v1/status")
+            _, members = await member.request("GET", "/v1/members?mode=all")
+            _, configuration = await member.request("GET", "/v1/configuration")
 
             assert status == 200
-            assert (page["name"], page["isTarget"], page["isReady"]) == ("chat-0", True, True)
-            assert page["round"]["generation"] >= 1
-            assert page["inputs"][0]["policy"] == "rooms"
-            assert [each["name"] for each in members] == ["chat-0"]
+            assert (document["name"], document["isTarget"], document["isReady"]) == (
+                "chat-0",
+                True,
+                True,
+            )
+            assert document["round"]["generation"] >= 1
+            assert document["inputs"][0]["policy"] == "rooms"
+            assert [entry["name"] for entry in members] == ["chat-0"]
             assert configuration == {"kind": "ReplicasConfiguration"}
 
     asyncio.run(work())
 
 
-def test_a_scrape_reads_what_the_member_knows_now() -> None:
+def test_metrics_reflect_the_current_snapshot() -> None:
     async def work() -> None:
         async with running() as member:
             await until(lambda: member.controller.snapshot().expected is not None)
             await until(member.controller.is_ready)
-            status, page = await member.ask("GET", "/metrics")
-            _, shown = await member.ask("GET", "/v1/status")
+            status, exposition = await member.request("GET", "/metrics")
+            _, document = await member.request("GET", "/v1/status")
 
-        found = {
-            each.name: each.value
-            for family in text_string_to_metric_families(page)
-            for each in family.samples
+        samples = {
+            sample.name: sample.value
+            for family in text_string_to_metric_families(exposition)
+            for sample in family.samples
         }
         assert status == 200
-        assert found["hpa_expect_replicas"] == 1
-        assert found["hpa_status_generation"] == shown["round"]["generation"]
-        assert (found["hpa_scaling_target"], found["hpa_scaling_ready"]) == (1, 1)
-        assert "hpa_rule_cpu_permillage" not in found
+        assert samples["hpa_expect_replicas"] == 1
+        assert samples["hpa_status_generation"] == document["round"]["generation"]
+        assert (samples["hpa_scaling_target"], samples["hpa_scaling_ready"]) == (1, 1)
+        assert "hpa_rule_cpu_permillage" not in samples
 
     asyncio.run(work())
 
 
-def test_a_mode_that_is_none_is_refused_with_those_that_are() -> None:
+def test_invalid_mode_is_rejected_with_the_valid_modes() -> None:
     async def work() -> None:
         async with running() as member:
-            status, text = await member.ask("GET", "/v1/members?mode=both")
+            status, text = await member.request("GET", "/v1/members?mode=both")
 
             assert (status, text) == (400, 'Invalid mode "both"; use ready, target or all.')
 
     asyncio.run(work())
 
 
-def test_an_order_is_taken_by_the_leader_alone() -> None:
+def test_only_the_leader_accepts_an_override() -> None:
     async def work() -> None:
-        site = MemoryBackend(MachineClock())
-        async with running(site=site) as leader, running(site=site, index=2) as other:
+        backend = MemoryBackend(MachineClock())
+        async with running(backend=backend) as leader, running(backend=backend, index=2) as other:
             await until(leader.controller.is_leader)
             await until(lambda: other.controller.snapshot().leader == "chat-0")
-            refused = await other.ask("POST", "/v1/replicas", {"replicas": 6})
-            taken = await leader.ask("POST", "/v1/replicas", {"replicas": 6, "force": True})
+            rejected = await other.request("POST", "/v1/replicas", {"replicas": 6})
+            accepted = await leader.request("POST", "/v1/replicas", {"replicas": 6, "force": True})
             await until(lambda: (leader.controller.snapshot().ordered) == 6)
-            back = await leader.ask("POST", "/v1/replicas", {"replicas": None})
+            cleared = await leader.request("POST", "/v1/replicas", {"replicas": None})
 
-            assert refused == (409, "This member is not the leader; send the request to chat-0.")
-            assert taken == (200, {"message": "Override set to 6 replicas, subject to the bounds."})
-            assert back[0] == 200
+            assert rejected == (409, "This member is not the leader; send the request to chat-0.")
+            assert accepted == (
+                200,
+                {"message": "Override set to 6 replicas, subject to the bounds."},
+            )
+            assert cleared[0] == 200
 
     asyncio.run(work())
 
@@ -270,12 +276,10 @@ def test_an_order_is_taken_by_the_leader_alone() -> None:
         ("/v1/recovered", {"holdsState": "yes"}, "holdsState"),
     ],
 )
-def test_an_order_that_makes_no_sense_names_its_field(
-    path: str, body: dict[str, object], field: str
-) -> None:
+def test_invalid_override_names_its_field(path: str, body: dict[str, object], field: str) -> None:
     async def work() -> None:
         async with running() as member:
-            status, text = await member.ask("POST", path, body)
+            status, text = await member.request("POST", path, body)
 
             assert status == 400
             assert field in text
@@ -283,32 +287,32 @@ def test_an_order_that_makes_no_sense_names_its_field(
     asyncio.run(work())
 
 
-def test_who_shows_no_token_sees_only_probes(tmp_path: Path) -> None:
+def test_request_without_a_token_reaches_only_probes(tmp_path: Path) -> None:
     async def work() -> None:
         token = tmp_path / "token"
         token.write_text("s3cret\n", encoding="ascii")
         async with running(token_file=str(token)) as member:
-            refused, _ = await member.ask("GET", "/v1/status")
-            healthy, _ = await member.ask("GET", "/healthz")
+            denied, _ = await member.request("GET", "/v1/status")
+            healthy, _ = await member.request("GET", "/healthz")
 
-            assert (refused, healthy) == (401, 200)
+            assert (denied, healthy) == (401, 200)
 
     asyncio.run(work())
 
 
-def test_the_hook_before_a_stop_waits_for_the_drain() -> None:
+def test_prestop_hook_waits_for_the_drain() -> None:
     """Covers R-43 in part, and B-1: the schedule of rounds is kept."""
 
     async def work() -> None:
-        beside = Beside()
-        async with running(beside) as member:
+        app = FakeApplication()
+        async with running(app) as member:
             await until(member.controller.is_ready)
-            held = await member.ask("GET", "/hpa/prestop?timeout=0.5")
-            beside.stateful = ScriptedReply(body=b"false")
-            drained = await member.ask("GET", "/hpa/prestop?timeout=5")
-            wrong = await member.ask("GET", "/hpa/prestop?timeout=soon")
+            timed_out = await member.request("GET", "/hpa/prestop?timeout=0.5")
+            app.stateful = ScriptedReply(body=b"false")
+            drained = await member.request("GET", "/hpa/prestop?timeout=5")
+            wrong = await member.request("GET", "/hpa/prestop?timeout=soon")
 
-            assert held == (504, "Timed out; this member is still draining.")
+            assert timed_out == (504, "Timed out; this member is still draining.")
             assert drained == (200, "drained")
             assert wrong[0] == 400
 
@@ -316,21 +320,21 @@ def test_the_hook_before_a_stop_waits_for_the_drain() -> None:
 
 
 @pytest.mark.parametrize(
-    "answer",
+    "reply",
     [
         ScriptedReply(body=b'"no"'),
         ScriptedReply(status=500),
-        ScriptedReply(body=b"false", cuts=True),
+        ScriptedReply(body=b"false", is_truncated=True),
     ],
     ids=["text", "500", "cut"],
 )
-def test_a_check_that_answers_anything_else_protects(answer: ScriptedReply) -> None:
+def test_invalid_stateful_response_keeps_the_member_protected(reply: ScriptedReply) -> None:
     async def work() -> None:
-        beside = Beside()
-        async with running(beside) as member:
+        app = FakeApplication()
+        async with running(app) as member:
             await until(member.controller.is_ready)
-            beside.stateful = answer
-            status, _ = await member.ask("GET", "/hpa/prestop?timeout=1")
+            app.stateful = reply
+            status, _ = await member.request("GET", "/hpa/prestop?timeout=1")
 
             assert status == 504
             assert member.controller.is_ready()
@@ -338,29 +342,29 @@ def test_a_check_that_answers_anything_else_protects(answer: ScriptedReply) -> N
     asyncio.run(work())
 
 
-def test_an_application_that_refuses_news_gets_the_latest_of_each_kind() -> None:
+def test_failed_event_delivery_is_retried_with_the_latest_event_of_each_kind() -> None:
     async def work() -> None:
-        beside = Beside()
-        beside.stateful = ScriptedReply(body=b"false")
-        beside.refuses = 3
-        async with running(beside) as member:
+        app = FakeApplication()
+        app.stateful = ScriptedReply(body=b"false")
+        app.failures_left = 3
+        async with running(app) as member:
             await until(member.controller.is_ready)
-            await until(lambda: bool(beside.told("ready_changed")))
-            member.controller.orders.shutdown(0)
-            await until(lambda: beside.told("target_changed")[-1:] == [GONE])
+            await until(lambda: bool(app.events_of("ready_changed")))
+            member.controller.overrides.shutdown(0)
+            await until(lambda: app.events_of("target_changed")[-1:] == [NOT_TARGET])
 
-            assert {"kind": "leader", "isLeader": True} in beside.news
+            assert {"kind": "leader", "isLeader": True} in app.events
 
     asyncio.run(work())
 
 
-GONE: Final = {"kind": "target_changed", "isTarget": False}
+NOT_TARGET: Final = {"kind": "target_changed", "isTarget": False}
 
 
-def test_news_name_their_kind() -> None:
+def test_event_payloads_name_their_kind() -> None:
     record = ProtectionRecord(member="chat-3", boot="b", at_ms=1)
 
-    assert event_payload(TargetChanged(is_target=False)) == GONE
+    assert event_payload(TargetChanged(is_target=False)) == NOT_TARGET
     assert event_payload(MemberLost(index=4, record=record)) == {
         "kind": "member_lost",
         "index": 4,
@@ -368,7 +372,7 @@ def test_news_name_their_kind() -> None:
     }
 
 
-def test_every_endpoint_is_in_the_document() -> None:
+def test_every_endpoint_is_in_the_openapi_document() -> None:
     paths = openapi()["paths"]
 
-    assert set(paths) == {each.path for each in ENDPOINTS}
+    assert set(paths) == {endpoint.path for endpoint in ENDPOINTS}

@@ -14,57 +14,57 @@ from tests.support.harness.simulation_service import (
     pod,
     profile,
     read,
-    short,
+    simulated_pod,
 )
 
 
 def estimated(caller: SessionCaller, *templates: Json, pods: Any, **fields: Any) -> Json:
-    """The answer to an estimate."""
-    asked = [{"pod": each, "count": count} for each, count in pods]
-    entries = [each if "node" in each else {"node": each} for each in templates]
-    call = {"templates": entries, "pods": asked, **fields}
+    """The response to an estimate request."""
+    groups = [{"pod": manifest, "count": count} for manifest, count in pods]
+    entries = [template if "node" in template else {"node": template} for template in templates]
+    call = {"templates": entries, "pods": groups, **fields}
     reply = caller.service.estimate(json.dumps(call).encode())
     return {"status": reply.status, **read(reply.body)}
 
 
-def test_every_template_is_asked_by_itself() -> None:
+def test_each_template_is_estimated_independently() -> None:
     small, large = node("small", card()), node("large", *cards(2))
 
-    answer = estimated(SessionCaller(), small, large, pods=[(pod(gpu=1, gpumem=10000), 10)])
+    response = estimated(SessionCaller(), small, large, pods=[(pod(gpu=1, gpumem=10000), 10)])
 
-    assert [(each["template"], each["nodes"]) for each in answer["estimates"]] == [
+    assert [(entry["template"], entry["nodes"]) for entry in response["estimates"]] == [
         ("small", 5),
         ("large", 3),
     ]
-    assert answer["estimates"][0]["loads"] == [{"nodes": 5, "pods": [{"group": 0, "pods": 2}]}]
-    assert answer["nowhere"] == []
+    assert response["estimates"][0]["loads"] == [{"nodes": 5, "pods": [{"group": 0, "pods": 2}]}]
+    assert response["nowhere"] == []
 
 
-def test_groups_share_nodes_and_are_counted_apart() -> None:
+def test_pod_groups_share_nodes_and_are_counted_separately() -> None:
     pods = [(pod("a", gpu=1, gpumem=20000), 2), (pod("b", gpu=1, gpumem=4000), 2)]
 
-    answer = estimated(SessionCaller(), node("t", card()), pods=pods)
+    response = estimated(SessionCaller(), node("t", card()), pods=pods)
 
-    (only,) = answer["estimates"]
-    assert (only["nodes"], only["pods"]) == (2, 4)
-    assert sum(load["nodes"] * len(load["pods"]) for load in only["loads"]) == 4
+    (estimate,) = response["estimates"]
+    assert (estimate["nodes"], estimate["pods"]) == (2, 4)
+    assert sum(load["nodes"] * len(load["pods"]) for load in estimate["loads"]) == 4
 
 
-def test_pods_that_fit_nowhere_are_told_with_the_reason_of_every_template() -> None:
-    given = SessionCaller(profiles=[profile("a10", pool="g")])
+def test_unschedulable_pods_are_reported_with_a_reason_per_template() -> None:
+    caller = SessionCaller(profiles=[profile("a10", pool="g")])
     templates = [node("a", card(memory=1000)), node("b"), node("c", labels={"pool": "g"})]
     pods = [(pod("x", gpu=1, gpumem=30000), 3), (pod("y", gpu=1, gpumem=500), 1)]
 
-    answer = estimated(given, *templates, pods=pods)
+    response = estimated(caller, *templates, pods=pods)
 
-    assert answer["nowhere"] == [0]
-    left = {each["template"]: each["left"] for each in answer["estimates"]}
-    assert left["a"][0]["reason"].startswith("1/1 CardInsufficientMemory: 30000 MiB requested")
-    assert left["a"][0] | {"reason": ""} == {
+    assert response["nowhere"] == [0]
+    unplaced = {entry["template"]: entry["left"] for entry in response["estimates"]}
+    assert unplaced["a"][0]["reason"].startswith("1/1 CardInsufficientMemory: 30000 MiB requested")
+    assert unplaced["a"][0] | {"reason": ""} == {
         "group": 0, "pods": 3, "reason": "", "unresolvable": True,
     }  # fmt: skip
-    assert [each["reason"] for each in left["b"]] == ["node unregistered"] * 2
-    assert [each["group"] for each in left["c"]] == [0]
+    assert [entry["reason"] for entry in unplaced["b"]] == ["node unregistered"] * 2
+    assert [entry["group"] for entry in unplaced["c"]] == [0]
 
 
 @pytest.mark.parametrize(
@@ -77,11 +77,13 @@ def test_pods_that_fit_nowhere_are_told_with_the_reason_of_every_template() -> N
 def test_no_more_nodes_are_needed_than_are_permitted(limits: Json) -> None:
     templates = limits.pop("templates", [node("t", card())])
 
-    answer = estimated(SessionCaller(), *templates, pods=[(pod(gpu=1, gpumem=20000), 5)], **limits)
+    response = estimated(
+        SessionCaller(), *templates, pods=[(pod(gpu=1, gpumem=20000), 5)], **limits
+    )
 
-    (only,) = answer["estimates"]
-    assert (only["nodes"], only["pods"], only["limited"]) == (2, 2, True)
-    assert only["left"] == [
+    (estimate,) = response["estimates"]
+    assert (estimate["nodes"], estimate["pods"], estimate["limited"]) == (2, 2, True)
+    assert estimate["left"] == [
         {
             "group": 0,
             "pods": 3,
@@ -91,29 +93,29 @@ def test_no_more_nodes_are_needed_than_are_permitted(limits: Json) -> None:
     ]
 
 
-def test_all_rules_count_unless_devices_alone_are_asked_about() -> None:
-    asked = pod(gpu=1, gpumem=100)
-    asked["spec"]["containers"][0]["resources"]["requests"] = {"cpu": "6", "nvidia.com/gpu": "1"}
+def test_all_rules_apply_unless_only_device_rules_are_requested() -> None:
+    pending = pod(gpu=1, gpumem=100)
+    pending["spec"]["containers"][0]["resources"]["requests"] = {"cpu": "6", "nvidia.com/gpu": "1"}
     tainted = node("t", *cards(2)) | {"spec": {"taints": [{"key": "a", "effect": "NoSchedule"}]}}
 
-    every = estimated(SessionCaller(), node("t", *cards(2)), pods=[(asked, 4)])
-    devices = estimated(SessionCaller(), node("t", *cards(2)), pods=[(asked, 4)], rules="devices")
-    shy = estimated(SessionCaller(), tainted, pods=[(pod(), 1)])
+    all_rules = estimated(SessionCaller(), node("t", *cards(2)), pods=[(pending, 4)])
+    devices = estimated(SessionCaller(), node("t", *cards(2)), pods=[(pending, 4)], rules="devices")
+    untolerated = estimated(SessionCaller(), tainted, pods=[(pod(), 1)])
 
-    assert [each["estimates"][0]["nodes"] for each in (every, devices)] == [4, 1]
-    assert "taint" in shy["estimates"][0]["left"][0]["reason"]
+    assert [response["estimates"][0]["nodes"] for response in (all_rules, devices)] == [4, 1]
+    assert "taint" in untolerated["estimates"][0]["left"][0]["reason"]
 
 
-def test_templates_that_differ_in_name_alone_give_the_same_answer() -> None:
+def test_equal_templates_give_equal_estimates_unless_a_selector_picks_one() -> None:
     names = [f"zone-{letter}" for letter in "abc"]
     nodes = [node(name, card(f"GPU-{name}"), labels={"zone": name}) for name in names]
     bound = pod(gpu=1, gpumem=10000)
     bound["spec"]["nodeSelector"] = {"zone": "zone-b"}
     pods = [(pod(gpu=1, gpumem=10000), 3), (bound, 3)]
 
-    answer = estimated(SessionCaller(), *nodes, pods=pods, rules="all")
+    response = estimated(SessionCaller(), *nodes, pods=pods, rules="all")
 
-    assert [each["nodes"] for each in answer["estimates"]] == [2, 3, 2]
+    assert [entry["nodes"] for entry in response["estimates"]] == [2, 3, 2]
 
 
 @pytest.mark.parametrize(
@@ -121,29 +123,31 @@ def test_templates_that_differ_in_name_alone_give_the_same_answer() -> None:
     [
         ([node("t"), node("t")], 422, "two have the name t"),
         (
-            [node("t", card(), standing=[short("s", gpu=1, gpumem=5)])],
+            [node("t", card(), pods=[simulated_pod("s", gpu=1, gpumem=5)])],
             422,
             "the template has pods with devices",
         ),
         ([{"node": {"metadata": {"name": 1}}}], 400, "templates[0].node cannot be read"),
     ],
 )
-def test_templates_that_cannot_be_are_refused(templates: Any, status: int, why: str) -> None:
-    answer = estimated(SessionCaller(), *templates, pods=[(pod(), 1)])
+def test_rejects_invalid_templates(templates: Any, status: int, why: str) -> None:
+    response = estimated(SessionCaller(), *templates, pods=[(pod(), 1)])
 
-    assert answer["status"] == status
-    assert why in answer["detail"]
+    assert response["status"] == status
+    assert why in response["detail"]
 
 
-def test_pods_that_hold_no_device_may_stand_on_a_template() -> None:
-    asked = pod(gpu=1, gpumem=100)
-    asked["spec"]["containers"][0]["resources"]["requests"] = {"cpu": "3"}
+def test_template_may_have_pods_without_devices() -> None:
+    pending = pod(gpu=1, gpumem=100)
+    pending["spec"]["containers"][0]["resources"]["requests"] = {"cpu": "3"}
     daemon = {"name": "d", "containers": [{"resources": {"requests": {"cpu": "3"}}}]}
 
-    without = estimated(SessionCaller(), node("t", *cards(2)), pods=[(asked, 4)])
-    carried = estimated(SessionCaller(), node("t", *cards(2), standing=[daemon]), pods=[(asked, 4)])
+    without = estimated(SessionCaller(), node("t", *cards(2)), pods=[(pending, 4)])
+    with_daemon = estimated(
+        SessionCaller(), node("t", *cards(2), pods=[daemon]), pods=[(pending, 4)]
+    )
 
-    assert [each["estimates"][0]["nodes"] for each in (without, carried)] == [2, 4]
+    assert [response["estimates"][0]["nodes"] for response in (without, with_daemon)] == [2, 4]
 
 
 @pytest.mark.parametrize(
@@ -151,23 +155,23 @@ def test_pods_that_hold_no_device_may_stand_on_a_template() -> None:
     [
         SimulationBounds(estimate_pods_max=9),
         SimulationBounds(estimate_templates_max=1),
-        SimulationBounds(estimate_weighed_max=19),
+        SimulationBounds(estimate_pairs_max=19),
     ],
 )
-def test_bounds_of_an_estimate_are_told(bounds: SimulationBounds) -> None:
-    answer = estimated(SessionCaller(bounds=bounds), node("a"), node("b"), pods=[(pod(), 10)])
+def test_estimate_over_a_bound_is_rejected_with_the_limit(bounds: SimulationBounds) -> None:
+    response = estimated(SessionCaller(bounds=bounds), node("a"), node("b"), pods=[(pod(), 10)])
 
-    assert answer["status"] == 413
-    assert "; the limit is" in answer["detail"]
+    assert response["status"] == 413
+    assert "; the limit is" in response["detail"]
 
 
-def test_an_estimate_ends_in_time() -> None:
-    answer = estimated(
+def test_estimate_stops_at_its_time_limit() -> None:
+    response = estimated(
         SessionCaller(bounds=SimulationBounds(estimate_s_max=0.0)),
         node("t", card()),
         pods=[(pod(), 1)],
     )
 
-    (only,) = answer["estimates"]
-    assert (only["nodes"], only["limited"]) == (0, True)
-    assert only["left"][0]["reason"].startswith("the estimate timed out")
+    (estimate,) = response["estimates"]
+    assert (estimate["nodes"], estimate["limited"]) == (0, True)
+    assert estimate["left"][0]["reason"].startswith("the estimate timed out")

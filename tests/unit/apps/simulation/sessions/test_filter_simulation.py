@@ -13,81 +13,87 @@ from tests.support.harness.simulation_service import (
     PROFILE,
     Json,
     body,
-    fitting,
+    fitting_nodes,
     node,
     pod,
     profile,
     read,
     reasons,
-    short,
-    simulated,
+    simulate_filter,
+    simulated_pod,
 )
 
 K80 = (card("GPU-k0", memory=11441), card("GPU-k1", memory=11441))
 
 
 def test_fc_038_a_template_fits_does_not_fit_or_is_unregistered() -> None:
-    given = build_context()
+    context = build_context()
     small, big = pod(gpu=1, gpumem=300, gpucores=40), pod(gpu=1, gpumem=12000)
 
-    answers = [
-        simulated(small, node("tmpl-a", *K80), given=given),
-        simulated(big, node("tmpl-a", *K80), given=given),
-        simulated(small, node("tmpl-b"), given=given),
+    responses = [
+        simulate_filter(small, node("tmpl-a", *K80), context=context),
+        simulate_filter(big, node("tmpl-a", *K80), context=context),
+        simulate_filter(small, node("tmpl-b"), context=context),
     ]
-    again = [simulated(small, node("tmpl-a", *K80), given=given) for _ in range(100)]
+    repeated = [simulate_filter(small, node("tmpl-a", *K80), context=context) for _ in range(100)]
 
-    assert [fitting(answer) for answer in answers] == [["tmpl-a"], [], []]
-    assert reasons(answers[1]) == {"tmpl-a": "2/2 CardInsufficientMemory"}
-    assert reasons(answers[2]) == {"tmpl-b": "node unregistered"}
-    assert [answer["Error"] for answer in answers] == ["", "", ""]
-    assert again == [answers[0]] * 100
+    assert [fitting_nodes(response) for response in responses] == [["tmpl-a"], [], []]
+    assert reasons(responses[1]) == {"tmpl-a": "2/2 CardInsufficientMemory"}
+    assert reasons(responses[2]) == {"tmpl-b": "node unregistered"}
+    assert [response["Error"] for response in responses] == ["", "", ""]
+    assert repeated == [responses[0]] * 100
 
 
-def test_fc_039_every_node_that_fits_comes_back_in_order_with_a_reason_for_every_other() -> None:
+def test_fc_039_returns_fitting_nodes_in_order_and_a_reason_for_every_other() -> None:
     nodes = [
         node("t-small", card(memory=8192)),
         node("t-mid", card(memory=16384)),
-        node("t-bad", notes={"hami.io/node-nvidia-register": "{not json"}),
+        node("t-bad", annotations={"hami.io/node-nvidia-register": "{not json"}),
         node("t-big", card(memory=81920)),
     ]
 
-    answer = simulated(pod(gpu=1, gpumem=10000), *nodes)
+    response = simulate_filter(pod(gpu=1, gpumem=10000), *nodes)
 
-    assert answer["Nodes"]["items"] == [nodes[1], nodes[3]]
-    assert reasons(answer).keys() == {"t-small", "t-bad"}
-    assert reasons(answer)["t-small"] == "1/1 CardInsufficientMemory"
-    assert reasons(answer)["t-bad"].startswith("device registration malformed: hami.io/node-nvidia")
+    assert response["Nodes"]["items"] == [nodes[1], nodes[3]]
+    assert reasons(response).keys() == {"t-small", "t-bad"}
+    assert reasons(response)["t-small"] == "1/1 CardInsufficientMemory"
+    assert reasons(response)["t-bad"].startswith(
+        "device registration malformed: hami.io/node-nvidia"
+    )
 
 
 def test_fc_040_keys_are_read_in_any_case_and_written_as_go_names_them() -> None:
     call = read(body(pod(), node("t", *cards(1))))
     lower = {"pod": call["Pod"], "nodes": {"Items": call["Nodes"]["items"]}, "other": 1}
 
-    answers = [
-        filter_simulation(json.dumps(each).encode(), build_context()) for each in (call, lower)
+    responses = [
+        filter_simulation(json.dumps(payload).encode(), build_context())
+        for payload in (call, lower)
     ]
 
-    assert answers[0].body == answers[1].body
-    assert read(answers[0].body).keys() == {
+    assert responses[0].body == responses[1].body
+    assert read(responses[0].body).keys() == {
         "Nodes", "NodeNames", "FailedNodes", "FailedAndUnresolvableNodes", "Error", "allocations",
         "contract",
     }  # fmt: skip
 
 
-def test_fc_042_pods_that_a_node_carries_are_seen() -> None:
-    asked = pod("p3", gpu=1, gpumem=10240)
-    first, second = short("p1", gpu=1, gpumem=10240), short("p2", gpu=1, gpumem=10240)
-    full, free = node("T1", card(), standing=[first, second]), node("T2", card(), standing=[])
+def test_fc_042_simulated_pods_on_a_node_are_counted() -> None:
+    pending = pod("p3", gpu=1, gpumem=10240)
+    first, second = (
+        simulated_pod("p1", gpu=1, gpumem=10240),
+        simulated_pod("p2", gpu=1, gpumem=10240),
+    )
+    full, free = node("T1", card(), pods=[first, second]), node("T2", card(), pods=[])
 
-    answer = simulated(asked, full, free)
+    response = simulate_filter(pending, full, free)
 
-    assert fitting(answer) == ["T2"]
-    assert answer["FailedNodes"] == {"T1": "1/1 CardInsufficientMemory"}
+    assert fitting_nodes(response) == ["T2"]
+    assert response["FailedNodes"] == {"T1": "1/1 CardInsufficientMemory"}
 
 
 @pytest.mark.parametrize(
-    ("call", "word"),
+    ("call", "fragment"),
     [
         ({"Pod": {"metadata": {"name": "p"}}, "NodeNames": ["n1"]}, "NodeNames"),
         (
@@ -99,19 +105,21 @@ def test_fc_042_pods_that_a_node_carries_are_seen() -> None:
         ({"Pod": None, "Nodes": {"items": []}}, "Pod is missing"),
     ],
 )
-def test_fc_043_a_contradictory_call_is_refused_before_any_work(call: Json, word: str) -> None:
-    answer = filter_simulation(json.dumps(call).encode(), build_context())
+def test_fc_043_contradictory_request_is_rejected_before_any_work(
+    call: Json, fragment: str
+) -> None:
+    response = filter_simulation(json.dumps(call).encode(), build_context())
 
-    assert answer.outcome == "Invalid"
-    assert read(answer.body)["Error"].startswith("Invalid: ")
-    assert word in read(answer.body)["Error"]
-    assert read(answer.body)["Nodes"] is None
+    assert response.outcome == "Invalid"
+    assert read(response.body)["Error"].startswith("Invalid: ")
+    assert fragment in read(response.body)["Error"]
+    assert read(response.body)["Nodes"] is None
 
 
 def test_fc_043_no_candidates_are_no_error() -> None:
-    answer = simulated(pod())
+    response = simulate_filter(pod())
 
-    assert (answer["Nodes"]["items"], answer["Error"]) == ([], "")
+    assert (response["Nodes"]["items"], response["Error"]) == ([], "")
 
 
 def test_fc_045_a_pod_that_fits_by_count_alone_does_not_fit() -> None:
@@ -121,98 +129,102 @@ def test_fc_045_a_pod_that_fits_by_count_alone_does_not_fit() -> None:
         "containers": [{"resources": {"limits": {"nvidia.com/gpu": 1}}}],
     }
 
-    answer = simulated(
-        pod(gpu=1, gpumem=2000), node("n1", card("GPU-a", memory=15360), standing=[running])
+    response = simulate_filter(
+        pod(gpu=1, gpumem=2000), node("n1", card("GPU-a", memory=15360), pods=[running])
     )
 
-    assert answer["FailedNodes"] == {"n1": "1/1 CardInsufficientMemory"}
+    assert response["FailedNodes"] == {"n1": "1/1 CardInsufficientMemory"}
 
 
 def test_fc_046_a_profile_decides_about_a_group_at_zero() -> None:
-    given = build_context(profiles=[profile("a10", pool="g")])
+    context = build_context(profiles=[profile("a10", pool="g")])
     group = node("g", labels={"pool": "g"})
 
-    without = simulated(pod(gpu=1, gpumem=8000), group)
-    fits = simulated(pod(gpu=1, gpumem=8000), group, given=given)
-    unfit = simulated(pod(gpu=1, gpumem=30000), group, given=given)
+    without = simulate_filter(pod(gpu=1, gpumem=8000), group)
+    fits = simulate_filter(pod(gpu=1, gpumem=8000), group, context=context)
+    unfit = simulate_filter(pod(gpu=1, gpumem=30000), group, context=context)
 
     assert reasons(without) == {"g": "node unregistered"}
-    assert fitting(fits) == ["g"]
+    assert fitting_nodes(fits) == ["g"]
     assert reasons(unfit) == {"g": "1/1 CardInsufficientMemory"}
 
 
 def test_fc_052_a_template_copied_from_a_live_node_is_taken_as_a_new_one() -> None:
-    sick = card("GPU-a", is_healthy=False)
-    copied = node("t", sick, notes={"hami.io/device-cordon": "GPU-a", "hami.io/mutex.lock": "x"})
+    unhealthy = card("GPU-a", is_healthy=False)
+    copied = node(
+        "t", unhealthy, annotations={"hami.io/device-cordon": "GPU-a", "hami.io/mutex.lock": "x"}
+    )
 
-    answer = simulated(pod(gpu=1, gpumem=8000), copied)
-    kept = simulated(pod(gpu=1, gpumem=8000), copied, keeps=True)
+    response = simulate_filter(pod(gpu=1, gpumem=8000), copied)
+    preserved = simulate_filter(pod(gpu=1, gpumem=8000), copied, keeps_dynamic=True)
 
-    assert answer["allocations"]["t"]["hami.io/vgpu-devices-allocated"] == (
+    assert response["allocations"]["t"]["hami.io/vgpu-devices-allocated"] == (
         "template-t-0,NVIDIA,8000,0:;"
     )
-    assert reasons(kept) == {"t": "1/1 CardNotHealth"}
+    assert reasons(preserved) == {"t": "1/1 CardNotHealth"}
 
 
-def test_nodes_go_back_byte_for_byte() -> None:
+def test_nodes_are_returned_byte_for_byte() -> None:
     odd = b'{ "metadata":{"name":"t","annotations":{}}, "spec":{"a" : 1.50, "b":"\\u00e9"}}'
     call = b'{"Pod":%b,"Nodes":{"items":[%b]}}' % (json.dumps(pod(cpu=1)).encode(), odd)
 
-    answer = filter_simulation(call, build_context())
+    response = filter_simulation(call, build_context())
 
-    assert odd in answer.body
-    assert (answer.tally.nodes, answer.fitting) == (1, 1)
+    assert odd in response.body
+    assert (response.tally.nodes, response.fitting) == (1, 1)
 
 
 def test_t132_a_pod_without_devices_gets_its_nodes_back() -> None:
     nodes = [node("a"), node("b", card())]
 
-    answer = simulated(pod(cpu=1), *nodes)
+    response = simulate_filter(pod(cpu=1), *nodes)
 
-    assert (answer["Nodes"]["items"], answer["allocations"]) == (nodes, {})
+    assert (response["Nodes"]["items"], response["allocations"]) == (nodes, {})
 
 
-def test_what_evicting_pods_could_help_is_told_apart_from_what_it_could_not() -> None:
-    full = short("x", gpu=1, gpumem=20000)
+def test_separates_resolvable_from_unresolvable_failures() -> None:
+    full = simulated_pod("x", gpu=1, gpumem=20000)
     nodes = [
-        node("full", card(), standing=[full]),
-        node("small", card(memory=1000), standing=[short("x", gpu=1, gpumem=900)]),
+        node("full", card(), pods=[full]),
+        node("small", card(memory=1000), pods=[simulated_pod("x", gpu=1, gpumem=900)]),
         node("none"),
-        node("bad", notes={"hami.io/node-nvidia-register": "["}),
+        node("bad", annotations={"hami.io/node-nvidia-register": "["}),
     ]
 
-    answer = simulated(pod(gpu=1, gpumem=8000), *nodes)
+    response = simulate_filter(pod(gpu=1, gpumem=8000), *nodes)
 
-    assert answer["FailedNodes"] == {"full": "1/1 CardInsufficientMemory"}
-    assert answer["FailedAndUnresolvableNodes"].keys() == {"small", "none", "bad"}
+    assert response["FailedNodes"] == {"full": "1/1 CardInsufficientMemory"}
+    assert response["FailedAndUnresolvableNodes"].keys() == {"small", "none", "bad"}
 
 
-def test_an_allocation_that_was_returned_can_be_carried_instead_of_a_pod() -> None:
-    asked = pod(gpu=1, gpumem=10240)
-    first = simulated(asked, node("t", *cards(2)))["allocations"]["t"]
-    carried = {"name": "p1", "allocations": first, "containers": [{}]}
+def test_returned_allocation_can_be_sent_instead_of_a_pod() -> None:
+    pending = pod(gpu=1, gpumem=10240)
+    first = simulate_filter(pending, node("t", *cards(2)))["allocations"]["t"]
+    entry = {"name": "p1", "allocations": first, "containers": [{}]}
 
-    by_allocation = simulated(asked, node("t", *cards(2), standing=[carried]))
-    by_pod = simulated(asked, node("t", *cards(2), standing=[short("p1", gpu=1, gpumem=10240)]))
-    on_a_copy = simulated(asked, node("t-7", *cards(2), standing=[carried]))
+    by_allocation = simulate_filter(pending, node("t", *cards(2), pods=[entry]))
+    by_pod = simulate_filter(
+        pending, node("t", *cards(2), pods=[simulated_pod("p1", gpu=1, gpumem=10240)])
+    )
+    on_a_copy = simulate_filter(pending, node("t-7", *cards(2), pods=[entry]))
 
     assert by_allocation["allocations"] == by_pod["allocations"]
     assert by_allocation["allocations"]["t"] != first
-    assert fitting(on_a_copy) == ["t-7"]
+    assert fitting_nodes(on_a_copy) == ["t-7"]
 
 
 def test_real_allocations_count_whether_ids_are_reset_or_kept() -> None:
-    held = {
+    running = {
         "name": "r",
         "annotations": {"hami.io/vgpu-devices-allocated": "GPU-1,NVIDIA,20000,0:;"},
         "containers": [{}],
     }
-    real = node("n", *cards(2), standing=[held])
+    real = node("n", *cards(2), pods=[running])
 
-    reset = simulated(pod(gpu=2, gpumem=8000), real)
-    kept = simulated(pod(gpu=2, gpumem=8000), real, keeps=True)
+    reset = simulate_filter(pod(gpu=2, gpumem=8000), real)
+    preserved = simulate_filter(pod(gpu=2, gpumem=8000), real, keeps_dynamic=True)
 
-    assert reasons(reset) == reasons(kept)
+    assert reasons(reset) == reasons(preserved)
     assert "1/2 CardInsufficientMemory" in reasons(reset)["n"]
 
 
@@ -227,46 +239,50 @@ def test_real_allocations_count_whether_ids_are_reset_or_kept() -> None:
             "device allocation of pod default/a unreadable",
         ),
         (
-            json.dumps([short("big", gpu=1, gpumem=30000)]),
+            json.dumps([simulated_pod("big", gpu=1, gpumem=30000)]),
             "device allocation of pod n/big impossible: 1/1 CardInsufficientMemory",
         ),
     ],
 )
-def test_pods_that_cannot_be_put_on_their_node_close_it_alone(text: str, reason: str) -> None:
-    bad, good = node("bad", card(), notes={PODS: text}), node("good", card())
+def test_invalid_simulated_pods_fail_only_their_node(text: str, reason: str) -> None:
+    bad, good = node("bad", card(), annotations={PODS: text}), node("good", card())
 
-    answer = simulated(pod(gpu=1, gpumem=100), bad, good)
+    response = simulate_filter(pod(gpu=1, gpumem=100), bad, good)
 
-    assert fitting(answer) == ["good"]
-    assert reason in answer["FailedNodes"]["bad"]
+    assert fitting_nodes(response) == ["good"]
+    assert reason in response["FailedNodes"]["bad"]
 
 
 def test_the_profile_that_a_node_names_comes_before_the_one_that_selects_it() -> None:
-    given = build_context(profiles=[profile("a", pool="g"), profile("b", memory=1000, pool="h")])
-    named = node("named", labels={"pool": "g"}, notes={PROFILE: "b"})
-    missing = node("missing", labels={"pool": "g"}, notes={PROFILE: "c"})
+    context = build_context(profiles=[profile("a", pool="g"), profile("b", memory=1000, pool="h")])
+    named = node("named", labels={"pool": "g"}, annotations={PROFILE: "b"})
+    missing = node("missing", labels={"pool": "g"}, annotations={PROFILE: "c"})
     registered = node("registered", card(memory=9000), labels={"pool": "h"})
 
-    answer = simulated(pod(gpu=1, gpumem=8000), named, missing, registered, given=given)
+    response = simulate_filter(pod(gpu=1, gpumem=8000), named, missing, registered, context=context)
 
-    assert fitting(answer) == ["registered"]
-    assert reasons(answer)["named"] == "1/1 CardInsufficientMemory"
-    assert reasons(answer)["missing"].startswith("device profile missing: c is referenced")
+    assert fitting_nodes(response) == ["registered"]
+    assert reasons(response)["named"] == "1/1 CardInsufficientMemory"
+    assert reasons(response)["missing"].startswith("device profile missing: c is referenced")
 
 
-def test_profiles_that_select_one_node_and_differ_decide_nothing() -> None:
-    given = build_context(profiles=[profile("a", pool="g"), profile("b", memory=1000, pool="g")])
+def test_conflicting_profiles_for_one_node_are_reported_as_ambiguous() -> None:
+    context = build_context(profiles=[profile("a", pool="g"), profile("b", memory=1000, pool="g")])
 
-    answer = simulated(pod(), node("g", labels={"pool": "g"}), given=given)
+    response = simulate_filter(pod(), node("g", labels={"pool": "g"}), context=context)
 
-    assert reasons(answer)["g"].startswith("device profile ambiguous: a, b")
+    assert reasons(response)["g"].startswith("device profile ambiguous: a, b")
 
 
 def test_a_pod_that_names_a_device_fits_no_template() -> None:
-    asked = pod(annotations={"nvidia.com/use-gpuuuid": "GPU-a"})
+    pending = pod(annotations={"nvidia.com/use-gpuuuid": "GPU-a"})
 
-    assert reasons(simulated(asked, node("t", card("GPU-a")))) == {"t": "1/1 CardUuidMismatch"}
-    assert fitting(simulated(asked, node("t", card("GPU-a")), keeps=True)) == ["t"]
+    assert reasons(simulate_filter(pending, node("t", card("GPU-a")))) == {
+        "t": "1/1 CardUuidMismatch"
+    }
+    assert fitting_nodes(
+        simulate_filter(pending, node("t", card("GPU-a")), keeps_dynamic=True)
+    ) == ["t"]
 
 
 @pytest.mark.parametrize(
@@ -283,15 +299,15 @@ def test_a_pod_that_names_a_device_fits_no_template() -> None:
         (body(pod(), *(node(str(n)) for n in range(4))), "Invalid", "the limit per request is 3"),
     ],
 )
-def test_what_cannot_be_answered_says_why(call: bytes, outcome: str, why: str) -> None:
-    answer = filter_simulation(call, build_context(bounds=SimulationBounds(nodes_max=3)))
+def test_bad_request_is_rejected_with_the_reason(call: bytes, outcome: str, why: str) -> None:
+    response = filter_simulation(call, build_context(bounds=SimulationBounds(nodes_max=3)))
 
-    assert answer.outcome == outcome
-    assert read(answer.body)["Error"].startswith(f"{outcome}: ")
-    assert why in read(answer.body)["Error"]
+    assert response.outcome == outcome
+    assert read(response.body)["Error"].startswith(f"{outcome}: ")
+    assert why in read(response.body)["Error"]
 
 
-def test_what_follows_a_body_is_not_looked_at() -> None:
+def test_trailing_data_after_the_body_is_ignored() -> None:
     call = body(pod(), node("t", card()))
 
     assert (
@@ -300,27 +316,27 @@ def test_what_follows_a_body_is_not_looked_at() -> None:
     )
 
 
-def test_metadata_is_found_wherever_it_stands_in_a_node() -> None:
+def test_metadata_is_found_at_any_position_in_a_node() -> None:
     registered = node("t", card())
-    turned = dict(reversed(registered.items()))
+    reordered = dict(reversed(registered.items()))
     hidden = {"spec": {"x": {"y": 1}, "spec": 2}, "metadata": registered["metadata"]}
-    large = node("t", card(), notes={"note": "x" * 20_000})
+    large = node("t", card(), annotations={"note": "x" * 20_000})
     full = {**registered, "status": {"filling": "x" * 20_000}}
     last = {"status": {}, "spec": {"filling": "x" * 20_000}, "metadata": registered["metadata"]}
-    bodies = [registered, turned, hidden, large, full, last]
+    bodies = [registered, reordered, hidden, large, full, last]
 
-    answers = [filter_simulation(_compact(pod(), each), build_context()) for each in bodies]
+    responses = [filter_simulation(_compact(pod(), payload), build_context()) for payload in bodies]
 
-    assert [fitting(read(answer.body)) for answer in answers] == [["t"]] * 6
+    assert [fitting_nodes(read(response.body)) for response in responses] == [["t"]] * 6
 
 
-def _compact(asked: Json, *nodes: Json) -> bytes:
+def _compact(pending: Json, *nodes: Json) -> bytes:
     """The body of a call as Go writes it, without blanks."""
-    call = {"Pod": asked, "Nodes": {"items": nodes}}
+    call = {"Pod": pending, "Nodes": {"items": nodes}}
     return json.dumps(call, separators=(",", ":")).encode()
 
 
-def test_registrations_that_differ_in_more_than_ids_are_told_apart() -> None:
+def test_registrations_that_differ_in_more_than_ids_are_evaluated_separately() -> None:
     nodes = [
         node("a", card("GPU-1"), card("GPU-2")),
         node("b", card("GPU-3"), card("GPU-4", memory=1000)),
@@ -328,44 +344,51 @@ def test_registrations_that_differ_in_more_than_ids_are_told_apart() -> None:
         node("d", card("GPU-6"), card('GPU-"')),
         node("e", mig_card("GPU-7"), mig_card("GPU-8")),
     ]
-    given = build_context()
+    context = build_context()
 
-    together = simulated(pod(gpu=2, gpumem=4000), *nodes, given=given)
-    alone = [simulated(pod(gpu=2, gpumem=4000), each, given=build_context()) for each in nodes]
+    together = simulate_filter(pod(gpu=2, gpumem=4000), *nodes, context=context)
+    alone = [
+        simulate_filter(pod(gpu=2, gpumem=4000), template, context=build_context())
+        for template in nodes
+    ]
 
-    assert fitting(together) == [name for answer in alone for name in fitting(answer)]
-    assert reasons(together) == {k: v for answer in alone for k, v in reasons(answer).items()}
+    assert fitting_nodes(together) == [
+        name for response in alone for name in fitting_nodes(response)
+    ]
+    assert reasons(together) == {k: v for response in alone for k, v in reasons(response).items()}
     assert together["allocations"] == {
-        k: v for answer in alone for k, v in answer["allocations"].items()
+        k: v for response in alone for k, v in response["allocations"].items()
     }
 
 
 def test_allocations_can_be_read_with_any_name_of_a_node() -> None:
-    answer = simulated(pod(gpu=1, gpumem=100), node('odd "n", ;:', card()))
+    response = simulate_filter(pod(gpu=1, gpumem=100), node('odd "n", ;:', card()))
 
-    assert answer["allocations"]['odd "n", ;:']["hami.io/vgpu-devices-allocated"] == (
+    assert response["allocations"]['odd "n", ;:']["hami.io/vgpu-devices-allocated"] == (
         "template-odd--n------0,NVIDIA,100,0:;"
     )
 
 
 def test_a_profile_of_an_unknown_vendor_is_not_used_in_part() -> None:
-    known = profile("known", pool="g")
-    devices = (*known.devices, ("Strange", known.devices[0][1]))
-    strange = replace(known, name="strange", devices=devices)
+    valid = profile("known", pool="g")
+    devices = (*valid.devices, ("Strange", valid.devices[0][1]))
+    strange = replace(valid, name="strange", devices=devices)
 
-    given = build_context(profiles=[strange])
+    context = build_context(profiles=[strange])
 
-    assert [each.name for each in given.left_out] == ["strange"]
-    assert reasons(simulated(pod(), node("g", labels={"pool": "g"}), given=given)) == {
+    assert [skipped.name for skipped in context.left_out] == ["strange"]
+    assert reasons(simulate_filter(pod(), node("g", labels={"pool": "g"}), context=context)) == {
         "g": "node unregistered"
     }
 
 
-def test_no_node_is_expected_of_a_profile_whose_nodes_turned_out_different() -> None:
+def test_degraded_profile_rejects_its_templates() -> None:
     degraded = replace(profile("a10", pool="g"), degraded="1 of 3 nodes differs")
 
-    told = reasons(
-        simulated(pod(), node("g", labels={"pool": "g"}), given=build_context(profiles=[degraded]))
+    by_node = reasons(
+        simulate_filter(
+            pod(), node("g", labels={"pool": "g"}), context=build_context(profiles=[degraded])
+        )
     )
 
-    assert told == {"g": "device profile degraded: a10: 1 of 3 nodes differs"}
+    assert by_node == {"g": "device profile degraded: a10: 1 of 3 nodes differs"}

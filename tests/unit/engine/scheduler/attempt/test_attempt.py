@@ -18,7 +18,7 @@ from springtide.model.pod import Pod
 from springtide.model.storage import StorageObjects
 from springtide.model.volumes import ClaimVolume
 from tests.support.builders.records import node, spread
-from tests.support.harness.scheduling_attempt import pod, run_attempt, setting
+from tests.support.harness.scheduling_attempt import attempt_context, pod, run_attempt
 
 TAINTED = "node(s) had untolerated taint(s)"
 NO_HELP = "Preemption is not helpful for scheduling"
@@ -44,7 +44,7 @@ TABLE: list[tuple[str, Pod, AttemptContext, str, str]] = [
     (
         "M1",
         pod(cpu=4, memory="8Gi"),
-        setting(
+        attempt_context(
             [
                 node("n0", cpu=2),
                 node("n1", cpu=2, memory="4Gi"),
@@ -60,7 +60,7 @@ TABLE: list[tuple[str, Pod, AttemptContext, str, str]] = [
     (
         "M2",
         pod(cpu=4),
-        setting(
+        attempt_context(
             [
                 *(node(f"n{index}", cpu=2) for index in range(10)),
                 *(node(f"t{index}", taints=[Taint(key="gpu")]) for index in range(2)),
@@ -75,7 +75,7 @@ TABLE: list[tuple[str, Pod, AttemptContext, str, str]] = [
     (
         "M3",
         fitting("128Gi", "n0"),
-        setting(
+        attempt_context(
             [node(f"n{index}") for index in range(5)],
             config=FrameworkConfig(post_filters=("DynamicResources",)),
         ),
@@ -88,14 +88,14 @@ TABLE: list[tuple[str, Pod, AttemptContext, str, str]] = [
     (
         "M4",
         claiming(),
-        setting([node("n0"), node("n1")], storage=StorageObjects()),
+        attempt_context([node("n0"), node("n1")], storage=StorageObjects()),
         "",
         '0/2 nodes are available: persistentvolumeclaim "c" not found. not found',
     ),
     (
         "M4 without DynamicResources",
         claiming(),
-        setting(
+        attempt_context(
             [node("n0"), node("n1")],
             storage=StorageObjects(),
             config=FrameworkConfig(post_filters=("DefaultPreemption",)),
@@ -109,70 +109,70 @@ TABLE: list[tuple[str, Pod, AttemptContext, str, str]] = [
     (
         "both say why not",
         pod(cpu=4),
-        setting([node("n0", cpu=2)]),
+        attempt_context([node("n0", cpu=2)]),
         "still not schedulable",
         (
             "0/1 nodes are available: 1 Insufficient cpu. still not schedulable, "
             f"preemption: 0/1 nodes are available: 1 {NO_HELP}."
         ),
     ),
-    ("no node", pod(), setting([]), "", "no nodes available to schedule pods"),
+    ("no node", pod(), attempt_context([]), "", "no nodes available to schedule pods"),
 ]
 
 
 @pytest.mark.parametrize(
-    ("pending", "there", "deallocation", "text"),
+    ("pending", "context", "deallocation", "text"),
     [pytest.param(*rest, id=name) for name, *rest in TABLE],
 )
-def test_a_pod_without_a_node_is_told_what_kube_scheduler_tells_it(
-    pending: Pod, there: AttemptContext, deallocation: str, text: str
+def test_unschedulable_message_matches_kube_scheduler(
+    pending: Pod, context: AttemptContext, deallocation: str, text: str
 ) -> None:
-    made = run_attempt(pending, there, deallocation=deallocation)
+    attempt = run_attempt(pending, context, deallocation=deallocation)
 
-    assert made.outcome is AttemptOutcome.UNSCHEDULABLE
-    assert made.text == text
-
-
-def test_a_pod_that_fits_is_told_nothing() -> None:
-    made = run_attempt(pod(), setting([node("n0", cpu=0), node("n1")]))
-
-    assert made.outcome is AttemptOutcome.SCHEDULABLE
-    assert made.feasible.tolist() == [1]
-    assert (made.text, made.post_filter, made.unschedulable_plugins) == ("", None, ())
+    assert attempt.outcome is AttemptOutcome.UNSCHEDULABLE
+    assert attempt.text == text
 
 
-def test_a_pod_that_no_rule_can_judge_ends_the_attempt() -> None:
+def test_schedulable_pod_has_no_message() -> None:
+    attempt = run_attempt(pod(), attempt_context([node("n0", cpu=0), node("n1")]))
+
+    assert attempt.outcome is AttemptOutcome.SCHEDULABLE
+    assert attempt.feasible.tolist() == [1]
+    assert (attempt.text, attempt.post_filter, attempt.unschedulable_plugins) == ("", None, ())
+
+
+def test_pre_filter_error_ends_the_attempt() -> None:
     malformed = spread("zone", app="not a label value!")
 
-    made = run_attempt(pod(neighbours=malformed), setting([node("n0")]))
+    attempt = run_attempt(pod(neighbours=malformed), attempt_context([node("n0")]))
 
-    assert made.outcome is AttemptOutcome.ERROR
-    assert made.text.startswith('running PreFilter plugin "PodTopologySpread": ')
-    assert made.post_filter is None
-
-
-def test_the_plugins_that_restrict_and_refuse_are_named() -> None:
-    made = run_attempt(fitting("128Gi", "n0"), setting([node("n0"), node("n1")]))
-
-    assert made.unschedulable_plugins == ("NodeAffinity", "NodeResourcesFit")
+    assert attempt.outcome is AttemptOutcome.ERROR
+    assert attempt.text.startswith('running PreFilter plugin "PodTopologySpread": ')
+    assert attempt.post_filter is None
 
 
-def test_trying_leaves_the_ledger_as_it_was() -> None:
+def test_restricting_and_rejecting_plugins_are_named() -> None:
+    attempt = run_attempt(fitting("128Gi", "n0"), attempt_context([node("n0"), node("n1")]))
+
+    assert attempt.unschedulable_plugins == ("NodeAffinity", "NodeResourcesFit")
+
+
+def test_attempt_leaves_the_ledger_unchanged() -> None:
     running = [pod(f"r{index}", on="n0", cpu=2) for index in range(4)]
-    there = setting([named("n0")], running, waiting=[pod("first", nominated="n0")])
+    context = attempt_context([named("n0")], running, nominated=[pod("first", nominated="n0")])
 
-    made = run_attempt(pod(cpu=6, priority=5), there)
+    attempt = run_attempt(pod(cpu=6, priority=5), context)
 
-    assert made.post_filter is not None
-    assert made.post_filter.code is PostFilterCode.SUCCESS
-    there.overlay.ledger.check()
-    assert there.overlay.ledger.holdings.keys() == {each.uid for each in running}
+    assert attempt.post_filter is not None
+    assert attempt.post_filter.code is PostFilterCode.SUCCESS
+    context.overlay.ledger.check()
+    assert context.overlay.ledger.holdings.keys() == {pod.uid for pod in running}
 
 
 # Forms
 
 
-def test_an_event_holds_no_more_than_it_takes() -> None:
+def test_event_text_is_truncated_to_1024_bytes() -> None:
     fits, long, wide = "x" * 1024, "x" * 1025, "é" * 513
 
     assert truncate_event(fits) == fits
@@ -180,25 +180,27 @@ def test_an_event_holds_no_more_than_it_takes() -> None:
     assert truncate_event(wide) == "é" * 510 + " ..."
 
 
-def test_an_attempt_is_explained_for_programs() -> None:
+def test_diagnosis_has_a_structured_histogram() -> None:
     nodes = [*(node(f"n{index}", cpu=2, memory="1Gi") for index in range(4)), node("big", cpu=2)]
 
-    told = diagnose(run_attempt(pod(cpu=4, memory="2Gi"), setting(nodes)))
+    diagnosis = diagnose(run_attempt(pod(cpu=4, memory="2Gi"), attempt_context(nodes)))
 
-    assert (told.pod, told.total, told.prefilter) == ("team/pending", 5, None)
-    assert [(each.reason, each.count, each.sample_nodes) for each in told.histogram] == [
+    assert (diagnosis.pod, diagnosis.total, diagnosis.prefilter) == ("team/pending", 5, None)
+    assert [(entry.reason, entry.count, entry.sample_nodes) for entry in diagnosis.histogram] == [
         ("Insufficient memory", 4, ("n0", "n1", "n2")),
         ("Insufficient cpu", 5, ("n0", "n1", "n2")),
     ]
-    assert {each.code for each in told.histogram} == {"UnschedulableAndUnresolvable"}
-    assert told.postfilter == f"preemption: 0/5 nodes are available: 5 {NO_HELP}."
-    assert told.text.endswith(told.postfilter)
+    assert {entry.code for entry in diagnosis.histogram} == {"UnschedulableAndUnresolvable"}
+    assert diagnosis.postfilter == f"preemption: 0/5 nodes are available: 5 {NO_HELP}."
+    assert diagnosis.text.endswith(diagnosis.postfilter)
 
 
-def test_a_rejection_before_all_nodes_is_explained_as_such() -> None:
-    told = diagnose(run_attempt(claiming(), setting([node("n0")], storage=StorageObjects())))
+def test_diagnosis_reports_a_pre_filter_rejection() -> None:
+    diagnosis = diagnose(
+        run_attempt(claiming(), attempt_context([node("n0")], storage=StorageObjects()))
+    )
 
-    assert told.prefilter is not None
-    assert told.prefilter.plugin == "VolumeRestrictions"
-    assert told.prefilter.reasons == ('persistentvolumeclaim "c" not found',)
-    assert told.histogram == ()
+    assert diagnosis.prefilter is not None
+    assert diagnosis.prefilter.plugin == "VolumeRestrictions"
+    assert diagnosis.prefilter.reasons == ('persistentvolumeclaim "c" not found',)
+    assert diagnosis.histogram == ()

@@ -21,7 +21,7 @@ STEPS = CapacityRequestPolicy(
 
 
 @pytest.mark.parametrize(
-    ("policy", "asked", "gib"),
+    ("policy", "requested_gib", "gib"),
     [
         (None, None, 16),
         (None, 3, 3),
@@ -42,23 +42,23 @@ STEPS = CapacityRequestPolicy(
         (CapacityRequestPolicy(range=RequestRange(step=size("2Gi"))), 6, 6),
     ],
 )
-def test_what_is_asked_is_rounded_up_by_the_policy(
-    policy: CapacityRequestPolicy | None, asked: int | None, gib: int | None
+def test_request_is_rounded_up_by_the_policy(
+    policy: CapacityRequestPolicy | None, requested_gib: int | None, gib: int | None
 ) -> None:
     device = dra_device("x", capacity={"memory": "16Gi"}, policy=policy)
 
-    amounts = consumption(device, {} if asked is None else {"memory": asked * GIB})
+    amounts = consumption(device, {} if requested_gib is None else {"memory": requested_gib * GIB})
 
     assert amounts == (None if gib is None else {"memory": gib * GIB})
 
 
-def test_a_capacity_that_the_device_lacks_cannot_be_asked() -> None:
+def test_capacity_that_the_device_lacks_cannot_be_requested() -> None:
     device = dra_device("x", capacity={"memory": "16Gi"})
 
     assert consumption(device, {"cores": 1}) is None
 
 
-def test_there_is_room_up_to_the_last_unit() -> None:
+def test_capacity_is_available_up_to_the_last_unit() -> None:
     device = dra_device("x", capacity={"memory": "16Gi"})
 
     assert has_capacity(device, {"memory": 6 * GIB}, {"memory": 10 * GIB})

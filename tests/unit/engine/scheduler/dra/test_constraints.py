@@ -12,12 +12,12 @@ from tests.support.builders.dra import distinct, dra_device, resource_slice, sam
 def device(value: AttributeValue | None) -> PoolDevice:
     attributes = {} if value is None else {"numa": value}
     (pool,) = pools_of([resource_slice(dra_device("x", attributes))])
-    (found,) = pool.candidates
-    return found
+    (candidate,) = pool.candidates
+    return candidate
 
 
 @pytest.mark.parametrize(
-    ("constraint", "values", "lets_in"),
+    ("constraint", "values", "expected"),
     [
         (same("numa"), [0, 0], [True, True]),
         (same("numa"), [0, 1], [True, False]),
@@ -27,36 +27,36 @@ def device(value: AttributeValue | None) -> PoolDevice:
         (distinct("numa"), [None], [False]),
     ],
 )
-def test_a_constraint_lets_in_devices_by_their_values(
-    constraint: DeviceConstraint, values: list[AttributeValue | None], lets_in: list[bool]
+def test_constraint_accepts_devices_by_attribute_value(
+    constraint: DeviceConstraint, values: list[AttributeValue | None], expected: list[bool]
 ) -> None:
-    watch = ConstraintTracker(constraint)
+    tracker = ConstraintTracker(constraint)
 
-    assert [watch.add("r", device(value)) for value in values] == lets_in
+    assert [tracker.add("r", device(value)) for value in values] == expected
 
 
 @pytest.mark.parametrize(
-    ("name", "concerns"), [("r", True), ("r/s0", True), ("q/s1", True), ("q/s0", False)]
+    ("name", "applies"), [("r", True), ("r/s0", True), ("q/s1", True), ("q/s0", False)]
 )
-def test_a_constraint_names_requests_or_alternatives(name: str, *, concerns: bool) -> None:
-    watch = ConstraintTracker(same("numa", "r", "q/s1"))
+def test_a_constraint_names_requests_or_alternatives(name: str, *, applies: bool) -> None:
+    tracker = ConstraintTracker(same("numa", "r", "q/s1"))
 
-    assert watch.add(name, device(None)) != concerns
-
-
-def test_what_is_taken_back_does_not_count() -> None:
-    watch = ConstraintTracker(same("numa"))
-    watch.add("r", device(0))
-
-    watch.remove("r")
-
-    assert watch.add("r", device(1))
+    assert tracker.add(name, device(None)) != applies
 
 
-def test_a_device_is_let_in_everywhere_or_nowhere() -> None:
+def test_removed_device_no_longer_constrains() -> None:
+    tracker = ConstraintTracker(same("numa"))
+    tracker.add("r", device(0))
+
+    tracker.remove("r")
+
+    assert tracker.add("r", device(1))
+
+
+def test_device_is_added_to_all_constraints_or_none() -> None:
     first, second = ConstraintTracker(same("numa")), ConstraintTracker(distinct("numa"))
     add_to_constraints([second], "r", device(0))
 
-    answers = [add_to_constraints([first, second], "r", device(value)) for value in (0, 1)]
+    accepted = [add_to_constraints([first, second], "r", device(value)) for value in (0, 1)]
 
-    assert answers == [False, True]
+    assert accepted == [False, True]

@@ -9,9 +9,9 @@ from tests.support.builders.dra import dra_device, resource_slice
 def partitioned() -> ResourcePool:
     """Return a pool of a whole device, two halves and a device without parts."""
     devices = (
-        dra_device("whole", takes={"slices": "7"}),
-        dra_device("half-0", takes={"slices": "4"}),
-        dra_device("half-1", takes={"slices": "4"}),
+        dra_device("whole", consumes={"slices": "7"}),
+        dra_device("half-0", consumes={"slices": "4"}),
+        dra_device("half-1", consumes={"slices": "4"}),
         dra_device("other"),
     )
     (pool,) = pools_of([resource_slice(*devices, shared={"slices": "7"})])
@@ -19,36 +19,36 @@ def partitioned() -> ResourcePool:
 
 
 def allowed(counters: PoolCounters, pool: ResourcePool) -> list[str]:
-    return [each.device.name for each in pool.candidates if counters.allow(each)]
+    return [entry.device.name for entry in pool.candidates if counters.covers(entry)]
 
 
-def test_devices_in_use_leave_what_they_do_not_take() -> None:
+def test_devices_in_use_consume_shared_counters() -> None:
     pool = partitioned()
 
     free, half = (
         PoolCounters(pool, UNUSED),
-        PoolCounters(pool, DevicePoolUsage(taken=frozenset({"half-0"}))),
+        PoolCounters(pool, DevicePoolUsage(exclusive=frozenset({"half-0"}))),
     )
 
     assert allowed(free, pool) == ["whole", "half-0", "half-1", "other"]
     assert allowed(half, pool) == ["other"]
 
 
-def test_a_pool_that_is_overdrawn_gives_nothing_at_all() -> None:
+def test_overdrawn_pool_allows_no_device() -> None:
     pool = partitioned()
 
-    overdrawn = PoolCounters(pool, DevicePoolUsage(taken=frozenset({"half-0", "half-1"})))
+    overdrawn = PoolCounters(pool, DevicePoolUsage(exclusive=frozenset({"half-0", "half-1"})))
 
     assert allowed(overdrawn, pool) == []
 
 
-def test_what_is_chosen_is_taken_and_given_back() -> None:
+def test_take_consumes_and_releases_counters() -> None:
     pool = partitioned()
     counters, half = PoolCounters(pool, UNUSED), list(pool.candidates)[1]
 
     counters.take(half)
-    then = allowed(counters, pool)
+    while_taken = allowed(counters, pool)
     counters.take(half, sign=-1)
 
-    assert then == ["other"]
+    assert while_taken == ["other"]
     assert allowed(counters, pool) == ["whole", "half-0", "half-1", "other"]

@@ -29,41 +29,43 @@ from tests.support.builders.dra import (
 MODEL = content(request(selector="model=a"))
 
 
-class Asking:
+class Harness:
     """A cluster for evaluating one claim."""
 
-    def __init__(self, asked: ClaimContent, *slices: ResourceSlice) -> None:
+    def __init__(self, spec: ClaimContent, *slices: ResourceSlice) -> None:
         self.selectors = AttributeSelectors()
         used = claim("used", allocation=claim_allocation("d", pool="used"))
         self.allocator = ClaimAllocator(objects(*slices, used), self.selectors)
         self.placed = ClaimUsage()
-        self.asked = asked
+        self.spec = spec
 
     @property
-    def judge(self) -> ClaimsEvaluator:
-        wanted = self.allocator.wanted(self.asked, text="default/mine")
-        return self.allocator.judge((wanted,), (self.asked,), extended=frozenset(), spec=PodSpec())
+    def evaluator(self) -> ClaimsEvaluator:
+        prepared = self.allocator.prepare(self.spec, label="default/mine")
+        return self.allocator.evaluator(
+            (prepared,), (self.spec,), extended=frozenset(), spec=PodSpec()
+        )
 
-    def answers(self, *names: str) -> list[ClaimsResult]:
+    def results(self, *names: str) -> list[ClaimsResult]:
         usage = self.allocator.usage(self.placed)
-        offers = [self.allocator.supply.offer(Node(name=name), name) for name in names]
-        return [self.judge.answer(offer, usage) for offer in offers]
+        offers = [self.allocator.pool_index.for_node(Node(name=name), name) for name in names]
+        return [self.evaluator.evaluate(offer, usage) for offer in offers]
 
     def reasons(self, *names: str) -> Sequence[str]:
-        return [each.reason for each in self.answers(*names)]
+        return [result.reason for result in self.results(*names)]
 
 
-def one_each(*names: str) -> list[ResourceSlice]:
+def slice_per_node(*names: str) -> list[ResourceSlice]:
     return [resource_slice(dra_device("d", {"model": "a"}), node=name) for name in names]
 
 
 def test_nodes_with_equal_devices_are_searched_once() -> None:
-    asking = Asking(MODEL, *one_each("a", "b", "c"))
+    harness = Harness(MODEL, *slice_per_node("a", "b", "c"))
 
-    reasons = asking.reasons("a", "b", "c")
+    reasons = harness.reasons("a", "b", "c")
 
     assert reasons == ["", "", ""]
-    assert asking.selectors.asked == 1
+    assert harness.selectors.call_count == 1
 
 
 class ReadsModel(AttributeSelectors):
@@ -74,27 +76,27 @@ class ReadsModel(AttributeSelectors):
         return super().matches(f"model={expression[-2]}", device)
 
 
-def test_attributes_that_nobody_reads_do_not_part_nodes() -> None:
+def test_nodes_differing_only_in_unread_attributes_are_searched_once() -> None:
     expression = 'device.attributes["gpu.example.com"].model == "a"'
     slices = [
         resource_slice(dra_device("d", {"model": "a", "uuid": name}), node=name)
         for name in ("a", "b", "c")
     ]
-    asking = Asking(content(request(selector=expression)), *slices)
-    asking.selectors = ReadsModel()
-    asking.allocator = ClaimAllocator(objects(*slices), asking.selectors)
+    harness = Harness(content(request(selector=expression)), *slices)
+    harness.selectors = ReadsModel()
+    harness.allocator = ClaimAllocator(objects(*slices), harness.selectors)
 
-    reasons = asking.reasons("a", "b", "c")
+    reasons = harness.reasons("a", "b", "c")
 
     assert reasons == ["", "", ""]
-    assert asking.selectors.asked == 1
+    assert harness.selectors.call_count == 1
 
 
-def test_nodes_with_the_same_devices_in_use_answer_alike() -> None:
-    asking = Asking(MODEL, *one_each("a", "b", "used"))
-    asking.placed.take(claim_allocation("d", pool="a"))
+def test_nodes_with_the_same_devices_in_use_get_the_same_result() -> None:
+    harness = Harness(MODEL, *slice_per_node("a", "b", "used"))
+    harness.placed.add(claim_allocation("d", pool="a"))
 
-    assert asking.reasons("a", "b", "used", "none") == [
+    assert harness.reasons("a", "b", "used", "none") == [
         CANNOT_ALLOCATE,
         "",
         CANNOT_ALLOCATE,
@@ -102,54 +104,54 @@ def test_nodes_with_the_same_devices_in_use_answer_alike() -> None:
     ]
 
 
-def test_what_is_given_back_is_free_again() -> None:
-    asking = Asking(MODEL, *one_each("a"))
-    asking.placed.take(claim_allocation("d", pool="a"))
+def test_released_device_is_free_again() -> None:
+    harness = Harness(MODEL, *slice_per_node("a"))
+    harness.placed.add(claim_allocation("d", pool="a"))
 
-    asking.placed.take(claim_allocation("d", pool="a"), sign=-1)
+    harness.placed.add(claim_allocation("d", pool="a"), sign=-1)
 
-    assert asking.reasons("a") == [""]
+    assert harness.reasons("a") == [""]
 
 
-def test_devices_that_several_nodes_reach_are_given_once() -> None:
+def test_device_shared_by_several_nodes_is_allocated_once() -> None:
     everywhere = resource_slice(
         dra_device("d", {"model": "a"}), pool="net", scope=NodeScope(is_everywhere=True)
     )
-    asking = Asking(MODEL, everywhere)
+    harness = Harness(MODEL, everywhere)
 
-    before = asking.reasons("a", "b")
-    asking.placed.take(claim_allocation("d", pool="net"))
+    before = harness.reasons("a", "b")
+    harness.placed.add(claim_allocation("d", pool="net"))
 
     assert before == ["", ""]
-    assert asking.reasons("a", "b") == [CANNOT_ALLOCATE, CANNOT_ALLOCATE]
+    assert harness.reasons("a", "b") == [CANNOT_ALLOCATE, CANNOT_ALLOCATE]
 
 
-def test_an_invalid_pool_is_named_where_nothing_else_helps() -> None:
-    asking = Asking(MODEL, resource_slice(dra_device("d"), dra_device("d")))
+def test_invalid_pool_is_reported_when_no_other_pool_fits() -> None:
+    harness = Harness(MODEL, resource_slice(dra_device("d"), dra_device("d")))
 
-    assert asking.reasons("a") == [INVALID_POOLS]
+    assert harness.reasons("a") == [INVALID_POOLS]
 
 
-def test_a_fault_names_the_device_of_its_node() -> None:
+def test_selector_error_names_the_device_of_its_node() -> None:
     slices = [resource_slice(dra_device("d"), node=name) for name in ("a", "b")]
 
-    answers = Asking(MODEL, *slices).answers("a", "b")
+    results = Harness(MODEL, *slices).results("a", "b")
 
-    assert [each.is_fault for each in answers] == [True, True]
-    assert "/a/d: no such key" in answers[0].reason
-    assert "/b/d: no such key" in answers[1].reason
+    assert [result.is_error for result in results] == [True, True]
+    assert "/a/d: no such key" in results[0].reason
+    assert "/b/d: no such key" in results[1].reason
 
 
 def test_earlier_alternatives_score_higher() -> None:
-    asked = content(first_of(request("s0", 2), request("s1", 1)))
+    spec = content(first_of(request("s0", 2), request("s1", 1)))
     two = resource_slice(dra_device("d"), dra_device("e"), node="two")
 
-    answers = Asking(asked, two, *one_each("one")).answers("two", "one")
+    results = Harness(spec, two, *slice_per_node("one")).results("two", "one")
 
-    assert [each.score for each in answers] == [8, 7]
+    assert [result.score for result in results] == [8, 7]
 
 
-def test_equal_claims_have_one_judge() -> None:
-    asking = Asking(MODEL)
+def test_equal_claims_share_one_evaluator() -> None:
+    harness = Harness(MODEL)
 
-    assert asking.judge is asking.judge
+    assert harness.evaluator is harness.evaluator

@@ -1,4 +1,4 @@
-"""Extended resources that classes of devices stand for."""
+"""Extended resources backed by device classes."""
 
 import pytest
 
@@ -17,18 +17,18 @@ CLASS = DeviceClass(name="gpu", extended_resource=GPU)
 
 
 def container(count: int, *, is_sidecar: bool = False, resource: str = GPU) -> Container:
-    asked = ((resource, quantity.from_int(count)),)
-    return Container(name="any", requests=asked, is_sidecar=is_sidecar)
+    requests = ((resource, quantity.from_int(count)),)
+    return Container(name="any", requests=requests, is_sidecar=is_sidecar)
 
 
 def counts(requests: tuple[ExactRequest, ...]) -> list[tuple[str, int]]:
-    return [(each.request.name, each.request.count) for each in requests]
+    return [(exact.request.name, exact.request.count) for exact in requests]
 
 
-def test_a_class_stands_for_its_resource_and_for_its_own_name() -> None:
-    found = classes_by_resource([CLASS, DeviceClass(name="nic")])
+def test_class_backs_its_explicit_and_implicit_resource_names() -> None:
+    classes = classes_by_resource([CLASS, DeviceClass(name="nic")])
 
-    assert {name: each.name for name, each in found.items()} == {
+    assert {name: device_class.name for name, device_class in classes.items()} == {
         GPU: "gpu",
         "deviceclass.resource.kubernetes.io/gpu": "gpu",
         "deviceclass.resource.kubernetes.io/nic": "nic",
@@ -38,18 +38,16 @@ def test_a_class_stands_for_its_resource_and_for_its_own_name() -> None:
 @pytest.mark.parametrize(
     ("created", "name"), [(("2026-01-01", "2026-02-01"), "b"), (("", ""), "a")]
 )
-def test_of_several_classes_the_youngest_stands_for_a_resource(
-    created: tuple[str, str], name: str
-) -> None:
+def test_newest_of_several_classes_backs_a_resource(created: tuple[str, str], name: str) -> None:
     first, second = (
-        DeviceClass(name=each, extended_resource=GPU, created=when)
-        for each, when in zip("ab", created, strict=True)
+        DeviceClass(name=class_name, extended_resource=GPU, created=timestamp)
+        for class_name, timestamp in zip("ab", created, strict=True)
     )
 
     assert classes_by_resource([second, first])[GPU].name == name
 
 
-def test_only_resources_that_are_asked_for_count() -> None:
+def test_only_requested_extended_resources_count() -> None:
     implicit = "deviceclass.resource.kubernetes.io/gpu"
     spec = PodSpec(
         containers=(
@@ -81,7 +79,7 @@ def test_only_resources_that_are_asked_for_count() -> None:
         ),
     ],
 )
-def test_containers_ask_for_what_they_need_beyond_what_others_keep(
+def test_containers_request_only_devices_that_they_cannot_reuse(
     init: list[tuple[int, bool]], main: list[int], expected: list[tuple[str, int]]
 ) -> None:
     spec = PodSpec(
@@ -93,9 +91,9 @@ def test_containers_ask_for_what_they_need_beyond_what_others_keep(
 
 
 def test_several_resources_of_one_container_are_several_requests() -> None:
-    asked = tuple((name, quantity.from_int(1)) for name in ("example.com/a", "example.com/b"))
-    spec = PodSpec(containers=(Container(name="any", requests=asked),))
+    requests = tuple((name, quantity.from_int(1)) for name in ("example.com/a", "example.com/b"))
+    spec = PodSpec(containers=(Container(name="any", requests=requests),))
 
-    found = extended_requests(spec, {"example.com/a": CLASS, "example.com/b": CLASS})
+    device_requests = extended_requests(spec, {"example.com/a": CLASS, "example.com/b": CLASS})
 
-    assert counts(found) == [("container-0-request-0", 1), ("container-0-request-1", 1)]
+    assert counts(device_requests) == [("container-0-request-0", 1), ("container-0-request-1", 1)]

@@ -21,38 +21,42 @@ from tests.support.builders.dra import (
     request,
 )
 
-TWO = content(request(count=2))
-MADE = replace(pod_with_claims(template="t"), made_claims=(("t", "made"),))
+TWO_DEVICES = content(request(count=2))
+POD_WITH_GENERATED_CLAIM = replace(pod_with_claims(template="t"), made_claims=(("t", "made"),))
 NOT_OWNER = "Pod default/pending (Pod is not owner)"
-OWN = Owner(kind="Pod", name="pending", uid="pending")
+OWNER = Owner(kind="Pod", name="pending", uid="pending")
 
 
-def test_a_pod_without_claims_asks_nothing() -> None:
+def test_pod_without_claims_resolves_to_no_claims() -> None:
     assert resolve_claims(pod_with_claims(), objects()) is NO_CLAIMS
 
 
-def test_a_claim_that_several_pods_may_use_goes_by_its_name() -> None:
-    asked = resolve_claims(pod_with_claims("mine"), objects(claim("mine", TWO)))
+def test_shareable_claim_is_keyed_by_name() -> None:
+    resolved = resolve_claims(pod_with_claims("mine"), objects(claim("mine", TWO_DEVICES)))
 
-    assert asked == ResolvedClaims(claims=(ResolvedClaim(key="default/mine", content=TWO),))
+    assert resolved == ResolvedClaims(
+        claims=(ResolvedClaim(key="default/mine", content=TWO_DEVICES),)
+    )
 
 
-def test_a_claim_that_is_made_for_the_pod_has_no_name_of_its_own() -> None:
-    made = replace(claim("made", TWO), owner=OWN)
+def test_generated_claim_has_no_key_until_allocated() -> None:
+    generated = replace(claim("made", TWO_DEVICES), owner=OWNER)
 
-    asked = resolve_claims(MADE, objects(made))
-    allocated = resolve_claims(MADE, objects(replace(made, allocation=claim_allocation("d"))))
+    resolved = resolve_claims(POD_WITH_GENERATED_CLAIM, objects(generated))
+    allocated = resolve_claims(
+        POD_WITH_GENERATED_CLAIM, objects(replace(generated, allocation=claim_allocation("d")))
+    )
 
-    assert asked == ResolvedClaims(claims=(ResolvedClaim(content=TWO),))
+    assert resolved == ResolvedClaims(claims=(ResolvedClaim(content=TWO_DEVICES),))
     assert allocated.claims[0].key == "default/made"
 
 
-def test_a_claim_that_is_still_to_be_made_asks_what_its_template_says() -> None:
-    template = ClaimTemplate(namespace="default", name="t", content=TWO)
+def test_claim_not_yet_generated_resolves_to_its_template() -> None:
+    template = ClaimTemplate(namespace="default", name="t", content=TWO_DEVICES)
 
-    asked = resolve_claims(pod_with_claims(template="t"), objects(template))
+    resolved = resolve_claims(pod_with_claims(template="t"), objects(template))
 
-    assert asked == ResolvedClaims(claims=(ResolvedClaim(content=TWO),))
+    assert resolved == ResolvedClaims(claims=(ResolvedClaim(content=TWO_DEVICES),))
 
 
 def test_a_claim_that_is_not_needed_is_left_out() -> None:
@@ -62,12 +66,12 @@ def test_a_claim_that_is_not_needed_is_left_out() -> None:
 
 
 @pytest.mark.parametrize(
-    ("pod", "claims", "fault"),
+    ("pod", "claims", "error"),
     [
         (pod_with_claims("mine"), [], 'could not find ResourceClaim "default/mine"'),
         (pod_with_claims(template="t"), [], 'pod "default/pending": ResourceClaim not created yet'),
         (
-            MADE,
+            POD_WITH_GENERATED_CLAIM,
             [claim("made")],
             "ResourceClaim default/made was not created for Pod default/pending (Pod is not owner)",
         ),
@@ -78,12 +82,10 @@ def test_a_claim_that_is_not_needed_is_left_out() -> None:
         ),
     ],
 )
-def test_a_claim_that_the_pod_cannot_have_is_a_fault(
-    pod: Pod, claims: list[ResourceClaim], fault: str
-) -> None:
-    assert resolve_claims(pod, objects(*claims)) == ResolvedClaims(fault=fault)
+def test_unusable_claim_is_an_error(pod: Pod, claims: list[ResourceClaim], error: str) -> None:
+    assert resolve_claims(pod, objects(*claims)) == ResolvedClaims(error=error)
 
 
-def test_the_claims_that_exist_for_a_pod_are_known_by_name() -> None:
-    assert list(claim_keys(MADE)) == ["default/made"]
+def test_claim_keys_lists_existing_claims_of_a_pod() -> None:
+    assert list(claim_keys(POD_WITH_GENERATED_CLAIM)) == ["default/made"]
     assert list(claim_keys(pod_with_claims("a", template="t"))) == ["default/a"]

@@ -12,13 +12,13 @@ from tests.support.builders.records import term
 NODE = Node(name="a", labels={"zone": "z1"})
 
 
-def seen(*slices: ResourceSlice, node: Node = NODE) -> PoolView | None:
+def view_of(*slices: ResourceSlice, node: Node = NODE) -> PoolView | None:
     (pool,) = pools_of(slices)
     return pool_view(pool, node)
 
 
-def names(found: PoolView | None) -> list[str]:
-    return [] if found is None else [each.device.name for each, _ in found.devices]
+def names(view: PoolView | None) -> list[str]:
+    return [] if view is None else [entry.device.name for entry, _ in view.devices]
 
 
 def test_only_the_newest_generation_counts() -> None:
@@ -26,7 +26,7 @@ def test_only_the_newest_generation_counts() -> None:
 
     (pool,) = pools_of([new, old])
 
-    assert [each.device.name for each in pool.candidates] == ["y"]
+    assert [entry.device.name for entry in pool.candidates] == ["y"]
     assert not pool.is_incomplete
 
 
@@ -36,20 +36,20 @@ def test_a_pool_is_incomplete_while_a_slice_is_missing() -> None:
         resource_slice(dra_device("y"), name="b", count=2),
     )
 
-    (missing,) = pools_of([first])
-    (whole,) = pools_of([first, second])
+    (incomplete,) = pools_of([first])
+    (complete,) = pools_of([first, second])
 
-    assert missing.is_incomplete
-    assert not whole.is_incomplete
+    assert incomplete.is_incomplete
+    assert not complete.is_incomplete
 
 
 @pytest.mark.parametrize(
-    ("slices", "fault"),
+    ("slices", "error"),
     [
         ([resource_slice(dra_device("x"), dra_device("x"))], "two devices have the same name"),
-        ([resource_slice(dra_device("x", takes={"slices": "1"}))], "unknown counter set set"),
+        ([resource_slice(dra_device("x", consumes={"slices": "1"}))], "unknown counter set set"),
         (
-            [resource_slice(dra_device("x", takes={"slices": "1"}), shared={"memory": "1"})],
+            [resource_slice(dra_device("x", consumes={"slices": "1"}), shared={"memory": "1"})],
             "a counter of the set set does not exist",
         ),
         (
@@ -59,19 +59,19 @@ def test_a_pool_is_incomplete_while_a_slice_is_missing() -> None:
             ],
             "two counter sets have the same name",
         ),
-        ([resource_slice(dra_device("x", takes={"slices": "1"}), shared={"slices": "7"})], ""),
+        ([resource_slice(dra_device("x", consumes={"slices": "1"}), shared={"slices": "7"})], ""),
     ],
 )
-def test_a_pool_that_contradicts_itself_is_invalid(slices: list[ResourceSlice], fault: str) -> None:
+def test_a_pool_that_contradicts_itself_is_invalid(slices: list[ResourceSlice], error: str) -> None:
     (pool,) = pools_of(slices)
 
-    assert pool.fault == fault
+    assert pool.error == error
 
 
 def test_pools_are_searched_by_name_and_those_that_need_binding_last() -> None:
     binding = resource_slice(dra_device("x", conditions=["ready"]), pool="a")
 
-    found = pools_of(
+    pools = pools_of(
         [
             resource_slice(dra_device("x"), pool="c"),
             binding,
@@ -79,11 +79,11 @@ def test_pools_are_searched_by_name_and_those_that_need_binding_last() -> None:
         ]
     )
 
-    assert [pool.name.pool for pool in found] == ["b", "c", "a"]
+    assert [pool.name.pool for pool in pools] == ["b", "c", "a"]
 
 
 @pytest.mark.parametrize(
-    ("scope", "is_seen"),
+    ("scope", "is_visible"),
     [
         (NodeScope(node_name="a"), True),
         (NodeScope(node_name="b"), False),
@@ -93,30 +93,30 @@ def test_pools_are_searched_by_name_and_those_that_need_binding_last() -> None:
         (NodeScope(), False),
     ],
 )
-def test_a_node_sees_the_slices_in_whose_scope_it_is(scope: NodeScope, *, is_seen: bool) -> None:
-    found = seen(resource_slice(dra_device("x"), scope=scope))
+def test_slice_is_visible_to_nodes_in_its_scope(scope: NodeScope, *, is_visible: bool) -> None:
+    view = view_of(resource_slice(dra_device("x"), scope=scope))
 
-    assert (found is not None) == is_seen
+    assert (view is not None) == is_visible
 
 
-def test_devices_with_scopes_of_their_own_are_reached_one_by_one() -> None:
+def test_per_device_scope_decides_reachability_of_each_device() -> None:
     here = dra_device("here", scope=NodeScope(node_name="a"))
     there = dra_device("there", scope=NodeScope(node_name="b"))
 
-    found = seen(resource_slice(here, there, pool="fabric", is_per_device=True))
+    view = view_of(resource_slice(here, there, pool="fabric", is_per_device=True))
 
-    assert found is not None
-    assert [(each.device.name, reachable) for each, reachable in found.devices] == [
+    assert view is not None
+    assert [(entry.device.name, reachable) for entry, reachable in view.devices] == [
         ("here", True),
         ("there", False),
     ]
 
 
-def test_a_pool_of_one_node_is_known_by_it() -> None:
-    (own,) = pools_of([resource_slice(dra_device("x"))])
+def test_only_node_is_set_for_a_node_local_pool() -> None:
+    (local,) = pools_of([resource_slice(dra_device("x"))])
     (shared,) = pools_of([resource_slice(dra_device("x"), scope=NodeScope(is_everywhere=True))])
 
-    assert (own.only_node, shared.only_node) == ("a", "")
+    assert (local.only_node, shared.only_node) == ("a", "")
 
 
 @pytest.mark.parametrize(
@@ -132,4 +132,4 @@ def test_a_taint_rule_taints_the_devices_that_it_selects(
 ) -> None:
     (pool,) = pools_of([resource_slice(dra_device("x"), dra_device("y"))], [rule])
 
-    assert [each.device.name for each in pool.candidates if each.device.taints] == tainted
+    assert [entry.device.name for entry in pool.candidates if entry.device.taints] == tainted

@@ -13,9 +13,9 @@ from springtide.model.resource_slices import NodeScope, ResourceSlice, SliceDevi
 from tests.support.builders.dra import (
     AttributeSelectors,
     dra_device,
+    prepared_claim,
     request,
     resource_slice,
-    wanted,
 )
 from tests.support.builders.records import term
 
@@ -23,15 +23,15 @@ NODE = Node(name="a", labels={"zone": "z1", "rack": "r1"})
 
 
 def allocated(*slices: ResourceSlice, count: int = 1) -> ClaimAllocation:
-    seen = (pool_view(pool, NODE) for pool in pools_of(slices))
-    views = [each for each in seen if each is not None]
-    asked = wanted(request(count=count, capacity={"memory": "1Gi"}))
-    found = DeviceSearch(
-        [asked], views, ClaimUsage().of, SelectorCache(AttributeSelectors())
+    all_views = (pool_view(pool, NODE) for pool in pools_of(slices))
+    views = [view for view in all_views if view is not None]
+    claim = prepared_claim(request(count=count, capacity={"memory": "1Gi"}))
+    choices = DeviceSearch(
+        [claim], views, ClaimUsage().for_pool, SelectorCache(AttributeSelectors())
     ).find()
-    assert found is not None
-    (answer,) = claim_allocations(found, node=NODE.name)
-    return answer
+    assert choices is not None
+    (allocation,) = claim_allocations(choices, node=NODE.name)
+    return allocation
 
 
 def device(*, binds: bool = False) -> SliceDevice:
@@ -53,7 +53,7 @@ def test_a_device_that_binds_to_its_node_ties_the_claim_to_it() -> None:
     assert allocated(resource_slice(device(), scope=everywhere)).terms is None
 
 
-def test_the_conditions_of_all_devices_are_joined() -> None:
+def test_node_selector_terms_of_all_devices_are_joined() -> None:
     zone, rack = term("zone", "In", "z1"), term("rack", "In", "r1")
     slices = [
         resource_slice(device(), pool="b", scope=NodeScope(terms=(zone,))),
@@ -66,7 +66,7 @@ def test_the_conditions_of_all_devices_are_joined() -> None:
     assert allocated(*slices, count=3).terms == (both,)
 
 
-def test_a_share_says_what_it_consumes() -> None:
+def test_shared_device_records_consumed_capacity() -> None:
     shared = resource_slice(dra_device("d", capacity={"memory": "8Gi"}, is_shared=True))
 
     (use,) = allocated(shared).devices

@@ -20,11 +20,11 @@ from tests.support.builders.dra import (
     distinct,
     dra_device,
     first_of,
+    prepared_claim,
     request,
     resource_slice,
     same,
     share,
-    wanted,
 )
 
 Names = list[list[str]]
@@ -33,22 +33,24 @@ Names = list[list[str]]
 def search(
     claims: Sequence[PreparedClaim], *slices: ResourceSlice, used: Sequence[ClaimAllocation] = ()
 ) -> DeviceSearch:
-    seen = (pool_view(pool, Node(name="a")) for pool in pools_of(slices))
-    views = [each for each in seen if each is not None]
-    return DeviceSearch(claims, views, ClaimUsage(used).of, SelectorCache(AttributeSelectors()))
+    all_views = (pool_view(pool, Node(name="a")) for pool in pools_of(slices))
+    views = [view for view in all_views if view is not None]
+    return DeviceSearch(
+        claims, views, ClaimUsage(used).for_pool, SelectorCache(AttributeSelectors())
+    )
 
 
-def found(
+def allocate(
     claims: Sequence[PreparedClaim] | PreparedClaim,
     *slices: ResourceSlice,
     used: Sequence[ClaimAllocation] = (),
 ) -> Names | None:
     """Return the devices of each claim, by their names."""
-    several = [claims] if isinstance(claims, PreparedClaim) else claims
-    answer = search(several, *slices, used=used).find()
-    if answer is None:
+    claim_list = [claims] if isinstance(claims, PreparedClaim) else claims
+    result = search(claim_list, *slices, used=used).find()
+    if result is None:
         return None
-    return [[each.candidate.device.name for each in claim] for claim in answer]
+    return [[choice.candidate.device.name for choice in claim] for claim in result]
 
 
 def numbered(*values: int) -> list[SliceDevice]:
@@ -59,59 +61,64 @@ def numbered(*values: int) -> list[SliceDevice]:
 def test_the_first_free_devices_are_taken() -> None:
     devices = resource_slice(*numbered(0, 0, 0, 0))
 
-    assert found(wanted(request(count=2)), devices, used=[claim_allocation("d0", "d2")]) == [
-        ["d1", "d3"]
-    ]
-    assert found(wanted(request(count=3)), devices, used=[claim_allocation("d0", "d2")]) is None
+    assert allocate(
+        prepared_claim(request(count=2)), devices, used=[claim_allocation("d0", "d2")]
+    ) == [["d1", "d3"]]
+    assert (
+        allocate(prepared_claim(request(count=3)), devices, used=[claim_allocation("d0", "d2")])
+        is None
+    )
 
 
 def test_claims_do_not_get_the_same_device() -> None:
-    claims = [wanted(request()), wanted(request())]
+    claims = [prepared_claim(request()), prepared_claim(request())]
 
-    assert found(claims, resource_slice(*numbered(0, 0))) == [["d0"], ["d1"]]
-    assert found(claims, resource_slice(*numbered(0))) is None
+    assert allocate(claims, resource_slice(*numbered(0, 0))) == [["d0"], ["d1"]]
+    assert allocate(claims, resource_slice(*numbered(0))) is None
 
 
-def test_a_choice_that_leads_nowhere_is_taken_back() -> None:
-    asked = wanted(request("any"), request("late", selector="numa=0"))
+def test_search_backtracks_from_a_dead_end() -> None:
+    claim = prepared_claim(request("any"), request("late", selector="numa=0"))
 
-    assert found(asked, resource_slice(*numbered(0, 1))) == [["d1", "d0"]]
+    assert allocate(claim, resource_slice(*numbered(0, 1))) == [["d1", "d0"]]
 
 
 def test_devices_meet_the_constraints_of_their_claim() -> None:
     devices = resource_slice(*numbered(0, 1, 1, 0))
 
-    alike = wanted(request(count=2), constraints=[same("numa")])
-    apart = wanted(request(count=2), constraints=[distinct("numa")])
+    matching = prepared_claim(request(count=2), constraints=[same("numa")])
+    differing = prepared_claim(request(count=2), constraints=[distinct("numa")])
 
-    assert found(alike, devices, used=[claim_allocation("d3")]) == [["d1", "d2"]]
-    assert found(apart, devices) == [["d0", "d1"]]
+    assert allocate(matching, devices, used=[claim_allocation("d3")]) == [["d1", "d2"]]
+    assert allocate(differing, devices) == [["d0", "d1"]]
 
 
 def test_the_first_alternative_that_works_is_taken() -> None:
-    asked = wanted(first_of(request("s0", 3), request("s1", 2), request("s2", 1)))
+    claim = prepared_claim(first_of(request("s0", 3), request("s1", 2), request("s2", 1)))
     devices = resource_slice(*numbered(0, 0))
 
-    answer = search([asked], devices).find()
+    result = search([claim], devices).find()
 
-    assert answer is not None
-    assert [(each.wanted.name, each.wanted.worth) for each in answer[0]] == [("r/s1", 7)] * 2
+    assert result is not None
+    assert [(choice.alternative.name, choice.alternative.score) for choice in result[0]] == [
+        ("r/s1", 7)
+    ] * 2
 
 
 def test_all_devices_must_be_free() -> None:
-    asked = wanted(request(mode=ALL, selector="numa=0"))
+    claim = prepared_claim(request(mode=ALL, selector="numa=0"))
     devices = resource_slice(*numbered(0, 1, 0))
 
-    assert found(asked, devices) == [["d0", "d2"]]
-    assert found(asked, devices, used=[claim_allocation("d2")]) is None
-    assert found(asked, resource_slice(*numbered(1))) is None
+    assert allocate(claim, devices) == [["d0", "d2"]]
+    assert allocate(claim, devices, used=[claim_allocation("d2")]) is None
+    assert allocate(claim, resource_slice(*numbered(1))) is None
 
 
-def test_all_devices_that_a_constraint_parts_are_a_fault() -> None:
-    asked = wanted(request(mode=ALL), constraints=[same("numa")])
+def test_all_mode_fails_when_devices_violate_a_constraint() -> None:
+    claim = prepared_claim(request(mode=ALL), constraints=[same("numa")])
 
     with pytest.raises(ClaimAllocationError, match=r"request r: cannot add device .*/a/d1 because"):
-        found(asked, resource_slice(*numbered(0, 1)))
+        allocate(claim, resource_slice(*numbered(0, 1)))
 
 
 @pytest.mark.parametrize(
@@ -121,125 +128,129 @@ def test_all_devices_that_a_constraint_parts_are_a_fault() -> None:
         ([resource_slice(dra_device("x"), dra_device("x"))], "currently invalid"),
     ],
 )
-def test_all_devices_of_a_pool_that_is_not_whole_are_a_fault(
+def test_all_mode_fails_on_an_incomplete_or_invalid_pool(
     slices: list[ResourceSlice], state: str
 ) -> None:
     with pytest.raises(ClaimAllocationError, match=f"resource pool .*/a is {state}"):
-        found(wanted(request(mode=ALL)), *slices)
+        allocate(prepared_claim(request(mode=ALL)), *slices)
 
 
-def test_pools_that_are_not_whole_are_passed_over() -> None:
+def test_incomplete_and_invalid_pools_are_skipped() -> None:
     incomplete = resource_slice(dra_device("x"), pool="x", count=2)
     invalid = resource_slice(dra_device("y"), dra_device("y"), pool="y")
-    asked = search([wanted(request())], incomplete, invalid)
+    device_search = search([prepared_claim(request())], incomplete, invalid)
 
-    answer = asked.find()
+    result = device_search.find()
 
-    assert answer is None
-    assert asked.has_met_invalid_pool
-    assert found(
-        wanted(request()), incomplete, invalid, resource_slice(dra_device("z"), pool="z")
+    assert result is None
+    assert device_search.has_met_invalid_pool
+    assert allocate(
+        prepared_claim(request()), incomplete, invalid, resource_slice(dra_device("z"), pool="z")
     ) == [["z"]]
 
 
 def test_admin_access_takes_devices_in_use_and_keeps_them_from_the_claim() -> None:
     devices = resource_slice(*numbered(0, 0))
-    asked = wanted(request("watch", admin=True), request("use"))
+    claim = prepared_claim(request("watch", admin=True), request("use"))
 
-    assert found(asked, devices, used=[claim_allocation("d0", admin=True)]) == [["d0", "d1"]]
-    assert found(asked, devices, used=[claim_allocation("d1")]) == [["d1", "d0"]]
-    assert found(asked, resource_slice(*numbered(0))) is None
-    assert found(wanted(request(admin=True)), devices, used=[claim_allocation("d0", "d1")]) == [
-        ["d0"]
-    ]
+    assert allocate(claim, devices, used=[claim_allocation("d0", admin=True)]) == [["d0", "d1"]]
+    assert allocate(claim, devices, used=[claim_allocation("d1")]) == [["d1", "d0"]]
+    assert allocate(claim, resource_slice(*numbered(0))) is None
+    assert allocate(
+        prepared_claim(request(admin=True)), devices, used=[claim_allocation("d0", "d1")]
+    ) == [["d0"]]
 
 
-def test_a_shared_device_serves_several_requests_as_long_as_there_is_room() -> None:
+def test_shared_device_serves_several_requests_within_its_capacity() -> None:
     device = resource_slice(dra_device("d", capacity={"memory": "16Gi"}, is_shared=True))
-    five = request("r0", capacity={"memory": "5Gi"})
-    other = request("r1", capacity={"memory": "5Gi"})
+    first = request("r0", capacity={"memory": "5Gi"})
+    second = request("r1", capacity={"memory": "5Gi"})
 
-    assert found(wanted(five, other), device) == [["d", "d"]]
-    assert found(wanted(five, other), device, used=[share("d", memory="7Gi")]) is None
+    assert allocate(prepared_claim(first, second), device) == [["d", "d"]]
+    assert allocate(prepared_claim(first, second), device, used=[share("d", memory="7Gi")]) is None
 
 
 def test_a_request_for_two_devices_does_not_get_one_twice() -> None:
     device = resource_slice(dra_device("d", capacity={"memory": "16Gi"}, is_shared=True))
 
-    assert found(wanted(request(count=2, capacity={"memory": "1Gi"})), device) is None
+    assert allocate(prepared_claim(request(count=2, capacity={"memory": "1Gi"})), device) is None
 
 
 def test_partitions_share_counters() -> None:
-    parts = [dra_device(name, takes={"slices": "4"}) for name in ("p0", "p1")]
-    whole = dra_device("whole", takes={"slices": "7"})
+    parts = [dra_device(name, consumes={"slices": "4"}) for name in ("p0", "p1")]
+    whole = dra_device("whole", consumes={"slices": "7"})
     devices = resource_slice(*parts, whole, shared={"slices": "8"})
 
-    assert found(wanted(request(count=2)), devices) == [["p0", "p1"]]
-    assert found(wanted(request(count=3)), devices) is None
+    assert allocate(prepared_claim(request(count=2)), devices) == [["p0", "p1"]]
+    assert allocate(prepared_claim(request(count=3)), devices) is None
     assert (
-        found([wanted(request()), wanted(request())], devices, used=[claim_allocation("p0")])
+        allocate(
+            [prepared_claim(request()), prepared_claim(request())],
+            devices,
+            used=[claim_allocation("p0")],
+        )
         is None
     )
 
 
 @pytest.mark.parametrize(
-    ("effect", "is_tolerated", "is_found"),
+    ("effect", "is_tolerated", "is_allocated"),
     [("NoSchedule", False, False), ("NoSchedule", True, True), ("None", False, True)],
 )
 def test_tainted_devices_need_a_toleration(
-    effect: str, *, is_tolerated: bool, is_found: bool
+    effect: str, *, is_tolerated: bool, is_allocated: bool
 ) -> None:
     devices = resource_slice(dra_device("d", taints=[Taint(key="bad", effect=effect)]))
     tolerations = (Toleration(key="bad", operator="Exists"),) if is_tolerated else ()
-    asked = wanted(ClaimDeviceRequest(name="r", class_name="gpu", tolerations=tolerations))
+    claim = prepared_claim(ClaimDeviceRequest(name="r", class_name="gpu", tolerations=tolerations))
 
-    assert (found(asked, devices) is not None) == is_found
+    assert (allocate(claim, devices) is not None) == is_allocated
 
 
-def test_selectors_are_asked_only_of_devices_that_the_search_gets_to() -> None:
+def test_selectors_are_evaluated_only_on_devices_that_the_search_reaches() -> None:
     lacking = dra_device("lacking")
-    asked = wanted(request(selector="numa=0"))
+    claim = prepared_claim(request(selector="numa=0"))
 
-    assert found(asked, resource_slice(*numbered(0), lacking)) == [["d0"]]
+    assert allocate(claim, resource_slice(*numbered(0), lacking)) == [["d0"]]
     with pytest.raises(
         ClaimAllocationError, match=r"selector #0 on device .*/a/lacking: no such key"
     ):
-        found(asked, resource_slice(*numbered(1), lacking))
+        allocate(claim, resource_slice(*numbered(1), lacking))
 
 
-def test_a_selector_faults_also_where_too_few_devices_are_left() -> None:
-    asked = wanted(request(count=2, selector="numa=0"))
+def test_selector_error_is_raised_even_when_too_few_devices_remain() -> None:
+    claim = prepared_claim(request(count=2, selector="numa=0"))
 
     with pytest.raises(ClaimAllocationError, match="no such key"):
-        found(asked, resource_slice(*numbered(0), dra_device("lacking")))
+        allocate(claim, resource_slice(*numbered(0), dra_device("lacking")))
 
 
 def test_a_claim_gets_no_more_devices_than_allowed() -> None:
     devices = resource_slice(*numbered(*range(DEVICES_MAX + 1)))
-    most = wanted(request(count=DEVICES_MAX))
-    halves = wanted(
+    largest = prepared_claim(request(count=DEVICES_MAX))
+    halves = prepared_claim(
         first_of(request("s0", DEVICES_MAX), request("s1", 1), name="a"), request("b", 1)
     )
 
     with pytest.raises(ClaimAllocationError, match="33 exceeds the claim limit of 32"):
-        found(wanted(request(count=DEVICES_MAX + 1)), devices)
+        allocate(prepared_claim(request(count=DEVICES_MAX + 1)), devices)
 
-    assert found(most, devices) is not None
-    assert found(halves, devices) == [["d0", "d1"]]
+    assert allocate(largest, devices) is not None
+    assert allocate(halves, devices) == [["d0", "d1"]]
 
 
 def test_a_request_that_no_device_can_meet_ends_the_search() -> None:
     devices = resource_slice(*numbered(*[0] * 32))
-    hopeless = wanted(request("a", 8), request("b", 1, selector="numa=2"))
+    hopeless = prepared_claim(request("a", 8), request("b", 1, selector="numa=2"))
 
-    assert found(hopeless, devices) is None
+    assert allocate(hopeless, devices) is None
 
 
-def test_a_search_without_end_is_given_up() -> None:
+def test_search_times_out_at_its_limit() -> None:
     devices = resource_slice(*numbered(*[0] * 16, *[1] * 16))
-    endless = wanted(request("a", 8), request("b", 17), constraints=[same("numa", "b")])
+    endless = prepared_claim(request("a", 8), request("b", 17), constraints=[same("numa", "b")])
 
     with pytest.raises(SearchLimitError, match="timed out"):
-        found(endless, devices)
+        allocate(endless, devices)
     with pytest.raises(SearchLimitError, match="timed out"):
-        found([wanted(request(count=8))] * 100, devices)
+        allocate([prepared_claim(request(count=8))] * 100, devices)

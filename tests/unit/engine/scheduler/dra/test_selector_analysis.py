@@ -28,12 +28,12 @@ ATTRIBUTES = 'device.attributes["gpu.example.com"]'
         ),
     ],
 )
-def test_an_expression_that_reads_by_name_says_so(expression: str, names: set[str]) -> None:
-    words = referenced_names(expression)
+def test_referenced_names_include_attributes_read_by_name(expression: str, names: set[str]) -> None:
+    referenced = referenced_names(expression)
 
-    assert words is not None
-    assert names <= words
-    assert "uuid" not in words
+    assert referenced is not None
+    assert names <= referenced
+    assert "uuid" not in referenced
 
 
 @pytest.mark.parametrize(
@@ -55,5 +55,5 @@ def test_an_expression_that_reads_by_name_says_so(expression: str, names: set[st
         f"[{ATTRIBUTES}] == [{ATTRIBUTES}]",
     ],
 )
-def test_an_expression_that_may_read_otherwise_may_read_everything(expression: str) -> None:
+def test_referenced_names_are_unknown_for_dynamic_access(expression: str) -> None:
     assert referenced_names(expression) is None

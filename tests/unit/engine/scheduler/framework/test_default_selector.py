@@ -17,9 +17,9 @@ LABELS = {"app": "web", "ver": "1"}
 
 
 def test_services_that_select_the_pod_are_merged() -> None:
-    found = default_selector(LABELS, [{"app": "web"}, {"ver": "1"}, {"app": "db"}, {}])
+    selector = default_selector(LABELS, [{"app": "web"}, {"ver": "1"}, {"app": "db"}, {}])
 
-    assert str(found) == "app=web,ver=1"
+    assert str(selector) == "app=web,ver=1"
 
 
 def test_nothing_selects_a_pod_without_services_and_controller() -> None:
@@ -27,17 +27,17 @@ def test_nothing_selects_a_pod_without_services_and_controller() -> None:
 
 
 def test_plain_labels_of_a_controller_replace_those_of_services() -> None:
-    found = default_selector(LABELS, [{"app": "web"}], controller={"app": "other"})
+    selector = default_selector(LABELS, [{"app": "web"}], controller={"app": "other"})
 
-    assert str(found) == "app=other"
+    assert str(selector) == "app=other"
 
 
-def test_the_selector_of_a_controller_is_a_condition_more() -> None:
+def test_controller_selector_adds_a_requirement() -> None:
     controller = label_selector({"ver": "1"})
 
-    found = default_selector(LABELS, [{"app": "web"}], controller=controller)
+    selector = default_selector(LABELS, [{"app": "web"}], controller=controller)
 
-    assert str(found) == "app=web,ver=1"
+    assert str(selector) == "app=web,ver=1"
 
 
 def test_a_malformed_selector_does_not_count() -> None:
@@ -51,7 +51,7 @@ def owned(kind: str, name: str, **labels: str) -> Pod:
 
 
 @pytest.mark.parametrize(
-    ("of", "selected"),
+    ("pending", "expected"),
     [
         (owned("StatefulSet", "db", app="db"), "app=db"),
         (owned("ReplicationController", "old", app="old"), "app=old"),
@@ -66,9 +66,9 @@ def owned(kind: str, name: str, **labels: str) -> Pod:
     ],
     ids=["stateful set", "plain labels", "deployment", "no hash", "unknown", "job", "no owner"],
 )
-def test_the_controller_of_a_pod_is_looked_up(of: Pod, selected: str) -> None:
-    namespace = of.namespace
-    known = PodSelectors(
+def test_the_controller_of_a_pod_is_looked_up(pending: Pod, expected: str) -> None:
+    namespace = pending.namespace
+    pod_selectors = PodSelectors(
         controllers={
             ("StatefulSet", namespace, "db"): label_selector({"app": "db"}),
             ("ReplicationController", namespace, "old"): {"app": "old"},
@@ -76,26 +76,31 @@ def test_the_controller_of_a_pod_is_looked_up(of: Pod, selected: str) -> None:
         }
     )
 
-    assert str(selector_of(of, known)) == selected
+    assert str(selector_of(pending, pod_selectors)) == expected
 
 
 def test_services_of_other_namespaces_do_not_count() -> None:
-    of = pod(labels={"app": "a"})
-    known = PodSelectors(services={"elsewhere": ({"app": "a"},)})
+    pending = pod(labels={"app": "a"})
+    pod_selectors = PodSelectors(services={"elsewhere": ({"app": "a"},)})
 
-    assert selector_of(of, known).is_empty
+    assert selector_of(pending, pod_selectors).is_empty
 
 
-def test_only_pods_that_state_no_constraint_are_spread_by_default() -> None:
-    of = pod(labels={"app": "a"})
-    known = PodSelectors(services={of.namespace: ({"app": "a"},)})
-    defaults = DefaultSelectors(known, frozenset({of.spec.scheduler_name}))
+def test_only_pods_without_constraints_are_spread_by_default() -> None:
+    pending = pod(labels={"app": "a"})
+    pod_selectors = PodSelectors(services={pending.namespace: ({"app": "a"},)})
+    defaults = DefaultSelectors(pod_selectors, frozenset({pending.spec.scheduler_name}))
 
-    found = [
-        defaults.of(of),
+    selectors = [
+        defaults.of(pending),
         defaults.of(pod(labels={"app": "a"}, neighbours=spread("zone"))),
         defaults.of(pod(labels={"app": "b"})),
-        DefaultSelectors(known, frozenset({"another"})).of(of),
+        DefaultSelectors(pod_selectors, frozenset({"another"})).of(pending),
     ]
 
-    assert [None if each is None else str(each) for each in found] == ["app=a", None, None, None]
+    assert [None if selector is None else str(selector) for selector in selectors] == [
+        "app=a",
+        None,
+        None,
+        None,
+    ]

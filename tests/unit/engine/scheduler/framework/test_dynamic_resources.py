@@ -40,17 +40,17 @@ from tests.support.builders.records import term
 from tests.support.harness.filter_plugins import large_node, ledger_of, pod, unresolvable
 
 NAME = "DynamicResources"
-CANNOT = unresolvable(NAME, "cannot allocate all claims")
-ONE_EACH = tuple(resource_slice(dra_device("d", {"model": "a"}), node=name) for name in "ab")
+CANNOT_ALLOCATE = unresolvable(NAME, "cannot allocate all claims")
+NODE_SLICES = tuple(resource_slice(dra_device("d", {"model": "a"}), node=name) for name in "ab")
 TEMPLATE = ClaimTemplate(namespace="default", name="t", content=content(request()))
 GPU = "example.com/gpu"
 EXTENDED = DeviceClass(name="extended", extended_resource=GPU)
 
 
-def judged(pending: Pod, found: DraObjects, ledger: Ledger) -> list[Rejection | None]:
+def rejections_of(pending: Pod, dra: DraObjects, ledger: Ledger) -> list[Rejection | None]:
     """Return each node's rejection, or None."""
-    framework = Framework(devices=found, selectors=AttributeSelectors())
-    prepared = framework.prepare(build_pod_info(pending, devices=found), ledger)
+    framework = Framework(devices=dra, selectors=AttributeSelectors())
+    prepared = framework.prepare(build_pod_info(pending, devices=dra), ledger)
     verdicts = framework.evaluate(prepared, ledger, np.arange(ledger.count))
     rows = zip(
         verdicts.rule.tolist(),
@@ -59,7 +59,7 @@ def judged(pending: Pod, found: DraObjects, ledger: Ledger) -> list[Rejection | 
         strict=True,
     )
     return [
-        None if code == PASSES else framework.refusal(prepared, code, bits, is_final)
+        None if code == PASSES else framework.rejection(prepared, code, bits, is_final)
         for code, bits, is_final in rows
     ]
 
@@ -69,9 +69,9 @@ def cluster() -> Ledger:
     return ledger_of([large_node(name) for name in "abc"])
 
 
-def check_of(pending: Pod, found: DraObjects, ledger: Ledger) -> ClaimsCheck:
-    prepared = DynamicResources(found, AttributeSelectors()).prepare(
-        build_pod_info(pending, devices=found), ledger
+def check_of(pending: Pod, dra: DraObjects, ledger: Ledger) -> ClaimsCheck:
+    prepared = DynamicResources(dra, AttributeSelectors()).prepare(
+        build_pod_info(pending, devices=dra), ledger
     )
     assert isinstance(prepared, PreFilterSuccess)
     assert isinstance(prepared.check, ClaimsCheck)
@@ -79,31 +79,33 @@ def check_of(pending: Pod, found: DraObjects, ledger: Ledger) -> ClaimsCheck:
 
 
 def extended(count: int) -> Pod:
-    asked = ((GPU, quantity.from_int(count)),)
-    return pod(PodSpec(containers=(Container(name="main", requests=asked),)))
+    requests = ((GPU, quantity.from_int(count)),)
+    return pod(PodSpec(containers=(Container(name="main", requests=requests),)))
 
 
-@pytest.mark.parametrize("found", [None, objects(*ONE_EACH)])
-def test_a_pod_without_claims_is_none_of_its_business(found: DraObjects | None) -> None:
-    rule = DynamicResources(found, None if found is None else AttributeSelectors())
+@pytest.mark.parametrize("dra", [None, objects(*NODE_SLICES)])
+def test_pod_without_claims_is_skipped(dra: DraObjects | None) -> None:
+    plugin = DynamicResources(dra, None if dra is None else AttributeSelectors())
 
-    assert rule.prepare(build_pod_info(pod_with_claims(), devices=found), cluster()) is SKIPPED
-    assert not rule.is_asked(build_pod_info(pod_with_claims(), devices=found))
-
-
-def test_without_objects_claims_are_not_looked_at() -> None:
-    rule = DynamicResources()
-
-    assert rule.prepare(build_pod_info(pod_with_claims("mine")), cluster()) is SKIPPED
-    assert not rule.reads_elsewhere(build_pod_info(pod_with_claims("mine")))
+    assert plugin.prepare(build_pod_info(pod_with_claims(), devices=dra), cluster()) is SKIPPED
+    assert not plugin.needs_allocation(build_pod_info(pod_with_claims(), devices=dra))
 
 
-def test_nodes_with_free_devices_take_the_pod() -> None:
+def test_claims_are_skipped_without_dra_objects() -> None:
+    plugin = DynamicResources()
+
+    assert plugin.prepare(build_pod_info(pod_with_claims("mine")), cluster()) is SKIPPED
+    assert not plugin.reads_other_nodes(build_pod_info(pod_with_claims("mine")))
+
+
+def test_only_nodes_with_free_devices_pass() -> None:
     used = claim("used", allocation=claim_allocation("d", pool="b"))
 
-    answers = judged(pod_with_claims(template="t"), objects(*ONE_EACH, TEMPLATE, used), cluster())
+    rejections = rejections_of(
+        pod_with_claims(template="t"), objects(*NODE_SLICES, TEMPLATE, used), cluster()
+    )
 
-    assert answers == [None, CANNOT, CANNOT]
+    assert rejections == [None, CANNOT_ALLOCATE, CANNOT_ALLOCATE]
 
 
 @pytest.mark.parametrize(
@@ -113,68 +115,78 @@ def test_nodes_with_free_devices_take_the_pod() -> None:
         (pod_with_claims("classless"), "request r: device class none does not exist"),
     ],
 )
-def test_a_claim_or_class_that_is_not_there_rejects_the_pod(pending: Pod, reason: str) -> None:
-    found = objects(claim("classless", content(request(class_name="none"))))
-    rule = DynamicResources(found, AttributeSelectors())
+def test_missing_claim_or_class_rejects_the_pod(pending: Pod, reason: str) -> None:
+    dra = objects(claim("classless", content(request(class_name="none"))))
+    plugin = DynamicResources(dra, AttributeSelectors())
 
-    prepared = rule.prepare(build_pod_info(pending, devices=found), cluster())
+    prepared = plugin.prepare(build_pod_info(pending, devices=dra), cluster())
 
     assert prepared == PreFilterReject(unresolvable(NAME, reason))
 
 
-def test_a_claim_that_is_not_there_keeps_the_pod_out_of_the_queue() -> None:
-    found = objects(claim())
+def test_missing_claim_keeps_the_pod_out_of_the_queue() -> None:
+    dra = objects(claim())
 
-    refusal = pre_enqueue(build_pod_info(pod_with_claims("absent"), devices=found))
+    rejection = pre_enqueue(build_pod_info(pod_with_claims("absent"), devices=dra))
 
-    assert refusal == unresolvable(NAME, 'could not find ResourceClaim "default/absent"')
-    assert pre_enqueue(build_pod_info(pod_with_claims("mine"), devices=found)) is None
+    assert rejection == unresolvable(NAME, 'could not find ResourceClaim "default/absent"')
+    assert pre_enqueue(build_pod_info(pod_with_claims("mine"), devices=dra)) is None
     assert pre_enqueue(build_pod_info(pod_with_claims())) is None
 
 
-def test_a_claim_with_devices_is_used_where_these_are() -> None:
+def test_allocated_claim_restricts_the_pod_to_nodes_of_its_devices() -> None:
     in_zone = ClaimAllocation(claim_allocation("d").devices, (term("zone", "In", "z"),))
-    found = objects(claim(allocation=in_zone))
+    dra = objects(claim(allocation=in_zone))
     ledger = ledger_of([large_node("a"), large_node("b", {"zone": "z"})])
 
-    answers = judged(pod_with_claims("mine"), found, ledger)
+    rejections = rejections_of(pod_with_claims("mine"), dra, ledger)
 
-    assert answers == [unresolvable(NAME, "resourceclaim not available on the node"), None]
+    assert rejections == [unresolvable(NAME, "resourceclaim not available on the node"), None]
 
 
-def test_a_fault_is_told_from_a_refusal() -> None:
+def test_error_is_distinguished_from_a_rejection() -> None:
     lacking = resource_slice(dra_device("d"), node="b")
-    found = objects(ONE_EACH[0], lacking, claim(asked=content(request(selector="model=a"))))
+    dra = objects(NODE_SLICES[0], lacking, claim(spec=content(request(selector="model=a"))))
 
-    answers = judged(pod_with_claims("mine"), found, cluster())
+    rejections = rejections_of(pod_with_claims("mine"), dra, cluster())
 
-    faults = [each is not None and each.is_fault for each in answers]
-    assert faults == [False, True, False]
+    errors = [rejection is not None and rejection.is_error for rejection in rejections]
+    assert errors == [False, True, False]
 
 
 def test_devices_of_placed_pods_are_taken() -> None:
-    ledger, found = cluster(), objects(*ONE_EACH, TEMPLATE)
-    claims = check_of(pod_with_claims(template="t"), found, ledger).allocate(ledger, 0)
+    ledger, dra = cluster(), objects(*NODE_SLICES, TEMPLATE)
+    claims = check_of(pod_with_claims(template="t"), dra, ledger).allocate(ledger, 0)
     assert claims is not None
 
     ledger.hold(Holding(uid="first", row=0, device_claims=claims))
 
-    assert judged(pod_with_claims(template="t"), found, ledger) == [CANNOT, None, CANNOT]
-    assert check_of(pod_with_claims(template="t"), found, ledger).allocate(ledger, 0) is None
+    assert rejections_of(pod_with_claims(template="t"), dra, ledger) == [
+        CANNOT_ALLOCATE,
+        None,
+        CANNOT_ALLOCATE,
+    ]
+    assert check_of(pod_with_claims(template="t"), dra, ledger).allocate(ledger, 0) is None
     ledger.release("first")
-    assert judged(pod_with_claims(template="t"), found, ledger) == [None, None, CANNOT]
+    assert rejections_of(pod_with_claims(template="t"), dra, ledger) == [
+        None,
+        None,
+        CANNOT_ALLOCATE,
+    ]
 
 
 def test_pods_share_a_claim_and_its_devices() -> None:
-    ledger, found = cluster(), objects(*ONE_EACH, claim())
-    first = check_of(pod_with_claims("mine"), found, ledger).allocate(ledger, 0)
+    ledger, dra = cluster(), objects(*NODE_SLICES, claim())
+    first = check_of(pod_with_claims("mine"), dra, ledger).allocate(ledger, 0)
     assert first is not None
     ledger.hold(Holding(uid="first", row=0, device_claims=first))
 
-    second = check_of(pod_with_claims("mine"), found, ledger).allocate(ledger, 0)
+    second = check_of(pod_with_claims("mine"), dra, ledger).allocate(ledger, 0)
 
     assert second == first
-    assert [each is None for each in judged(pod_with_claims("mine"), found, ledger)] == [
+    assert [
+        rejection is None for rejection in rejections_of(pod_with_claims("mine"), dra, ledger)
+    ] == [
         True,
         False,
         False,
@@ -182,11 +194,11 @@ def test_pods_share_a_claim_and_its_devices() -> None:
 
 
 @pytest.mark.parametrize(
-    ("pending", "pools", "lasts"),
+    ("pending", "pools", "is_stable"),
     [
-        (pod_with_claims(template="t"), ONE_EACH, True),
-        (pod_with_claims("mine"), ONE_EACH, False),
-        (pod_with_claims("given"), ONE_EACH, True),
+        (pod_with_claims(template="t"), NODE_SLICES, True),
+        (pod_with_claims("mine"), NODE_SLICES, False),
+        (pod_with_claims("given"), NODE_SLICES, True),
         (
             pod_with_claims(template="t"),
             (resource_slice(dra_device("d"), scope=NodeScope(is_everywhere=True)),),
@@ -194,17 +206,17 @@ def test_pods_share_a_claim_and_its_devices() -> None:
         ),
     ],
 )
-def test_an_answer_lasts_unless_claims_or_devices_are_shared(
-    pending: Pod, pools: tuple[ResourceSlice, ...], *, lasts: bool
+def test_result_is_stable_unless_claims_or_devices_are_shared(
+    pending: Pod, pools: tuple[ResourceSlice, ...], *, is_stable: bool
 ) -> None:
-    found = objects(*pools, TEMPLATE, claim(), claim("given", allocation=claim_allocation("d")))
+    dra = objects(*pools, TEMPLATE, claim(), claim("given", allocation=claim_allocation("d")))
 
-    prepared = DynamicResources(found, AttributeSelectors()).prepare(
-        build_pod_info(pending, devices=found), cluster()
+    prepared = DynamicResources(dra, AttributeSelectors()).prepare(
+        build_pod_info(pending, devices=dra), cluster()
     )
 
     assert isinstance(prepared, PreFilterSuccess)
-    assert (prepared.elsewhere is None) == lasts
+    assert (prepared.cross_node_state is None) == is_stable
 
 
 def test_extended_resources_are_served_by_devices_where_nodes_have_none_themselves() -> None:
@@ -214,62 +226,64 @@ def test_extended_resources_are_served_by_devices_where_nodes_have_none_themselv
             large_node("b"), allocatable=(*large_node().allocatable, (GPU, quantity.from_int(1)))
         ),
     ]
-    found = objects(ONE_EACH[0], EXTENDED)
+    dra = objects(NODE_SLICES[0], EXTENDED)
 
-    one, two = (judged(extended(count), found, ledger_of(nodes)) for count in (1, 2))
+    for_one, for_two = (rejections_of(extended(count), dra, ledger_of(nodes)) for count in (1, 2))
 
-    assert one == [None, None]
-    assert two == [CANNOT, unresolvable("NodeResourcesFit", f"Insufficient {GPU}")]
+    assert for_one == [None, None]
+    assert for_two == [CANNOT_ALLOCATE, unresolvable("NodeResourcesFit", f"Insufficient {GPU}")]
 
 
 def test_a_claim_for_extended_resources_names_its_containers() -> None:
-    ledger, found = cluster(), objects(*ONE_EACH, EXTENDED)
+    ledger, dra = cluster(), objects(*NODE_SLICES, EXTENDED)
 
-    claims = check_of(extended(1), found, ledger).allocate(ledger, 1)
+    claims = check_of(extended(1), dra, ledger).allocate(ledger, 1)
 
     assert claims is not None
     assert [
-        (each.key, use.request, use.pool) for each in claims for use in each.allocation.devices
+        (held_claim.key, use.request, use.pool)
+        for held_claim in claims
+        for use in held_claim.allocation.devices
     ] == [("", "container-0-request-0", "b")]
 
 
 def test_a_new_node_has_the_devices_of_its_record() -> None:
-    found = objects(*ONE_EACH, TEMPLATE)
-    template = replace(large_node("template"), device_slices=(ONE_EACH[0],))
+    dra = objects(*NODE_SLICES, TEMPLATE)
+    template = replace(large_node("template"), device_slices=(NODE_SLICES[0],))
     ledger = Ledger()
     rows = [ledger.add_node(template, name=name) for name in ("new-1", "new-2")]
-    claims = check_of(pod_with_claims(template="t"), found, ledger).allocate(ledger, rows[0])
+    claims = check_of(pod_with_claims(template="t"), dra, ledger).allocate(ledger, rows[0])
     assert claims is not None
 
     ledger.hold(Holding(uid="first", row=rows[0], device_claims=claims))
 
     assert claims[0].allocation.devices[0].pool == "a-new-1"
-    assert judged(pod_with_claims(template="t"), found, ledger) == [CANNOT, None]
+    assert rejections_of(pod_with_claims(template="t"), dra, ledger) == [CANNOT_ALLOCATE, None]
 
 
 @pytest.mark.parametrize(
-    ("users", "said"), [((), DEALLOCATED), (("pending",), DEALLOCATED), (("other",), "")]
+    ("users", "expected"), [((), DEALLOCATED), (("pending",), DEALLOCATED), (("other",), "")]
 )
-def test_a_claim_out_of_reach_gives_its_devices_back_unless_others_use_it(
-    users: tuple[str, ...], said: str
+def test_unavailable_claim_is_deallocated_unless_other_pods_use_it(
+    users: tuple[str, ...], expected: str
 ) -> None:
     elsewhere = ClaimAllocation(claim_allocation("d").devices, (term("zone", "In", "z"),))
-    found, ledger = objects(claim(allocation=elsewhere, users=users)), cluster()
+    dra, ledger = objects(claim(allocation=elsewhere, users=users)), cluster()
 
-    unavailable = check_of(pod_with_claims("mine"), found, ledger).unavailable(ledger, range(3))
+    unavailable = check_of(pod_with_claims("mine"), dra, ledger).unavailable(ledger, range(3))
 
     assert unavailable == {"default/mine"}
-    assert deallocation("pending", unavailable, found) == said
-    assert deallocation("pending", (), found) == ""
+    assert deallocation("pending", unavailable, dra) == expected
+    assert deallocation("pending", (), dra) == ""
 
 
 def test_scores_are_those_of_the_alternatives() -> None:
-    found, ledger = objects(*ONE_EACH, claim()), cluster()
+    dra, ledger = objects(*NODE_SLICES, claim()), cluster()
 
-    assert check_of(pod_with_claims("mine"), found, ledger).scores(ledger, [0, 1]) == [0, 0]
+    assert check_of(pod_with_claims("mine"), dra, ledger).scores(ledger, [0, 1]) == [0, 0]
 
 
-def test_a_held_claim_is_counted_back() -> None:
+def test_ledger_with_a_held_claim_passes_its_consistency_check() -> None:
     ledger = Ledger()
     ledger.add_node(Node(name="a"))
 

@@ -36,35 +36,35 @@ from tests.support.harness.filter_plugins import (
 )
 
 
-class Named:
+class StubPlugin:
     """A stub plugin with only a name and declared inputs."""
 
-    def __init__(self, name: str, reads: PluginScope = PluginScope.NODE) -> None:
+    def __init__(self, name: str, scope: PluginScope = PluginScope.NODE) -> None:
         self.name = name
-        self.reads = reads
+        self.scope = scope
 
-    def prepare(self, ask: PodInfo, ledger: Ledger) -> PreFilterResult:
+    def prepare(self, info: PodInfo, ledger: Ledger) -> PreFilterResult:
         return SKIPPED
 
 
-def in_order(*rules: Named) -> PreFilterBuilder:
-    preparation = PreFilterBuilder()
-    for rule in rules:
-        preparation.ask(rule)
-    return preparation
+def builder_with(*plugins: StubPlugin) -> PreFilterBuilder:
+    builder = PreFilterBuilder()
+    for plugin in plugins:
+        builder.add_plugin(plugin)
+    return builder
 
 
-def outcome(preparation: PreFilterBuilder) -> PreFilterState:
-    return preparation.prepared(first_usage_code=0)
+def build_state(builder: PreFilterBuilder) -> PreFilterState:
+    return builder.build(first_usage_code=0)
 
 
-def names(node: str) -> PodSpec:
+def pinned_to(node: str) -> PodSpec:
     field = NodeSelectorRequirement(key="metadata.name", operator="In", values=(node,))
     return PodSpec(required_node_terms=(NodeSelectorTerm(fields=(field,)),))
 
 
-def test_rules_are_in_the_order_of_kube_scheduler() -> None:
-    assert [rule.name for rule in Framework().rules] == [
+def test_plugins_are_in_the_order_of_kube_scheduler() -> None:
+    assert [plugin.name for plugin in Framework().plugins] == [
         "NodeName",
         "NodeUnschedulable",
         "TaintToleration",
@@ -82,15 +82,15 @@ def test_rules_are_in_the_order_of_kube_scheduler() -> None:
     ]
 
 
-def test_the_first_rule_that_refuses_has_the_word() -> None:
+def test_first_rejecting_plugin_gives_the_reason() -> None:
     node = Node(name="node", is_unschedulable=True, taints=(Taint(key="gpu"),))
 
-    refusal = filter_node(PodSpec(node_selector=(("zone", "a"),)), node)
+    rejection = filter_node(PodSpec(node_selector=(("zone", "a"),)), node)
 
-    assert refusal == unresolvable("NodeUnschedulable", "node(s) were unschedulable")
+    assert rejection == unresolvable("NodeUnschedulable", "node(s) were unschedulable")
 
 
-def test_a_disabled_rule_judges_no_row_but_still_restricts() -> None:
+def test_disabled_plugin_skips_filter_but_still_restricts_nodes() -> None:
     config = FrameworkConfig(disabled=frozenset({"NodeName", "NodeUnschedulable"}))
     nodes = [
         Node(name="a", is_unschedulable=True, allocatable=resource_list({"pods": 9})),
@@ -103,21 +103,21 @@ def test_a_disabled_rule_judges_no_row_but_still_restricts() -> None:
     ]
 
 
-def test_rules_that_name_different_nodes_leave_none() -> None:
-    refusals = filter_nodes(pod(names("b"), on="a"), [large_node("a"), large_node("b")])
+def test_plugins_that_name_different_nodes_reject_all_nodes() -> None:
+    rejections = filter_nodes(pod(pinned_to("b"), on="a"), [large_node("a"), large_node("b")])
 
     text = "node(s) didn't satisfy plugin(s) [NodeAffinity NodeName] simultaneously"
-    assert refusals == [unresolvable("", text)] * 2
+    assert rejections == [unresolvable("", text)] * 2
 
 
-def test_rules_that_name_the_same_node_are_both_told_to_the_others() -> None:
-    refusals = filter_nodes(pod(names("a"), on="a"), [large_node("a"), large_node("b")])
+def test_plugins_that_name_the_same_node_are_both_reported_for_other_nodes() -> None:
+    rejections = filter_nodes(pod(pinned_to("a"), on="a"), [large_node("a"), large_node("b")])
 
     text = "node(s) didn't satisfy plugin(s) [NodeAffinity NodeName]"
-    assert refusals == [None, unresolvable("", text)]
+    assert rejections == [None, unresolvable("", text)]
 
 
-def test_a_named_node_that_is_not_there_leaves_all_others_outside() -> None:
+def test_missing_named_node_excludes_all_other_nodes() -> None:
     ledger = ledger_of([large_node("a")])
     framework = Framework()
 
@@ -128,45 +128,45 @@ def test_a_named_node_that_is_not_there_leaves_all_others_outside() -> None:
     assert verdicts.rule.tolist() == [OUTSIDE]
 
 
-def test_each_rule_can_be_asked_about_a_row_that_another_one_settled() -> None:
+def test_check_can_evaluate_a_row_that_prefilter_excluded() -> None:
     ledger = ledger_of([large_node("a"), large_node("b")])
     check = dict(Framework().prepare(build_pod_info(pod(on="a")), ledger).node_checks)[2]
 
-    found = check.evaluate(ledger, select_rows(np.arange(2)))
+    result = check.evaluate(ledger, select_rows(np.arange(2)))
 
-    assert found is not None
-    assert found.refused.tolist() == [False, True]
+    assert result is not None
+    assert result.rejected.tolist() == [False, True]
     assert check.reasons(1) == ("node(s) didn't match the requested node name",)
 
 
-def test_placements_do_not_unsettle_what_the_node_decides() -> None:
+def test_only_node_scoped_rejections_are_permanent() -> None:
     framework = Framework()
     codes = np.arange(9, dtype=np.uint8)
 
-    settled = framework.is_settled(codes)
+    permanent = framework.is_permanent(codes)
 
-    assert settled.tolist() == [False, True, True, True, True, True, False, False, False]
+    assert permanent.tolist() == [False, True, True, True, True, True, False, False, False]
 
 
-def test_few_rows_that_are_left_are_judged_as_all_rows_are() -> None:
+def test_sparse_remaining_rows_are_evaluated_like_all_rows() -> None:
     used = PodSpec(containers=(container({"cpu": 4}),))
     full = Node(name="full", labels={"zone": "a"}, allocatable=resource_list({"cpu": 4, "pods": 9}))
     nodes = [*(large_node(f"other-{index}") for index in range(9)), full]
 
-    found = filter_nodes(
+    when_empty = filter_nodes(
         pod(PodSpec(containers=used.containers, node_selector=(("zone", "a"),))), nodes
     )
-    taken = filter_nodes(
+    when_full = filter_nodes(
         pod(PodSpec(containers=used.containers, node_selector=(("zone", "a"),))),
         nodes,
         [pod(used, name="running", on="full")],
     )
 
-    assert found[-1] is None
-    assert taken[-1] == resolvable("NodeResourcesFit", "Insufficient cpu")
+    assert when_empty[-1] is None
+    assert when_full[-1] == resolvable("NodeResourcesFit", "Insufficient cpu")
 
 
-def test_no_rows_are_no_trouble() -> None:
+def test_evaluating_no_rows_returns_no_verdicts() -> None:
     ledger = ledger_of([large_node()])
     framework = Framework()
     prepared = framework.prepare(build_pod_info(pod()), ledger)
@@ -176,64 +176,62 @@ def test_no_rows_are_no_trouble() -> None:
     assert len(verdicts.rule) == 0
 
 
-def test_only_an_unresolvable_rejection_ends_the_asking() -> None:
-    preparation = in_order(Named("First"))
+def test_only_an_unresolvable_rejection_aborts_prefilter() -> None:
+    builder = builder_with(StubPlugin("First"))
 
-    preparation.reject(Rejection(rule="First", reasons=("try eviction",)))
-    goes_on = preparation.is_over
-    preparation.reject(Rejection(rule="Second", reasons=("hopeless",), is_unresolvable=True))
+    builder.reject(Rejection(rule="First", reasons=("try eviction",)))
+    was_aborted = builder.is_aborted
+    builder.reject(Rejection(rule="Second", reasons=("hopeless",), is_unresolvable=True))
 
-    assert not goes_on
-    assert preparation.is_over
-    assert outcome(preparation).rejection == unresolvable("Second", "hopeless")
+    assert not was_aborted
+    assert builder.is_aborted
+    assert build_state(builder).rejection == unresolvable("Second", "hopeless")
 
 
-def test_a_rejection_is_what_every_row_is_told() -> None:
-    refusal = Rejection(rule="Any", reasons=("try eviction",))
-    preparation = in_order(Named("Any"))
-    preparation.reject(refusal)
+def test_prefilter_rejection_applies_to_every_row() -> None:
+    rejection = Rejection(rule="Any", reasons=("try eviction",))
+    builder = builder_with(StubPlugin("Any"))
+    builder.reject(rejection)
     framework, ledger = Framework(), ledger_of([large_node()])
 
-    prepared = outcome(preparation)
+    prepared = build_state(builder)
     verdicts = framework.evaluate(prepared, ledger, np.arange(1))
 
     assert verdicts.rule.tolist() == [OUTSIDE]
     assert verdicts.unresolvable.tolist() == [False]
-    assert framework.refusal(prepared, OUTSIDE, 1, unresolvable=False) is refusal
+    assert framework.rejection(prepared, OUTSIDE, 1, unresolvable=False) is rejection
 
 
-def test_a_rule_that_leaves_no_node_by_itself_is_named_alone() -> None:
-    preparation = in_order(Named("Any"))
+def test_plugin_that_excludes_all_nodes_is_named_alone() -> None:
+    builder = builder_with(StubPlugin("Any"))
 
-    preparation.restrict(Named("Any"), frozenset())
+    builder.restrict(StubPlugin("Any"), frozenset())
 
-    told = unresolvable("", "node(s) didn't satisfy plugin Any")
-    assert outcome(preparation).rejection == told
+    expected = unresolvable("", "node(s) didn't satisfy plugin Any")
+    assert build_state(builder).rejection == expected
 
 
-def test_a_rule_that_cannot_judge_stops_everything() -> None:
-    preparation = in_order(Named("Any"))
+def test_plugin_error_aborts_prefilter() -> None:
+    builder = builder_with(StubPlugin("Any"))
     framework, ledger = Framework(), ledger_of([large_node()])
 
-    preparation.fail(Named("Any"), "no selector")
-    prepared = outcome(preparation)
+    builder.fail(StubPlugin("Any"), "no selector")
+    prepared = build_state(builder)
 
-    assert preparation.is_over
+    assert builder.is_aborted
     assert prepared.error == 'running PreFilter plugin "Any": no selector'
     assert framework.evaluate(prepared, ledger, np.arange(1)).rule.tolist() == [OUTSIDE]
 
 
 @pytest.mark.parametrize(
-    ("reads", "is_lasting"),
+    ("scope", "is_stable"),
     [(PluginScope.NODE, True), (PluginScope.USAGE, True), (PluginScope.CLUSTER, False)],
 )
-def test_what_depends_on_the_whole_cluster_does_not_last(
-    reads: PluginScope, *, is_lasting: bool
-) -> None:
-    assert outcome(in_order(Named("Any", reads))).is_lasting == is_lasting
+def test_cluster_scoped_result_is_not_stable(scope: PluginScope, *, is_stable: bool) -> None:
+    assert build_state(builder_with(StubPlugin("Any", scope))).is_stable == is_stable
 
 
-def test_labels_count_only_where_a_rule_reads_them() -> None:
+def test_pod_info_has_labels_only_with_identity() -> None:
     spec = PodSpec()
     labelled = Pod(namespace="team", name="a", uid="a", spec=spec, labels={"z": "1", "a": "2"})
 
@@ -243,7 +241,7 @@ def test_labels_count_only_where_a_rule_reads_them() -> None:
     )
 
 
-def test_ports_and_resources_may_change_after_the_ask_was_prepared() -> None:
+def test_ports_and_resources_may_change_after_prefilter() -> None:
     spec = PodSpec(containers=(container({"vendor.io/new": 1}),))
     framework, ledger = Framework(), ledger_of([large_node("old")])
     prepared = framework.prepare(build_pod_info(pod(spec)), ledger)

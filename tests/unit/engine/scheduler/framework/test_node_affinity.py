@@ -28,7 +28,7 @@ OUTSIDE = unresolvable("", "node(s) didn't satisfy plugin(s) [NodeAffinity]")
 Labels = Mapping[str, str]
 
 
-def need(key: str, operator: str, *values: str) -> NodeSelectorRequirement:
+def expr(key: str, operator: str, *values: str) -> NodeSelectorRequirement:
     return NodeSelectorRequirement(key=key, operator=operator, values=values)
 
 
@@ -38,10 +38,10 @@ def term(*expressions: NodeSelectorRequirement) -> NodeSelectorTerm:
 
 def named(*names: str, operator: str = "In", key: str = "metadata.name") -> NodeSelectorTerm:
     """Return a term with one field for each of these names."""
-    return NodeSelectorTerm(fields=tuple(need(key, operator, name) for name in names))
+    return NodeSelectorTerm(fields=tuple(expr(key, operator, name) for name in names))
 
 
-def wants(*terms: NodeSelectorTerm, **selector: str) -> PodSpec:
+def requires(*terms: NodeSelectorTerm, **selector: str) -> PodSpec:
     return PodSpec(node_selector=tuple(sorted(selector.items())), required_node_terms=terms)
 
 
@@ -51,7 +51,7 @@ def selects(**selector: str) -> PodSpec:
 
 GRID = {"GPU": "NVIDIA-GRID-K1"}
 FOO = {"foo": "bar"}
-EITHER = wants(named("node1"), term(need("foo", "In", "bar")))
+EITHER = requires(named("node1"), term(expr("foo", "In", "bar")))
 
 
 @pytest.mark.parametrize(
@@ -61,36 +61,46 @@ EITHER = wants(named("node1"), term(need("foo", "In", "bar")))
         pytest.param(FOO, selects(foo="bar"), None, id="A2"),
         pytest.param({**FOO, "baz": "blah"}, selects(foo="bar"), None, id="A3"),
         pytest.param(FOO, selects(foo="bar", baz="blah"), MISMATCH, id="A4"),
-        pytest.param(FOO, wants(term(need("foo", "In", "bar", "value2"))), None, id="A5"),
-        pytest.param({"kernel": "0206"}, wants(term(need("kernel", "Gt", "0204"))), None, id="A6"),
-        pytest.param({"mem": "large"}, wants(term(need("mem", "NotIn", "small"))), None, id="A7"),
-        pytest.param({}, wants(term(need("mem", "NotIn", "small"))), None, id="A7 absent"),
-        pytest.param(GRID, wants(term(need("GPU", "Exists"))), None, id="A8"),
-        pytest.param(FOO, wants(term(need("foo", "In", "value1"))), MISMATCH, id="A9"),
-        pytest.param(FOO, wants(), MISMATCH, id="A10"),
-        pytest.param(FOO, wants(term()), MISMATCH, id="A11"),
-        pytest.param(FOO, PodSpec(), None, id="A12"),
+        pytest.param(FOO, requires(term(expr("foo", "In", "bar", "value2"))), None, id="A5"),
         pytest.param(
-            GRID, wants(term(need("GPU", "Exists"), need("GPU", "NotIn", "AMD"))), None, id="A13"
+            {"kernel": "0206"}, requires(term(expr("kernel", "Gt", "0204"))), None, id="A6"
         ),
         pytest.param(
-            GRID, wants(term(need("GPU", "Exists"), need("GPU", "In", "AMD"))), MISMATCH, id="A14"
+            {"mem": "large"}, requires(term(expr("mem", "NotIn", "small"))), None, id="A7"
+        ),
+        pytest.param({}, requires(term(expr("mem", "NotIn", "small"))), None, id="A7 absent"),
+        pytest.param(GRID, requires(term(expr("GPU", "Exists"))), None, id="A8"),
+        pytest.param(FOO, requires(term(expr("foo", "In", "value1"))), MISMATCH, id="A9"),
+        pytest.param(FOO, requires(), MISMATCH, id="A10"),
+        pytest.param(FOO, requires(term()), MISMATCH, id="A11"),
+        pytest.param(FOO, PodSpec(), None, id="A12"),
+        pytest.param(
+            GRID, requires(term(expr("GPU", "Exists"), expr("GPU", "NotIn", "AMD"))), None, id="A13"
+        ),
+        pytest.param(
+            GRID,
+            requires(term(expr("GPU", "Exists"), expr("GPU", "In", "AMD"))),
+            MISMATCH,
+            id="A14",
         ),
         pytest.param(
             FOO,
-            wants(term(need("foo", "In", "bar")), term(need("diffkey", "In", "x"))),
+            requires(term(expr("foo", "In", "bar")), term(expr("diffkey", "In", "x"))),
             None,
             id="A15",
         ),
-        pytest.param(FOO, wants(term(need("foo", "Exists")), foo="bar"), None, id="A16"),
+        pytest.param(FOO, requires(term(expr("foo", "Exists")), foo="bar"), None, id="A16"),
         pytest.param(
-            {"foo": "barrrrrr"}, wants(term(need("foo", "Exists")), foo="bar"), MISMATCH, id="A17"
+            {"foo": "barrrrrr"},
+            requires(term(expr("foo", "Exists")), foo="bar"),
+            MISMATCH,
+            id="A17",
         ),
         pytest.param(
-            FOO, wants(term(need("foo", "NotIn", "invalid value: ___@#$%^"))), MISMATCH, id="A18"
+            FOO, requires(term(expr("foo", "NotIn", "invalid value: ___@#$%^"))), MISMATCH, id="A18"
         ),
-        pytest.param({"rank": "abc"}, wants(term(need("rank", "Gt", "3"))), MISMATCH, id="A24"),
-        pytest.param({}, wants(term(need("rank", "DoesNotExist"))), None, id="absent"),
+        pytest.param({"rank": "abc"}, requires(term(expr("rank", "Gt", "3"))), MISMATCH, id="A24"),
+        pytest.param({}, requires(term(expr("rank", "DoesNotExist"))), None, id="absent"),
         pytest.param(
             FOO, PodSpec(node_selector=(("foo", "not valid!"),)), MISMATCH, id="odd value"
         ),
@@ -105,12 +115,12 @@ def test_the_selector_and_one_term_must_be_met(
 @pytest.mark.parametrize(
     ("spec", "name", "labels", "expected", "nodes"),
     [
-        pytest.param(wants(named("node1")), "node1", {}, None, {"node1"}, id="A19"),
-        pytest.param(wants(named("node1")), "node2", {}, OUTSIDE, {"node1"}, id="A20"),
+        pytest.param(requires(named("node1")), "node1", {}, None, {"node1"}, id="A19"),
+        pytest.param(requires(named("node1")), "node2", {}, OUTSIDE, {"node1"}, id="A20"),
         pytest.param(EITHER, "node2", FOO, None, None, id="A21"),
         pytest.param(EITHER, "node1", {}, None, None, id="A21 by name"),
         pytest.param(EITHER, "node3", {}, MISMATCH, None, id="A21 neither"),
-        pytest.param(wants(named("a", "b")), "a", {}, CONFLICT, None, id="A22"),
+        pytest.param(requires(named("a", "b")), "a", {}, CONFLICT, None, id="A22"),
     ],
 )
 def test_terms_that_name_nodes_restrict_the_pod_to_them_unless_one_names_none(
@@ -119,9 +129,9 @@ def test_terms_that_name_nodes_restrict_the_pod_to_them_unless_one_names_none(
     node = large_node(name, labels)
     prepared = Framework().prepare(build_pod_info(pod(spec)), ledger_of([node]))
 
-    (found,) = filter_nodes(pod(spec), [node])
+    (rejection,) = filter_nodes(pod(spec), [node])
 
-    assert found == expected
+    assert rejection == expected
     assert prepared.nodes == nodes
 
 
@@ -130,14 +140,14 @@ def test_terms_that_name_nodes_restrict_the_pod_to_them_unless_one_names_none(
     [
         pytest.param("foo", PodSpec(), ENFORCED, id="A23"),
         pytest.param("bar", PodSpec(), None, id="met"),
-        pytest.param("foo", wants(), ENFORCED, id="before the pod's own"),
-        pytest.param("bar", wants(), MISMATCH, id="beside the pod's own"),
+        pytest.param("foo", requires(), ENFORCED, id="before the pod's own"),
+        pytest.param("bar", requires(), MISMATCH, id="beside the pod's own"),
     ],
 )
-def test_what_the_scheduler_adds_is_told_apart(
+def test_scheduler_added_affinity_has_its_own_reason(
     zone: str, spec: PodSpec, expected: Rejection | None
 ) -> None:
-    config = FrameworkConfig(added_node_terms=(term(need("zone", "In", "bar")),))
+    config = FrameworkConfig(added_node_terms=(term(expr("zone", "In", "bar")),))
 
     assert filter_node(spec, large_node(labels={"zone": zone}), config=config) == expected
 
@@ -145,9 +155,9 @@ def test_what_the_scheduler_adds_is_told_apart(
 def test_names_can_be_excluded() -> None:
     nodes = [large_node("a"), large_node("b")]
 
-    found = filter_nodes(pod(wants(named("a", operator="NotIn"))), nodes)
+    rejections = filter_nodes(pod(requires(named("a", operator="NotIn"))), nodes)
 
-    assert found == [MISMATCH, None]
+    assert rejections == [MISMATCH, None]
 
 
 @pytest.mark.parametrize(
@@ -161,12 +171,12 @@ def test_names_can_be_excluded() -> None:
 def test_other_fields_are_read_as_an_empty_text(
     field: NodeSelectorTerm, expected: Rejection | None
 ) -> None:
-    assert filter_node(wants(field), large_node("a")) == expected
+    assert filter_node(requires(field), large_node("a")) == expected
 
 
-def test_nodes_are_told_apart_by_their_hostname() -> None:
+def test_hostname_label_distinguishes_nodes() -> None:
     nodes = [large_node(name, {HOSTNAME_LABEL: name, "zone": "z"}) for name in ("a", "b")]
-    either = wants(term(need(HOSTNAME_LABEL, "In", "b"), need("zone", "In", "z")))
+    either = requires(term(expr(HOSTNAME_LABEL, "In", "b"), expr("zone", "In", "z")))
     selected = PodSpec(node_selector=((HOSTNAME_LABEL, "a"),))
 
     assert filter_nodes(pod(either), nodes) == [MISMATCH, None]

@@ -23,6 +23,6 @@ def test_a_node_must_declare_all_that_is_required(
 ) -> None:
     node = replace(large_node(), declared_features=frozenset(declared))
 
-    refusal = filter_node(PodSpec(required_features=required), node)
+    rejection = filter_node(PodSpec(required_features=required), node)
 
-    assert refusal == (None if fits else UNDECLARED)
+    assert rejection == (None if fits else UNDECLARED)

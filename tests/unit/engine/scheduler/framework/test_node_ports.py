@@ -1,4 +1,4 @@
-"""NodePorts by the table of wanted and used ports."""
+"""NodePorts by the table of requested and used ports."""
 
 import numpy as np
 import pytest
@@ -14,7 +14,7 @@ from springtide.model.pod import Container, HostPort, PodSpec
 from springtide.model.rejection import Rejection
 from tests.support.harness.filter_plugins import filter_node, large_node, ledger_of, resolvable
 
-TAKEN = resolvable("NodePorts", "node(s) didn't have free ports for the requested pod ports")
+IN_USE = resolvable("NodePorts", "node(s) didn't have free ports for the requested pod ports")
 
 
 def port(text: str) -> HostPort:
@@ -30,43 +30,45 @@ def using(*ports: str, init: bool = False, is_sidecar: bool = False) -> PodSpec:
 
 
 @pytest.mark.parametrize(
-    ("wanted", "used", "expected"),
+    ("spec", "used", "expected"),
     [
         pytest.param(using(), "8080", None, id="P1"),
         pytest.param(using("UDP/127.0.0.1/8080"), "UDP/127.0.0.1/9090", None, id="P2"),
-        pytest.param(using("UDP/127.0.0.1/8080"), "UDP/127.0.0.1/8080", TAKEN, id="P3"),
+        pytest.param(using("UDP/127.0.0.1/8080"), "UDP/127.0.0.1/8080", IN_USE, id="P3"),
         pytest.param(using("TCP/127.0.0.1/8080"), "UDP/127.0.0.1/8080", None, id="P4"),
-        pytest.param(using("TCP/0.0.0.0/8001"), "TCP/127.0.0.1/8001", TAKEN, id="P5"),
-        pytest.param(using("TCP/127.0.0.1/8001"), "TCP/0.0.0.0/8001", TAKEN, id="P6"),
+        pytest.param(using("TCP/0.0.0.0/8001"), "TCP/127.0.0.1/8001", IN_USE, id="P5"),
+        pytest.param(using("TCP/127.0.0.1/8001"), "TCP/0.0.0.0/8001", IN_USE, id="P6"),
         pytest.param(using("TCP/10.0.10.10/8001"), "TCP/127.0.0.1/8001", None, id="P7"),
-        pytest.param(using("8080"), "TCP/0.0.0.0/8080", TAKEN, id="P8"),
+        pytest.param(using("8080"), "TCP/0.0.0.0/8080", IN_USE, id="P8"),
         pytest.param(using("80", init=True), "80", None, id="P9"),
-        pytest.param(using("80", init=True, is_sidecar=True), "80", TAKEN, id="P10"),
+        pytest.param(using("80", init=True, is_sidecar=True), "80", IN_USE, id="P10"),
         pytest.param(using("TCP/::/80"), "TCP/10.0.0.1/80", None, id="no wildcard"),
     ],
 )
-def test_a_port_is_given_once(wanted: PodSpec, used: str, expected: Rejection | None) -> None:
-    assert filter_node(wanted, large_node(), running=[using(used)]) == expected
+def test_conflicting_host_port_rejects_the_node(
+    spec: PodSpec, used: str, expected: Rejection | None
+) -> None:
+    assert filter_node(spec, large_node(), running=[using(used)]) == expected
 
 
 @pytest.mark.parametrize(
-    ("wanted", "is_skipped"),
+    ("spec", "is_skipped"),
     [
         pytest.param(using(), True, id="P1"),
         pytest.param(using("80", init=True), True, id="P9"),
         pytest.param(using("80", init=True, is_sidecar=True), False, id="P10"),
     ],
 )
-def test_pods_without_a_lasting_port_are_not_looked_at(
-    wanted: PodSpec,
+def test_pods_without_a_long_running_host_port_are_skipped(
+    spec: PodSpec,
     is_skipped: bool,  # noqa: FBT001 - a column of the table above
 ) -> None:
-    prepared = NodePorts().prepare(PodInfo(spec=wanted), ledger_of([large_node()]))
+    prepared = NodePorts().prepare(PodInfo(spec=spec), ledger_of([large_node()]))
 
     assert isinstance(prepared, PreFilterSkip) is is_skipped
 
 
-def test_nothing_is_refused_where_no_port_is_used() -> None:
+def test_no_node_is_rejected_when_no_port_is_in_use() -> None:
     ledger = ledger_of([large_node()])
 
     prepared = NodePorts().prepare(PodInfo(spec=using("80")), ledger)

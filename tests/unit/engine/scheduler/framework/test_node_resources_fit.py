@@ -23,7 +23,7 @@ AAA, BBB, ODD, HUGE = (
     "kubernetes.io/something",
     "hugepages-2Mi",
 )
-HAS: dict[str, str | int] = {
+ALLOCATABLE: dict[str, str | int] = {
     "cpu": "10m",
     "memory": 20,
     "pods": 32,
@@ -34,10 +34,10 @@ HAS: dict[str, str | int] = {
 RULE = "NodeResourcesFit"
 CPU, MEMORY = "Insufficient cpu", "Insufficient memory"
 
-Asked = Mapping[str, str | int]
+Amounts = Mapping[str, str | int]
 
 
-def node(resources: Asked) -> Node:
+def node(resources: Amounts) -> Node:
     return Node(name="node", allocatable=resource_list(resources))
 
 
@@ -45,7 +45,9 @@ def small(cpu: int, memory: int) -> dict[str, str | int]:
     return {"cpu": f"{cpu}m", "memory": memory}
 
 
-def wants(*containers: Asked, init: Sequence[Asked] = (), overhead: Asked | None = None) -> PodSpec:
+def spec_of(
+    *containers: Amounts, init: Sequence[Amounts] = (), overhead: Amounts | None = None
+) -> PodSpec:
     return PodSpec(
         containers=tuple(map(container, containers)),
         init_containers=tuple(map(container, init)),
@@ -68,41 +70,43 @@ def ignoring(*names: str, groups: Sequence[str] = ()) -> FrameworkConfig:
 @pytest.mark.parametrize(
     ("spec", "used", "expected"),
     [
-        pytest.param(wants(), small(10, 20), None, id="F1"),
-        pytest.param(wants(small(1, 1)), small(10, 20), short(CPU, MEMORY), id="F2"),
-        pytest.param(wants(small(1, 1), init=[small(3, 1)]), small(8, 19), short(CPU), id="F3"),
+        pytest.param(spec_of(), small(10, 20), None, id="F1"),
+        pytest.param(spec_of(small(1, 1)), small(10, 20), short(CPU, MEMORY), id="F2"),
+        pytest.param(spec_of(small(1, 1), init=[small(3, 1)]), small(8, 19), short(CPU), id="F3"),
         pytest.param(
-            wants(small(1, 1), init=[small(3, 1), small(2, 1)]), small(8, 19), short(CPU), id="F4"
+            spec_of(small(1, 1), init=[small(3, 1), small(2, 1)]), small(8, 19), short(CPU), id="F4"
         ),
-        pytest.param(wants(small(1, 1), init=[small(1, 3)]), small(9, 19), short(MEMORY), id="F5"),
-        pytest.param(wants(small(1, 1), init=[small(1, 1)]), small(9, 19), None, id="F6"),
-        pytest.param(wants(small(1, 1)), small(5, 5), None, id="F7"),
-        pytest.param(wants(small(2, 1)), small(9, 5), short(CPU), id="F8"),
-        pytest.param(wants(small(1, 2)), small(5, 19), short(MEMORY), id="F9"),
-        pytest.param(wants(small(5, 1)), small(5, 19), None, id="F10"),
-        pytest.param(wants({AAA: 10}), {}, never(f"Insufficient {AAA}"), id="F11"),
-        pytest.param(wants({AAA: 1}), {AAA: 5}, short(f"Insufficient {AAA}"), id="F12"),
-        pytest.param(wants({AAA: 3}, {AAA: 3}), {AAA: 2}, never(f"Insufficient {AAA}"), id="F13"),
-        pytest.param(wants({}, init=[{AAA: 3}, {AAA: 3}]), {AAA: 2}, None, id="F14"),
         pytest.param(
-            wants({}, init=[{AAA: 6}, {AAA: 3}]), {AAA: 2}, never(f"Insufficient {AAA}"), id="F15"
+            spec_of(small(1, 1), init=[small(1, 3)]), small(9, 19), short(MEMORY), id="F5"
         ),
-        pytest.param(wants({BBB: 1}), {}, never(f"Insufficient {BBB}"), id="F16"),
-        pytest.param(wants({HUGE: 10}), {}, never(f"Insufficient {HUGE}"), id="F20"),
+        pytest.param(spec_of(small(1, 1), init=[small(1, 1)]), small(9, 19), None, id="F6"),
+        pytest.param(spec_of(small(1, 1)), small(5, 5), None, id="F7"),
+        pytest.param(spec_of(small(2, 1)), small(9, 5), short(CPU), id="F8"),
+        pytest.param(spec_of(small(1, 2)), small(5, 19), short(MEMORY), id="F9"),
+        pytest.param(spec_of(small(5, 1)), small(5, 19), None, id="F10"),
+        pytest.param(spec_of({AAA: 10}), {}, never(f"Insufficient {AAA}"), id="F11"),
+        pytest.param(spec_of({AAA: 1}), {AAA: 5}, short(f"Insufficient {AAA}"), id="F12"),
+        pytest.param(spec_of({AAA: 3}, {AAA: 3}), {AAA: 2}, never(f"Insufficient {AAA}"), id="F13"),
+        pytest.param(spec_of({}, init=[{AAA: 3}, {AAA: 3}]), {AAA: 2}, None, id="F14"),
         pytest.param(
-            wants(small(1, 1), overhead=small(1, 15)), small(5, 5), short(MEMORY), id="F21"
+            spec_of({}, init=[{AAA: 6}, {AAA: 3}]), {AAA: 2}, never(f"Insufficient {AAA}"), id="F15"
         ),
-        pytest.param(wants({AAA: 0}), {AAA: 5}, None, id="F23"),
-        pytest.param(wants(small(1, 1)), small(12, 1), short(CPU), id="F24"),
-        pytest.param(wants(small(11, 25)), {}, never(CPU, MEMORY), id="F25"),
+        pytest.param(spec_of({BBB: 1}), {}, never(f"Insufficient {BBB}"), id="F16"),
+        pytest.param(spec_of({HUGE: 10}), {}, never(f"Insufficient {HUGE}"), id="F20"),
+        pytest.param(
+            spec_of(small(1, 1), overhead=small(1, 15)), small(5, 5), short(MEMORY), id="F21"
+        ),
+        pytest.param(spec_of({AAA: 0}), {AAA: 5}, None, id="F23"),
+        pytest.param(spec_of(small(1, 1)), small(12, 1), short(CPU), id="F24"),
+        pytest.param(spec_of(small(11, 25)), {}, never(CPU, MEMORY), id="F25"),
     ],
 )
-def test_every_shortage_is_told_and_hopeless_ones_are_unresolvable(
-    spec: PodSpec, used: Asked, expected: Rejection | None
+def test_every_shortage_is_reported_and_is_unresolvable_above_allocatable(
+    spec: PodSpec, used: Amounts, expected: Rejection | None
 ) -> None:
-    refusal = filter_node(spec, node(HAS), running=[wants(used)])
+    rejection = filter_node(spec, node(ALLOCATABLE), running=[spec_of(used)])
 
-    assert refusal == expected
+    assert rejection == expected
 
 
 @pytest.mark.parametrize(
@@ -122,30 +126,28 @@ def test_every_shortage_is_told_and_hopeless_ones_are_unresolvable(
 def test_only_extended_resources_can_be_ignored(
     name: str, config: FrameworkConfig, expected: Rejection | None
 ) -> None:
-    refusal = filter_node(wants({name: 10}), node(HAS), config=config)
+    rejection = filter_node(spec_of({name: 10}), node(ALLOCATABLE), config=config)
 
-    assert refusal == expected
-    assert Framework(config).counts(name) == (expected is not None)
+    assert rejection == expected
+    assert Framework(config).checks_resource(name) == (expected is not None)
 
 
 @pytest.mark.parametrize(
-    ("room", "running"),
-    [pytest.param(1, [wants()], id="F22"), pytest.param(0, [], id="a node that takes no pods")],
+    ("max_pods", "running"),
+    [pytest.param(1, [spec_of()], id="F22"), pytest.param(0, [], id="a node that takes no pods")],
 )
-def test_a_node_without_room_for_a_pod_is_worth_an_eviction(
-    room: int, running: Sequence[PodSpec]
-) -> None:
-    refusal = filter_node(wants(), node(HAS | {"pods": room}), running=running)
+def test_too_many_pods_is_resolvable(max_pods: int, running: Sequence[PodSpec]) -> None:
+    rejection = filter_node(spec_of(), node(ALLOCATABLE | {"pods": max_pods}), running=running)
 
-    assert refusal == short("Too many pods")
+    assert rejection == short("Too many pods")
 
 
-def test_shortages_are_told_in_a_fixed_order() -> None:
-    spec = wants({"vendor.io/b": 1, "vendor.io/a": 1, "ephemeral-storage": 99, "cpu": 1})
+def test_shortages_are_reported_in_a_fixed_order() -> None:
+    spec = spec_of({"vendor.io/b": 1, "vendor.io/a": 1, "ephemeral-storage": 99, "cpu": 1})
 
-    refusal = filter_node(spec, node(HAS | {"pods": 0}))
+    rejection = filter_node(spec, node(ALLOCATABLE | {"pods": 0}))
 
-    assert refusal == never(
+    assert rejection == never(
         "Too many pods",
         CPU,
         "Insufficient ephemeral-storage",
@@ -154,12 +156,12 @@ def test_shortages_are_told_in_a_fixed_order() -> None:
     )
 
 
-def test_more_resources_than_bits_still_refuse() -> None:
+def test_more_resources_than_bits_still_reject() -> None:
     names = [f"vendor.io/r{index:03}" for index in range(BITS + 10)]
     everything: dict[str, str | int] = dict.fromkeys(names, 1)
 
-    last = filter_node(wants(everything), node({**HAS, **dict.fromkeys(names[:-1], 1)}))
-    none = filter_node(wants(everything), node(HAS))
+    last = filter_node(spec_of(everything), node({**ALLOCATABLE, **dict.fromkeys(names[:-1], 1)}))
+    none = filter_node(spec_of(everything), node(ALLOCATABLE))
 
     assert last == never(f"Insufficient {names[BITS - 2]}")
     assert none == never(*(f"Insufficient {name}" for name in names[: BITS - 1]))

@@ -13,7 +13,7 @@ from springtide.model.volumes import DiskKind, DiskVolume
 from tests.support.builders.storage import (
     DRIVER,
     bound_claim,
-    late_class,
+    delayed_binding_class,
     pod_using,
     storage_of,
     unbound_claim,
@@ -39,7 +39,7 @@ def limit(count: int | None) -> CsiNode:
 
 
 @pytest.mark.parametrize(
-    ("brought", "used", "count", "fits"),
+    ("requested", "used", "count", "fits"),
     [
         (["a"], [], 1, True),
         (["a"], [], 0, False),
@@ -51,28 +51,31 @@ def limit(count: int | None) -> CsiNode:
     ],
 )
 def test_each_volume_counts_once(
-    brought: list[str], used: list[str], count: int | None, *, fits: bool
+    requested: list[str], used: list[str], count: int | None, *, fits: bool
 ) -> None:
     running = [pod_using(*used, name="running", on="node")]
     storage = storage_of(*CLAIMS, *VOLUMES, limit(count))
 
-    found = filter_nodes(pod_using(*brought), [large_node()], running, storage=storage)
+    rejections = filter_nodes(pod_using(*requested), [large_node()], running, storage=storage)
 
-    assert found == [None if fits else TOO_MANY]
+    assert rejections == [None if fits else TOO_MANY]
 
 
 def test_a_volume_known_from_an_attachment_alone_counts_as_attached_and_as_new() -> None:
     attached = {"node": ("pv-a",)}
-    one = storage_of(*CLAIMS, *VOLUMES, limit(1), attached=attached)
-    two = storage_of(*CLAIMS, *VOLUMES, limit(2), attached=attached)
+    limit_one = storage_of(*CLAIMS, *VOLUMES, limit(1), attached=attached)
+    limit_two = storage_of(*CLAIMS, *VOLUMES, limit(2), attached=attached)
 
-    found = [filter_nodes(pod_using("a"), [large_node()], storage=each) for each in (one, two)]
+    rejections = [
+        filter_nodes(pod_using("a"), [large_node()], storage=storage)
+        for storage in (limit_one, limit_two)
+    ]
 
-    assert found == [[TOO_MANY], [None]]
+    assert rejections == [[TOO_MANY], [None]]
 
 
-def test_a_volume_to_be_made_counts_for_its_driver() -> None:
-    storage = storage_of(unbound_claim("new"), late_class(), limit(0))
+def test_volume_to_be_provisioned_counts_for_its_driver() -> None:
+    storage = storage_of(unbound_claim("new"), delayed_binding_class(), limit(0))
 
     assert filter_nodes(pod_using("new"), [large_node()], storage=storage) == [TOO_MANY]
 
@@ -89,7 +92,7 @@ def test_a_node_without_csi_node_has_no_limit() -> None:
     assert filter_nodes(pod_using("a"), [large_node()], storage=storage) == [None]
 
 
-def test_a_driver_that_must_be_installed_is_missed_except_on_new_nodes() -> None:
+def test_missing_required_driver_rejects_all_but_template_nodes() -> None:
     needed = CsiDriver(name=DRIVER, must_be_installed=True)
     storage = storage_of(*CLAIMS, *VOLUMES, needed, CsiNode("with", ((DRIVER, None),)))
     nodes = [large_node("with"), large_node("without"), large_node("new", {TEMPLATE_LABEL: "true"})]
@@ -97,19 +100,19 @@ def test_a_driver_that_must_be_installed_is_missed_except_on_new_nodes() -> None
     assert filter_nodes(pod_using("a"), nodes, storage=storage) == [None, MISSING, None]
 
 
-def test_a_disk_that_a_driver_may_stand_in_for_is_not_counted() -> None:
+def test_migratable_in_tree_disk_is_not_counted() -> None:
     disk = DiskVolume(kind=DiskKind.GCE, name="d")
 
     assert filter_nodes(pod_using(disk), [large_node()], storage=storage_of(limit(0))) == [None]
 
 
-def test_a_claim_that_is_missing_is_told_before_binding_is_asked() -> None:
-    (refusal,) = filter_nodes(pod_using("gone"), [large_node()], storage=storage_of())
+def test_missing_claim_is_reported_before_volume_binding_runs() -> None:
+    (rejection,) = filter_nodes(pod_using("gone"), [large_node()], storage=storage_of())
 
-    assert refusal == unresolvable("VolumeRestrictions", 'persistentvolumeclaim "gone" not found')
+    assert rejection == unresolvable("VolumeRestrictions", 'persistentvolumeclaim "gone" not found')
 
 
-def test_what_is_placed_and_taken_back_counts_at_once() -> None:
+def test_placement_and_revert_update_the_volume_count_at_once() -> None:
     storage = storage_of(*CLAIMS, *VOLUMES, limit(1))
     classifier, ledger = PodClassifier({}), ledger_of([large_node()])
     tables, overlay = ClassTables(ledger, Framework(storage=storage), {}), Overlay(ledger)

@@ -35,18 +35,18 @@ def effective(plugins: Plugins) -> EffectivePlugins:
     return effective_plugins(plugins, "mine")
 
 
-def refusal(plugins: Plugins) -> PluginConfigError:
+def config_error(plugins: Plugins) -> PluginConfigError:
     with pytest.raises(PluginConfigError) as caught:
         effective(plugins)
     return caught.value
 
 
-def test_a_plugin_for_all_points_is_asked_where_it_has_something_to_say() -> None:
-    found = effective(for_all("NodePorts", "ImageLocality"))
+def test_multi_point_plugin_is_enabled_at_the_points_it_implements() -> None:
+    result = effective(for_all("NodePorts", "ImageLocality"))
 
-    assert found.points["filter"] == found.points["preFilter"] == ("NodePorts",)
-    assert found.points["score"] == ("ImageLocality",)
-    assert found.points["bind"] == ("DefaultBinder",)
+    assert result.points["filter"] == result.points["preFilter"] == ("NodePorts",)
+    assert result.points["score"] == ("ImageLocality",)
+    assert result.points["bind"] == ("DefaultBinder",)
 
 
 def test_a_plugin_that_a_point_names_again_comes_first_there() -> None:
@@ -68,11 +68,11 @@ def test_a_point_may_leave_out_one_plugin_or_all() -> None:
 
 
 def test_the_weight_of_the_point_counts_and_no_weight_is_one() -> None:
-    own = PluginSet(enabled=(Plugin("TaintToleration", 9),))
+    score_set = PluginSet(enabled=(Plugin("TaintToleration", 9),))
 
-    found = effective(for_all(Plugin("TaintToleration", 3), "ImageLocality", score=own))
+    result = effective(for_all(Plugin("TaintToleration", 3), "ImageLocality", score=score_set))
 
-    assert found.weights == (("TaintToleration", 9), ("ImageLocality", 1))
+    assert result.weights == (("TaintToleration", 9), ("ImageLocality", 1))
 
 
 @pytest.mark.parametrize(
@@ -120,12 +120,12 @@ def test_the_weight_of_the_point_counts_and_no_weight_is_one() -> None:
         ),
     ],
 )
-def test_lists_that_cannot_be_are_refused_in_the_words_of_the_scheduler(
+def test_invalid_plugin_lists_are_rejected_with_kube_scheduler_messages(
     plugins: Plugins, text: str, path: tuple[str | int, ...]
 ) -> None:
-    found = refusal(plugins)
+    error = config_error(plugins)
 
-    assert (found.text, found.path) == (text, path)
+    assert (error.text, error.path) == (text, path)
 
 
 def test_every_known_plugin_has_a_point() -> None:

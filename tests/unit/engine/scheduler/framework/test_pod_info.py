@@ -23,7 +23,7 @@ def pod(name: str, volume: Volume | None = None, *, namespace: str = "default") 
         (EphemeralVolume("scratch"), True, True),
     ],
 )
-def test_claims_are_looked_up_by_what_names_them(
+def test_pod_info_keeps_namespace_and_name_only_for_claim_lookup(
     volume: Volume | None, *, namespaces_matter: bool, names_matter: bool
 ) -> None:
     first = build_pod_info(pod("first", volume))

@@ -34,7 +34,7 @@ ZONE: Final = "zone"
 RULE: Final = "PodTopologySpread"
 UNEVEN: Final = "node(s) didn't match pod topology spread constraints"
 FOO = LabelSelector(match_expressions=(LabelSelectorRequirement(key="foo", operator="Exists"),))
-WORDS: Mapping[str, Rejection | None] = {
+RESULTS: Mapping[str, Rejection | None] = {
     "ok": None,
     "U": resolvable(RULE, UNEVEN),
     "UAU": unresolvable(RULE, f"{UNEVEN} (missing required label)"),
@@ -59,13 +59,13 @@ def nodes(*, without_zone: str = "", tainted: str = "") -> list[Node]:
 
 def running(counts: Sequence[int], labels: Mapping[str, str] | None = None) -> list[Pod]:
     return [
-        standing(f"{name}-{index}", name, labels)
+        bound_pod(f"{name}-{index}", name, labels)
         for name, count in zip(ZONES, counts, strict=True)
         for index in range(count)
     ]
 
 
-def standing(uid: str, on: str, labels: Mapping[str, str] | None = None) -> Pod:
+def bound_pod(uid: str, on: str, labels: Mapping[str, str] | None = None) -> Pod:
     return Pod(
         namespace="default",
         name=uid,
@@ -91,43 +91,43 @@ def pending(
     )
 
 
-def over(key: str, skew: int = 1, **more: object) -> SpreadConstraint:
+def over(key: str, skew: int = 1, **changes: object) -> SpreadConstraint:
     constraint = SpreadConstraint(max_skew=skew, topology_key=key, selector=FOO)
-    return replace(constraint, **more)
+    return replace(constraint, **changes)
 
 
-def expected(words: str) -> list[Rejection | None]:
-    return [WORDS[word] for word in words.split()]
+def expected(codes: str) -> list[Rejection | None]:
+    return [RESULTS[code] for code in codes.split()]
 
 
 def row(
     name: str,
     pod: Pod,
     counts: Sequence[int],
-    words: str,
+    codes: str,
     *,
-    among: Sequence[Node] | None = None,
+    cluster: Sequence[Node] | None = None,
     others: Sequence[Pod] = (),
 ) -> ParameterSet:
     """Return a case: a pod, the pod counts on a, b, x and y, and each node's result."""
-    there = [*running(counts), *others]
-    return pytest.param(pod, nodes() if among is None else among, there, words, id=name)
+    existing = [*running(counts), *others]
+    return pytest.param(pod, nodes() if cluster is None else cluster, existing, codes, id=name)
 
 
 def elsewhere(count: int, on: str) -> list[Pod]:
     """Return pods of another namespace."""
-    return [replace(standing(f"o{index}", on), namespace="other") for index in range(count)]
+    return [replace(bound_pod(f"o{index}", on), namespace="other") for index in range(count)]
 
 
-def leaving(count: int, on: str) -> list[Pod]:
+def terminating(count: int, on: str) -> list[Pod]:
     """Return pods that are being deleted."""
-    return [replace(standing(f"l{index}", on), is_terminating=True) for index in range(count)]
+    return [replace(bound_pod(f"l{index}", on), is_terminating=True) for index in range(count)]
 
 
 def versions(count: int, on: str, version: str) -> list[Pod]:
     """Return pods of one version."""
     labels = {"foo": "", "ver": version}
-    return [standing(f"v{version}-{index}", on, labels) for index in range(count)]
+    return [bound_pod(f"v{version}-{index}", on, labels) for index in range(count)]
 
 
 def by_version(*keys: str) -> Pod:
@@ -142,18 +142,18 @@ TWO_USABLE = ("a", "y")
 
 
 @pytest.mark.parametrize(
-    ("pod", "among", "others", "words"),
+    ("pod", "cluster", "others", "codes"),
     [
         row("S1", pending(over(ZONE)), (0, 0, 0, 0), "ok ok ok ok"),
         row("S2", pending(over(ZONE)), (1, 1, 1, 0), "U U ok ok"),
         row("S3", pending(over(ZONE), labels=NO_FOO), (1, 1, 1, 0), "ok ok ok ok"),
         row("S4", pending(over(ZONE)), (0, 0, 1, 1), "ok ok U U", others=elsewhere(2, "a")),
         row("S5", pending(over(ZONE)), (2, 1, 0, 3), "ok ok ok ok"),
-        row("S6", pending(over(ZONE)), (0, 0, 1, 0), "ok UAU U U", among=nodes(without_zone="b")),
+        row("S6", pending(over(ZONE)), (0, 0, 1, 0), "ok UAU U U", cluster=nodes(without_zone="b")),
         row("S7", pending(over(HOSTNAME_LABEL)), (2, 1, 0, 3), "U U ok U"),
         row("S8", pending(over(HOSTNAME_LABEL, 2)), (2, 1, 0, 3), "U ok ok U"),
         row("S9", pending(over(HOSTNAME_LABEL), labels=NO_FOO), (2, 1, 0, 3), "U ok ok U"),
-        row("S10", pending(over(ZONE)), (0, 1, 0, 1), "ok ok ok ok", others=leaving(2, "a")),
+        row("S10", pending(over(ZONE)), (0, 1, 0, 1), "ok ok ok ok", others=terminating(2, "a")),
         row("S11", pending(over(ZONE, domains_min=3)), (1, 0, 1, 0), "U U U U"),
         row("S12", pending(over(ZONE, domains_min=2)), (1, 0, 1, 0), "ok ok ok ok"),
         # The least full of the two nodes that the pod may use has two pods, of all nodes none.
@@ -174,14 +174,14 @@ TWO_USABLE = ("a", "y")
             pending(over(HOSTNAME_LABEL)),
             (1, 1, 0, 1),
             "U U tainted U",
-            among=nodes(tainted="x"),
+            cluster=nodes(tainted="x"),
         ),
         row(
             "S16",
             pending(over(HOSTNAME_LABEL, honors_taints=True)),
             (1, 1, 0, 1),
             "ok ok tainted ok",
-            among=nodes(tainted="x"),
+            cluster=nodes(tainted="x"),
         ),
         row("S17", pending(over(ZONE), over(HOSTNAME_LABEL)), (1, 0, 0, 2), "U ok U U"),
         row("S18", pending(over(ZONE, selector=LabelSelector())), (5, 0, 0, 0), "ok ok ok ok"),
@@ -205,14 +205,14 @@ TWO_USABLE = ("a", "y")
             pending(over(ZONE, selector=None, match_label_keys=("foo",))),
             ANY,
             "ok UAU ok ok",
-            among=nodes(without_zone="b"),
+            cluster=nodes(without_zone="b"),
         ),
     ],
 )
-def test_domains_take_pods_as_long_as_they_are_even(
-    pod: Pod, among: Sequence[Node], others: Sequence[Pod], words: str
+def test_filter_keeps_domains_within_max_skew(
+    pod: Pod, cluster: Sequence[Node], others: Sequence[Pod], codes: str
 ) -> None:
-    assert filter_nodes(pod, among, others) == expected(words)
+    assert filter_nodes(pod, cluster, others) == expected(codes)
 
 
 def test_soft_constraints_exclude_no_node() -> None:
@@ -237,11 +237,11 @@ def test_a_malformed_selector_ends_the_attempt() -> None:
 def test_constraints_of_the_profile_are_for_pods_without_their_own() -> None:
     framework = Framework(FrameworkConfig(default_spread=(replace(over(ZONE), selector=None),)))
     ledger = ledger_of(nodes(), running((1, 0, 0, 0)))
-    ask = replace(
+    info = replace(
         build_pod_info(pending(), with_identity=True), default_selector=compile_selector(FOO)
     )
 
-    prepared = framework.prepare(ask, ledger)
+    prepared = framework.prepare(info, ledger)
     verdicts = framework.evaluate(prepared, ledger, np.arange(4))
 
     assert verdicts.rule.astype(bool).tolist() == [True, True, False, False]

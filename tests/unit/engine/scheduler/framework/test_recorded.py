@@ -10,40 +10,40 @@ import pytest
 from tools.replay.kube import MIXED, TOPICS, Case, replay_filters
 from tools.replay.kube_attempt import is_listed_difference
 
-FOLDER = Path(__file__).parents[4] / "recorded" / "kube"
+DIRECTORY = Path(__file__).parents[4] / "recorded" / "kube"
 
 
 def cases(topic: str) -> Iterator[Case]:
-    with gzip.open(FOLDER / f"filters-{topic}.jsonl.gz", "rt", encoding="utf-8") as lines:
+    with gzip.open(DIRECTORY / f"filters-{topic}.jsonl.gz", "rt", encoding="utf-8") as lines:
         yield from map(json.loads, lines)
 
 
 def topics() -> list[str]:
-    files = sorted(FOLDER.glob("filters-*.jsonl.gz"))
+    files = sorted(DIRECTORY.glob("filters-*.jsonl.gz"))
     return [file.name.removeprefix("filters-").removesuffix(".jsonl.gz") for file in files]
 
 
 @pytest.mark.parametrize("topic", TOPICS)
-def test_we_judge_as_recorded(topic: str) -> None:
-    found = {
+def test_results_match_the_recording(topic: str) -> None:
+    mismatches = {
         case["id"]: differences for case in cases(topic) if (differences := replay_filters(case))
     }
 
-    assert found == {}
+    assert mismatches == {}
 
 
 def test_every_topic_is_replayed() -> None:
     assert set(topics()) == {*TOPICS, MIXED}
 
 
-def test_cases_of_everything_at_once_end_as_recorded() -> None:
-    found = {
+def test_mixed_cases_match_the_recording() -> None:
+    mismatches = {
         case["id"]: differences
         for case in cases(MIXED)
         if (differences := replay_filters(case)) and not is_listed_difference(case, differences)
     }
 
-    assert found == {}
+    assert mismatches == {}
 
 
 WRONG = {"code": "Error"}
@@ -68,11 +68,13 @@ WRONG = {"code": "Error"}
         ("pending_plugins", ["VolumeBinding"]),
     ],
 )
-def test_a_difference_would_be_seen(field: str, wrong: object) -> None:
-    case = next(case for case in cases("node-affinity-fields") if is_telling(case["expect"]))
-    spoilt = {**case, "expect": {**case["expect"], field: wrong}}
+def test_replay_detects_a_difference(field: str, wrong: object) -> None:
+    case = next(
+        case for case in cases("node-affinity-fields") if has_all_failure_fields(case["expect"])
+    )
+    corrupted = {**case, "expect": {**case["expect"], field: wrong}}
 
-    differences = replay_filters(spoilt)
+    differences = replay_filters(corrupted)
 
     assert replay_filters(case) == []
     assert any(text.startswith(field) for text in differences)
@@ -88,15 +90,15 @@ def test_a_difference_would_be_seen(field: str, wrong: object) -> None:
         ("dra-selectors", "outcome", "nothing"),
     ],
 )
-def test_a_difference_in_devices_would_be_seen(topic: str, field: str, wrong: object) -> None:
+def test_replay_detects_a_difference_in_devices(topic: str, field: str, wrong: object) -> None:
     case = next(
         case
         for case in cases(topic)
         if {"node-0"} <= case["expect"].get("allocations", {}).keys() or field == "post_filter"
     )
-    spoilt = {**case, "expect": {**case["expect"], field: wrong}}
+    corrupted = {**case, "expect": {**case["expect"], field: wrong}}
 
-    differences = replay_filters(spoilt)
+    differences = replay_filters(corrupted)
 
     assert replay_filters(case) == []
     assert any(text.startswith(field) for text in differences)
@@ -111,17 +113,17 @@ def test_a_difference_in_devices_would_be_seen(topic: str, field: str, wrong: ob
         ("totals", {"node-0": 1}),
     ],
 )
-def test_a_difference_of_scores_would_be_seen(field: str, wrong: object) -> None:
+def test_replay_detects_a_difference_in_scores(field: str, wrong: object) -> None:
     case = next(case for case in cases("scores-images") if "totals" in case["expect"])
-    spoilt = {**case, "expect": {**case["expect"], field: wrong}}
+    corrupted = {**case, "expect": {**case["expect"], field: wrong}}
 
-    differences = replay_filters(spoilt)
+    differences = replay_filters(corrupted)
 
     assert replay_filters(case) == []
     assert any(text.startswith(field) for text in differences)
 
 
-def is_telling(expected: Case) -> bool:
+def has_all_failure_fields(expected: Case) -> bool:
     """Return whether nothing fits, for reasons inside and outside of the named nodes."""
     return (
         expected.keys() >= {"absent_status", "node_status", "fit_error"}

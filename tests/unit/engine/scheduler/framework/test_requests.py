@@ -23,7 +23,7 @@ def spec(
     return PodSpec(
         containers=tuple(map(cpu, containers)),
         init_containers=tuple(
-            cpu(each.removeprefix("S"), is_sidecar=each.startswith("S")) for each in init
+            cpu(text.removeprefix("S"), is_sidecar=text.startswith("S")) for text in init
         ),
         requests=resource_list({"cpu": pod_level} if pod_level else {}),
         overhead=resource_list({"cpu": overhead} if overhead else {}),
@@ -31,7 +31,7 @@ def spec(
 
 
 @pytest.mark.parametrize(
-    ("asking", "milli"),
+    ("pod_spec", "milli"),
     [
         pytest.param(spec("1"), 1000, id="R1"),
         pytest.param(spec("1", init=("2",)), 2000, id="R2"),
@@ -45,24 +45,24 @@ def spec(
         pytest.param(PodSpec(containers=(Container(name="any"),)), None, id="R10"),
     ],
 )
-def test_a_pod_asks_its_peak(asking: PodSpec, milli: int | None) -> None:
-    assert pod_requests(asking).get("cpu") == milli
+def test_pod_requests_its_peak_usage(pod_spec: PodSpec, milli: int | None) -> None:
+    assert pod_requests(pod_spec).get("cpu") == milli
 
 
 def test_sums_are_rounded_once() -> None:
-    asking = PodSpec(containers=(cpu("100u"), cpu("200u"), container({"memory": "1m"})))
+    pod_spec = PodSpec(containers=(cpu("100u"), cpu("200u"), container({"memory": "1m"})))
 
-    assert pod_requests(asking) == {"cpu": 1, "memory": 1}
+    assert pod_requests(pod_spec) == {"cpu": 1, "memory": 1}
 
 
-def test_only_cpu_memory_and_huge_pages_may_be_stated_for_the_pod() -> None:
-    stated = resource_list(
+def test_pod_level_requests_cover_only_cpu_memory_and_huge_pages() -> None:
+    pod_level = resource_list(
         {"cpu": 2, "hugepages-2Mi": "2Mi", "ephemeral-storage": 9, "vendor.io/x": 9}
     )
 
-    asking = PodSpec(containers=(container({"vendor.io/x": 1}),), requests=stated)
+    pod_spec = PodSpec(containers=(container({"vendor.io/x": 1}),), requests=pod_level)
 
-    assert pod_requests(asking) == {"cpu": 2000, "hugepages-2Mi": 2 << 20, "vendor.io/x": 1}
+    assert pod_requests(pod_spec) == {"cpu": 2000, "hugepages-2Mi": 2 << 20, "vendor.io/x": 1}
 
 
 def test_names_that_the_scheduler_does_not_count_are_left_out() -> None:
@@ -74,7 +74,7 @@ def test_names_that_the_scheduler_does_not_count_are_left_out() -> None:
 
 
 def resized(
-    wanted: str, *, allocated: str | None, actuated: str | None, is_infeasible: bool = False
+    desired: str, *, allocated: str | None, actuated: str | None, is_infeasible: bool = False
 ) -> Pod:
     """Return a pod with one container whose resize is under way."""
     report = ContainerResize(
@@ -83,7 +83,7 @@ def resized(
         actuated=None if actuated is None else resource_list({"cpu": actuated}),
     )
     resize = PodResize(containers=(report,), is_infeasible=is_infeasible)
-    return with_resize(spec(wanted), resize)
+    return with_resize(spec(desired), resize)
 
 
 def with_resize(running: PodSpec, resize: PodResize) -> Pod:
@@ -100,7 +100,7 @@ def with_resize(running: PodSpec, resize: PodResize) -> Pod:
         pytest.param(resized("1", allocated=None, actuated=None), 1000, id="no report"),
     ],
 )
-def test_a_resized_pod_holds_the_most_of_what_is_wanted_allocated_and_actuated(
+def test_resized_pod_holds_the_maximum_of_desired_allocated_and_actuated(
     running: Pod, milli: int
 ) -> None:
     assert held_requests(running) == {"cpu": milli}
@@ -116,13 +116,13 @@ def test_reports_on_the_whole_pod_replace_those_on_its_containers() -> None:
     report = ContainerResize(
         name="any", allocated=resource_list({"cpu": 9}), actuated=resource_list({"cpu": 9})
     )
-    whole = PodResize(
+    pod_resize = PodResize(
         containers=(report,),
         allocated=resource_list({"cpu": 3}),
         actuated=resource_list({"cpu": 2, "memory": 5}),
     )
 
-    assert held_requests(with_resize(spec("1"), whole)) == {"cpu": 3000, "memory": 5}
+    assert held_requests(with_resize(spec("1"), pod_resize)) == {"cpu": 3000, "memory": 5}
 
 
 @pytest.mark.parametrize(
@@ -156,13 +156,13 @@ def test_a_pod_level_request_follows_the_reports_on_the_whole_pod(
     assert held_requests(running) == {"cpu": milli}
 
 
-def test_overhead_comes_on_top_of_what_is_held() -> None:
+def test_overhead_is_added_to_held_requests() -> None:
     running = with_resize(spec("1", overhead="250m"), PodResize(actuated=resource_list({})))
 
     assert held_requests(running) == {"cpu": 1250}
 
 
-def test_a_pod_that_was_never_resized_holds_what_it_asked() -> None:
+def test_pod_that_was_never_resized_holds_its_requests() -> None:
     running = pod(spec("1", init=("S1", "1")))
 
     assert held_requests(running) is pod_requests(running.spec)
@@ -170,7 +170,7 @@ def test_a_pod_that_was_never_resized_holds_what_it_asked() -> None:
 
 def test_host_ports_are_those_of_containers_that_keep_running() -> None:
     ports = (HostPort(port=80, host_ip="", protocol=""), HostPort(port=0))
-    asking = PodSpec(
+    pod_spec = PodSpec(
         containers=(Container(name="main", host_ports=ports),),
         init_containers=(
             Container(name="plain", host_ports=(HostPort(port=1),)),
@@ -178,4 +178,4 @@ def test_host_ports_are_those_of_containers_that_keep_running() -> None:
         ),
     )
 
-    assert pod_host_ports(asking) == (HostPort(port=80), HostPort(port=2, protocol="UDP"))
+    assert pod_host_ports(pod_spec) == (HostPort(port=80), HostPort(port=2, protocol="UDP"))

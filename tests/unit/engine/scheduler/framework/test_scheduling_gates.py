@@ -12,5 +12,5 @@ def test_a_pod_with_gates_is_kept_out_of_the_queue() -> None:
     assert gated == unresolvable("SchedulingGates", reason)
 
 
-def test_a_pod_without_gates_is_let_in() -> None:
+def test_pod_without_gates_is_enqueued() -> None:
     assert pre_enqueue(PodSpec()) is None

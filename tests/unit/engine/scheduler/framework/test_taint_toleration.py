@@ -75,7 +75,7 @@ def tolerate(key: str, operator: str = "Equal", value: str = "", effect: str = "
         ),
     ],
 )
-def test_repelling_taints_must_all_be_tolerated(
+def test_hard_taints_must_all_be_tolerated(
     taints: Sequence[str], tolerations: Sequence[Toleration], expected: Rejection | None
 ) -> None:
     node = Node(name="node", taints=tuple(map(taint, taints)), allocatable=CAPACITY)

@@ -17,7 +17,7 @@ from tests.support.builders.storage import (
     CLASS,
     DRIVER,
     bound_claim,
-    late_class,
+    delayed_binding_class,
     pod_using,
     storage_of,
     unbound_claim,
@@ -26,17 +26,17 @@ from tests.support.builders.storage import (
 from tests.support.harness.filter_plugins import filter_nodes, large_node, ledger_of, unresolvable
 
 RULE = "VolumeBinding"
-OUT_OF_REACH = unresolvable(RULE, "node(s) didn't match PersistentVolume's node affinity")
+NODE_CONFLICT = unresolvable(RULE, "node(s) didn't match PersistentVolume's node affinity")
 NO_VOLUME = unresolvable(RULE, "node(s) didn't find available persistent volumes to bind")
 NO_SPACE = unresolvable(RULE, "node(s) did not have enough free storage")
-GONE = unresolvable(
+PV_MISSING = unresolvable(
     RULE, "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"
 )
 ZONES = [large_node("a", {"zone": "a"}), large_node("b", {"zone": "b"})]
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
 
 
-# Claims that are not in order
+# Invalid claims
 
 
 @pytest.mark.parametrize(
@@ -60,49 +60,53 @@ NO_PROVISIONER = "kubernetes.io/no-provisioner"
         ),
     ],
 )
-def test_a_claim_that_is_not_in_order_rejects_the_pod(claim: VolumeClaim, reason: str) -> None:
-    storage = storage_of(claim, volume("pv"), late_class())
+def test_invalid_claim_rejects_the_pod(claim: VolumeClaim, reason: str) -> None:
+    storage = storage_of(claim, volume("pv"), delayed_binding_class())
 
     assert filter_nodes(pod_using("data"), [large_node()], storage=storage) == [
         unresolvable(RULE, reason)
     ]
 
 
-def test_a_claim_that_is_to_be_made_for_the_pod_is_waited_for() -> None:
+def test_pod_waits_for_its_ephemeral_claim() -> None:
     pending = pod_using(EphemeralVolume("scratch"))
     reason = (
         "waiting for ephemeral volume controller to create the "
         'persistentvolumeclaim "pending-scratch"'
     )
 
-    found = filter_nodes(pending, [large_node()], storage=storage_of())
+    rejections = filter_nodes(pending, [large_node()], storage=storage_of())
 
-    assert found == [unresolvable(RULE, reason)]
+    assert rejections == [unresolvable(RULE, reason)]
 
 
-def test_a_claim_of_that_name_must_be_the_pods_own() -> None:
+def test_ephemeral_claim_must_be_owned_by_the_pod() -> None:
     stray = unbound_claim("pending-scratch")
     own = replace(stray, owner=Owner(kind="Pod", name="pending", uid="pending"))
     pending = pod_using(EphemeralVolume("scratch"))
 
-    (refusal,) = filter_nodes(pending, [large_node()], storage=storage_of(stray, late_class()))
-    (taken,) = filter_nodes(pending, [large_node()], storage=storage_of(own, late_class()))
+    (rejection,) = filter_nodes(
+        pending, [large_node()], storage=storage_of(stray, delayed_binding_class())
+    )
+    (owner_rejection,) = filter_nodes(
+        pending, [large_node()], storage=storage_of(own, delayed_binding_class())
+    )
 
     reason = "PVC default/pending-scratch was not created for pod default/pending"
-    assert refusal == unresolvable(RULE, f"{reason} (pod is not owner)")
-    assert taken is None
+    assert rejection == unresolvable(RULE, f"{reason} (pod is not owner)")
+    assert owner_rejection is None
 
 
 # Bound claims
 
 
-def test_a_volume_is_used_where_it_can_be_reached() -> None:
+def test_bound_volume_restricts_the_pod_by_node_affinity() -> None:
     storage = storage_of(bound_claim("data", "pv"), volume("pv", zone="a"))
 
-    assert filter_nodes(pod_using("data"), ZONES, storage=storage) == [None, OUT_OF_REACH]
+    assert filter_nodes(pod_using("data"), ZONES, storage=storage) == [None, NODE_CONFLICT]
 
 
-def test_a_volume_that_is_gone_is_the_reason_where_the_others_are_in_reach() -> None:
+def test_missing_volume_is_the_reason_on_nodes_that_other_volumes_match() -> None:
     storage = storage_of(
         bound_claim("one", "pv"), bound_claim("two", "lost"), volume("pv", zone="a")
     )
@@ -115,15 +119,17 @@ def test_a_volume_that_is_gone_is_the_reason_where_the_others_are_in_reach() -> 
     assert outcome is not None
     assert outcome.detail is not None
     reasons = [prepared.check.reasons(int(bits)) for bits in outcome.detail]
-    assert reasons == [GONE.reasons, OUT_OF_REACH.reasons]
+    assert reasons == [PV_MISSING.reasons, NODE_CONFLICT.reasons]
 
 
 # Unbound claims and existing volumes
 
 
-def test_a_waiting_claim_takes_a_volume_that_is_there() -> None:
+def test_unbound_claim_matches_an_existing_volume() -> None:
     storage = storage_of(
-        unbound_claim("data"), volume("pv", zone="a"), late_class(provisioner=NO_PROVISIONER)
+        unbound_claim("data"),
+        volume("pv", zone="a"),
+        delayed_binding_class(provisioner=NO_PROVISIONER),
     )
 
     assert filter_nodes(pod_using("data"), ZONES, storage=storage) == [None, NO_VOLUME]
@@ -143,22 +149,24 @@ def test_a_waiting_claim_takes_a_volume_that_is_there() -> None:
     ],
 )
 def test_a_volume_must_suit_the_claim(unfit: PersistentVolume) -> None:
-    storage = storage_of(unbound_claim("data"), unfit, late_class(provisioner=NO_PROVISIONER))
+    storage = storage_of(
+        unbound_claim("data"), unfit, delayed_binding_class(provisioner=NO_PROVISIONER)
+    )
 
     assert filter_nodes(pod_using("data"), [large_node()], storage=storage) == [NO_VOLUME]
 
 
 def test_a_selector_chooses_among_volumes() -> None:
-    picky = replace(unbound_claim("data"), selector=label_selector({"tier": "gold"}))
+    selecting = replace(unbound_claim("data"), selector=label_selector({"tier": "gold"}))
     plain, gold = volume("pv", zone="a"), volume("gold", zone="b", labels={"tier": "gold"})
-    storage = storage_of(picky, plain, gold, late_class(provisioner=NO_PROVISIONER))
+    storage = storage_of(selecting, plain, gold, delayed_binding_class(provisioner=NO_PROVISIONER))
 
     assert filter_nodes(pod_using("data"), ZONES, storage=storage) == [NO_VOLUME, None]
 
 
 def test_a_selector_that_does_not_parse_chooses_nothing() -> None:
-    odd = replace(unbound_claim("data"), selector=label_selector({"tier": "not valid!"}))
-    storage = storage_of(odd, volume("pv"), late_class(provisioner=NO_PROVISIONER))
+    malformed = replace(unbound_claim("data"), selector=label_selector({"tier": "not valid!"}))
+    storage = storage_of(malformed, volume("pv"), delayed_binding_class(provisioner=NO_PROVISIONER))
 
     assert filter_nodes(pod_using("data"), [large_node()], storage=storage) == [NO_VOLUME]
 
@@ -168,7 +176,7 @@ def test_a_volume_that_is_reserved_for_the_claim_is_the_only_one() -> None:
         unbound_claim("data"),
         volume("pv", zone="a"),
         volume("reserved", zone="b", reserved_for="data"),
-        late_class(provisioner=NO_PROVISIONER),
+        delayed_binding_class(provisioner=NO_PROVISIONER),
     )
 
     assert filter_nodes(pod_using("data"), ZONES, storage=storage) == [NO_VOLUME, None]
@@ -176,48 +184,50 @@ def test_a_volume_that_is_reserved_for_the_claim_is_the_only_one() -> None:
 
 def test_a_claim_that_is_named_twice_takes_a_second_volume() -> None:
     reserved = volume("reserved", reserved_for="data")
-    none_made = late_class(provisioner=NO_PROVISIONER)
-    alone = storage_of(unbound_claim("data"), reserved, none_made)
-    beside_another = storage_of(unbound_claim("data"), reserved, volume("pv"), none_made)
+    static_class = delayed_binding_class(provisioner=NO_PROVISIONER)
+    alone = storage_of(unbound_claim("data"), reserved, static_class)
+    beside_another = storage_of(unbound_claim("data"), reserved, volume("pv"), static_class)
 
-    found = [
-        filter_nodes(pod_using("data", "data"), [large_node()], storage=each)
-        for each in (alone, beside_another)
+    rejections = [
+        filter_nodes(pod_using("data", "data"), [large_node()], storage=storage)
+        for storage in (alone, beside_another)
     ]
 
-    assert found == [[NO_VOLUME], [None]]
+    assert rejections == [[NO_VOLUME], [None]]
 
 
 def test_a_volume_serves_one_claim_and_the_smallest_claim_chooses_first() -> None:
     claims = (unbound_claim("small", size="1Gi"), unbound_claim("large", size="8Gi"))
-    none_made = late_class(provisioner=NO_PROVISIONER)
-    one = storage_of(*claims, volume("pv"), none_made)
-    two = storage_of(*claims, volume("pv"), volume("tiny", size="2Gi"), none_made)
+    static_class = delayed_binding_class(provisioner=NO_PROVISIONER)
+    one_volume = storage_of(*claims, volume("pv"), static_class)
+    two_volumes = storage_of(*claims, volume("pv"), volume("tiny", size="2Gi"), static_class)
 
-    found = [
-        filter_nodes(pod_using("large", "small"), [large_node()], storage=each)
-        for each in (one, two)
+    rejections = [
+        filter_nodes(pod_using("large", "small"), [large_node()], storage=storage)
+        for storage in (one_volume, two_volumes)
     ]
 
-    assert found == [[NO_VOLUME], [None]]
+    assert rejections == [[NO_VOLUME], [None]]
 
 
-# Volumes to be made
+# Volumes to be provisioned
 
 
-def test_a_volume_is_made_where_the_class_allows_it() -> None:
-    storage = storage_of(unbound_claim("data"), late_class(zones=["b"]))
-
-    assert filter_nodes(pod_using("data"), ZONES, storage=storage) == [NO_VOLUME, None]
-
-
-def test_a_claim_that_is_meant_for_a_node_goes_nowhere_else() -> None:
-    storage = storage_of(unbound_claim("data", selected_node="b"), volume("pv"), late_class())
+def test_volume_is_provisioned_only_in_allowed_topologies() -> None:
+    storage = storage_of(unbound_claim("data"), delayed_binding_class(zones=["b"]))
 
     assert filter_nodes(pod_using("data"), ZONES, storage=storage) == [NO_VOLUME, None]
 
 
-def room(zone: str, capacity: str, volume_max: str = "") -> StorageCapacity:
+def test_claim_with_a_selected_node_rejects_other_nodes() -> None:
+    storage = storage_of(
+        unbound_claim("data", selected_node="b"), volume("pv"), delayed_binding_class()
+    )
+
+    assert filter_nodes(pod_using("data"), ZONES, storage=storage) == [NO_VOLUME, None]
+
+
+def reported(zone: str, capacity: str, volume_max: str = "") -> StorageCapacity:
     return StorageCapacity(
         name=zone,
         class_name=CLASS,
@@ -231,31 +241,31 @@ def room(zone: str, capacity: str, volume_max: str = "") -> StorageCapacity:
     ("capacities", "expected"),
     [
         ((), [NO_SPACE, NO_SPACE]),
-        ((room("a", "5Gi"), room("b", "4Gi")), [None, NO_SPACE]),
-        ((room("a", "50Gi", "1Gi"), room("b", "0", "5Gi")), [NO_SPACE, None]),
-        ((replace(room("a", "5Gi"), class_name="other"),), [NO_SPACE, NO_SPACE]),
-        ((replace(room("a", "5Gi"), nodes=None),), [NO_SPACE, NO_SPACE]),
-        ((replace(room("a", "5Gi"), nodes=label_selector({})),), [None, None]),
+        ((reported("a", "5Gi"), reported("b", "4Gi")), [None, NO_SPACE]),
+        ((reported("a", "50Gi", "1Gi"), reported("b", "0", "5Gi")), [NO_SPACE, None]),
+        ((replace(reported("a", "5Gi"), class_name="other"),), [NO_SPACE, NO_SPACE]),
+        ((replace(reported("a", "5Gi"), nodes=None),), [NO_SPACE, NO_SPACE]),
+        ((replace(reported("a", "5Gi"), nodes=label_selector({})),), [None, None]),
     ],
 )
-def test_a_volume_is_made_where_there_is_room(
+def test_volume_is_provisioned_only_with_enough_storage_capacity(
     capacities: tuple[StorageCapacity, ...], expected: list[object]
 ) -> None:
     driver = CsiDriver(name=DRIVER, reports_capacity=True)
-    storage = storage_of(unbound_claim("data"), late_class(), driver, *capacities)
+    storage = storage_of(unbound_claim("data"), delayed_binding_class(), driver, *capacities)
 
     assert filter_nodes(pod_using("data"), ZONES, storage=storage) == expected
 
 
-def test_a_new_node_is_taken_to_have_room() -> None:
+def test_template_node_is_assumed_to_have_storage_capacity() -> None:
     driver = CsiDriver(name=DRIVER, reports_capacity=True)
     new = large_node("new", {TEMPLATE_LABEL: "true"})
-    storage = storage_of(unbound_claim("data"), late_class(), driver)
+    storage = storage_of(unbound_claim("data"), delayed_binding_class(), driver)
 
     assert filter_nodes(pod_using("data"), [large_node(), new], storage=storage) == [NO_SPACE, None]
 
 
-def test_a_driver_that_does_not_report_has_room() -> None:
-    storage = storage_of(unbound_claim("data"), late_class(), CsiDriver(name=DRIVER))
+def test_driver_without_capacity_tracking_always_has_capacity() -> None:
+    storage = storage_of(unbound_claim("data"), delayed_binding_class(), CsiDriver(name=DRIVER))
 
     assert filter_nodes(pod_using("data"), [large_node()], storage=storage) == [None]

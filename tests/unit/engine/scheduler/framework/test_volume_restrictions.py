@@ -41,7 +41,7 @@ def rbd(*monitors: str, pool: str = "rbd", read_only: bool = False) -> DiskVolum
 
 
 @pytest.mark.parametrize(
-    ("wanted", "used", "expected"),
+    ("requested", "used", "expected"),
     [
         (disk(DiskKind.GCE), disk(DiskKind.GCE), NO_DISK),
         (disk(DiskKind.GCE), disk(DiskKind.GCE, "other"), None),
@@ -59,31 +59,31 @@ def rbd(*monitors: str, pool: str = "rbd", read_only: bool = False) -> DiskVolum
     ],
 )
 def test_a_disk_has_one_writer_on_a_node(
-    wanted: DiskVolume, used: DiskVolume, expected: Rejection | None
+    requested: DiskVolume, used: DiskVolume, expected: Rejection | None
 ) -> None:
     running = pod_using(used, name="running", on="node")
 
-    assert filter_nodes(pod_using(wanted), [large_node()], [running]) == [expected]
+    assert filter_nodes(pod_using(requested), [large_node()], [running]) == [expected]
 
 
 def test_another_node_is_free_to_use_the_disk() -> None:
     running = pod_using(disk(DiskKind.GCE), name="running", on="a")
 
-    found = filter_nodes(
+    rejections = filter_nodes(
         pod_using(disk(DiskKind.GCE)), [large_node("a"), large_node("b")], [running]
     )
 
-    assert found == [NO_DISK, None]
+    assert rejections == [NO_DISK, None]
 
 
-def test_a_claim_for_one_pod_is_in_use_on_every_node() -> None:
+def test_read_write_once_pod_claim_in_use_rejects_every_node() -> None:
     running = pod_using("data", name="running", on="a")
 
-    found = filter_nodes(
+    rejections = filter_nodes(
         pod_using("data"), [large_node("a"), large_node("b")], [running], storage=ONCE
     )
 
-    assert found == [IN_USE, IN_USE]
+    assert rejections == [IN_USE, IN_USE]
 
 
 def test_any_other_claim_may_be_shared() -> None:
@@ -98,7 +98,7 @@ def test_a_claim_that_is_missing_rejects_the_pod() -> None:
     assert filter_nodes(pod_using("data"), [large_node()], storage=storage_of()) == [missing]
 
 
-def test_without_storage_no_claim_is_looked_at() -> None:
+def test_claims_are_skipped_without_storage_objects() -> None:
     assert filter_nodes(pod_using("data"), [large_node()]) == [None]
 
 

@@ -10,7 +10,7 @@ from springtide.model.storage import StorageClass
 from tests.support.builders.storage import (
     CLASS,
     bound_claim,
-    late_class,
+    delayed_binding_class,
     pod_using,
     storage_of,
     unbound_claim,
@@ -24,7 +24,7 @@ REGION = "topology.kubernetes.io/region"
 
 
 @pytest.mark.parametrize(
-    ("of_volume", "of_node", "fits"),
+    ("volume_labels", "node_labels", "fits"),
     [
         ({ZONE: "a"}, {ZONE: "a"}, True),
         ({ZONE: "a"}, {ZONE: "b"}, False),
@@ -41,42 +41,42 @@ REGION = "topology.kubernetes.io/region"
     ],
 )
 def test_a_volume_is_used_in_its_zone(
-    of_volume: dict[str, str], of_node: dict[str, str], *, fits: bool
+    volume_labels: dict[str, str], node_labels: dict[str, str], *, fits: bool
 ) -> None:
-    storage = storage_of(bound_claim("data", "pv"), volume("pv", labels=of_volume))
-    node: Node = large_node(labels=of_node)
+    storage = storage_of(bound_claim("data", "pv"), volume("pv", labels=volume_labels))
+    node: Node = large_node(labels=node_labels)
 
-    (refusal,) = filter_nodes(pod_using("data"), [node], storage=storage)
+    (rejection,) = filter_nodes(pod_using("data"), [node], storage=storage)
 
     expected = unresolvable("VolumeZone", "node(s) had no available volume zone")
-    assert refusal == (None if fits else expected)
+    assert rejection == (None if fits else expected)
 
 
-def test_a_claim_that_waits_has_no_zone() -> None:
-    storage = storage_of(unbound_claim("data"), late_class())
+def test_unbound_claim_has_no_zone() -> None:
+    storage = storage_of(unbound_claim("data"), delayed_binding_class())
 
     assert filter_nodes(pod_using("data"), [large_node(labels={ZONE: "a"})], storage=storage) == [
         None
     ]
 
 
-def test_a_class_without_a_mode_is_complained_about() -> None:
+def test_class_without_binding_mode_is_an_error() -> None:
     storage = storage_of(unbound_claim("data"), StorageClass(name=CLASS))
 
-    (refusal,) = filter_nodes(pod_using("data"), [large_node()], storage=storage)
+    (rejection,) = filter_nodes(pod_using("data"), [large_node()], storage=storage)
 
-    assert refusal == unresolvable(
+    assert rejection == unresolvable(
         "",
         'running PreFilter plugin "VolumeBinding": '
         'VolumeBindingMode not set for StorageClass "fast"',
     )
 
 
-def test_the_rule_alone_complains_about_a_class_without_a_mode_as_well() -> None:
+def test_volume_zone_itself_rejects_a_class_without_binding_mode() -> None:
     storage = storage_of(unbound_claim("data"), StorageClass(name=CLASS))
-    ask = build_pod_info(pod_using("data"))
+    info = build_pod_info(pod_using("data"))
 
-    prepared = VolumeZone(storage).prepare(ask, ledger_of([large_node()]))
+    prepared = VolumeZone(storage).prepare(info, ledger_of([large_node()]))
 
     assert prepared == PreFilterReject(
         unresolvable("VolumeZone", f'VolumeBindingMode not set for StorageClass "{CLASS}"')

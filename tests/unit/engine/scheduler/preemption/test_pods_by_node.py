@@ -6,19 +6,19 @@ from springtide.engine.scheduler.preemption import PodsByNode
 from tests.support.harness.scheduling_attempt import pod
 
 
-def test_rows_with_anybody_below_a_priority_are_found_at_once() -> None:
-    some = [(0, pod("a", priority=5)), (2, pod("b", priority=7)), (2, pod("c", priority=1))]
-    residents = PodsByNode(some)
+def test_has_below_masks_rows_with_lower_priority_pods() -> None:
+    entries = [(0, pod("a", priority=5)), (2, pod("b", priority=7)), (2, pod("c", priority=1))]
+    index = PodsByNode(entries)
 
-    found = residents.has_below(5, np.array([0, 1, 2, 99]))
+    mask = index.has_below(5, np.array([0, 1, 2, 99]))
 
-    assert found.tolist() == [False, False, True, False]
+    assert mask.tolist() == [False, False, True, False]
 
 
-def test_the_pods_of_a_row_are_parted_by_priority() -> None:
-    residents = PodsByNode([(2, pod("b", priority=7)), (2, pod("c", priority=1))])
+def test_below_lists_lower_priority_pods_of_a_row() -> None:
+    index = PodsByNode([(2, pod("b", priority=7)), (2, pod("c", priority=1))])
 
-    found = [[each.name for each in residents.below(priority, 2)] for priority in (1, 7, 8)]
+    names = [[victim.name for victim in index.below(priority, 2)] for priority in (1, 7, 8)]
 
-    assert found == [[], ["c"], ["b", "c"]]
-    assert residents.below(9, 1) == []
+    assert names == [[], ["c"], ["b", "c"]]
+    assert index.below(9, 1) == []

@@ -70,11 +70,11 @@ def _quantities(amounts: Amounts) -> tuple[tuple[str, quantity.Quantity], ...]:
 def ledger_of(nodes: Sequence[Node], running: Sequence[Pod] = ()) -> Ledger:
     """Return a ledger with the running pods' usage and preferred affinity."""
     ledger = Ledger()
-    for each in nodes:
-        ledger.add_node(each)
-    for held in running:
-        presence = to_indexed_pod(held, with_leanings=True)
-        ledger.hold(bound_holding(held, ledger.rows[held.node_name], presence=presence))
+    for live_node in nodes:
+        ledger.add_node(live_node)
+    for bound in running:
+        indexed = to_indexed_pod(bound, with_weighted_terms=True)
+        ledger.hold(bound_holding(bound, ledger.rows[bound.node_name], indexed_pod=indexed))
     return ledger
 
 
@@ -92,20 +92,20 @@ def scores(
     return scoring.score(build_scoring_info(pending), ledger, np.arange(ledger.count))
 
 
-def of_plugin(name: str, found: NodeScores) -> PluginScores:
-    (plugin,) = (each for each in found.plugins if each.name == name)
+def of_plugin(name: str, result: NodeScores) -> PluginScores:
+    (plugin,) = (entry for entry in result.plugins if entry.name == name)
     return plugin
 
 
 def values(column: Int64) -> list[int]:
-    listed: list[int] = column.tolist()
-    return listed
+    items: list[int] = column.tolist()
+    return items
 
 
 class FixedScorer:
-    def __init__(self, name: str, answer: ScoreResult) -> None:
+    def __init__(self, name: str, result: ScoreResult) -> None:
         self.name = name
-        self._answer = answer
+        self._result = result
 
     def score(self, *_: object) -> ScoreResult:
-        return self._answer
+        return self._result

@@ -7,7 +7,7 @@ from springtide.model.plugin_arguments import ResourceSpec
 from tests.unit.engine.scheduler.scoring.harness import node, of_plugin, pod, scores, values
 
 NAME = "NodeResourcesBalancedAllocation"
-PARTS = {"cpu": "10", "memory": "100", "ephemeral-storage": "100", "example.com/gpu": "10"}
+ALLOCATABLE = {"cpu": "10", "memory": "100", "ephemeral-storage": "100", "example.com/gpu": "10"}
 THREE = ("cpu", "memory", "ephemeral-storage")
 
 
@@ -16,7 +16,7 @@ def config_of(*names: str) -> ScoringConfig:
 
 
 @pytest.mark.parametrize(
-    ("names", "held", "asked", "expected"),
+    ("names", "used", "requests", "expected"),
     [
         pytest.param(("cpu", "memory"), {}, {"cpu": "1", "memory": "10"}, 75, id="C12"),
         pytest.param(("cpu", "memory"), {"cpu": "3"}, {"cpu": "3", "memory": "25"}, 73, id="C13"),
@@ -36,31 +36,31 @@ def config_of(*names: str) -> ScoringConfig:
     ],
 )
 def test_a_node_is_scored_by_what_the_pod_changes(
-    names: tuple[str, ...], held: dict[str, str], asked: dict[str, str], expected: int
+    names: tuple[str, ...], used: dict[str, str], requests: dict[str, str], expected: int
 ) -> None:
-    running = [pod(held, name="held", on="n")]
+    running = [pod(used, name="held", on="n")]
 
-    found = scores(pod(asked), [node("n", PARTS)], running, config_of(*names))
+    result = scores(pod(requests), [node("n", ALLOCATABLE)], running, config_of(*names))
 
-    assert values(of_plugin(NAME, found).raw) == [expected]
+    assert values(of_plugin(NAME, result).raw) == [expected]
 
 
 def test_resources_that_a_node_lacks_do_not_count_there() -> None:
-    nodes = [node("full", PARTS), node("poor", {"cpu": "10", "memory": "100"})]
-    asked = {"cpu": "5", "memory": "50", "ephemeral-storage": "0"}
+    nodes = [node("full", ALLOCATABLE), node("poor", {"cpu": "10", "memory": "100"})]
+    requests = {"cpu": "5", "memory": "50", "ephemeral-storage": "0"}
 
-    found = scores(pod(asked), nodes, config=config_of(*THREE))
+    result = scores(pod(requests), nodes, config=config_of(*THREE))
 
-    assert values(of_plugin(NAME, found).raw) == [63, 75]
+    assert values(of_plugin(NAME, result).raw) == [63, 75]
 
 
 def test_a_node_without_any_of_the_resources_is_even() -> None:
-    found = scores(pod({"cpu": "1"}), [node("n", {})], config=config_of("cpu", "memory"))
+    result = scores(pod({"cpu": "1"}), [node("n", {})], config=config_of("cpu", "memory"))
 
-    assert values(of_plugin(NAME, found).raw) == [75]
+    assert values(of_plugin(NAME, result).raw) == [75]
 
 
-def test_a_pod_that_asks_for_none_of_the_resources_is_not_scored() -> None:
-    found = scores(pod({"memory": "1"}), [node("n", PARTS)], config=config_of("cpu"))
+def test_pod_that_requests_none_of_the_resources_is_not_scored() -> None:
+    result = scores(pod({"memory": "1"}), [node("n", ALLOCATABLE)], config=config_of("cpu"))
 
-    assert NAME in found.skipped
+    assert NAME in result.skipped

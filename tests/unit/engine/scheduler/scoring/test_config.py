@@ -16,21 +16,21 @@ HEADER = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeScheduler
 
 def configured(**profile: Any) -> ScoringConfig:
     document = {**HEADER, "profiles": [{"schedulerName": "a", **profile}]}
-    read = from_json(json.dumps(document).encode())
-    (only,) = build_scheduler(read, CONSTRUCTION_VALIDATORS).profiles
+    decoded = from_json(json.dumps(document).encode())
+    (only,) = build_scheduler(decoded, CONSTRUCTION_VALIDATORS).profiles
     return only.scoring
 
 
-def argued(name: str, **args: Any) -> ScoringConfig:
+def with_args(name: str, **args: Any) -> ScoringConfig:
     return configured(pluginConfig=[{"name": name, "args": args}])
 
 
-def test_a_profile_that_says_nothing_is_the_default_one() -> None:
-    found = configured()
+def test_empty_profile_has_the_default_scoring() -> None:
+    config = configured()
 
-    assert dict(found.weights) == dict(WEIGHTS)
-    assert set(found.prepared or ()) < dict(WEIGHTS).keys()
-    assert ScoringConfig(weights=found.weights, prepared=found.prepared) == found
+    assert dict(config.weights) == dict(WEIGHTS)
+    assert set(config.pre_score or ()) < dict(WEIGHTS).keys()
+    assert ScoringConfig(weights=config.weights, pre_score=config.pre_score) == config
 
 
 def test_weights_are_those_of_the_profile() -> None:
@@ -42,11 +42,11 @@ def test_weights_are_those_of_the_profile() -> None:
 
 
 def test_strategy_and_balance_are_read() -> None:
-    fit = argued(
+    fit = with_args(
         "NodeResourcesFit",
         scoringStrategy={"type": "MostAllocated", "resources": [{"name": "cpu", "weight": 3}]},
     )
-    balanced = argued(
+    balanced = with_args(
         "NodeResourcesBalancedAllocation", resources=[{"name": "example.com/gpu", "weight": 1}]
     )
 
@@ -59,12 +59,12 @@ def test_added_preferences_are_read() -> None:
     expression = {"key": "zone", "operator": "In", "values": ["a"]}
     preferred = [{"weight": 5, "preference": {"matchExpressions": [expression]}}]
 
-    found = argued(
+    config = with_args(
         "NodeAffinity",
         addedAffinity={"preferredDuringSchedulingIgnoredDuringExecution": preferred},
     )
 
-    assert found.preferred_nodes == (PreferredNodes(5, term("zone", "In", "a")),)
+    assert config.preferred_nodes == (PreferredNodes(5, term("zone", "In", "a")),)
 
 
 def test_default_constraints_replace_those_of_kubernetes() -> None:
@@ -73,21 +73,21 @@ def test_default_constraints_replace_those_of_kubernetes() -> None:
         {"maxSkew": 1, "topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule"},
     ]
 
-    found = argued("PodTopologySpread", defaultingType="List", defaultConstraints=constraints)
+    config = with_args("PodTopologySpread", defaultingType="List", defaultConstraints=constraints)
 
-    assert found.default_spread == (
+    assert config.default_spread == (
         SpreadConstraint(max_skew=2, topology_key="zone", is_hard=False),
         SpreadConstraint(max_skew=1, topology_key="rack"),
     )
-    assert not found.is_system_spread
+    assert not config.is_system_spread
 
 
 def test_affinity_and_volumes_are_read() -> None:
-    affinity = argued(
+    affinity = with_args(
         "InterPodAffinity", hardPodAffinityWeight=0, ignorePreferredTermsOfExistingPods=True
     )
-    volumes = argued("VolumeBinding", shape=[{"utilization": 0, "score": 0}])
+    volumes = with_args("VolumeBinding", shape=[{"utilization": 0, "score": 0}])
 
     assert affinity.required_affinity_weight == 0
-    assert affinity.ignores_preferences_of_others
+    assert affinity.ignores_existing_preferences
     assert volumes.storage_shape == (ShapePoint(0, 0),)

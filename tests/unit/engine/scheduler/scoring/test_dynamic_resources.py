@@ -23,10 +23,10 @@ from tests.support.builders.dra import (
 )
 from tests.support.builders.records import node
 
-FOUND = objects(
+DRA = objects(
     resource_slice(dra_device("d0"), dra_device("d1"), node="two"),
     resource_slice(dra_device("d0"), node="one"),
-    claim(asked=content(first_of(request("s0", 2), request("s1", 1)))),
+    claim(spec=content(first_of(request("s0", 2), request("s1", 1)))),
 )
 
 
@@ -35,16 +35,16 @@ def scored(pending: Pod) -> tuple[list[int], list[int]]:
     ledger = Ledger()
     for name in ("two", "one"):
         ledger.add_node(node(name))
-    scorer = DynamicResourcesScore(dynamic_resources.DynamicResources(FOUND, AttributeSelectors()))
-    ask = ScoringPodInfo(framework=build_pod_info(pending, devices=FOUND))
-    answer = scorer.score(ask, ledger, select_rows(np.arange(ledger.count)))
-    assert isinstance(answer, RowScores)
-    return answer.raw.tolist(), answer.normalised.tolist()
+    scorer = DynamicResourcesScore(dynamic_resources.DynamicResources(DRA, AttributeSelectors()))
+    info = ScoringPodInfo(base=build_pod_info(pending, devices=DRA))
+    result = scorer.score(info, ledger, select_rows(np.arange(ledger.count)))
+    assert isinstance(result, RowScores)
+    return result.raw.tolist(), result.normalized.tolist()
 
 
 def test_nodes_on_which_an_earlier_alternative_works_are_better() -> None:
     assert scored(pod_with_claims("mine")) == ([8, 7], [100, 87])
 
 
-def test_a_pod_without_claims_likes_all_nodes_alike() -> None:
+def test_pod_without_claims_scores_zero_on_all_nodes() -> None:
     assert scored(pod_with_claims()) == ([0, 0], [0, 0])

@@ -8,8 +8,8 @@ from tests.unit.engine.scheduler.scoring.harness import node, of_plugin, pod, sc
 
 def image_scores(images: list[str], *nodes: dict[str, int]) -> list[int]:
     pending = pod({}, preferences=Preferences(images=tuple(images)))
-    having = [node(f"n{index}", images=each) for index, each in enumerate(nodes)]
-    return values(of_plugin("ImageLocality", scores(pending, having)).normalised)
+    cluster = [node(f"n{index}", images=sizes) for index, sizes in enumerate(nodes)]
+    return values(of_plugin("ImageLocality", scores(pending, cluster)).normalized)
 
 
 @pytest.mark.parametrize(
@@ -20,13 +20,13 @@ def image_scores(images: list[str], *nodes: dict[str, int]) -> list[int]:
         pytest.param([{"a:1": 9000}], [100], id="no more than all"),
     ],
 )
-def test_large_images_that_are_there_speak_for_a_node(
+def test_node_with_large_cached_images_scores_higher(
     nodes: list[dict[str, int]], expected: list[int]
 ) -> None:
     assert image_scores(["a:1", "b:1"], *nodes) == expected
 
 
-def test_an_image_is_worth_the_more_the_more_nodes_have_it() -> None:
+def test_image_scores_higher_when_more_nodes_have_it() -> None:
     alone = image_scores(["a:1"], {"a:1": 500}, {}, {}, {})
     shared = image_scores(["a:1"], {"a:1": 500}, {"a:1": 500}, {"a:1": 500}, {})
 
@@ -35,7 +35,7 @@ def test_an_image_is_worth_the_more_the_more_nodes_have_it() -> None:
 
 
 @pytest.mark.parametrize(
-    ("asked", "there"),
+    ("requested", "on_node"),
     [
         ("app", "app:latest"),
         ("registry:5000/app", "registry:5000/app:latest"),
@@ -43,8 +43,8 @@ def test_an_image_is_worth_the_more_the_more_nodes_have_it() -> None:
         ("app@sha256:12", "app@sha256:12"),
     ],
 )
-def test_a_name_without_a_tag_means_the_latest(asked: str, there: str) -> None:
-    assert image_scores([asked], {there: 1000}) == [100]
+def test_a_name_without_a_tag_means_the_latest(requested: str, on_node: str) -> None:
+    assert image_scores([requested], {on_node: 1000}) == [100]
 
 
 def test_an_image_counts_once_for_each_container_that_uses_it() -> None:

@@ -20,7 +20,7 @@ def term(app: str, key: str = "zone") -> AffinityTerm:
     return AffinityTerm(topology_key=key, selector=label_selector({"app": app}))
 
 
-def liking(app: str, weight: int, key: str = "zone") -> PreferredPods:
+def weighted(app: str, weight: int, key: str = "zone") -> PreferredPods:
     return PreferredPods(weight, term(app, key))
 
 
@@ -32,8 +32,8 @@ def web(
 
 
 def other(app: str, on: str, neighbours: InterPodConstraints | None = None) -> Pod:
-    asked = neighbours or InterPodConstraints()
-    return pod({}, name=f"{app}-{on}", on=on, labels={"app": app}, neighbours=asked)
+    constraints = neighbours or InterPodConstraints()
+    return pod({}, name=f"{app}-{on}", on=on, labels={"app": app}, neighbours=constraints)
 
 
 def affinity_scores(
@@ -42,66 +42,66 @@ def affinity_scores(
     return of_plugin(NAME, scores(pending, NODES, running, config))
 
 
-def test_weights_add_up_over_liked_and_disliked_pods() -> None:
-    pending = web(near=[liking("db", 5)], away=[liking("noise", 5)])
+def test_affinity_and_anti_affinity_weights_add_up() -> None:
+    pending = web(near=[weighted("db", 5)], away=[weighted("noise", 5)])
 
-    found = affinity_scores(pending, [other("noise", "a"), other("db", "c")])
+    result = affinity_scores(pending, [other("noise", "a"), other("db", "c")])
 
-    assert values(found.raw) == [-5, 0, 5]
-    assert values(found.normalised) == [0, 50, 100]
+    assert values(result.raw) == [-5, 0, 5]
+    assert values(result.normalized) == [0, 50, 100]
 
 
-def test_pods_that_are_there_have_their_say() -> None:
-    running = [web(on="a", near=[liking("web", 30)]), web(on="b", away=[liking("web", 20)])]
+def test_preferred_terms_of_existing_pods_count() -> None:
+    running = [web(on="a", near=[weighted("web", 30)]), web(on="b", away=[weighted("web", 20)])]
 
-    found = affinity_scores(web(), running)
+    result = affinity_scores(web(), running)
 
-    assert values(found.raw) == [30, -20, 0]
+    assert values(result.raw) == [30, -20, 0]
 
 
 @pytest.mark.parametrize(("weight", "expected"), [(1, [1, 0, 0]), (40, [40, 0, 0])])
-def test_whom_a_pod_insists_on_counts_with_the_weight_of_the_profile(
+def test_required_affinity_of_existing_pods_uses_the_hard_affinity_weight(
     weight: int, expected: list[int]
 ) -> None:
-    insisting = other("db", "a", InterPodConstraints(affinity=(term("web"),)))
+    requiring = other("db", "a", InterPodConstraints(affinity=(term("web"),)))
 
-    found = affinity_scores(web(), [insisting], ScoringConfig(required_affinity_weight=weight))
+    result = affinity_scores(web(), [requiring], ScoringConfig(required_affinity_weight=weight))
 
-    assert values(found.raw) == expected
-
-
-def test_without_a_weight_nobody_insists() -> None:
-    insisting = other("db", "a", InterPodConstraints(affinity=(term("web"),)))
-
-    found = scores(web(), NODES, [insisting], ScoringConfig(required_affinity_weight=0))
-
-    assert NAME in found.skipped
+    assert values(result.raw) == expected
 
 
-def test_terms_about_a_label_that_no_node_has_say_nothing() -> None:
-    found = scores(web(near=[liking("db", 5, "rack")]), NODES, [other("db", "a")])
+def test_required_affinity_is_skipped_with_zero_hard_affinity_weight() -> None:
+    requiring = other("db", "a", InterPodConstraints(affinity=(term("web"),)))
 
-    assert NAME in found.skipped
+    result = scores(web(), NODES, [requiring], ScoringConfig(required_affinity_weight=0))
+
+    assert NAME in result.skipped
+
+
+def test_terms_with_an_absent_topology_key_are_skipped() -> None:
+    result = scores(web(near=[weighted("db", 5, "rack")]), NODES, [other("db", "a")])
+
+    assert NAME in result.skipped
 
 
 def test_a_profile_may_ignore_the_preferences_of_others_for_pods_without_their_own() -> None:
-    config = ScoringConfig(ignores_preferences_of_others=True)
-    running = [web(on="a", near=[liking("web", 30)]), other("db", "b")]
+    config = ScoringConfig(ignores_existing_preferences=True)
+    running = [web(on="a", near=[weighted("web", 30)]), other("db", "b")]
 
     ignoring = scores(web(), NODES, running, config)
-    own = affinity_scores(web(near=[liking("db", 5)]), running, config)
+    own = affinity_scores(web(near=[weighted("db", 5)]), running, config)
 
     assert NAME in ignoring.skipped
     assert values(own.raw) == [30, 5, 0]
 
 
-def test_equal_sums_are_worth_nothing() -> None:
+def test_equal_sums_normalize_to_zero() -> None:
     running = [other("db", name) for name in "abc"]
 
-    found = affinity_scores(web(near=[liking("db", 5)]), running)
+    result = affinity_scores(web(near=[weighted("db", 5)]), running)
 
-    assert values(found.raw) == [5, 5, 5]
-    assert values(found.normalised) == [0, 0, 0]
+    assert values(result.raw) == [5, 5, 5]
+    assert values(result.normalized) == [0, 0, 0]
 
 
 def test_a_malformed_term_ends_the_attempt() -> None:
@@ -109,8 +109,8 @@ def test_a_malformed_term_ends_the_attempt() -> None:
     malformed = AffinityTerm(topology_key="zone", selector=label_selector({}, [wrong]))
     pending = pod({}, neighbours=InterPodConstraints(preferred_affinity=(malformed,)))
 
-    found = scores(pending, NODES)
+    result = scores(pending, NODES)
 
-    assert found.error.startswith(
+    assert result.error.startswith(
         'running PreScore plugin "InterPodAffinity": parsing pod: preferredAffinityTerms: '
     )

@@ -17,10 +17,10 @@ from springtide.engine.scheduler.scoring.interface import normalize
         pytest.param([], False, [], id="no rows"),
     ],
 )
-def test_the_highest_score_is_the_measure(
+def test_scores_are_normalized_by_the_highest(
     raw: list[int], expected: list[int], *, reverse: bool
 ) -> None:
-    found = normalize(np.array(raw, np.int64), reverse=reverse)
+    result = normalize(np.array(raw, np.int64), reverse=reverse)
 
-    assert found.normalised.tolist() == expected
-    assert found.raw.tolist() == raw
+    assert result.normalized.tolist() == expected
+    assert result.raw.tolist() == raw

@@ -12,30 +12,33 @@ NODES = [
     node("b", labels={"zone": "x"}),
     node("c", labels={}),
 ]
-NOTHING = PreferredNodes(9, NodeSelectorTerm())
+EMPTY_TERM = PreferredNodes(9, NodeSelectorTerm())
 
 
 def test_weights_of_all_terms_that_are_met_add_up() -> None:
-    liked = (PreferredNodes(3, term("zone", "In", "x")), PreferredNodes(5, term("disk", "Exists")))
+    preferred = (
+        PreferredNodes(3, term("zone", "In", "x")),
+        PreferredNodes(5, term("disk", "Exists")),
+    )
 
-    found = of_plugin(NAME, scores(pod({}, preferences=Preferences(nodes=liked)), NODES))
+    result = of_plugin(NAME, scores(pod({}, preferences=Preferences(nodes=preferred)), NODES))
 
-    assert values(found.raw) == [8, 3, 0]
-    assert values(found.normalised) == [100, 37, 0]
+    assert values(result.raw) == [8, 3, 0]
+    assert values(result.normalized) == [100, 37, 0]
 
 
-def test_a_profile_adds_its_own() -> None:
-    config = ScoringConfig(preferred_nodes=(PreferredNodes(4, term("zone", "Exists")), NOTHING))
+def test_profile_adds_preferred_terms() -> None:
+    config = ScoringConfig(preferred_nodes=(PreferredNodes(4, term("zone", "Exists")), EMPTY_TERM))
 
-    found = of_plugin(NAME, scores(pod({}), NODES, config=config))
+    result = of_plugin(NAME, scores(pod({}), NODES, config=config))
 
-    assert values(found.raw) == [4, 4, 0]
+    assert values(result.raw) == [4, 4, 0]
 
 
 def test_an_empty_term_is_met_nowhere_but_is_a_preference() -> None:
-    found = scores(pod({}, preferences=Preferences(nodes=(NOTHING,))), NODES)
+    result = scores(pod({}, preferences=Preferences(nodes=(EMPTY_TERM,))), NODES)
 
-    assert values(of_plugin(NAME, found).raw) == [0, 0, 0]
+    assert values(of_plugin(NAME, result).raw) == [0, 0, 0]
 
 
 def test_a_pod_without_preferences_is_not_scored() -> None:
@@ -43,19 +46,19 @@ def test_a_pod_without_preferences_is_not_scored() -> None:
 
 
 def test_a_malformed_term_ends_the_attempt() -> None:
-    liked = (PreferredNodes(3, term("zone", "Exists")), PreferredNodes(5, term("rank", "Gt")))
+    preferred = (PreferredNodes(3, term("zone", "Exists")), PreferredNodes(5, term("rank", "Gt")))
 
-    found = scores(pod({}, preferences=Preferences(nodes=liked)), NODES)
+    result = scores(pod({}, preferences=Preferences(nodes=preferred)), NODES)
 
-    assert found.error == (
+    assert result.error == (
         'running PreScore plugin "NodeAffinity": [1].matchExpressions[0].values: Invalid value: '
         "[]: for 'Gt', 'Lt' operators, exactly one value is required"
     )
 
 
-def test_a_malformed_term_without_weight_is_passed_over() -> None:
-    liked = (PreferredNodes(0, term("rank", "Gt")), PreferredNodes(5, term("zone", "Exists")))
+def test_malformed_term_without_weight_is_ignored() -> None:
+    preferred = (PreferredNodes(0, term("rank", "Gt")), PreferredNodes(5, term("zone", "Exists")))
 
-    found = scores(pod({}, preferences=Preferences(nodes=liked)), NODES)
+    result = scores(pod({}, preferences=Preferences(nodes=preferred)), NODES)
 
-    assert values(of_plugin(NAME, found).raw) == [5, 5, 0]
+    assert values(of_plugin(NAME, result).raw) == [5, 5, 0]

@@ -10,7 +10,7 @@ SHAPE = (ShapePoint(10, 3), ShapePoint(20, 7), ShapePoint(50, 2))
 
 
 @pytest.mark.parametrize(
-    ("used", "there", "expected"),
+    ("used", "capacity", "expected"),
     [
         pytest.param(0, 100, 30, id="before the first point"),
         pytest.param(13, 100, 42, id="rising"),
@@ -20,10 +20,10 @@ SHAPE = (ShapePoint(10, 3), ShapePoint(20, 7), ShapePoint(50, 2))
         pytest.param(0, 0, 20, id="nothing is there"),
     ],
 )
-def test_a_score_is_read_off_the_line(used: int, there: int, expected: int) -> None:
-    found = PiecewiseLinear(SHAPE).at(np.array([used]), np.array([there]))
+def test_score_is_interpolated_between_points(used: int, capacity: int, expected: int) -> None:
+    scores = PiecewiseLinear(SHAPE).at(np.array([used]), np.array([capacity]))
 
-    assert found.tolist() == [expected]
+    assert scores.tolist() == [expected]
 
 
 def test_halves_are_rounded_up() -> None:

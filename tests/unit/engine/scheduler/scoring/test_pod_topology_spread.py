@@ -38,7 +38,7 @@ def spread(key: str, *, skew: int = 1, selector: LabelSelector | None = None) ->
     )
 
 
-def asking(*constraints: SpreadConstraint) -> Pod:
+def pod_with(*constraints: SpreadConstraint) -> Pod:
     return pod({}, labels=APP, neighbours=InterPodConstraints(spread=constraints))
 
 
@@ -60,7 +60,7 @@ def spread_scores(pending: Pod, nodes: Sequence[Node], running: Sequence[Pod]) -
 
 
 @pytest.mark.parametrize(
-    ("skew", "counts", "raw", "normalised"),
+    ("skew", "counts", "raw", "normalized"),
     [
         pytest.param(1, [2, 1, 0, 3], [4, 2, 0, 5], [20, 60, 100, 0], id="C17"),
         pytest.param(1, [4, 2, 1], [6, 3, 2], [33, 83, 100], id="C18"),
@@ -69,66 +69,68 @@ def spread_scores(pending: Pod, nodes: Sequence[Node], running: Sequence[Pod]) -
     ],
 )
 def test_the_emptier_of_equal_nodes_is_better(
-    skew: int, counts: list[int], raw: list[int], normalised: list[int]
+    skew: int, counts: list[int], raw: list[int], normalized: list[int]
 ) -> None:
     nodes = [node(f"n{index}") for index in range(len(counts))]
-    running = apps({each.name: count for each, count in zip(nodes, counts, strict=True)})
+    running = apps({host.name: count for host, count in zip(nodes, counts, strict=True)})
 
-    found = spread_scores(asking(spread(HOSTNAME_LABEL, skew=skew)), nodes, running)
+    result = spread_scores(pod_with(spread(HOSTNAME_LABEL, skew=skew)), nodes, running)
 
-    assert values(found.raw) == raw
-    assert values(found.normalised) == normalised
+    assert values(result.raw) == raw
+    assert values(result.normalized) == normalized
 
 
 def test_a_domain_counts_the_pods_of_all_its_nodes() -> None:
     nodes = [in_zone("a1", "a"), in_zone("a2", "a"), in_zone("b1", "b")]
 
-    found = spread_scores(asking(spread(ZONE)), nodes, apps({"a2": 2, "b1": 1}))
+    result = spread_scores(pod_with(spread(ZONE)), nodes, apps({"a2": 2, "b1": 1}))
 
-    assert values(found.raw) == [3, 3, 1]
+    assert values(result.raw) == [3, 3, 1]
 
 
 def test_a_node_without_the_label_gets_nothing() -> None:
     nodes = [in_zone("a", "a"), in_zone("bare"), in_zone("b", "b")]
 
-    found = spread_scores(asking(spread(ZONE)), nodes, apps({"a": 1}))
+    result = spread_scores(pod_with(spread(ZONE)), nodes, apps({"a": 1}))
 
-    assert values(found.normalised) == [0, 0, 100]
+    assert values(result.normalized) == [0, 0, 100]
 
 
 def test_without_soft_constraints_nothing_is_scored() -> None:
     hard = replace(spread(ZONE), is_hard=True)
 
-    found = scores(asking(hard), [in_zone("a", "a")])
+    result = scores(pod_with(hard), [in_zone("a", "a")])
 
-    assert NAME in found.skipped
+    assert NAME in result.skipped
 
 
 def test_a_malformed_selector_ends_the_attempt() -> None:
     wrong = LabelSelectorRequirement(key="app", operator="Exists", values=("x",))
 
-    found = scores(asking(spread(ZONE, selector=label_selector({}, [wrong]))), [in_zone("a", "a")])
+    result = scores(
+        pod_with(spread(ZONE, selector=label_selector({}, [wrong]))), [in_zone("a", "a")]
+    )
 
-    assert found.error.startswith(
+    assert result.error.startswith(
         'running PreScore plugin "PodTopologySpread": calculating preScoreState: obtaining pod\'s '
         "soft topology spread constraints: "
     )
-    assert not found.plugins
+    assert not result.plugins
 
 
 def by_default(config: ScoringConfig | None, app: str) -> NodeScores:
     nodes = [in_zone("a", "a"), in_zone("bare"), in_zone("b", "b")]
     ledger = ledger_of(nodes, apps({"a": 1, "bare": 2}))
     selector = compile_selector(label_selector({"app": app} if app else {}))
-    ask = build_scoring_info(pod({}, labels=APP), selector)
-    return ScoreRunner(config).score(ask, ledger, np.arange(ledger.count))
+    info = build_scoring_info(pod({}, labels=APP), selector)
+    return ScoreRunner(config).score(info, ledger, np.arange(ledger.count))
 
 
 def test_pods_that_something_selects_are_spread_by_default() -> None:
-    found = of_plugin(NAME, by_default(None, "a"))
+    result = of_plugin(NAME, by_default(None, "a"))
 
     # The node without a zone is compared by its hostname alone.
-    assert values(found.raw) == [9, 5, 6]
+    assert values(result.raw) == [9, 5, 6]
 
 
 def test_defaults_of_a_profile_leave_out_nodes_without_their_labels() -> None:
@@ -136,10 +138,10 @@ def test_defaults_of_a_profile_leave_out_nodes_without_their_labels() -> None:
         default_spread=(spread(HOSTNAME_LABEL), spread(ZONE)), is_system_spread=False
     )
 
-    found = of_plugin(NAME, by_default(config, "a"))
+    result = of_plugin(NAME, by_default(config, "a"))
 
-    assert values(found.raw) == [3, 0, 0]
-    assert values(found.normalised) == [0, 0, 100]
+    assert values(result.raw) == [3, 0, 0]
+    assert values(result.normalized) == [0, 0, 100]
 
 
 def test_pods_that_nothing_selects_are_not_spread_by_default() -> None:

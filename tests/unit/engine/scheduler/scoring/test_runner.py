@@ -21,110 +21,112 @@ from tests.unit.engine.scheduler.scoring.harness import (
     values,
 )
 
-EVERYONE = label_selector({})
+MATCH_ALL = label_selector({})
 NODES = [node(name, {"cpu": "4", "memory": "8Gi"}) for name in "abc"]
 
 
-class Last:
+class LastChoice:
     def choice_index(self, count: int) -> int:
         return count - 1
 
 
-def scored(config: ScoringConfig, **answers: ScoreResult) -> NodeScores:
-    others = {name: FixedScorer(name, answer) for name, answer in answers.items()}
-    scoring = ScoreRunner(config, others=others)
+def scored(config: ScoringConfig, **results: ScoreResult) -> NodeScores:
+    overrides = {name: FixedScorer(name, result) for name, result in results.items()}
+    scoring = ScoreRunner(config, overrides=overrides)
     return scoring.score(build_scoring_info(pod({})), ledger_of(NODES), np.arange(len(NODES)))
 
 
-def alike(score: int) -> ScoreResult:
+def uniform(score: int) -> ScoreResult:
     return unnormalized(np.full(len(NODES), score))
 
 
-def weighed(**weights: int) -> ScoringConfig:
+def weighted(**weights: int) -> ScoringConfig:
     return ScoringConfig(weights=tuple(weights.items()))
 
 
 def test_totals_add_up_scores_by_weight_and_those_of_extenders_tenfold() -> None:
-    config = weighed(TaintToleration=3, NodeAffinity=2, NodeResourcesFit=1)
+    config = weighted(TaintToleration=3, NodeAffinity=2, NodeResourcesFit=1)
 
-    found = scored(
-        config, TaintToleration=alike(100), NodeAffinity=alike(50), NodeResourcesFit=alike(37)
+    result = scored(
+        config, TaintToleration=uniform(100), NodeAffinity=uniform(50), NodeResourcesFit=uniform(37)
     )
-    extended = found.with_extender(np.array([7, 0, 10]), weight=2)
+    extended = result.with_extender(np.array([7, 0, 10]), weight=2)
 
-    assert values(found.totals) == [437, 437, 437]
+    assert values(result.totals) == [437, 437, 437]
     assert values(extended.totals) == [577, 437, 637]
 
 
-def test_every_plugin_of_a_default_profile_has_its_say_or_is_skipped() -> None:
-    found = scores(pod({"cpu": "1"}), NODES)
+def test_every_default_plugin_scores_or_is_skipped() -> None:
+    result = scores(pod({"cpu": "1"}), NODES)
 
-    told = {each.name: each.weight for each in found.plugins} | dict.fromkeys(found.skipped, 0)
-    assert told.keys() == dict(WEIGHTS).keys()
-    assert set(found.skipped) == {"NodeAffinity", "PodTopologySpread", "InterPodAffinity"}
+    weights = {plugin.name: plugin.weight for plugin in result.plugins} | dict.fromkeys(
+        result.skipped, 0
+    )
+    assert weights.keys() == dict(WEIGHTS).keys()
+    assert set(result.skipped) == {"NodeAffinity", "PodTopologySpread", "InterPodAffinity"}
 
 
 def test_the_best_row_has_the_highest_total() -> None:
-    found = scored(weighed(TaintToleration=1), TaintToleration=unnormalized(np.array([1, 5, 5])))
+    result = scored(weighted(TaintToleration=1), TaintToleration=unnormalized(np.array([1, 5, 5])))
 
-    assert found.best() == 1
-    assert found.best(Last()) == 2
+    assert result.best() == 1
+    assert result.best(LastChoice()) == 2
 
 
-def test_only_the_rows_that_were_asked_about_are_scored() -> None:
+def test_only_the_given_rows_are_scored() -> None:
     ledger = ledger_of(NODES, [pod({"cpu": "2", "memory": "4Gi"}, name="x", on="a")])
 
-    found = ScoreRunner().score(build_scoring_info(pod({"cpu": "1"})), ledger, np.array([0, 2]))
+    result = ScoreRunner().score(build_scoring_info(pod({"cpu": "1"})), ledger, np.array([0, 2]))
 
-    assert len(found.totals) == 2
-    assert found.best() == 2
+    assert len(result.totals) == 2
+    assert result.best() == 2
 
 
-def test_a_plugin_that_cannot_work_ends_the_attempt() -> None:
-    found = scored(weighed(TaintToleration=1, NodeAffinity=1), NodeAffinity=PluginFailure("why"))
+def test_plugin_failure_ends_the_attempt() -> None:
+    result = scored(weighted(TaintToleration=1, NodeAffinity=1), NodeAffinity=PluginFailure("why"))
 
-    assert found.error == 'running PreScore plugin "NodeAffinity": why'
-    assert not found.plugins
+    assert result.error == 'running PreScore plugin "NodeAffinity": why'
+    assert not result.plugins
 
 
 def test_a_plugin_without_a_weight_is_prepared_all_the_same() -> None:
-    config = ScoringConfig(weights=(("ImageLocality", 1),), prepared=("NodeAffinity",))
+    config = ScoringConfig(weights=(("ImageLocality", 1),), pre_score=("NodeAffinity",))
 
     skipping = scored(config, NodeAffinity=UNSCORED)
-    silent = scored(config, NodeAffinity=alike(50))
+    unweighted = scored(config, NodeAffinity=uniform(50))
     failing = scored(config, NodeAffinity=PluginFailure("why"))
 
     assert skipping.skipped == ("NodeAffinity",)
-    assert [each.name for each in silent.plugins] == ["ImageLocality"]
-    assert values(silent.totals) == [0, 0, 0]
+    assert [plugin.name for plugin in unweighted.plugins] == ["ImageLocality"]
+    assert values(unweighted.totals) == [0, 0, 0]
     assert failing.error
 
 
 def test_a_plugin_that_was_not_prepared_may_be_unable_to_score() -> None:
-    config = ScoringConfig(weights=(("TaintToleration", 1),), prepared=())
+    config = ScoringConfig(weights=(("TaintToleration", 1),), pre_score=())
 
-    found = scored(config, TaintToleration=alike(50))
+    result = scored(config, TaintToleration=uniform(50))
 
-    assert found.error == (
+    assert result.error == (
         'running Score plugin "TaintToleration": reading "PreScoreTaintToleration" from '
         "cycleState: not found"
     )
 
 
 def test_no_rows_have_no_scores() -> None:
-    liked = PreferredPods(5, AffinityTerm(topology_key=HOSTNAME_LABEL, selector=EVERYONE))
+    preferred = PreferredPods(5, AffinityTerm(topology_key=HOSTNAME_LABEL, selector=MATCH_ALL))
     soft = SpreadConstraint(
-        max_skew=1, topology_key=HOSTNAME_LABEL, is_hard=False, selector=EVERYONE
+        max_skew=1, topology_key=HOSTNAME_LABEL, is_hard=False, selector=MATCH_ALL
     )
     pending = pod(
         {"cpu": "1"},
         neighbours=InterPodConstraints(spread=(soft,)),
-        preferences=Preferences(near=(liked,), nodes=(PreferredNodes(1, term("a", "Exists")),)),
+        preferences=Preferences(near=(preferred,), nodes=(PreferredNodes(1, term("a", "Exists")),)),
     )
     ledger = ledger_of(NODES, [pod({}, name="x", on="a")])
 
-    found = ScoreRunner().score(build_scoring_info(pending), ledger, np.arange(0))
+    result = ScoreRunner().score(build_scoring_info(pending), ledger, np.arange(0))
 
-    assert not found.error
-    assert not found.skipped
-    assert not len(found.totals)
+    assert not result.error
+    assert not result.skipped
+    assert not len(result.totals)

@@ -29,10 +29,10 @@ def tainted(name: str, *taints: Taint) -> Node:
 def test_fewer_soft_taints_are_better() -> None:
     nodes = [tainted("none", HARD), tainted("one", SOFT), tainted("two", SOFT, OTHER)]
 
-    found = of_plugin(NAME, scores(pod({}), nodes))
+    result = of_plugin(NAME, scores(pod({}), nodes))
 
-    assert values(found.raw) == [0, 1, 2]
-    assert values(found.normalised) == [100, 50, 0]
+    assert values(result.raw) == [0, 1, 2]
+    assert values(result.normalized) == [100, 50, 0]
 
 
 def test_tolerated_taints_do_not_count() -> None:
@@ -41,20 +41,20 @@ def test_tolerated_taints_do_not_count() -> None:
     hard_only = Toleration(key="other", operator="Exists", effect="NoSchedule")
     spec = replace(pending.spec, tolerations=(tolerating, hard_only))
 
-    found = scores(replace(pending, spec=spec), [tainted("n", SOFT, OTHER)])
+    result = scores(replace(pending, spec=spec), [tainted("n", SOFT, OTHER)])
 
-    assert values(of_plugin(NAME, found).raw) == [1]
+    assert values(of_plugin(NAME, result).raw) == [1]
 
 
 def test_nodes_that_come_later_are_counted_too() -> None:
-    ledger, scoring, ask = (
+    ledger, scoring, info = (
         ledger_of([tainted("a", SOFT)]),
         ScoreRunner(),
         build_scoring_info(pod({})),
     )
-    scoring.score(ask, ledger, np.arange(1))
+    scoring.score(info, ledger, np.arange(1))
     ledger.add_node(tainted("b", SOFT, OTHER))
 
-    found = scoring.score(ask, ledger, np.arange(2))
+    result = scoring.score(info, ledger, np.arange(2))
 
-    assert values(of_plugin(NAME, found).raw) == [1, 2]
+    assert values(of_plugin(NAME, result).raw) == [1, 2]

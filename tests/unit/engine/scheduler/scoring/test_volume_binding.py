@@ -11,7 +11,7 @@ from tests.support.builders.storage import (
     CLASS,
     DRIVER,
     bound_claim,
-    late_class,
+    delayed_binding_class,
     pod_using,
     storage_of,
     unbound_claim,
@@ -23,7 +23,7 @@ NODES = [node(zone, labels={"zone": zone}) for zone in "ab"]
 REPORTING = CsiDriver(name=DRIVER, reports_capacity=True)
 
 
-def room(zone: str, size: str) -> StorageCapacity:
+def reported(zone: str, size: str) -> StorageCapacity:
     return StorageCapacity(
         name=zone,
         class_name=CLASS,
@@ -35,14 +35,14 @@ def room(zone: str, size: str) -> StorageCapacity:
 def volume_scores(
     storage: StorageObjects, *claims: str, config: ScoringConfig | None = None
 ) -> list[int]:
-    found = scores(pod_using(*claims), NODES, config=config, storage=storage)
-    return values(of_plugin("VolumeBinding", found).raw)
+    result = scores(pod_using(*claims), NODES, config=config, storage=storage)
+    return values(of_plugin("VolumeBinding", result).raw)
 
 
-def test_a_volume_with_room_to_spare_is_better() -> None:
+def test_volume_with_spare_capacity_scores_higher() -> None:
     storage = storage_of(
         unbound_claim("data"),
-        late_class(),
+        delayed_binding_class(),
         volume("tight", size="5Gi", zone="a"),
         volume("wide", zone="b"),
     )
@@ -54,7 +54,7 @@ def test_a_profile_may_prefer_volumes_that_fit_tightly() -> None:
     config = ScoringConfig(storage_shape=(ShapePoint(0, 0), ShapePoint(100, 10)))
     storage = storage_of(
         unbound_claim("data"),
-        late_class(),
+        delayed_binding_class(),
         volume("tight", size="5Gi", zone="a"),
         volume("wide", zone="b"),
     )
@@ -65,7 +65,7 @@ def test_a_profile_may_prefer_volumes_that_fit_tightly() -> None:
 def test_the_smallest_volume_that_fits_is_the_one_that_counts() -> None:
     storage = storage_of(
         unbound_claim("data"),
-        late_class(),
+        delayed_binding_class(),
         volume("wide", size="100Gi"),
         volume("tight", size="5Gi"),
     )
@@ -77,7 +77,7 @@ def test_claims_of_one_class_are_added_up() -> None:
     storage = storage_of(
         unbound_claim("one"),
         unbound_claim("two"),
-        late_class(),
+        delayed_binding_class(),
         volume("first", size="5Gi"),
         volume("second", size="15Gi"),
     )
@@ -90,8 +90,8 @@ def test_classes_count_alike() -> None:
     storage = storage_of(
         unbound_claim("one"),
         other,
-        late_class(),
-        replace(late_class(), name="slow"),
+        delayed_binding_class(),
+        replace(delayed_binding_class(), name="slow"),
         volume("first", size="5Gi"),
         replace(volume("second", size="20Gi"), class_name="slow"),
     )
@@ -100,21 +100,24 @@ def test_classes_count_alike() -> None:
     assert volume_scores(storage, "one", "two") == [38, 38]
 
 
-def test_where_volumes_are_made_the_room_that_drivers_report_counts() -> None:
+def test_provisioned_volumes_are_scored_by_reported_capacity() -> None:
     storage = storage_of(
         unbound_claim("one"),
         unbound_claim("two"),
-        late_class(),
+        delayed_binding_class(),
         REPORTING,
-        room("a", "20Gi"),
-        room("b", "100Gi"),
+        reported("a", "20Gi"),
+        reported("b", "100Gi"),
     )
 
     assert volume_scores(storage, "one", "two") == [50, 90]
 
 
-def test_where_no_driver_reports_room_all_nodes_are_alike() -> None:
-    assert volume_scores(storage_of(unbound_claim("data"), late_class()), "data") == [0, 0]
+def test_nodes_score_equally_when_no_driver_reports_capacity() -> None:
+    assert volume_scores(storage_of(unbound_claim("data"), delayed_binding_class()), "data") == [
+        0,
+        0,
+    ]
 
 
 def test_claims_that_are_bound_do_not_matter() -> None:
@@ -122,6 +125,6 @@ def test_claims_that_are_bound_do_not_matter() -> None:
 
 
 def test_pods_without_claims_are_scored_all_alike() -> None:
-    found = scores(pod({}), NODES)
+    result = scores(pod({}), NODES)
 
-    assert values(of_plugin("VolumeBinding", found).normalised) == [0, 0]
+    assert values(of_plugin("VolumeBinding", result).normalized) == [0, 0]

@@ -15,68 +15,68 @@ from tests.support.harness.members import (
 )
 
 
-def wishes_of(found: MemberFleet) -> tuple[StoreSource, MemoryStore]:
-    """Return the wishes, and their own way to the store."""
-    store = MemoryStore(found.site)
-    wishes = StoreSource(
-        store, "chat", clock=LoopClock(), calendar=LoopWallClock(), age_s_max=AGE_S_MAX
+def source_of(group: MemberFleet) -> tuple[StoreSource, MemoryStore]:
+    """Return a source and its own store client."""
+    store = MemoryStore(group.backend)
+    source = StoreSource(
+        store, "chat", clock=LoopClock(), wall_clock=LoopWallClock(), age_s_max=AGE_S_MAX
     )
-    return wishes, store
+    return source, store
 
 
 AGE_S_MAX: Final = 60.0
 
 
-def test_what_is_wanted_is_the_status_and_who_must_serve_the_records() -> None:
+def test_desired_count_comes_from_the_status_and_the_floor_from_the_records() -> None:
     async def work() -> None:
-        async with fleet(3, load=250) as found:
-            wishes, _ = wishes_of(found)
-            following = asyncio.create_task(wishes.follow())
-            before = await wishes.wish()
-            await seconds_until(lambda: status_of(found) is not None)
+        async with fleet(3, load=250) as group:
+            source, _ = source_of(group)
+            watcher = asyncio.create_task(source.watch())
+            before = await source.wish()
+            await seconds_until(lambda: status_of(group) is not None)
             await asyncio.sleep(60)
-            wish = await wishes.wish()
-            following.cancel()
+            desired = await source.wish()
+            watcher.cancel()
 
             assert (before.expect, before.floor) == (None, None)
             assert before.why == "the store has not been read yet"
-            assert (wish.expect, wish.floor) == (3, 3)
-            assert wish.generation
-            assert wish.ready == frozenset({1, 2, 3})
+            assert (desired.expect, desired.floor) == (3, 3)
+            assert desired.generation
+            assert desired.ready == frozenset({1, 2, 3})
 
     run(work())
 
 
-def test_a_killed_member_still_must_not_be_replaced_by_fewer() -> None:
+def test_killed_member_keeps_the_floor() -> None:
     """Covers R-58 in part: the record outlives it."""
 
     async def work() -> None:
-        async with fleet(3, load=250) as found:
-            wishes, _ = wishes_of(found)
-            following = asyncio.create_task(wishes.follow())
+        async with fleet(3, load=250) as group:
+            source, _ = source_of(group)
+            watcher = asyncio.create_task(source.watch())
             await asyncio.sleep(80)
-            await found.members.pop("chat-2").kill()
+            await group.members.pop("chat-2").kill()
             await asyncio.sleep(40)
-            wish = await wishes.wish()
-            following.cancel()
+            desired = await source.wish()
+            watcher.cancel()
 
-            assert wish.floor == 3
+            assert desired.floor == 3
 
     run(work())
 
 
-def test_what_the_store_has_not_confirmed_is_unknown() -> None:
+def test_desired_state_is_unknown_after_the_store_is_unavailable_too_long() -> None:
     async def work() -> None:
-        async with fleet(2, load=150) as found:
-            wishes, store = wishes_of(found)
-            following = asyncio.create_task(wishes.follow())
+        async with fleet(2, load=150) as group:
+            source, store = source_of(group)
+            watcher = asyncio.create_task(source.watch())
             await asyncio.sleep(80)
-            store.is_cut = True
+            store.is_partitioned = True
             await asyncio.sleep(AGE_S_MAX / 2)
-            soon = await wishes.wish()
+            soon = await source.wish()
             await asyncio.sleep(AGE_S_MAX)
-            late = await wishes.wish()
-            following.cancel()
+            late = await source.wish()
+            watcher.cancel()
 
             assert soon.expect == 2
             assert (late.expect, late.floor) == (None, None)
@@ -87,15 +87,15 @@ def test_what_the_store_has_not_confirmed_is_unknown() -> None:
 
 def test_a_damaged_status_keeps_the_last_good_one() -> None:
     async def work() -> None:
-        async with fleet(2, load=150) as found:
-            wishes, _ = wishes_of(found)
-            following = asyncio.create_task(wishes.follow())
+        async with fleet(2, load=150) as group:
+            source, _ = source_of(group)
+            watcher = asyncio.create_task(source.watch())
             await asyncio.sleep(80)
-            found.site.damage("it is no JSON.")
+            group.backend.damage("it is no JSON.")
             await asyncio.sleep(1)
-            wish = await wishes.wish()
-            following.cancel()
+            desired = await source.wish()
+            watcher.cancel()
 
-            assert wish.expect == 2
+            assert desired.expect == 2
 
     run(work())

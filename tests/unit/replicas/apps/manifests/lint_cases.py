@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from tests.support.builders.replica_manifests import Json, container, metric, scaler, workload
+from tests.support.builders.replica_manifests import Json, container, hpa, metric, workload
 
 POD = "spec.template.spec"
 FIRST = f"{POD}.containers[0]"
@@ -73,44 +73,44 @@ BOTH = [metric(E), metric(S)]
 EXACT = {"tolerance": "0", "selectPolicy": "Disabled"}
 
 SCALERS: dict[str, tuple[list[Json], list[str]]] = {
-    "nothing": ([scaler()], []),
-    "one of another workload": ([scaler(), scaler("lobby", of="lobby", metrics=[CPU])], []),
-    "two": ([scaler(), scaler("chat-cpu")], ["two metadata.name"]),
-    "an older version": ([{**scaler(), "apiVersion": "autoscaling/v1"}], ["version apiVersion"]),
-    "a foreign metric": ([scaler(metrics=[*BOTH, CPU])], ["foreign spec.metrics[2]"]),
+    "nothing": ([hpa()], []),
+    "one of another workload": ([hpa(), hpa("lobby", target="lobby", metrics=[CPU])], []),
+    "two": ([hpa(), hpa("chat-cpu")], ["two metadata.name"]),
+    "an older version": ([{**hpa(), "apiVersion": "autoscaling/v1"}], ["version apiVersion"]),
+    "a foreign metric": ([hpa(metrics=[*BOTH, CPU])], ["foreign spec.metrics[2]"]),
     "a value": (
-        [scaler(metrics=[metric(E, target=VALUE), metric(S)])],
+        [hpa(metrics=[metric(E, target=VALUE), metric(S)])],
         ["value spec.metrics[0].external.target.type"],
     ),
     "another average": (
-        [scaler(metrics=[metric(E), metric(S, target={"type": "AverageValue", "averageValue": "2"})])],
+        [hpa(metrics=[metric(E), metric(S, target={"type": "AverageValue", "averageValue": "2"})])],
         ["value spec.metrics[1].external.target.averageValue"],
     ),
-    "no index": ([scaler(metrics=[metric(E)])], ["both spec.metrics"]),
+    "no index": ([hpa(metrics=[metric(E)])], ["both spec.metrics"]),
     "a slash": (
-        [scaler(metrics=[metric(E, labels=SLASH), metric(S)])],
+        [hpa(metrics=[metric(E, labels=SLASH), metric(S)])],
         ['slash spec.metrics[0].external.metric.selector.matchLabels["hpa_target_api_version"]'],
     ),
     "no scope": (
-        [scaler(metrics=[metric(E, labels={"app": "chat"}), metric(S)])],
+        [hpa(metrics=[metric(E, labels={"app": "chat"}), metric(S)])],
         ['scope spec.metrics[0].external.metric.selector.matchLabels["hpa_target_name"]'],
     ),
     "the cluster's tolerance": (
-        [scaler(behavior={"scaleUp": EXACT, "scaleDown": {"selectPolicy": "Disabled"}})],
+        [hpa(behavior={"scaleUp": EXACT, "scaleDown": {"selectPolicy": "Disabled"}})],
         ["tolerance spec.behavior.scaleDown.tolerance"],
     ),
     "a tolerance": (
-        [scaler(behavior={"scaleUp": {"tolerance": "50m"}, "scaleDown": EXACT})],
+        [hpa(behavior={"scaleUp": {"tolerance": "50m"}, "scaleDown": EXACT})],
         ["tolerance spec.behavior.scaleUp.tolerance"],
     ),
     "a short window": (
-        [scaler(behavior={"scaleUp": EXACT, "scaleDown": EXACT | {"stabilizationWindowSeconds": 0}})],
+        [hpa(behavior={"scaleUp": EXACT, "scaleDown": EXACT | {"stabilizationWindowSeconds": 0}})],
         ["window spec.behavior.scaleDown.stabilizationWindowSeconds"],
     ),
     "open": (
-        [scaler(behavior={"scaleUp": EXACT, "scaleDown": {"tolerance": 0}})],
+        [hpa(behavior={"scaleUp": EXACT, "scaleDown": {"tolerance": 0}})],
         ["closed spec.behavior.scaleDown.selectPolicy"],
     ),
-    "zero": ([scaler(minReplicas=0)], ["zero spec.minReplicas"]),
-    "a lower limit": ([scaler(maxReplicas=12)], ["max spec.maxReplicas"]),
+    "zero": ([hpa(minReplicas=0)], ["zero spec.minReplicas"]),
+    "a lower limit": ([hpa(maxReplicas=12)], ["max spec.maxReplicas"]),
 }  # fmt: skip

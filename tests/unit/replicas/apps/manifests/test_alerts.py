@@ -13,15 +13,15 @@ from springtide.replicas.apps.manifests.alerts import (
     scope_of,
 )
 from springtide.replicas.apps.manifests.options import ScaleDownBehavior
-from tests.support.builders.replica_manifests import chosen, settings
+from tests.support.builders.replica_manifests import resolved_options, settings
 
-KNOWN = {
+KNOWN_METRICS = {
     "hpa_clock_offset_seconds", "hpa_drain_overdue_seconds", "hpa_expect_replicas", "hpa_leader",
     "hpa_policy_valid", "hpa_stateful_index", "hpa_status_age_seconds", "up",
     "kube_horizontalpodautoscaler_spec_max_replicas", "kube_statefulset_replicas",
     "springtide_adapter_answers_total",
 }  # fmt: skip
-PROMISED = {
+EXPECTED_ALERTS = {
     "input unknown": "SpringtideReplicasInputUnknown",
     "status age": "SpringtideReplicasStatusOld",
     "no leader": "SpringtideReplicasNoLeader",
@@ -36,51 +36,51 @@ PROMISED = {
 }
 METRIC = re.compile(r"\b(?:hpa|kube|springtide)_\w+(?=[{)\[ ])|\bup(?=[{)])")
 LABELS = {"hpa_target_name", "hpa_target_kind"}
-EVERY = alerts(AlertScope())
-ONE = alerts(scope_of(settings(), chosen()))
+CLUSTER_ALERTS = alerts(AlertScope())
+WORKLOAD_ALERTS = alerts(scope_of(settings(), resolved_options()))
 
 
-def named(name: str, found: tuple[Alert, ...] = ONE) -> Alert:
+def named(name: str, candidates: tuple[Alert, ...] = WORKLOAD_ALERTS) -> Alert:
     """Return the alert of this name."""
-    return next(each for each in found if each.name == name)
+    return next(alert for alert in candidates if alert.name == name)
 
 
-@pytest.mark.parametrize("found", [EVERY, ONE], ids=["of all", "of one"])
-def test_every_alert_that_is_promised_is_there(found: tuple[Alert, ...]) -> None:
-    assert {each.name for each in found} == set(PROMISED.values())
+@pytest.mark.parametrize("candidates", [CLUSTER_ALERTS, WORKLOAD_ALERTS], ids=["of all", "of one"])
+def test_every_expected_alert_exists(candidates: tuple[Alert, ...]) -> None:
+    assert {alert.name for alert in candidates} == set(EXPECTED_ALERTS.values())
 
 
-@pytest.mark.parametrize("alert", [*EVERY, *ONE], ids=lambda each: each.name)
-def test_an_alert_goes_by_metrics_that_there_are(alert: Alert) -> None:
+@pytest.mark.parametrize("alert", [*CLUSTER_ALERTS, *WORKLOAD_ALERTS], ids=lambda alert: alert.name)
+def test_alert_uses_only_existing_metrics(alert: Alert) -> None:
     names = set(METRIC.findall(alert.expression)) - LABELS
 
     assert names
-    assert names <= KNOWN
+    assert names <= KNOWN_METRICS
 
 
-@pytest.mark.parametrize("alert", ONE, ids=lambda each: each.name)
-def test_an_alert_says_what_is_and_what_to_do(alert: Alert) -> None:
+@pytest.mark.parametrize("alert", WORKLOAD_ALERTS, ids=lambda alert: alert.name)
+def test_alert_has_a_summary_and_a_remedy(alert: Alert) -> None:
     for text in (alert.summary, alert.description):
         assert text.endswith(".")
         assert text[0].isupper() or text.startswith("{{")
     assert re.search(r"\b(Check|Restart|Raise)\b", alert.description)
 
 
-@pytest.mark.parametrize("alert", ONE, ids=lambda each: each.name)
-def test_an_alert_of_one_workload_is_about_no_other(alert: Alert) -> None:
+@pytest.mark.parametrize("alert", WORKLOAD_ALERTS, ids=lambda alert: alert.name)
+def test_workload_alert_selects_only_its_workload(alert: Alert) -> None:
     if alert.name != "SpringtideAdapterErrors":
         selectors = re.findall(r"\{([^}]*)\}", alert.expression)
         assert selectors
-        assert all('"game"' in each and '"chat"' in each for each in selectors)
+        assert all('"game"' in selector and '"chat"' in selector for selector in selectors)
 
 
-def test_an_unknown_input_is_told_after_three_pulls() -> None:
+def test_unknown_input_alert_fires_after_three_polls() -> None:
     """Covers R-12 in part, R-46 in part."""
     assert named("SpringtideReplicasInputUnknown").for_s == 60
-    assert named("SpringtideReplicasInputUnknown", EVERY).for_s == 540
+    assert named("SpringtideReplicasInputUnknown", CLUSTER_ALERTS).for_s == 540
 
 
-def test_h_12_an_index_above_the_limit_is_told_by_whichever_limit_is_known() -> None:
+def test_h_12_index_above_limit_alert_uses_whichever_limit_is_known() -> None:
     """Covers R-57 in part."""
     expression = named("SpringtideReplicasIndexAboveLimit").expression
 
@@ -88,26 +88,32 @@ def test_h_12_an_index_above_the_limit_is_told_by_whichever_limit_is_known() -> 
     assert "kube_horizontalpodautoscaler_spec_max_replicas" in expression
 
 
-def test_too_many_replicas_are_no_fault_before_they_may_shrink() -> None:
-    opened = alerts(scope_of(settings(), chosen(scale_down=ScaleDownBehavior(is_allowed=True))))
+def test_excess_replicas_alert_only_when_scale_down_is_allowed() -> None:
+    with_scale_down = alerts(
+        scope_of(settings(), resolved_options(scale_down=ScaleDownBehavior(is_allowed=True)))
+    )
 
     assert " > on " in named("SpringtideReplicasNotFollowed").expression
-    assert " != on " in named("SpringtideReplicasNotFollowed", opened).expression
+    assert " != on " in named("SpringtideReplicasNotFollowed", with_scale_down).expression
 
 
-def test_a_deployment_is_looked_up_as_one() -> None:
-    own = settings(
+def test_deployment_alert_uses_the_deployment_metric() -> None:
+    config = settings(
         workload={"name": "chat", "kind": "Deployment"}, deployment={"coordination": True}
     )
 
-    expression = named("SpringtideReplicasNotFollowed", alerts(scope_of(own, chosen()))).expression
+    expression = named(
+        "SpringtideReplicasNotFollowed", alerts(scope_of(config, resolved_options()))
+    ).expression
 
     assert 'kube_deployment_spec_replicas{namespace="game",deployment="chat"}' in expression
 
 
 def test_rules_are_written_as_a_file_and_as_an_object() -> None:
     (group,) = rule_file(AlertScope())["groups"]
-    (own,) = build_prometheus_rule(settings(), chosen())["spec"]["groups"]
+    (workload_group,) = build_prometheus_rule(settings(), resolved_options())["spec"]["groups"]
 
-    assert [each["alert"] for each in group["rules"]] == [each["alert"] for each in own["rules"]]
-    assert {each.get("for") for each in own["rules"]} == {None, "1m", "5m", "15m"}
+    assert [rule["alert"] for rule in group["rules"]] == [
+        rule["alert"] for rule in workload_group["rules"]
+    ]
+    assert {rule.get("for") for rule in workload_group["rules"]} == {None, "1m", "5m", "15m"}

@@ -16,13 +16,13 @@ from springtide.replicas.wire.workloads import read_scaling_objects
 from springtide.wire.source import InputSource
 from tests.support.builders.replica_manifests import (
     Json,
-    chosen,
     container,
+    hpa,
     lint_objects,
     metric,
     read,
+    resolved_options,
     rules,
-    scaler,
     settings,
     workload,
 )
@@ -40,13 +40,13 @@ from tests.unit.replicas.apps.manifests.lint_cases import (
 
 
 @pytest.mark.parametrize(("object_", "expected"), WORKLOADS.values(), ids=WORKLOADS)
-def test_a_workload_is_held_against_what_its_members_need(
+def test_workload_findings_have_the_expected_rules_and_paths(
     object_: Json, expected: list[str]
 ) -> None:
     assert rules(object_) == expected
 
 
-def test_k_7_a_grace_that_is_too_short_is_a_fault() -> None:
+def test_k_7_too_short_grace_period_is_an_error() -> None:
     schedule = {"startDelay": "60s", "period": "60s", "scalingDelay": "60s"}
 
     ((finding,), _) = lint_objects(
@@ -59,35 +59,35 @@ def test_k_7_a_grace_that_is_too_short_is_a_fault() -> None:
     assert str(finding).endswith("(grace)")
 
 
-def test_a_grace_that_nobody_writes_is_that_of_kubernetes() -> None:
+def test_unset_grace_period_is_linted_as_the_kubernetes_default() -> None:
     bare = workload()
     del bare["spec"]["template"]["spec"]["terminationGracePeriodSeconds"]
 
     assert rules(bare) == [f"grace {POD}.terminationGracePeriodSeconds"]
 
 
-def test_members_that_are_told_where_counting_begins_are_right() -> None:
+def test_ordinals_start_must_match_the_environment_and_the_option() -> None:
     """Covers R-37 in part."""
     env = [*container()["env"], {"name": "ORDINALS_START", "value": "5"}]
-    told = pod_of(env=env)
-    told["spec"]["ordinals"] = {"start": 5}
+    manifest = pod_of(env=env)
+    manifest["spec"]["ordinals"] = {"start": 5}
 
-    assert rules(told) == []
-    assert rules(told, choices=ManifestOptions(ordinals_start=3)) == [
+    assert rules(manifest) == []
+    assert rules(manifest, options=ManifestOptions(ordinals_start=3)) == [
         f"ordinals {FIRST}.env",
         "ordinals spec.ordinals.start",
     ]
 
 
 @pytest.mark.parametrize("strategy", [{"type": "OnDelete"}, {"rollingUpdate": {"partition": 4}}])
-def test_an_update_that_waits_for_people_needs_no_hook(strategy: Json) -> None:
+def test_manual_update_strategy_has_no_update_finding_without_a_hook(strategy: Json) -> None:
     bare = pod_of(lifecycle={})
     bare["spec"]["updateStrategy"] = strategy
 
     assert rules(bare) == [f"preStop {FIRST}.lifecycle.preStop"]
 
 
-def test_a_workload_elsewhere_is_another_one() -> None:
+def test_find_workload_requires_matching_namespace_and_kind() -> None:
     scaled = read(workload())
 
     with pytest.raises(
@@ -98,17 +98,17 @@ def test_a_workload_elsewhere_is_another_one() -> None:
     with pytest.raises(WorkloadNotFoundError, match="does not contain Deployment chat"):
         find_workload(scaled, settings(workload={"name": "chat", "kind": "Deployment"}), "")
     with pytest.raises(WorkloadNotFoundError, match="found no workloads"):
-        find_workload(read(scaler()), settings(), "")
+        find_workload(read(hpa()), settings(), "")
 
 
-def test_a_container_that_is_not_there_is_told_with_those_that_are() -> None:
-    ((finding,), _) = lint_objects(workload(), choices=ManifestOptions(container="main"))
+def test_missing_container_finding_lists_the_existing_containers() -> None:
+    ((finding,), _) = lint_objects(workload(), options=ManifestOptions(container="main"))
 
     assert finding.rule is LintRule.CONTAINER
     assert '--container: no container is named "main"; found chat.' in finding.reason
 
 
-def test_a_deployment_has_no_order_of_its_own() -> None:
+def test_deployment_has_no_pod_order_findings() -> None:
     fields: dict[str, Any] = {
         "workload": {"name": "chat", "kind": "Deployment"},
         "deployment": {"coordination": True},
@@ -118,76 +118,87 @@ def test_a_deployment_has_no_order_of_its_own() -> None:
 
 
 @pytest.mark.parametrize(("objects", "expected"), SCALERS.values(), ids=SCALERS)
-def test_an_autoscaler_is_held_against_what_makes_it_exact(
+def test_hpa_findings_have_the_expected_rules_and_paths(
     objects: list[Json], expected: list[str]
 ) -> None:
     """Covers R-40 in part."""
     assert rules(*objects) == expected
 
 
-def test_f_26_a_selector_without_its_workload_is_a_fault() -> None:
-    ((finding,), _) = lint_objects(scaler(metrics=[metric(E, labels={"app": "x"}), metric(S)]))
+def test_f_26_selector_without_its_workload_is_an_error() -> None:
+    ((finding,), _) = lint_objects(hpa(metrics=[metric(E, labels={"app": "x"}), metric(S)]))
 
     assert finding.is_fault
     assert "other workloads would count" in finding.reason
 
 
-def test_h_12_a_limit_is_not_lowered_by_who_does_not_know_what_holds_state() -> None:
+def test_h_12_lowering_max_replicas_requires_a_known_floor() -> None:
     """Covers R-57 in part."""
-    installed = scaler(maxReplicas=12)
+    installed = hpa(maxReplicas=12)
     low: dict[str, Any] = {"replicas": {"min": 2, "max": 8}}
 
     assert rules(installed, **low) == ["max spec.maxReplicas"]
-    assert rules(installed, choices=chosen(floor=8), **low) == []
+    assert rules(installed, options=resolved_options(floor=8), **low) == []
 
 
-def test_h_12_a_limit_below_what_holds_state_is_told() -> None:
-    findings, _ = lint_objects(scaler(maxReplicas=12), choices=chosen(floor=13))
+def test_h_12_max_replicas_below_the_floor_is_reported() -> None:
+    findings, _ = lint_objects(hpa(maxReplicas=12), options=resolved_options(floor=13))
 
-    assert [each.rule for each in findings] == [LintRule.MAX, LintRule.MAX]
+    assert [finding.rule for finding in findings] == [LintRule.MAX, LintRule.MAX]
     assert "use 13 or more" in findings[1].reason
 
 
-def test_an_open_autoscaler_stays_so_if_it_is_allowed() -> None:
-    opened = scaler(behavior={"scaleUp": EXACT, "scaleDown": {"tolerance": "0"}})
+def test_hpa_with_scale_down_passes_if_scale_down_is_allowed() -> None:
+    with_scale_down = hpa(behavior={"scaleUp": EXACT, "scaleDown": {"tolerance": "0"}})
 
-    assert rules(opened, choices=chosen(scale_down=ScaleDownBehavior(is_allowed=True))) == []
+    assert (
+        rules(
+            with_scale_down, options=resolved_options(scale_down=ScaleDownBehavior(is_allowed=True))
+        )
+        == []
+    )
 
 
-def test_an_older_server_has_no_tolerance_to_look_at() -> None:
-    assert rules(scaler(behavior={}), choices=chosen(kubernetes=(1, 32))) == [
+def test_tolerance_is_not_checked_on_older_servers() -> None:
+    assert rules(hpa(behavior={}), options=resolved_options(kubernetes=(1, 32))) == [
         "closed spec.behavior.scaleDown.selectPolicy"
     ]
 
 
-def test_a_gate_and_a_mode_are_told() -> None:
-    assert rules(choices=chosen(kubernetes=(1, 33)), mode="observe") == ["observe mode", "gate "]
+def test_feature_gate_and_observe_mode_are_reported() -> None:
+    assert rules(options=resolved_options(kubernetes=(1, 33)), mode="observe") == [
+        "observe mode",
+        "gate ",
+    ]
 
 
-def test_a_hook_that_reaches_nobody_is_told() -> None:
-    assert rules(choices=chosen(reaches=False)) == ["reach process.prestopOnMetrics"]
+def test_unreachable_prestop_endpoint_is_reported() -> None:
+    assert rules(options=resolved_options(reaches=False)) == ["reach process.prestopOnMetrics"]
 
 
-def test_what_is_about_to_be_mended_stops_nobody() -> None:
+def test_finding_does_not_block_the_output_that_fixes_it() -> None:
     findings, _ = lint_objects(
-        workload(pod={"terminationGracePeriodSeconds": 1}), scaler(metrics=[metric(E), CPU])
+        workload(pod={"terminationGracePeriodSeconds": 1}), hpa(metrics=[metric(E), CPU])
     )
     grace, *others = findings
 
-    assert (grace.stops(ManifestOutput.OBJECTS), grace.stops(ManifestOutput.PATCH)) == (True, False)
+    assert (grace.blocks(ManifestOutput.OBJECTS), grace.blocks(ManifestOutput.PATCH)) == (
+        True,
+        False,
+    )
     assert others
-    for each in others:
-        assert (each.stops(ManifestOutput.OBJECTS), each.stops(ManifestOutput.PATCH)) == (
+    for finding in others:
+        assert (finding.blocks(ManifestOutput.OBJECTS), finding.blocks(ManifestOutput.PATCH)) == (
             False,
             True,
         )
-        assert each.stops(ManifestOutput.NOTHING)
+        assert finding.blocks(ManifestOutput.NOTHING)
 
 
-def test_a_warning_stops_nobody_ever() -> None:
+def test_warning_blocks_no_output() -> None:
     ((finding,), _) = lint_objects(pod_of(env=[{"name": "POD_NAMESPACE"}]))
 
-    assert not any(finding.stops(each) for each in ManifestOutput)
+    assert not any(finding.blocks(output) for output in ManifestOutput)
 
 
 def test_objects_are_read_from_lists_and_documents_with_their_lines() -> None:
@@ -206,20 +217,20 @@ items:
 
     scaled = read_scaling_objects([InputSource("all.yaml", text)])
 
-    assert [each.value.kind for each in scaled.workloads] == ["StatefulSet"]
+    assert [item.value.kind for item in scaled.workloads] == ["StatefulSet"]
     assert scaled.workloads[0].value.spec.replicas is None
-    assert [each.value.metadata.name for each in scaled.autoscalers] == ["chat"]
-    told = str(scaled.workloads[0].origin.fault(("spec", "template"), "x"))
-    assert told == "all.yaml, line 9: spec.template: x"
+    assert [item.value.metadata.name for item in scaled.autoscalers] == ["chat"]
+    message = str(scaled.workloads[0].origin.error(("spec", "template"), "x"))
+    assert message == "all.yaml, line 9: spec.template: x"
 
 
-def test_every_rule_is_found_by_some_test() -> None:
+def test_every_rule_is_covered_by_some_test() -> None:
     """The tables above have them all but those that the last tests name."""
-    tabled = {
-        each.split()[0]
+    covered = {
+        entry.split()[0]
         for _, expected in (*WORKLOADS.values(), *SCALERS.values())
-        for each in expected
+        for entry in expected
     }
 
     others = {LintRule.GRACE, LintRule.CONTAINER, LintRule.OBSERVE, LintRule.GATE, LintRule.REACH}
-    assert {LintRule(each) for each in tabled} | others == set(LintRule)
+    assert {LintRule(name) for name in covered} | others == set(LintRule)

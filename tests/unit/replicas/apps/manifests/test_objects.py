@@ -19,7 +19,13 @@ from springtide.replicas.apps.manifests.compose import build_api_service
 from springtide.replicas.model.limits import REPLICAS_MAX
 from springtide.replicas.wire.config.adapter import EXPECTED, INDEX
 from springtide.wire import yaml
-from tests.support.builders.replica_manifests import CHOSEN, chosen, read, settings, workload
+from tests.support.builders.replica_manifests import (
+    DEFAULT_OPTIONS,
+    read,
+    resolved_options,
+    settings,
+    workload,
+)
 
 ROOT = Path(__file__).parents[5]
 COORDINATED = {
@@ -28,15 +34,18 @@ COORDINATED = {
 }
 
 
-def composed(choices: ManifestOptions = CHOSEN, **fields: Any) -> dict[str, Any]:
+def composed(options: ManifestOptions = DEFAULT_OPTIONS, **fields: Any) -> dict[str, Any]:
     """Return the objects by their kinds."""
-    own = settings(**fields)
-    return {each["kind"]: each for each in compose(own, resolve_options(choices, own, None))}
+    config = settings(**fields)
+    return {
+        manifest["kind"]: manifest
+        for manifest in compose(config, resolve_options(options, config, None))
+    }
 
 
 def scaler(**fields: Any) -> Any:
-    """Return what the autoscaler is to do."""
-    return composed(chosen(**fields))["HorizontalPodAutoscaler"]["spec"]
+    """Return the HPA's spec."""
+    return composed(resolved_options(**fields))["HorizontalPodAutoscaler"]["spec"]
 
 
 @given(
@@ -45,38 +54,43 @@ def scaler(**fields: Any) -> Any:
     st.booleans(),
     st.sampled_from(["StatefulSet", "Deployment"]),
 )
-def test_no_choice_makes_a_target_that_is_multiplied(
-    most: int,
+def test_hpa_targets_are_always_an_average_value_of_one(
+    replicas_max: int,
     kubernetes: tuple[int, int],
     is_allowed: bool,  # noqa: FBT001
     kind: str,
 ) -> None:
     """Covers R-40, R-39 in part."""
-    choices = chosen(kubernetes=kubernetes, scale_down=ScaleDownBehavior(is_allowed=is_allowed))
+    options = resolved_options(
+        kubernetes=kubernetes, scale_down=ScaleDownBehavior(is_allowed=is_allowed)
+    )
 
     objects = composed(
-        choices, replicas={"min": 1, "max": most}, workload={"name": "chat", "kind": kind}
+        options, replicas={"min": 1, "max": replicas_max}, workload={"name": "chat", "kind": kind}
     )
 
     metrics = objects["HorizontalPodAutoscaler"]["spec"]["metrics"]
-    targets = [each["external"]["target"] for each in metrics]
+    targets = [metric["external"]["target"] for metric in metrics]
     assert targets == [{"type": "AverageValue", "averageValue": "1"}] * 2
-    assert [each["external"]["metric"]["name"] for each in metrics] == [EXPECTED.name, INDEX.name]
+    assert [metric["external"]["metric"]["name"] for metric in metrics] == [
+        EXPECTED.name,
+        INDEX.name,
+    ]
 
 
 def test_both_metrics_name_the_workload_and_no_label_has_a_slash() -> None:
     """Covers R-41 in part."""
-    selectors = [each["external"]["metric"]["selector"] for each in scaler()["metrics"]]
+    selectors = [metric["external"]["metric"]["selector"] for metric in scaler()["metrics"]]
 
     labels = {"hpa_target_kind": "StatefulSet", "hpa_target_name": "chat"}
     assert selectors == [{"matchLabels": labels}] * 2
 
 
-def test_all_replicas_may_come_in_one_step_and_bounds_are_those_of_the_configuration() -> None:
-    found = scaler()
+def test_hpa_has_the_configured_bounds_and_scales_up_in_one_step() -> None:
+    spec = scaler()
 
-    assert (found["minReplicas"], found["maxReplicas"]) == (2, 40)
-    assert found["behavior"]["scaleUp"] == {
+    assert (spec["minReplicas"], spec["maxReplicas"]) == (2, 40)
+    assert spec["behavior"]["scaleUp"] == {
         "tolerance": "0",
         "stabilizationWindowSeconds": 0,
         "selectPolicy": "Max",
@@ -84,13 +98,15 @@ def test_all_replicas_may_come_in_one_step_and_bounds_are_those_of_the_configura
     }
 
 
-def test_nothing_shrinks_until_it_is_allowed() -> None:
+def test_scale_down_is_disabled_until_allowed() -> None:
     """Covers R-45 in part."""
-    closed = scaler()["behavior"]["scaleDown"]
-    opened = scaler(scale_down=ScaleDownBehavior(is_allowed=True, window_s=90, pods=2, period_s=20))
+    disabled = scaler()["behavior"]["scaleDown"]
+    enabled = scaler(
+        scale_down=ScaleDownBehavior(is_allowed=True, window_s=90, pods=2, period_s=20)
+    )
 
-    assert closed["selectPolicy"] == "Disabled"
-    assert opened["behavior"]["scaleDown"] == {
+    assert disabled["selectPolicy"] == "Disabled"
+    assert enabled["behavior"]["scaleDown"] == {
         "tolerance": "0",
         "stabilizationWindowSeconds": 90,
         "selectPolicy": "Max",
@@ -99,28 +115,28 @@ def test_nothing_shrinks_until_it_is_allowed() -> None:
 
 
 def test_older_servers_get_no_tolerance() -> None:
-    found = scaler(kubernetes=(1, 32), fallback=ToleranceFallback.CLUSTER_FLAG)["behavior"]
+    behavior = scaler(kubernetes=(1, 32), fallback=ToleranceFallback.CLUSTER_FLAG)["behavior"]
 
-    assert "tolerance" not in found["scaleUp"] | found["scaleDown"]
+    assert "tolerance" not in behavior["scaleUp"] | behavior["scaleDown"]
 
 
 def test_where_an_executor_scales_there_is_no_autoscaler() -> None:
-    objects = composed(chosen(kubernetes=(1, 30), fallback=ToleranceFallback.EXECUTOR))
+    objects = composed(resolved_options(kubernetes=(1, 30), fallback=ToleranceFallback.EXECUTOR))
 
     assert "HorizontalPodAutoscaler" not in objects
 
 
 @pytest.mark.parametrize("kind", ["StatefulSet", "Deployment"])
-def test_members_may_label_pods_and_keep_what_they_share_and_nothing_else(kind: str) -> None:
+def test_role_grants_only_pod_labelling_and_access_to_the_store(kind: str) -> None:
     """Covers R-2 in part."""
     rules = composed(workload={"name": "chat", "kind": kind})["Role"]["rules"]
 
     granted = {
-        (group, resource, verb): each.get("resourceNames")
-        for each in rules
-        for group in each["apiGroups"]
-        for resource in each["resources"]
-        for verb in each["verbs"]
+        (group, resource, verb): rule.get("resourceNames")
+        for rule in rules
+        for group in rule["apiGroups"]
+        for resource in rule["resources"]
+        for verb in rule["verbs"]
     }
     read = {key for key in granted if key[0] == "apps"}
     assert {resource for _, resource, _ in granted.keys() - read} == {
@@ -136,18 +152,19 @@ def test_members_may_label_pods_and_keep_what_they_share_and_nothing_else(kind: 
     assert all(names for key, names in named.items() if key[2] != "create")
 
 
-def test_members_that_meet_elsewhere_need_no_rights() -> None:
-    objects = composed(chosen(in_cluster=False))
+def test_no_rbac_is_generated_for_a_store_outside_the_cluster() -> None:
+    objects = composed(resolved_options(in_cluster=False))
 
     assert objects.keys().isdisjoint({"Role", "RoleBinding"})
 
 
 def test_the_account_is_that_of_the_workload() -> None:
-    own = settings()
+    config = settings()
     target = read(workload(pod={"serviceAccountName": "talker"})).workloads[0]
 
     objects = {
-        each["kind"]: each for each in compose(own, resolve_options(ManifestOptions(), own, target))
+        manifest["kind"]: manifest
+        for manifest in compose(config, resolve_options(ManifestOptions(), config, target))
     }
 
     assert objects["ServiceAccount"]["metadata"] == {"name": "talker", "namespace": "game"}
@@ -155,18 +172,23 @@ def test_the_account_is_that_of_the_workload() -> None:
     assert objects["RoleBinding"]["roleRef"]["name"] == objects["Role"]["metadata"]["name"]
 
 
-def test_samples_carry_what_the_adapter_looks_for_and_no_member_can_say_otherwise() -> None:
+def test_pod_monitor_sets_the_adapter_labels_and_members_cannot_override_them() -> None:
     """Covers R-41 in part."""
     (endpoint,) = composed()["PodMonitor"]["spec"]["podMetricsEndpoints"]
 
-    set_here = {each["targetLabel"] for each in endpoint["relabelings"]}
-    asked = {INDEX.namespace_label, INDEX.member_label, *INDEX.required_selector, "hpa_target_kind"}
-    assert asked <= set_here
+    relabeled = {relabeling["targetLabel"] for relabeling in endpoint["relabelings"]}
+    required = {
+        INDEX.namespace_label,
+        INDEX.member_label,
+        *INDEX.required_selector,
+        "hpa_target_kind",
+    }
+    assert required <= relabeled
     assert not endpoint["honorLabels"]
 
 
 def test_pods_are_found_by_the_selector_of_the_workload() -> None:
-    own = settings()
+    config = settings()
     selector = {
         "matchLabels": {"app": "chat"},
         "matchExpressions": [{"key": "tier", "operator": "Exists"}],
@@ -174,28 +196,29 @@ def test_pods_are_found_by_the_selector_of_the_workload() -> None:
     target = read(workload(selector=selector)).workloads[0]
 
     objects = {
-        each["kind"]: each for each in compose(own, resolve_options(ManifestOptions(), own, target))
+        manifest["kind"]: manifest
+        for manifest in compose(config, resolve_options(ManifestOptions(), config, target))
     }
 
     assert objects["PodMonitor"]["spec"]["selector"] == selector
     assert objects["PodDisruptionBudget"]["spec"] == {"maxUnavailable": 1, "selector": selector}
 
 
-def test_what_prometheus_picks_objects_by_is_on_them() -> None:
-    objects = composed(chosen(monitor_labels={"release": "prometheus"}))
+def test_monitor_labels_are_set_on_prometheus_objects() -> None:
+    objects = composed(resolved_options(monitor_labels={"release": "prometheus"}))
 
     for kind in ("PodMonitor", "PrometheusRule"):
         assert objects[kind]["metadata"]["labels"] == {"release": "prometheus"}
 
 
-def test_the_registration_is_printed_with_its_authority_only() -> None:
-    without, with_it = composed(), composed(chosen(ca_bundle=b"authority"))
+def test_api_service_is_generated_only_with_a_ca_bundle() -> None:
+    without, with_bundle = composed(), composed(resolved_options(ca_bundle=b"authority"))
 
     assert "APIService" not in without
-    assert with_it["APIService"]["spec"]["caBundle"] == "YXV0aG9yaXR5"
+    assert with_bundle["APIService"]["spec"]["caBundle"] == "YXV0aG9yaXR5"
 
 
-def test_the_registration_in_deploy_is_this_one() -> None:
+def test_api_service_in_deploy_matches_the_generated_one() -> None:
     """Covers R-3 in part."""
     path = ROOT / "deploy" / "replicas-adapter" / "apiservice.yaml"
 
@@ -205,7 +228,10 @@ def test_the_registration_in_deploy_is_this_one() -> None:
 
 
 def test_kinds_can_be_left_out() -> None:
-    kinds = [each["kind"] for each in compose(settings(), chosen(), without=["PodMonitor", "Role"])]
+    kinds = [
+        manifest["kind"]
+        for manifest in compose(settings(), resolved_options(), without=["PodMonitor", "Role"])
+    ]
 
     assert kinds == [
         "ServiceAccount",
@@ -216,47 +242,51 @@ def test_kinds_can_be_left_out() -> None:
     ]
 
 
-def test_members_learn_who_they_are_and_get_time_to_hand_over() -> None:
+def test_patch_sets_identity_variables_prestop_hook_and_grace_period() -> None:
     """Covers R-37 in part."""
-    found = build_patch(settings(), chosen(ordinals_start=5))["spec"]["template"]
+    template = build_patch(settings(), resolved_options(ordinals_start=5))["spec"]["template"]
 
-    (container,) = found["spec"]["containers"]
-    given_to = {each["name"]: each for each in container["env"]}
+    (container,) = template["spec"]["containers"]
+    env = {variable["name"]: variable for variable in container["env"]}
     label = "metadata.labels['apps.kubernetes.io/pod-index']"
-    assert given_to["ORDINALS_START"]["value"] == "5"
-    assert given_to["POD_INDEX"]["valueFrom"]["fieldRef"]["fieldPath"] == label
+    assert env["ORDINALS_START"]["value"] == "5"
+    assert env["POD_INDEX"]["valueFrom"]["fieldRef"]["fieldPath"] == label
     assert container["lifecycle"]["preStop"]["httpGet"]["path"] == "/hpa/prestop?timeout=155"
-    assert found["spec"]["terminationGracePeriodSeconds"] == (60 + 65) + (10 + 15 + 5) + 30
-    assert "metadata" not in found
+    assert template["spec"]["terminationGracePeriodSeconds"] == (60 + 65) + (10 + 15 + 5) + 30
+    assert "metadata" not in template
 
 
-def test_a_grace_that_the_configuration_promises_is_given_whole() -> None:
-    found = build_patch(settings(), chosen(grace_s_min=600))["spec"]["template"]["spec"]
+def test_patch_uses_the_configured_minimum_grace_period() -> None:
+    spec = build_patch(settings(), resolved_options(grace_s_min=600))["spec"]["template"]["spec"]
 
-    (container,) = found["containers"]
-    assert found["terminationGracePeriodSeconds"] == 600
+    (container,) = spec["containers"]
+    assert spec["terminationGracePeriodSeconds"] == 600
     assert container["lifecycle"]["preStop"]["httpGet"]["path"].endswith("timeout=570")
 
 
-def test_members_of_a_deployment_are_not_counted() -> None:
-    found = build_patch(settings(**COORDINATED), chosen())
+def test_deployment_patch_has_no_index_variables() -> None:
+    patch = build_patch(settings(**COORDINATED), resolved_options())
 
-    (container,) = found["spec"]["template"]["spec"]["containers"]
-    assert [each["name"] for each in container["env"]] == ["POD_NAME", "POD_NAMESPACE", "POD_IP"]
+    (container,) = patch["spec"]["template"]["spec"]["containers"]
+    assert [variable["name"] for variable in container["env"]] == [
+        "POD_NAME",
+        "POD_NAMESPACE",
+        "POD_IP",
+    ]
 
 
-def test_a_hook_of_the_containers_own_stays() -> None:
-    own = settings()
+def test_patch_keeps_an_existing_prestop_hook() -> None:
+    config = settings()
     containers = [{"name": "main", "lifecycle": {"preStop": {"exec": {"command": ["/bin/drain"]}}}}]
     target = read(workload(pod={"containers": containers})).workloads[0]
 
-    found = build_patch(own, resolve_options(ManifestOptions(), own, target))
+    patch = build_patch(config, resolve_options(ManifestOptions(), config, target))
 
-    (container,) = found["spec"]["template"]["spec"]["containers"]
+    (container,) = patch["spec"]["template"]["spec"]["containers"]
     assert container["name"] == "main"
     assert "lifecycle" not in container
 
 
 @pytest.mark.parametrize("kind", ["HorizontalPodAutoscaler", "PodDisruptionBudget"])
-def test_what_people_look_for_is_called_like_the_workload(kind: str) -> None:
+def test_hpa_and_disruption_budget_are_named_after_the_workload(kind: str) -> None:
     assert composed()[kind]["metadata"] == {"name": "chat", "namespace": "game"}

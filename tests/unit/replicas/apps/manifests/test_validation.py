@@ -12,39 +12,44 @@ from springtide.replicas.apps.manifests import (
     validate_settings,
 )
 from springtide.wire.errors import InvalidDocumentError
-from tests.support.builders.replica_manifests import CHOSEN, ORIGIN, chosen, settings
+from tests.support.builders.replica_manifests import (
+    DEFAULT_OPTIONS,
+    ORIGIN,
+    resolved_options,
+    settings,
+)
 
 DEPLOYMENT = {"name": "chat", "kind": "Deployment"}
 
 
-def demanded(choices: ManifestOptions | None = None, **fields: Any) -> None:
+def validate(options: ManifestOptions | None = None, **fields: Any) -> None:
     """Validate a configuration."""
-    validate_settings(settings(**fields), choices or chosen(), origin=ORIGIN)
+    validate_settings(settings(**fields), options or resolved_options(), origin=ORIGIN)
 
 
-def test_a_good_configuration_is_taken() -> None:
-    demanded()
-    demanded(workload=DEPLOYMENT, deployment={"coordination": True})
-    demanded(chosen(kubernetes=(1, 32), fallback=ToleranceFallback.CLUSTER_FLAG))
+def test_valid_configuration_is_accepted() -> None:
+    validate()
+    validate(workload=DEPLOYMENT, deployment={"coordination": True})
+    validate(resolved_options(kubernetes=(1, 32), fallback=ToleranceFallback.CLUSTER_FLAG))
 
 
 def test_k_6_a_deployment_needs_coordination() -> None:
     """Covers R-38 in part."""
-    with pytest.raises(InvalidDocumentError) as refused:
-        demanded(workload=DEPLOYMENT)
+    with pytest.raises(InvalidDocumentError) as caught:
+        validate(workload=DEPLOYMENT)
 
-    assert refused.value.field == "deployment.coordination"
-    assert "set this to true, or use a StatefulSet" in str(refused.value)
+    assert caught.value.field == "deployment.coordination"
+    assert "set this to true, or use a StatefulSet" in str(caught.value)
 
 
-def test_h_12_a_limit_below_what_holds_state_is_refused() -> None:
+def test_h_12_max_replicas_below_the_floor_is_rejected() -> None:
     """Covers R-57 in part."""
-    with pytest.raises(InvalidDocumentError) as refused:
-        demanded(chosen(floor=12), replicas={"min": 2, "max": 8})
+    with pytest.raises(InvalidDocumentError) as caught:
+        validate(resolved_options(floor=12), replicas={"min": 2, "max": 8})
 
-    assert refused.value.field == "replicas.max"
-    assert "8 is below 12" in str(refused.value)
-    demanded(chosen(floor=8), replicas={"min": 2, "max": 8})
+    assert caught.value.field == "replicas.max"
+    assert "8 is below 12" in str(caught.value)
+    validate(resolved_options(floor=8), replicas={"min": 2, "max": 8})
 
 
 BAD: dict[str, tuple[dict[str, Any], str]] = {
@@ -59,22 +64,22 @@ BAD: dict[str, tuple[dict[str, Any], str]] = {
 
 
 @pytest.mark.parametrize(("fields", "field"), BAD.values(), ids=BAD)
-def test_what_cannot_be_names_its_field(fields: dict[str, Any], field: str) -> None:
-    with pytest.raises(InvalidDocumentError) as refused:
-        demanded(**fields)
+def test_invalid_configuration_names_its_field(fields: dict[str, Any], field: str) -> None:
+    with pytest.raises(InvalidDocumentError) as caught:
+        validate(**fields)
 
-    assert refused.value.field == field
+    assert caught.value.field == field
 
 
-def test_older_servers_demand_a_choice() -> None:
+def test_older_servers_require_a_tolerance_fallback() -> None:
     with pytest.raises(
         MissingOptionError, match=r"ignores a change from 10 to 11.*--tolerance-fallback"
     ):
-        demanded(chosen(kubernetes=(1, 32)))
+        validate(resolved_options(kubernetes=(1, 32)))
 
 
-def test_whose_pods_and_where_must_be_known() -> None:
+def test_namespace_and_selector_are_required_without_a_workload() -> None:
     with pytest.raises(MissingOptionError, match="--namespace"):
-        resolve_options(ManifestOptions(selector=CHOSEN.selector), settings(), None)
+        resolve_options(ManifestOptions(selector=DEFAULT_OPTIONS.selector), settings(), None)
     with pytest.raises(MissingOptionError, match="--selector"):
         resolve_options(ManifestOptions(namespace="game"), settings(), None)

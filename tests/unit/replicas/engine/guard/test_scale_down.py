@@ -36,18 +36,18 @@ def change(before: int, after: int, *, autoscaler: str = "") -> ReplicaChange:
         (12, 0, 0),
     ],
 )
-def test_what_takes_nothing_with_state_away_may_be(
+def test_change_that_deletes_no_stateful_replica_is_allowed(
     before: int, after: int, floor: int | UnknownFloor
 ) -> None:
     assert check_scale_down(change(before, after), floor) is None
 
 
-def test_the_refusal_says_what_to_wait_for_and_what_else_helps() -> None:
-    found = check_scale_down(change(12, 8), 11)
+def test_rejection_names_the_replicas_to_drain_and_the_remedies() -> None:
+    rejection = check_scale_down(change(12, 8), 11)
 
-    assert found is not None
-    assert found.reason is GuardReason.HOLDS_STATE
-    assert found.message == (
+    assert rejection is not None
+    assert rejection.reason is GuardReason.HOLDS_STATE
+    assert rejection.message == (
         "StatefulSet game/chat cannot be scaled to 8: replica 11 still holds state, and scaling "
         "down would delete it. Wait until 9 to 11 are drained. If the state cannot be saved, run "
         "`springtide replicas release-protection 11`, or make the change as a user who is exempt "
@@ -55,24 +55,24 @@ def test_the_refusal_says_what_to_wait_for_and_what_else_helps() -> None:
     )
 
 
-def test_h_12_a_maximum_below_what_holds_state_is_refused() -> None:
+def test_h_12_hpa_maximum_below_the_floor_is_rejected() -> None:
     """Covers R-57 in part."""
-    found = check_scale_down(change(40, 11, autoscaler="chat-scaler"), 12)
+    rejection = check_scale_down(change(40, 11, autoscaler="chat-scaler"), 12)
 
-    assert found is not None
-    assert found.message.startswith(
+    assert rejection is not None
+    assert rejection.message.startswith(
         "HorizontalPodAutoscaler game/chat-scaler cannot have a maximum of 11 for StatefulSet "
         "game/chat: replica 12 still holds state, and the HPA immediately deletes replicas above "
         "its maximum. Wait until it is drained."
     )
 
 
-def test_doubt_never_lowers_and_says_what_is_in_doubt() -> None:
-    found = check_scale_down(change(12, 11), UNKNOWN)
+def test_unknown_floor_rejects_scale_down_with_the_reason() -> None:
+    rejection = check_scale_down(change(12, 11), UNKNOWN)
 
-    assert found is not None
-    assert found.reason is GuardReason.FLOOR_UNKNOWN
-    assert found.message == (
+    assert rejection is not None
+    assert rejection.reason is GuardReason.FLOOR_UNKNOWN
+    assert rejection.message == (
         "StatefulSet game/chat cannot be scaled to 11: it is not known which of its replicas hold "
         "state. Nobody has spoken. Retry later, or make the change as a user who is exempt in the "
         "guard's configuration."

@@ -42,7 +42,7 @@ Row = tuple[str, float]
 
 
 def table(
-    metric: MetricDefinition, *rows: Row, names: tuple[str, ...] = ("one",), **other: str
+    metric: MetricDefinition, *rows: Row, names: tuple[str, ...] = ("one",), **labels: str
 ) -> SampleTable:
     """Return the table of samples `(value, age)` of the members of chat in game."""
     samples = [
@@ -51,7 +51,7 @@ def table(
                 "k8s_namespace_name": "game",
                 "hpa_target_name": "chat",
                 "instance": f"chat-{index}",
-                **other,
+                **labels,
             },
             text=text,
             unix_s=NOW_UNIX_S - age_s,
@@ -65,11 +65,11 @@ def table(
         try:
             next(steps)
         except StopIteration as done:
-            made: SampleTable = done.value
-            return made
+            built: SampleTable = done.value
+            return built
 
 
-def told(
+def outcome(
     metric: MetricDefinition,
     *rows: Row,
     selector: str = CHAT,
@@ -78,113 +78,117 @@ def told(
     workload: WorkloadCounts | None = None,
 ) -> str:
     """Return the value, or the error status and reason."""
-    asked = parse_metric_request(metric, namespace, selector)
-    if isinstance(asked, MetricRejection):
-        return f"{asked.code} {asked.reason}"
-    found = evaluate_metric(
-        metric, asked, table(metric, *rows), now_s=SEEN_S + later_s, workload=workload
+    request = parse_metric_request(metric, namespace, selector)
+    if isinstance(request, MetricRejection):
+        return f"{request.code} {request.reason}"
+    result = evaluate_metric(
+        metric, request, table(metric, *rows), now_s=SEEN_S + later_s, workload=workload
     )
     return (
-        f"{found.code} {found.reason}" if isinstance(found, MetricRejection) else str(found.value)
+        f"{result.code} {result.reason}"
+        if isinstance(result, MetricRejection)
+        else str(result.value)
     )
 
 
 FOUR: Final = WorkloadCounts(members=4, replicas=4)
 ROWS: Final = [
-    pytest.param(told(E, ("8", 5), ("8", 6)), "8", id="M-1"),
-    pytest.param(told(E, ("8", 5), ("10", 7)), "10", id="M-2"),
-    pytest.param(told(S, ("1", 5), ("2", 5), ("3", 5), ("0", 5), workload=FOUR), "3", id="M-3"),
-    pytest.param(told(S, ("1", 5), workload=WorkloadCounts(members=1, replicas=1)), "1", id="M-4"),
-    pytest.param(told(E, ("8", 5), selector="a=b"), "400 UnboundSelector", id="M-5"),
-    pytest.param(told(E), "404 NoSamples", id="M-6"),
-    pytest.param(told(E, ("8", 90)), "503 StaleSamples", id="M-7"),
-    pytest.param(told(E, ("0", 5)), "503 BelowLeast", id="M-8"),
-    pytest.param(told(E, ("NaN", 5), ("7", 5)), "7", id="M-9 one"),
-    pytest.param(told(E, ("NaN", 5)), "503 NoValidSamples", id="M-9 none"),
+    pytest.param(outcome(E, ("8", 5), ("8", 6)), "8", id="M-1"),
+    pytest.param(outcome(E, ("8", 5), ("10", 7)), "10", id="M-2"),
+    pytest.param(outcome(S, ("1", 5), ("2", 5), ("3", 5), ("0", 5), workload=FOUR), "3", id="M-3"),
     pytest.param(
-        told(S, ("1", 5), ("2", 5), ("3", 5), workload=FOUR), "503 MembersMissing", id="M-10"
+        outcome(S, ("1", 5), workload=WorkloadCounts(members=1, replicas=1)), "1", id="M-4"
+    ),
+    pytest.param(outcome(E, ("8", 5), selector="a=b"), "400 UnboundSelector", id="M-5"),
+    pytest.param(outcome(E), "404 NoSamples", id="M-6"),
+    pytest.param(outcome(E, ("8", 90)), "503 StaleSamples", id="M-7"),
+    pytest.param(outcome(E, ("0", 5)), "503 BelowLeast", id="M-8"),
+    pytest.param(outcome(E, ("NaN", 5), ("7", 5)), "7", id="M-9 one"),
+    pytest.param(outcome(E, ("NaN", 5)), "503 NoValidSamples", id="M-9 none"),
+    pytest.param(
+        outcome(S, ("1", 5), ("2", 5), ("3", 5), workload=FOUR), "503 MembersMissing", id="M-10"
     ),
     pytest.param(
-        told(S, ("1", 5), ("2", 5), ("3", 5), workload=replace(FOUR, recorded=4)),
+        outcome(S, ("1", 5), ("2", 5), ("3", 5), workload=replace(FOUR, recorded=4)),
         "4",
         id="M-10 records",
     ),
     pytest.param(
-        told(S, ("3", 5), workload=replace(FOUR, recorded=2)),
+        outcome(S, ("3", 5), workload=replace(FOUR, recorded=2)),
         "3",
         id="M-10 nothing is written down of those who are not heard",
     ),
     pytest.param(
-        told(S, ("1", 5), ("2", 5), ("3", 5), ("0", 5), workload=replace(FOUR, recorded=2)),
+        outcome(S, ("1", 5), ("2", 5), ("3", 5), ("0", 5), workload=replace(FOUR, recorded=2)),
         "3",
         id="M-10 more is said than written",
     ),
     pytest.param(
-        told(S, workload=replace(FOUR, recorded=4)), "404 NoSamples", id="M-10 nobody has spoken"
+        outcome(S, workload=replace(FOUR, recorded=4)), "404 NoSamples", id="M-10 nobody has spoken"
     ),
     pytest.param(
-        told(S, ("2", 90), workload=replace(FOUR, recorded=4)),
+        outcome(S, ("2", 90), workload=replace(FOUR, recorded=4)),
         "503 StaleSamples",
         id="M-10 nobody speaks any more",
     ),
-    pytest.param(told(E, ("8", 5), later_s=20), "8", id="M-11 held"),
-    pytest.param(told(E, ("8", 5), later_s=40), "503 SourceUnavailable", id="M-11 too long"),
-    pytest.param(told(E, ("10.2", 5)), "11", id="M-12"),
+    pytest.param(outcome(E, ("8", 5), later_s=20), "8", id="M-11 held"),
+    pytest.param(outcome(E, ("8", 5), later_s=40), "503 SourceUnavailable", id="M-11 too long"),
+    pytest.param(outcome(E, ("10.2", 5)), "11", id="M-12"),
     pytest.param(
-        told(E, ("8", 5), selector="hpa_target_name in (chat,lobby)"),
+        outcome(E, ("8", 5), selector="hpa_target_name in (chat,lobby)"),
         "400 UnboundSelector",
         id="M-13",
     ),
-    pytest.param(told(E, ("8", 5), namespace="other"), "404 NoSamples", id="M-14"),
+    pytest.param(outcome(E, ("8", 5), namespace="other"), "404 NoSamples", id="M-14"),
     pytest.param(
-        told(S, ("9", 5), workload=WorkloadCounts(members=1, replicas=4, beyond_s=121)),
+        outcome(S, ("9", 5), workload=WorkloadCounts(members=1, replicas=4, beyond_s=121)),
         "503 BeyondWorkload",
         id="M-19",
     ),
     pytest.param(
-        told(S, ("9", 5), workload=WorkloadCounts(members=1, replicas=4, beyond_s=119)),
+        outcome(S, ("9", 5), workload=WorkloadCounts(members=1, replicas=4, beyond_s=119)),
         "9",
         id="M-19 not yet",
     ),
 ]
 
 
-@pytest.mark.parametrize(("answered", "expected"), ROWS)
-def test_a_row_of_the_table_of_answers(answered: str, expected: str) -> None:
+@pytest.mark.parametrize(("actual", "expected"), ROWS)
+def test_metric_evaluates_to_its_value_or_error(actual: str, expected: str) -> None:
     """Covers R-30, R-31 in part, R-32, R-37 in part, R-41."""
-    assert answered == expected
+    assert actual == expected
 
 
-def test_a_metric_by_two_names_counts_by_none() -> None:
+def test_metric_with_two_series_names_is_ambiguous() -> None:
     """Covers R-35 in part, M-16."""
-    asked = parse_metric_request(E, "game", CHAT)
-    assert isinstance(asked, MetricRequest)
+    request = parse_metric_request(E, "game", CHAT)
+    assert isinstance(request, MetricRequest)
 
-    found = evaluate_metric(E, asked, table(E, ("8", 5), names=("a", "b")), now_s=SEEN_S)
+    result = evaluate_metric(E, request, table(E, ("8", 5), names=("a", "b")), now_s=SEEN_S)
 
-    assert isinstance(found, MetricRejection)
-    assert found.reason is MetricReason.AMBIGUOUS_SERIES
-    assert "a, b" in found.message
-
-
-def test_samples_that_may_be_missing_make_no_number() -> None:
-    asked = parse_metric_request(E, "game", CHAT)
-    assert isinstance(asked, MetricRequest)
-
-    found = evaluate_metric(E, asked, replace(table(E, ("8", 5)), is_partial=True), now_s=SEEN_S)
-
-    assert isinstance(found, MetricRejection)
-    assert found.reason is MetricReason.PARTIAL_ANSWER
+    assert isinstance(result, MetricRejection)
+    assert result.reason is MetricReason.AMBIGUOUS_SERIES
+    assert "a, b" in result.message
 
 
-def test_an_answer_is_as_old_as_the_oldest_sample_that_counts() -> None:
-    asked = parse_metric_request(E, "game", CHAT)
-    assert isinstance(asked, MetricRequest)
+def test_partial_samples_are_rejected() -> None:
+    request = parse_metric_request(E, "game", CHAT)
+    assert isinstance(request, MetricRequest)
 
-    found = evaluate_metric(E, asked, table(E, ("8", 5), ("8", 25), ("9", 90)), now_s=SEEN_S)
+    result = evaluate_metric(E, request, replace(table(E, ("8", 5)), is_partial=True), now_s=SEEN_S)
 
-    assert isinstance(found, MetricResult)
-    assert found.unix_s == NOW_UNIX_S - 25
+    assert isinstance(result, MetricRejection)
+    assert result.reason is MetricReason.PARTIAL_ANSWER
+
+
+def test_result_has_the_timestamp_of_the_oldest_fresh_sample() -> None:
+    request = parse_metric_request(E, "game", CHAT)
+    assert isinstance(request, MetricRequest)
+
+    result = evaluate_metric(E, request, table(E, ("8", 5), ("8", 25), ("9", 90)), now_s=SEEN_S)
+
+    assert isinstance(result, MetricResult)
+    assert result.unix_s == NOW_UNIX_S - 25
 
 
 @pytest.mark.parametrize(
@@ -208,21 +212,21 @@ def test_an_answer_is_as_old_as_the_oldest_sample_that_counts() -> None:
         ("hpa_target_name=", "400 UnboundSelector"),
     ],
 )
-def test_a_selector_means_what_it_means_to_kubernetes(selector: str, expected: str) -> None:
-    assert told(PLAIN, ("1", 5), ("2", 5), selector=selector) == expected
+def test_selector_follows_kubernetes_semantics(selector: str, expected: str) -> None:
+    assert outcome(PLAIN, ("1", 5), ("2", 5), selector=selector) == expected
 
 
 @pytest.mark.parametrize(
     ("aggregator", "expected"),
     [(Aggregator.MAX, "2.5"), (Aggregator.MIN, "1"), (Aggregator.SUM, "3.5")],
 )
-def test_samples_come_to_one_number(aggregator: Aggregator, expected: str) -> None:
-    assert told(replace(PLAIN, aggregator=aggregator), ("1", 5), ("2.5", 5)) == expected
+def test_samples_are_aggregated_to_one_value(aggregator: Aggregator, expected: str) -> None:
+    assert outcome(replace(PLAIN, aggregator=aggregator), ("1", 5), ("2.5", 5)) == expected
 
 
 @pytest.mark.parametrize("text", ["-1", "+Inf", "-Inf", "NaN", "", "x", "1e999999999"])
-def test_what_is_no_number_to_count_with_is_refused(text: str) -> None:
-    assert told(PLAIN, (text, 5)).startswith("503")
+def test_negative_non_finite_and_malformed_values_are_rejected(text: str) -> None:
+    assert outcome(PLAIN, (text, 5)).startswith("503")
 
 
 @given(
@@ -231,12 +235,14 @@ def test_what_is_no_number_to_count_with_is_refused(text: str) -> None:
         max_size=5,
     )
 )
-def test_what_is_expected_is_a_whole_number_of_fresh_samples_or_nothing(rows: list[Row]) -> None:
-    found = told(E, *rows)
+def test_expected_count_is_the_rounded_up_maximum_of_fresh_samples_or_an_error(
+    rows: list[Row],
+) -> None:
+    result = outcome(E, *rows)
 
     fresh = [Decimal(text) for text, age_s in rows if age_s <= E.age_s_max and text != "NaN"]
-    if found.isdecimal():
-        assert Decimal(found) >= 1
-        assert Decimal(found) == max(fresh).to_integral_value("ROUND_CEILING")
+    if result.isdecimal():
+        assert Decimal(result) >= 1
+        assert Decimal(result) == max(fresh).to_integral_value("ROUND_CEILING")
     else:
-        assert found[:3] in {"404", "503"}
+        assert result[:3] in {"404", "503"}

@@ -9,18 +9,20 @@ from springtide.model.scheduler_config import ExtenderTLSConfig
 from springtide.replicas.store.etcd.config import EtcdConfig, EtcdTiming, validate_config
 
 
-def access(**facts: Any) -> EtcdConfig:
-    return EtcdConfig(**{"endpoints": ("https://etcd-0:2379",), **facts})
+def etcd_config(**fields: Any) -> EtcdConfig:
+    return EtcdConfig(**{"endpoints": ("https://etcd-0:2379",), **fields})
 
 
-def test_what_can_be_tried_is_taken_as_it_is() -> None:
-    whole = access(endpoints=("https://a:2379", "https://[::1]:2379/"), tls=ExtenderTLSConfig())
+def test_valid_config_is_returned_unchanged() -> None:
+    config = etcd_config(
+        endpoints=("https://a:2379", "https://[::1]:2379/"), tls=ExtenderTLSConfig()
+    )
 
-    assert validate_config(whole) is whole
+    assert validate_config(config) is config
 
 
 @pytest.mark.parametrize(
-    ("facts", "field", "remedy"),
+    ("fields", "field", "remedy"),
     [
         ({"endpoints": ()}, "endpoints", "expected 1 to 32"),
         ({"endpoints": ("https://a",) * 33}, "endpoints", "expected 1 to 32"),
@@ -35,9 +37,11 @@ def test_what_can_be_tried_is_taken_as_it_is() -> None:
         ({"pace": EtcdTiming(member_ttl_s=0.5)}, "pace.memberTtlS", "at least 1"),
     ],
 )
-def test_what_cannot_be_is_named(facts: dict[str, Any], field: str, remedy: str) -> None:
+def test_invalid_config_names_the_field_and_the_remedy(
+    fields: dict[str, Any], field: str, remedy: str
+) -> None:
     with pytest.raises(HttpConfigError) as caught:
-        validate_config(access(**facts))
+        validate_config(etcd_config(**fields))
 
     assert caught.value.field == field
-    assert remedy in caught.value.why
+    assert remedy in caught.value.reason

@@ -46,15 +46,17 @@ from springtide.replicas.store.etcd.errors import (
         (502, b"<html>", StoreUnreachableError),
     ],
 )
-def test_what_is_not_done_has_a_kind(status: int, body: bytes, kind: type[StoreFault]) -> None:
+def test_error_response_maps_to_its_exception_type(
+    status: int, body: bytes, kind: type[StoreFault]
+) -> None:
     assert type(from_response(status, body, "/v3/kv/txn", has_user=True)) is kind
 
 
-def test_who_names_no_user_is_told_to() -> None:
-    found = from_stream("etcdserver: user name is empty", has_user=False)
+def test_missing_user_error_names_the_settings() -> None:
+    error = from_stream("etcdserver: user name is empty", has_user=False)
 
-    assert type(found) is StoreDeniedError
-    assert "Set user and passwordFile" in str(found)
+    assert type(error) is StoreDeniedError
+    assert "Set user and passwordFile" in str(error)
 
 
 def test_an_expired_token_is_recognized_in_the_error_of_a_streaming_call():

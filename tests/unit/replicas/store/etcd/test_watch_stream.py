@@ -14,23 +14,23 @@ from springtide.replicas.store.etcd.watcher import CompactedError, parse_watch_l
 COMPACTED = (
     b'{"result":{"canceled":true,"cancel_reason":"mvcc: required revision has been compacted"}}'
 )
-WHOLE = [b'{"result":{"created":true}}', b"{}", b'{"result":{"watch_id":"2"}}']
+LINES = [b'{"result":{"created":true}}', b"{}", b'{"result":{"watch_id":"2"}}']
 
 
-async def parts_of(data: bytes, cuts: list[int]) -> AsyncIterator[bytes]:
-    ends = sorted({0, len(data), *(each % len(data) for each in cuts)})
+async def chunks_of(data: bytes, cuts: list[int]) -> AsyncIterator[bytes]:
+    ends = sorted({0, len(data), *(cut % len(data) for cut in cuts)})
     for start, end in pairwise(ends):
         yield data[start:end]
 
 
 @given(st.lists(st.integers(0, 1000), max_size=20))
-def test_lines_come_whole_wherever_they_are_cut(cuts: list[int]) -> None:
-    data = b"".join(each + b"\n\n" for each in WHOLE)
+def test_lines_are_reassembled_from_any_chunking(cuts: list[int]) -> None:
+    data = b"".join(line + b"\n\n" for line in LINES)
 
     async def read() -> list[bytes]:
-        return [each async for each in split_lines(parts_of(data, cuts))]
+        return [line async for line in split_lines(chunks_of(data, cuts))]
 
-    assert asyncio.run(read()) == WHOLE
+    assert asyncio.run(read()) == LINES
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,9 @@ def test_lines_come_whole_wherever_they_are_cut(cuts: list[int]) -> None:
         (b"<html>", StoreDataError),
     ],
 )
-def test_a_line_that_ends_a_watch_says_why(line: bytes, kind: type[Exception]) -> None:
+def test_line_that_ends_a_watch_raises_the_matching_error(
+    line: bytes, kind: type[Exception]
+) -> None:
     with pytest.raises(kind):
         parse_watch_line(line, has_user=False)
 
@@ -59,9 +61,9 @@ def test_large_numbers_and_keys_are_read() -> None:
         b'{"type":"DELETE","kv":{"key":"Zm9v","mod_revision":"10"}}]}}'
     )
 
-    told = parse_watch_line(line, has_user=False)
+    response = parse_watch_line(line, has_user=False)
 
-    assert (told.watch_id, told.header.revision) == (3, 9)
-    assert [each.type for each in told.events] == ["", "DELETE"]
-    assert told.events[0].kv.key == b"foo"
-    assert told.events[0].kv.value == b"bar"
+    assert (response.watch_id, response.header.revision) == (3, 9)
+    assert [event.type for event in response.events] == ["", "DELETE"]
+    assert response.events[0].kv.key == b"foo"
+    assert response.events[0].kv.value == b"bar"

@@ -27,7 +27,7 @@ CONFIG_MAPS = ("", "configmaps")
 LEASES = ("coordination.k8s.io", "leases")
 STATUS = "chat-hpa-status"
 LEADER = "chat-hpa-leader"
-ACCESS = KubernetesStoreConfig(
+CONFIG = KubernetesStoreConfig(
     namespace=NAMESPACE, pod="chat-0", workload="chat", selector="app=chat", ordinals_start=0
 )
 
@@ -39,7 +39,7 @@ class FakeNamespace:
         self.objects = ObjectStore()
         self.api = KubeApi(self.objects)
 
-    def store(self, pod: str = "chat-0", **said: Any) -> KubernetesStore:
+    def store(self, pod: str = "chat-0", **overrides: Any) -> KubernetesStore:
         """Return a pod's store, creating the pod if needed."""
         if (NAMESPACE, pod) not in self.objects.objects[PODS]:
             self.pod(pod)
@@ -48,17 +48,17 @@ class FakeNamespace:
             KubeCluster(
                 DirectTransport(self.api), waiting=InformerTiming(clock=clock, rng=SeededRng(1))
             ),
-            replace(ACCESS, pod=pod, **said),
+            replace(CONFIG, pod=pod, **overrides),
             pace=KubernetesStoreTiming(clock=clock, calendar=MachineWallClock(), rng=SeededRng(1)),
         )
 
-    def pod(self, name: str, **said: Any) -> None:
+    def pod(self, name: str, **metadata: Any) -> None:
         """Create a running pod."""
-        made = {
-            "metadata": {"name": name, "labels": {"app": "chat"}, **said},
+        manifest = {
+            "metadata": {"name": name, "labels": {"app": "chat"}, **metadata},
             "status": {"phase": "Running"},
         }
-        self.objects.create(PODS, NAMESPACE, made)
+        self.objects.create(PODS, NAMESPACE, manifest)
 
     def read_pod(self, name: str = "chat-0") -> Object:
         return self.objects.read(PODS, NAMESPACE, name)
@@ -76,12 +76,12 @@ class FakeNamespace:
         """Delete the Lease, as an operator might."""
         self.objects.delete(LEASES, NAMESPACE, LEADER, {})
 
-    def texts(self) -> dict[str, str]:
+    def status_data(self) -> dict[str, str]:
         """Return the data of the status ConfigMap."""
-        found: dict[str, str] = self.objects.read(CONFIG_MAPS, NAMESPACE, STATUS)["data"]
-        return found
+        data: dict[str, str] = self.objects.read(CONFIG_MAPS, NAMESPACE, STATUS)["data"]
+        return data
 
-    def refuse(self, path: str, code: int, *, times: int) -> None:
+    def fail(self, path: str, code: int, *, times: int) -> None:
         """Fail the next requests under `path`."""
         reasons = {403: "Forbidden", 409: "Conflict", 500: "InternalError"}
         reply: ApiReply = status(ApiStatusError(code, reasons[code], "refused as ordered"))
@@ -93,7 +93,7 @@ class FakeNamespace:
 
     def writes(self) -> list[ReceivedRequest]:
         """Return the mutating requests."""
-        return [each for each in self.api.asked if each.method != "GET"]
+        return [request for request in self.api.requests if request.method != "GET"]
 
 
 class ReceivedEvents:
@@ -101,7 +101,7 @@ class ReceivedEvents:
         self.all: list[StoreEvent] = []
 
     def of(self, kind: type[T], *, since: int = 0) -> list[T]:
-        return [each for each in self.all[since:] if isinstance(each, kind)]
+        return [event for event in self.all[since:] if isinstance(event, kind)]
 
     @property
     def mark(self) -> int:
@@ -114,21 +114,21 @@ async def watching(
     store: KubernetesStore, *, settle_s: float = 1.0
 ) -> AsyncIterator[ReceivedEvents]:
     """Watch a store and yield its events after the initial sync."""
-    told = ReceivedEvents()
-    task = asyncio.create_task(store.follow(told.all.append))
+    events = ReceivedEvents()
+    task = asyncio.create_task(store.follow(events.all.append))
     try:
         await asyncio.sleep(settle_s)
-        yield told
+        yield events
     finally:
         assert not task.done(), f"it ended by itself: {task}"
         task.cancel()
         await asyncio.wait([task])
 
 
-def run_scenario(scene: Callable[[FakeNamespace], Coroutine[Any, Any, None]]) -> None:
+def run_scenario(scenario: Callable[[FakeNamespace], Coroutine[Any, Any, None]]) -> None:
     """Run a scenario in virtual time."""
 
-    async def whole() -> None:
-        await scene(FakeNamespace())
+    async def main() -> None:
+        await scenario(FakeNamespace())
 
-    run(whole())
+    run(main())

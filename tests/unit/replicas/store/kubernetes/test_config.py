@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from springtide.edge.cluster import KubeconfigError
 from springtide.replicas.store.kubernetes.config import validate_config
-from tests.unit.replicas.store.kubernetes.harness import ACCESS
+from tests.unit.replicas.store.kubernetes.harness import CONFIG
 
-WRONG: dict[str, tuple[dict[str, Any], str]] = {
+INVALID: dict[str, tuple[dict[str, Any], str]] = {
     "no namespace": ({"namespace": ""}, "namespace: a name is required"),
     "no pod": ({"pod": ""}, "pod: a name is required"),
     "no name": ({"workload": "Chat_1"}, 'workload: "Chat_1" is not a valid object name'),
@@ -26,18 +26,18 @@ WRONG: dict[str, tuple[dict[str, Any], str]] = {
 }
 
 
-@pytest.mark.parametrize(("said", "words"), WRONG.values(), ids=WRONG)
-def test_what_cannot_be_is_refused_with_the_field_and_the_remedy(
-    said: dict[str, Any], words: str
+@pytest.mark.parametrize(("fields", "message"), INVALID.values(), ids=INVALID)
+def test_invalid_config_is_rejected_with_the_field_and_the_remedy(
+    fields: dict[str, Any], message: str
 ) -> None:
-    with pytest.raises(KubeconfigError, match=words):
-        validate_config(replace(ACCESS, **said))
+    with pytest.raises(KubeconfigError, match=message):
+        validate_config(replace(CONFIG, **fields))
 
 
-def test_names_are_made_of_the_workload_s() -> None:
-    access = validate_config(ACCESS)
+def test_object_names_derive_from_the_workload_name() -> None:
+    config = validate_config(CONFIG)
 
-    assert access.status.name == "chat-hpa-status"
-    assert access.records.name == "chat-hpa-records"
-    assert access.names.lock == "chat-hpa-leader"
-    assert replace(access, status_name="seen").status.name == "seen"
+    assert config.status.name == "chat-hpa-status"
+    assert config.records.name == "chat-hpa-records"
+    assert config.names.lock == "chat-hpa-leader"
+    assert replace(config, status_name="seen").status.name == "seen"

@@ -21,140 +21,142 @@ MEMBER = Member(id=0, name="chat-0", boot="first", index=1, is_target=True, is_r
 LABELS = {"app": "chat", "hpa_scaling_target": "1", "hpa_scaling_ready": "1"}
 
 
-def annotation(place: FakeNamespace) -> dict[str, Any]:
-    """Return what is written on the pod."""
-    found: dict[str, Any] = msgspec.json.decode(
-        place.read_pod()["metadata"]["annotations"][ANNOTATION]
+def annotation(namespace: FakeNamespace) -> dict[str, Any]:
+    """Return the pod's decoded member annotation."""
+    decoded: dict[str, Any] = msgspec.json.decode(
+        namespace.read_pod()["metadata"]["annotations"][ANNOTATION]
     )
-    return found
+    return decoded
 
 
-def patches(place: FakeNamespace) -> int:
-    """Return how often something was written on a pod."""
-    return sum(each.method == "PATCH" and "/pods/" in each.path for each in place.api.asked)
+def patches(namespace: FakeNamespace) -> int:
+    """Return the number of PATCH requests to pods."""
+    return sum(
+        request.method == "PATCH" and "/pods/" in request.path for request in namespace.api.requests
+    )
 
 
-def test_labels_that_somebody_takes_away_are_written_again() -> None:
+def test_removed_labels_are_restored() -> None:
     """Covers R-29 in part."""
 
-    async def scene(place: FakeNamespace) -> None:
-        store = place.store()
+    async def scenario(namespace: FakeNamespace) -> None:
+        store = namespace.store()
         async with watching(store):
             await store.join(MEMBER)
             await asyncio.sleep(5)
-            before = patches(place)
-            place.change_pod({"metadata": {"labels": {"hpa_scaling_ready": None}}})
+            before = patches(namespace)
+            namespace.change_pod({"metadata": {"labels": {"hpa_scaling_ready": None}}})
             await asyncio.sleep(5)
 
             assert before == 1
-            assert patches(place) == 2
-            assert place.read_pod()["metadata"]["labels"] == LABELS
+            assert patches(namespace) == 2
+            assert namespace.read_pod()["metadata"]["labels"] == LABELS
 
-    run_scenario(scene)
+    run_scenario(scenario)
 
 
-def test_who_changes_a_pod_all_the_time_is_answered_once_a_second_at_most() -> None:
-    async def scene(place: FakeNamespace) -> None:
-        store = place.store()
+def test_label_drift_is_repaired_at_most_once_a_second() -> None:
+    async def scenario(namespace: FakeNamespace) -> None:
+        store = namespace.store()
         async with watching(store):
             await store.join(MEMBER)
             for _ in range(100):
-                place.change_pod({"metadata": {"labels": {"hpa_scaling_ready": "0"}}})
+                namespace.change_pod({"metadata": {"labels": {"hpa_scaling_ready": "0"}}})
                 await asyncio.sleep(0.1)
 
-            assert 5 <= patches(place) <= 11
+            assert 5 <= patches(namespace) <= 11
 
-    run_scenario(scene)
+    run_scenario(scenario)
 
 
 def test_a_restart_that_is_reported_late_is_written_after_it() -> None:
-    async def scene(place: FakeNamespace) -> None:
-        store = place.store()
-        async with watching(store) as told:
+    async def scenario(namespace: FakeNamespace) -> None:
+        store = namespace.store()
+        async with watching(store) as events:
             await store.join(MEMBER)
             running = {"name": "main", "restartCount": 1, "state": {"running": {}}}
-            place.change_pod({"status": {"containerStatuses": [running]}})
+            namespace.change_pod({"status": {"containerStatuses": [running]}})
             await asyncio.sleep(5)
 
-            assert annotation(place)["restarts"] == 1
-            (there,) = told.of(MembersRead)[-1].members
-            assert (there.boot, there.is_ready) == ("first", True)
+            assert annotation(namespace)["restarts"] == 1
+            (member,) = events.of(MembersRead)[-1].members
+            assert (member.boot, member.is_ready) == ("first", True)
 
-    run_scenario(scene)
+    run_scenario(scenario)
 
 
-def test_a_run_that_was_followed_by_another_one_writes_nothing_more() -> None:
-    async def scene(place: FakeNamespace) -> None:
-        old, new = place.store(), place.store()
+def test_superseded_boot_stops_writing() -> None:
+    async def scenario(namespace: FakeNamespace) -> None:
+        old, new = namespace.store(), namespace.store()
         async with watching(old), watching(new):
             await old.join(MEMBER)
             await new.join(msgspec.structs.replace(MEMBER, boot="second"))
             await asyncio.sleep(1)
-            before = patches(place)
+            before = patches(namespace)
             await old.join(msgspec.structs.replace(MEMBER, is_ready=False))
             await old.leave()
             await asyncio.sleep(60)
 
-            assert annotation(place)["boot"] == "second"
-            assert patches(place) == before
-            assert place.read_pod()["metadata"]["labels"] == LABELS
+            assert annotation(namespace)["boot"] == "second"
+            assert patches(namespace) == before
+            assert namespace.read_pod()["metadata"]["labels"] == LABELS
 
-    run_scenario(scene)
+    run_scenario(scenario)
 
 
 def test_nothing_is_written_on_a_later_pod_of_the_same_name() -> None:
-    async def scene(place: FakeNamespace) -> None:
-        store = place.store()
+    async def scenario(namespace: FakeNamespace) -> None:
+        store = namespace.store()
         async with watching(store):
             await store.join(MEMBER)
-            place.objects.delete(PODS, NAMESPACE, "chat-0", {})
-            place.pod("chat-0")
+            namespace.objects.delete(PODS, NAMESPACE, "chat-0", {})
+            namespace.pod("chat-0")
             await asyncio.sleep(5)
 
             with pytest.raises(StoreDeniedError, match="was recreated"):
                 await store.join(msgspec.structs.replace(MEMBER, is_ready=False))
-            assert "annotations" not in place.read_pod()["metadata"]
+            assert "annotations" not in namespace.read_pod()["metadata"]
 
-    run_scenario(scene)
+    run_scenario(scenario)
 
 
-def test_a_pod_that_is_not_there_is_named() -> None:
-    async def scene(place: FakeNamespace) -> None:
-        store = place.store()
-        place.objects.delete(PODS, NAMESPACE, "chat-0", {})
+def test_missing_pod_is_named_in_the_error() -> None:
+    async def scenario(namespace: FakeNamespace) -> None:
+        store = namespace.store()
+        namespace.objects.delete(PODS, NAMESPACE, "chat-0", {})
 
         with pytest.raises(StoreDeniedError, match="Pod t/chat-0"):
             await store.join(MEMBER)
         await store.leave()
 
-    run_scenario(scene)
+    run_scenario(scenario)
 
 
-def test_what_could_not_be_written_is_written_as_soon_as_it_can() -> None:
-    async def scene(place: FakeNamespace) -> None:
-        store = place.store()
+def test_failed_pod_patch_is_retried_in_the_background() -> None:
+    async def scenario(namespace: FakeNamespace) -> None:
+        store = namespace.store()
         async with watching(store):
-            place.refuse("/api/v1/namespaces/t/pods/chat-0", 500, times=3)
+            namespace.fail("/api/v1/namespaces/t/pods/chat-0", 500, times=3)
             with pytest.raises(StoreUnreachableError):
                 await store.join(MEMBER)
             await asyncio.sleep(10)
 
-            assert annotation(place)["boot"] == "first"
+            assert annotation(namespace)["boot"] == "first"
 
-    run_scenario(scene)
+    run_scenario(scenario)
 
 
-def test_a_server_that_gives_up_among_too_many_changes_is_asked_again() -> None:
-    async def scene(place: FakeNamespace) -> None:
-        store = place.store()
-        place.refuse("/api/v1/namespaces/t/pods/chat-0", 409, times=0)
+def test_pod_patch_is_retried_after_a_conflict() -> None:
+    async def scenario(namespace: FakeNamespace) -> None:
+        store = namespace.store()
+        namespace.fail("/api/v1/namespaces/t/pods/chat-0", 409, times=0)
         await store.join(MEMBER)
-        read = place.api.answer(place.api.asked[0])
-        place.api.scripted = [("/api/v1/namespaces/t/pods/chat-0", read)]
-        place.refuse("/api/v1/namespaces/t/pods/chat-0", 409, times=1)
+        read = namespace.api.answer(namespace.api.requests[0])
+        namespace.api.scripted = [("/api/v1/namespaces/t/pods/chat-0", read)]
+        namespace.fail("/api/v1/namespaces/t/pods/chat-0", 409, times=1)
 
         await store.join(msgspec.structs.replace(MEMBER, is_ready=False))
 
-        assert place.read_pod()["metadata"]["labels"]["hpa_scaling_ready"] == "0"
+        assert namespace.read_pod()["metadata"]["labels"]["hpa_scaling_ready"] == "0"
 
-    run_scenario(scene)
+    run_scenario(scenario)

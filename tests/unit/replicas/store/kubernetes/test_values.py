@@ -18,16 +18,16 @@ ROOMS = ValueFolder(name="rooms")
 TARGET = ObjectRef(resource=CONFIG_MAPS, namespace="t", name="chat-hpa-values")
 
 
-def a_map() -> ValuesMap:
-    waiting = InformerTiming(clock=LoopClock(), rng=SeededRng(1))
-    return ValuesMap(KubeCluster(DirectTransport(KubeApi(ObjectStore())), waiting=waiting), TARGET)
+def values_map() -> ValuesMap:
+    timing = InformerTiming(clock=LoopClock(), rng=SeededRng(1))
+    return ValuesMap(KubeCluster(DirectTransport(KubeApi(ObjectStore())), waiting=timing), TARGET)
 
 
 def test_all_values_together_fit_into_one_object() -> None:
     async def work() -> None:
-        values, text = a_map(), "x" * VALUE_BYTES_MAX
-        room = MAP_BYTES_MAX // VALUE_BYTES_MAX - 1
-        for number in range(room):
+        values, text = values_map(), "x" * VALUE_BYTES_MAX
+        capacity = MAP_BYTES_MAX // VALUE_BYTES_MAX - 1
+        for number in range(capacity):
             await values.put(ValueKey(ValueFolder(name=f"rooms{number % 3}"), str(number)), text)
 
         with pytest.raises(StoreLimitError, match="chat-hpa-values"):
@@ -38,22 +38,22 @@ def test_all_values_together_fit_into_one_object() -> None:
     run(work())
 
 
-def test_many_that_write_at_once_lose_nothing() -> None:
+def test_concurrent_writes_lose_nothing() -> None:
     async def work() -> None:
-        values = a_map()
+        values = values_map()
         keys = [ValueKey(ROOMS, str(number)) for number in range(8)]
-        done = await asyncio.gather(*(values.put(each, "1") for each in keys))
+        revisions = await asyncio.gather(*(values.put(key, "1") for key in keys))
 
         config = await values.read()
         assert config is not None
-        assert len(config.data) == len(set(done)) == len(keys)
+        assert len(config.data) == len(set(revisions)) == len(keys)
 
     run(work())
 
 
-def test_what_is_equal_is_not_written_again() -> None:
+def test_unchanged_value_is_not_written_again() -> None:
     async def work() -> None:
-        values = a_map()
+        values = values_map()
         first = await values.put(ValueKey(ROOMS), "1")
 
         assert await values.put(ValueKey(ROOMS), "1") == first
@@ -62,13 +62,13 @@ def test_what_is_equal_is_not_written_again() -> None:
     run(work())
 
 
-def test_what_several_workloads_would_share_is_denied_with_the_remedy() -> None:
+def test_folder_shared_between_workloads_is_denied_with_the_remedy() -> None:
     async def work() -> None:
         shared = ValueFolder(name="regions", has_target=False)
 
         with pytest.raises(StoreDeniedError, match=r"regions.*etcd"):
             check_owned(shared)
         with pytest.raises(StoreDeniedError, match=r"regions.*etcd"):
-            await a_map().put(ValueKey(shared), "1")
+            await values_map().put(ValueKey(shared), "1")
 
     run(work())

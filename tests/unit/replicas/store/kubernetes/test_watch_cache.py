@@ -16,86 +16,86 @@ def config(version: str, uid: str = "u") -> ConfigMap:
     return ConfigMap(namespace="t", name="m", uid=uid, version=version)
 
 
-def heard(version: str, uid: str = "u") -> InformerEvent[ConfigMap]:
+def updated(version: str, uid: str = "u") -> InformerEvent[ConfigMap]:
     """Return the watch event for this version."""
     return Updated(key="t/m", uid=uid, version=version, record=config(version, uid))
 
 
-def test_a_watch_that_is_behind_what_was_read_changes_nothing() -> None:
-    copy = CachedConfigMap()
-    copy.hear(heard("7"))
-    copy.read(config("9"), changes_before=copy.changes)
+def test_event_older_than_the_last_read_is_ignored() -> None:
+    cache = CachedConfigMap()
+    cache.on_event(updated("7"))
+    cache.apply_read(config("9"), changes_before=cache.changes)
 
-    copy.hear(heard("8"))
-    assert copy.config == config("9")
-    copy.hear(heard("10"))
-    assert copy.config == config("10")
-
-
-def test_what_was_read_changes_nothing_where_something_newer_was_heard_meanwhile() -> None:
-    copy = CachedConfigMap()
-    copy.hear(heard("7"))
-    before = copy.changes
-    copy.hear(heard("9"))
-
-    copy.read(config("8"), changes_before=before)
-    assert copy.config == config("9")
-    copy.read(None, changes_before=before)
-    assert copy.config == config("9")
-    copy.read(config("10"), changes_before=before)
-    assert copy.config == config("10")
+    cache.on_event(updated("8"))
+    assert cache.config == config("9")
+    cache.on_event(updated("10"))
+    assert cache.config == config("10")
 
 
-def test_what_was_read_counts_also_where_a_server_has_gone_back() -> None:
-    copy = CachedConfigMap()
-    copy.hear(heard("700"))
+def test_read_is_ignored_if_a_newer_event_arrived_meanwhile() -> None:
+    cache = CachedConfigMap()
+    cache.on_event(updated("7"))
+    before = cache.changes
+    cache.on_event(updated("9"))
 
-    copy.read(config("8"), changes_before=copy.changes)
-    assert copy.config == config("8")
-
-
-def test_an_object_that_was_made_anew_is_not_behind_the_one_before_it() -> None:
-    copy = CachedConfigMap()
-    copy.hear(heard("700"))
-    copy.hear(heard("8", uid="v"))
-    assert copy.config == config("8", uid="v")
-
-    copy.hear(Deleted("t/m", "u"))
-    assert copy.config == config("8", uid="v")
-    copy.hear(Deleted("t/m", "v"))
-    assert copy.config is None
+    cache.apply_read(config("8"), changes_before=before)
+    assert cache.config == config("9")
+    cache.apply_read(None, changes_before=before)
+    assert cache.config == config("9")
+    cache.apply_read(config("10"), changes_before=before)
+    assert cache.config == config("10")
 
 
-def test_a_lease_that_is_heard_late_is_not_taken_for_the_latest() -> None:
-    sighting = ObservedLease()
-    sighting.see(FREED, 1.0)
+def test_read_applies_even_if_the_resource_version_went_back() -> None:
+    cache = CachedConfigMap()
+    cache.on_event(updated("700"))
 
-    sighting.hear(LEASE, 2.0)
-    assert sighting.read(2.0) == LockRead(ABSENT)
-    assert sighting.is_free(2.0)
+    cache.apply_read(config("8"), changes_before=cache.changes)
+    assert cache.config == config("8")
+
+
+def test_recreated_object_replaces_the_old_one_despite_a_lower_version() -> None:
+    cache = CachedConfigMap()
+    cache.on_event(updated("700"))
+    cache.on_event(updated("8", uid="v"))
+    assert cache.config == config("8", uid="v")
+
+    cache.on_event(Deleted("t/m", "u"))
+    assert cache.config == config("8", uid="v")
+    cache.on_event(Deleted("t/m", "v"))
+    assert cache.config is None
+
+
+def test_late_lease_event_does_not_replace_a_newer_read() -> None:
+    observed = ObservedLease()
+    observed.observe(FREED, 1.0)
+
+    observed.on_event(LEASE, 2.0)
+    assert observed.read(2.0) == LockRead(ABSENT)
+    assert observed.is_free(2.0)
 
 
 def test_a_lease_is_free_when_it_was_not_seen_to_change_for_its_duration() -> None:
-    sighting = ObservedLease()
-    assert sighting.is_free(0.0)
-    sighting.hear(LEASE, 1.0)
-    sighting.hear(LEASE, 5.0)
+    observed = ObservedLease()
+    assert observed.is_free(0.0)
+    observed.on_event(LEASE, 1.0)
+    observed.on_event(LEASE, 5.0)
 
-    assert sighting.read(15.9) == LockRead(3, "a")
-    assert sighting.read(16.0) == LockRead(ABSENT)
-    sighting.hear(None, 17.0)
-    assert sighting.ends_s is None
-
-
-def test_whoever_holds_a_lease_without_counting_has_a_token() -> None:
-    sighting = ObservedLease()
-    sighting.see(Lease(namespace="t", name="chat", holder="x", duration_s=15), 0.0)
-
-    assert sighting.read(1.0) == LockRead(1, "x")
+    assert observed.read(15.9) == LockRead(3, "a")
+    assert observed.read(16.0) == LockRead(ABSENT)
+    observed.on_event(None, 17.0)
+    assert observed.expires_s is None
 
 
-def test_an_object_is_known_from_the_first_time_that_it_is_heard() -> None:
-    copy = CachedConfigMap()
+def test_lease_holder_without_transitions_has_token_one() -> None:
+    observed = ObservedLease()
+    observed.observe(Lease(namespace="t", name="chat", holder="x", duration_s=15), 0.0)
 
-    copy.hear(Added(key="t/m", uid="u", version="7", record=config("7")))
-    assert (copy.config, copy.changes) == (config("7"), 1)
+    assert observed.read(1.0) == LockRead(1, "x")
+
+
+def test_added_event_fills_the_cache() -> None:
+    cache = CachedConfigMap()
+
+    cache.on_event(Added(key="t/m", uid="u", version="7", record=config("7")))
+    assert (cache.config, cache.changes) == (config("7"), 1)

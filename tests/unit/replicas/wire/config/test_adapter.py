@@ -16,12 +16,12 @@ SOURCE = "prometheus: {url: http://prometheus:9090}\n"
 
 def read(text: str) -> AdapterDocument:
     """Return the document of a text."""
-    (found,) = yaml.load_documents(text.encode(), "adapter.yaml")
-    value: Any = found.value
-    return read_adapter(value, origin=Origin(source="adapter.yaml", document=found))
+    (document,) = yaml.load_documents(text.encode(), "adapter.yaml")
+    value: Any = document.value
+    return read_adapter(value, origin=Origin(source="adapter.yaml", document=document))
 
 
-def test_what_is_left_out_serves_both_metrics_safely() -> None:
+def test_defaults_serve_both_metrics_and_require_the_front_proxy() -> None:
     document = read(HEAD + TLS + SOURCE)
 
     expected, index = document.metrics
@@ -74,8 +74,8 @@ def test_what_is_left_out_serves_both_metrics_safely() -> None:
         ),
     ],
 )
-def test_what_is_wrong_is_told_by_its_field(text: str, field: str) -> None:
-    with pytest.raises(InvalidDocumentError) as told:
+def test_validation_error_names_the_field(text: str, field: str) -> None:
+    with pytest.raises(InvalidDocumentError) as caught:
         read(text)
 
-    assert told.value.field == field
+    assert caught.value.field == field

@@ -19,14 +19,14 @@ HOOK = "executor: {webhook: {url: http://a, observeUrl: http://b}}\n"
 
 def read(text: str) -> ExecutorDocument:
     """Return the document of a text."""
-    (found,) = yaml.load_documents(text.encode(), "executor.yaml")
-    return read_executor(found.value, origin=Origin(source="executor.yaml", document=found))
+    (document,) = yaml.load_documents(text.encode(), "executor.yaml")
+    return read_executor(document.value, origin=Origin(source="executor.yaml", document=document))
 
 
-def test_what_is_left_out_kills_nobody_and_waits_for_all_to_speak() -> None:
+def test_defaults_never_force_a_stop_and_require_all_members_to_report() -> None:
     document = read(HEAD + REST + PROCESS)
 
-    assert document.executor.given == ["process"]
+    assert document.executor.configured == ["process"]
     assert document.force_after == ""
     assert document.bounds.min == 1
     assert document.source.prometheus is not None
@@ -44,8 +44,8 @@ def test_what_is_left_out_kills_nobody_and_waits_for_all_to_speak() -> None:
         "executor: {k8sScale: {namespace: game, name: chat}}\n",
     ],
 )
-def test_every_executor_can_be_named(executor: str) -> None:
-    assert len(read(HEAD + REST + executor).executor.given) == 1
+def test_every_executor_can_be_configured(executor: str) -> None:
+    assert len(read(HEAD + REST + executor).executor.configured) == 1
 
 
 @pytest.mark.parametrize(
@@ -85,8 +85,8 @@ def test_every_executor_can_be_named(executor: str) -> None:
         (HEAD + REST.replace("9090", "9090, memberLabel: a-b") + PROCESS, "source.prometheus.memberLabel"),
     ],
 )  # fmt: skip
-def test_a_fault_names_its_field_and_the_remedy(text: str, field: str) -> None:
-    with pytest.raises(InvalidDocumentError) as told:
+def test_validation_error_names_the_field(text: str, field: str) -> None:
+    with pytest.raises(InvalidDocumentError) as caught:
         read(text)
 
-    assert field in str(told.value)
+    assert field in str(caught.value)

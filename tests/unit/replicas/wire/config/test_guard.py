@@ -12,18 +12,18 @@ from springtide.wire.origin import Origin
 HEAD = "apiVersion: springtide.io/v1alpha1\nkind: ReplicasGuardConfiguration\n"
 TLS = "tls: {certFile: a, keyFile: b}\n"
 SOURCE = "prometheus: {url: http://prometheus:9090}\n"
-WHOLE = HEAD + TLS + SOURCE
+MINIMAL = HEAD + TLS + SOURCE
 
 
 def read(text: str) -> GuardDocument:
     """Return the document of a text."""
-    (found,) = yaml.load_documents(text.encode(), "guard.yaml")
-    value: Any = found.value
-    return read_guard(value, origin=Origin(source="guard.yaml", document=found))
+    (document,) = yaml.load_documents(text.encode(), "guard.yaml")
+    value: Any = document.value
+    return read_guard(value, origin=Origin(source="guard.yaml", document=document))
 
 
-def test_what_is_left_out_exempts_nobody_but_the_masters() -> None:
-    document = read(WHOLE)
+def test_defaults_exempt_only_system_masters() -> None:
+    document = read(MINIMAL)
 
     assert (document.exempt.users, document.exempt.groups) == ((), ("system:masters",))
     assert document.mark == "springtide.io/guard-replicas"
@@ -38,38 +38,38 @@ def test_what_is_left_out_exempts_nobody_but_the_masters() -> None:
         (HEAD + TLS, "prometheus"),
         (HEAD + TLS + "prometheus: {url: prometheus}\n", "prometheus.url"),
         (HEAD + TLS + "prometheus: {url: http://a, queries: 0}\n", "prometheus.queries"),
-        (WHOLE + "requestTimeout: 0s\n", "requestTimeout"),
-        (WHOLE + "shutdownDelay: soon\n", "shutdownDelay"),
-        (WHOLE + "index: {name: a}\n", "index.role"),
-        (WHOLE + "index: {name: a, role: index, requiredSelector: [b, c]}\n", "index.object.nameLabel"),
+        (MINIMAL + "requestTimeout: 0s\n", "requestTimeout"),
+        (MINIMAL + "shutdownDelay: soon\n", "shutdownDelay"),
+        (MINIMAL + "index: {name: a}\n", "index.role"),
+        (MINIMAL + "index: {name: a, role: index, requiredSelector: [b, c]}\n", "index.object.nameLabel"),
         (
-            WHOLE + "index: {name: a, role: index, requiredSelector: [hpa_target_name, c]}\n",
+            MINIMAL + "index: {name: a, role: index, requiredSelector: [hpa_target_name, c]}\n",
             "index.requiredSelector",
         ),
-        (WHOLE + "exempt: {users: ['']}\n", "exempt.users"),
-        (WHOLE + "exempt: {people: [me]}\n", "exempt.people"),
-        (WHOLE + "mark: a/b/c\n", "mark"),
-        (WHOLE + "mark: ''\n", "mark"),
-        (WHOLE + "workloads: [{namespace: '', name: a}]\n", "workloads[0].namespace"),
-        (WHOLE + "workloads: [{namespace: a, name: ''}]\n", "workloads[0].name"),
-        (WHOLE + "workloads: [{namespace: a, name: b, kind: Pod}]\n", "workloads[0].kind"),
+        (MINIMAL + "exempt: {users: ['']}\n", "exempt.users"),
+        (MINIMAL + "exempt: {people: [me]}\n", "exempt.people"),
+        (MINIMAL + "mark: a/b/c\n", "mark"),
+        (MINIMAL + "mark: ''\n", "mark"),
+        (MINIMAL + "workloads: [{namespace: '', name: a}]\n", "workloads[0].namespace"),
+        (MINIMAL + "workloads: [{namespace: a, name: ''}]\n", "workloads[0].name"),
+        (MINIMAL + "workloads: [{namespace: a, name: b, kind: Pod}]\n", "workloads[0].kind"),
     ],
 )  # fmt: skip
-def test_what_is_wrong_is_told_by_its_field(text: str, field: str) -> None:
-    with pytest.raises(InvalidDocumentError) as told:
+def test_validation_error_names_the_field(text: str, field: str) -> None:
+    with pytest.raises(InvalidDocumentError) as caught:
         read(text)
 
-    assert told.value.field == field
+    assert caught.value.field == field
 
 
-def test_too_many_are_refused() -> None:
-    listed = ", ".join(f"{{namespace: a, name: b{each}}}" for each in range(10_001))
-    users = ", ".join(f"u{each}" for each in range(1001))
+def test_too_many_workloads_or_exempt_users_are_rejected() -> None:
+    workloads = ", ".join(f"{{namespace: a, name: b{index}}}" for index in range(10_001))
+    users = ", ".join(f"u{index}" for index in range(1001))
 
     for text, field in (
-        (f"workloads: [{listed}]", "workloads"),
+        (f"workloads: [{workloads}]", "workloads"),
         (f"exempt: {{users: [{users}]}}", "exempt.users"),
     ):
-        with pytest.raises(InvalidDocumentError) as told:
-            read(WHOLE + text + "\n")
-        assert told.value.field == field
+        with pytest.raises(InvalidDocumentError) as caught:
+            read(MINIMAL + text + "\n")
+        assert caught.value.field == field

@@ -75,11 +75,11 @@ def read(**fields: Any) -> ReplicaSettings:
 
 
 def custom(**fields: Any) -> dict[str, Any]:
-    """Return the fields of a document with one policy of one's own."""
+    """Return the fields of a document with one custom policy."""
     return {"policies": {"custom": [{"metric": "rooms", **fields}]}}
 
 
-def test_c_8_nothing_said_limits_nothing() -> None:
+def test_c_8_defaults_are_disabled_and_set_no_limits() -> None:
     """Covers R-5, R-16 in part."""
     settings = read()
 
@@ -92,14 +92,14 @@ def test_c_8_nothing_said_limits_nothing() -> None:
     assert settings.limits == ReplicaLimits()
 
 
-def test_c_8_what_is_deployed() -> None:
+def test_c_8_deployed_configuration_is_decoded() -> None:
     settings = read(**DEPLOYED)
 
     assert settings.is_enabled
     assert (settings.pull.interval_ms, settings.pull.retry_ms) == (20_000, 5_000)
     assert query_config(settings).look_back_s == 50
     assert settings.windows == WindowSettings(up_ms=60_000, down_ms=60_000)
-    assert settings.limits.least == 2
+    assert settings.limits.minimum == 2
     assert settings.cancel_after_ms == 60_000
 
 
@@ -118,7 +118,7 @@ def test_built_in_policies_have_their_metrics_and_their_query() -> None:
     )
 
 
-def test_matchers_are_texts_or_say_how_to_compare() -> None:
+def test_selector_is_a_string_or_an_operator_and_value() -> None:
     selectors = {"zone": "b", "shard": {"op": "!~", "value": "x.*"}}
 
     settings = read(metrics={"selectors": selectors})
@@ -153,27 +153,27 @@ def test_a_policy_has_its_own_steps_and_windows() -> None:
     assert (policy.window_up_ms, policy.window_down_ms) == (60_000, 300_000)
 
 
-def test_a_policy_has_a_number_for_when_it_fails() -> None:
+def test_policy_fallback_is_decoded() -> None:
     (policy,) = read(**custom(fallback={"replicas": 5})).custom
 
     assert policy.fallback == PolicyFallback(replicas=5, failures=3)
 
 
-def test_a_follower_s_status_has_an_age_and_older_fleets_have_no_followers() -> None:
-    fresh, old = read(metrics={"statusMaxAge": "90s"}), read(profile="legacy")
+def test_export_rules_limit_status_age_and_legacy_followers_do_not_export() -> None:
+    default, legacy = read(metrics={"statusMaxAge": "90s"}), read(profile="legacy")
 
-    assert export_rules(fresh).status_age_ms_max == 90_000
-    assert export_rules(fresh).linger_ms == 25_000
-    assert not export_rules(old).knobs.do_followers_export
+    assert export_rules(default).status_age_ms_max == 90_000
+    assert export_rules(default).linger_ms == 25_000
+    assert not export_rules(legacy).knobs.do_followers_export
     assert export_rules(read(profile="legacy", followersExport=True)).knobs.do_followers_export
 
 
-def test_an_outage_is_over_when_all_agreed_through_the_window_to_shrink() -> None:
+def test_recovery_config_follows_the_scale_down_window_and_mode() -> None:
     assert recovery_config(read(scaleDown={"window": "90s"})).window_down_ms == 90_000
-    assert not recovery_config(read(mode="observe")).are_labels_led
+    assert not recovery_config(read(mode="observe")).compares_labels
 
 
-def test_the_members_of_a_deployment_are_coordinated_if_asked_for() -> None:
+def test_deployment_coordination_is_opt_in() -> None:
     """Covers R-38 in part."""
     workload = {"name": "chat", "kind": "Deployment"}
 
@@ -184,13 +184,13 @@ def test_the_members_of_a_deployment_are_coordinated_if_asked_for() -> None:
     assert not read(workload=workload).is_coordinated
 
 
-def test_data_may_miss_three_exports() -> None:
+def test_max_data_age_defaults_to_three_export_intervals() -> None:
     (policy,) = read(metrics={"exportInterval": "30s"}, **custom()).custom
 
     assert policy.validity.data_age_max_ms == 90_000
 
 
-def test_a_profile_is_a_bundle_and_each_choice_can_be_made_alone() -> None:
+def test_profile_settings_can_be_overridden_individually() -> None:
     settings = read(profile="legacy", rounding="ceil", scaleUpPublish="early", preemptUp=True)
 
     assert settings.knobs == msgspec.structs.replace(
@@ -198,7 +198,7 @@ def test_a_profile_is_a_bundle_and_each_choice_can_be_made_alone() -> None:
     )
 
 
-REFUSED: dict[str, tuple[dict[str, Any], str, str]] = {
+INVALID: dict[str, tuple[dict[str, Any], str, str]] = {
     "P-10": (
         custom(aggregation={"operator": "avg"}, thresholds={"up": 5}),
         "policies.custom[0].aggregation.operator",
@@ -341,8 +341,8 @@ REFUSED: dict[str, tuple[dict[str, Any], str, str]] = {
 }
 
 
-@pytest.mark.parametrize(("fields", "path", "remedy"), REFUSED.values(), ids=REFUSED)
-def test_what_cannot_be_is_refused_with_its_field_and_the_remedy(
+@pytest.mark.parametrize(("fields", "path", "remedy"), INVALID.values(), ids=INVALID)
+def test_validation_error_names_the_field_and_the_remedy(
     fields: dict[str, Any], path: str, remedy: str
 ) -> None:
     """Covers R-11, R-41 in part."""
@@ -353,20 +353,20 @@ def test_what_cannot_be_is_refused_with_its_field_and_the_remedy(
     assert remedy in caught.value.reason
 
 
-def test_too_many_policies_are_refused() -> None:
+def test_too_many_policies_are_rejected() -> None:
     many = [{"metric": f"m{index}"} for index in range(257)]
 
     with pytest.raises(InvalidDocumentError, match="at most 256"):
         read(policies={"custom": many})
 
 
-def test_a_mean_that_is_said_to_be_a_total_is_taken() -> None:
+def test_avg_aggregation_is_accepted_with_total_semantics() -> None:
     fields = custom(aggregation={"operator": "avg"}, thresholds={"up": 5}, semantics="total")
 
     assert read(**fields).custom[0].up_per_replica == 5
 
 
-WARNED: dict[str, tuple[dict[str, Any], str, str]] = {
+LINT_CASES: dict[str, tuple[dict[str, Any], str, str]] = {
     "R-15": (custom(type="counter"), "policies.custom[0].functions", "rate or increase"),
     "unchecked": (
         custom(query='x{hpa_target_name="chat"}'),
@@ -418,26 +418,28 @@ WARNED: dict[str, tuple[dict[str, Any], str, str]] = {
 }
 
 
-@pytest.mark.parametrize(("fields", "path", "remedy"), WARNED.values(), ids=WARNED)
-def test_what_is_rarely_meant_is_told(fields: dict[str, Any], path: str, remedy: str) -> None:
+@pytest.mark.parametrize(("fields", "path", "remedy"), LINT_CASES.values(), ids=LINT_CASES)
+def test_lint_warning_names_the_field_and_the_remedy(
+    fields: dict[str, Any], path: str, remedy: str
+) -> None:
     """Covers R-15."""
-    found = lint(read_document(document(**fields), origin=ORIGIN), origin=ORIGIN)
+    warnings = lint(read_document(document(**fields), origin=ORIGIN), origin=ORIGIN)
 
-    assert [each.field for each in found] == [path]
-    assert remedy in found[0].words
+    assert [warning.field for warning in warnings] == [path]
+    assert remedy in warnings[0].message
 
 
-def test_a_quantile_of_joined_buckets_is_careful() -> None:
-    joined = custom(
+def test_quantile_of_aggregated_buckets_has_no_warnings() -> None:
+    fields = custom(
         query='histogram_quantile(0.9, sum by (le) (rate(x_bucket{hpa_target_name="chat"}[1m])))',
         coverageQuery="count(y)",
         ageQuery="z",
     )
 
-    assert lint(read_document(document(**joined), origin=ORIGIN), origin=ORIGIN) == ()
+    assert lint(read_document(document(**fields), origin=ORIGIN), origin=ORIGIN) == ()
 
 
-def test_c_8_the_deployment_that_is_shipped_has_careful_values() -> None:
+def test_c_8_shipped_configuration_has_safe_values_and_no_warnings() -> None:
     """Covers R-16."""
     text = (ROOT / "deploy/replicas/configuration.yaml").read_text("utf-8")
     value = yaml.safe_load(text)
@@ -452,9 +454,9 @@ def test_c_8_the_deployment_that_is_shipped_has_careful_values() -> None:
     assert lint(read_document(value, origin=ORIGIN), origin=ORIGIN) == ()
 
 
-def test_the_example_of_the_page_is_read_and_careful() -> None:
-    page = (ROOT / "docs/concepts/replicas.md").read_text("utf-8")
-    _, _, rest = page.partition("```yaml\n")
+def test_documented_example_is_valid_and_has_no_warnings() -> None:
+    markdown = (ROOT / "docs/concepts/replicas.md").read_text("utf-8")
+    _, _, rest = markdown.partition("```yaml\n")
     example = yaml.safe_load(rest.partition("```")[0])
 
     settings = read_replicas(example, origin=ORIGIN)
@@ -463,20 +465,20 @@ def test_the_example_of_the_page_is_read_and_careful() -> None:
     assert lint(read_document(example, origin=ORIGIN), origin=ORIGIN) == ()
 
 
-def test_nothing_is_told_of_a_careful_document() -> None:
-    careful = custom(type="counter", functions=[{"name": "rate", "range": "1m"}])
+def test_sound_configurations_have_no_warnings() -> None:
+    counter = custom(type="counter", functions=[{"name": "rate", "range": "1m"}])
     grace = {"controller": {"stopGrace": "120s"}, "schedule": {"startDelay": "1m", "period": "1m"}}
 
-    told: tuple[ConfigLintWarning, ...] = ()
-    for fields in (DEPLOYED, careful, grace):
-        told += lint(read_document(document(**fields), origin=ORIGIN), origin=ORIGIN)
+    warnings: tuple[ConfigLintWarning, ...] = ()
+    for fields in (DEPLOYED, counter, grace):
+        warnings += lint(read_document(document(**fields), origin=ORIGIN), origin=ORIGIN)
 
-    assert told == ()
+    assert warnings == ()
 
 
-def test_the_parts_of_the_engine_take_what_is_theirs() -> None:
+def test_engine_configs_are_derived_from_the_settings() -> None:
     settings = read(**DEPLOYED, schedule={"startDelay": "60s"}, profile="legacy")
-    hasty = read(controller={"leaseTtl": "3s"})
+    short_lease = read(controller={"leaseTtl": "3s"})
 
     assert round_config(settings).schedule == RoundSchedule(start_delay_ms=60_000)
     assert leadership_timing(settings).pull_interval_ms == 20_000
@@ -484,7 +486,10 @@ def test_the_parts_of_the_engine_take_what_is_theirs() -> None:
         15_000,
         5_000,
     )
-    assert (leadership_timing(hasty).ttl_ms, leadership_timing(hasty).renewed_ms_max) == (
+    assert (
+        leadership_timing(short_lease).ttl_ms,
+        leadership_timing(short_lease).renew_deadline_ms,
+    ) == (
         3_000,
         2_000,
     )
@@ -492,39 +497,43 @@ def test_the_parts_of_the_engine_take_what_is_theirs() -> None:
     assert label_rules(settings, has_ordinals=True).slack == 0
 
 
-def test_l_20_who_only_observes_leads_no_labels() -> None:
+def test_l_20_labels_do_not_follow_the_desired_count_in_observe_mode() -> None:
     """Covers R-42 in part."""
-    assert not label_rules(read(mode="observe"), has_ordinals=True).is_led
+    assert not label_rules(read(mode="observe"), has_ordinals=True).follows_desired_count
 
 
-def test_policies_own_windows_are_kept_unless_thresholds_change() -> None:
-    before, other = read(**DEPLOYED), read(**DEPLOYED, preemptUp=False)
+def test_policy_windows_survive_a_reload_unless_thresholds_change() -> None:
+    before, same_thresholds = read(**DEPLOYED), read(**DEPLOYED, preemptUp=False)
     changed = read(**{**DEPLOYED, "policies": {"cpu": {"thresholds": {"up": 700}}}})
     windows = PolicyWindows(
-        ups={"hpa_rule_cpu": StabilizationWindows(up_ms=60_000, asked=(Recommendation(0, 4),))}
+        ups={
+            "hpa_rule_cpu": StabilizationWindows(
+                up_ms=60_000, recommendations=(Recommendation(0, 4),)
+            )
+        }
     )
 
-    assert policy_windows_after_reload(windows, before, other) == windows
+    assert policy_windows_after_reload(windows, before, same_thresholds) == windows
     assert policy_windows_after_reload(windows, before, changed) == PolicyWindows()
 
 
-def test_where_all_are_to_drain_one_stays_expected() -> None:
+def test_drain_all_mode_keeps_a_minimum_of_one_replica() -> None:
     settings = read(mode="drain_all", profile="legacy")
 
     rules = label_rules(settings, has_ordinals=True)
 
-    assert rules.is_led
-    assert rules.do_all_drain
-    assert round_config(settings).limits.least == 1
-    assert round_config(read(profile="legacy")).limits.least == 0
+    assert rules.follows_desired_count
+    assert rules.drains_all
+    assert round_config(settings).limits.minimum == 1
+    assert round_config(read(profile="legacy")).limits.minimum == 0
 
 
-def test_members_may_keep_their_numbers() -> None:
+def test_index_allocation_is_sorted_by_default_and_configurable() -> None:
     assert read().knobs.allocation is IndexAllocation.SORTED
     assert read(indexAllocation="allocated").knobs.allocation is IndexAllocation.ALLOCATED
 
 
-def test_members_that_meet_in_a_cluster_keep_no_numbers() -> None:
+def test_allocated_indexes_are_rejected_with_the_kubernetes_store() -> None:
     """Covers R-33 in part."""
     store = {"kubernetes": {"selector": "app=chat"}}
 
@@ -538,18 +547,18 @@ def test_members_that_meet_in_a_cluster_keep_no_numbers() -> None:
 
 
 def test_c_13_windows_are_kept_unless_thresholds_change() -> None:
-    before, other = read(**DEPLOYED), read(**DEPLOYED, preemptUp=False)
+    before, same_thresholds = read(**DEPLOYED), read(**DEPLOYED, preemptUp=False)
     changed = read(**{**DEPLOYED, "policies": {"cpu": {"thresholds": {"up": 700}}}})
     windows = initial_windows(before, now_ms=0, expect=10)
 
-    kept = windows_after_reload(windows, before, other, now_ms=50, expect=12)
-    fresh = windows_after_reload(windows, before, changed, now_ms=50, expect=12)
+    preserved = windows_after_reload(windows, before, same_thresholds, now_ms=50, expect=12)
+    reset = windows_after_reload(windows, before, changed, now_ms=50, expect=12)
 
-    assert kept.asked == (Recommendation(0, 10),)
-    assert fresh.asked == (Recommendation(50, 12),)
+    assert preserved.recommendations == (Recommendation(0, 10),)
+    assert reset.recommendations == (Recommendation(50, 12),)
 
 
-def test_a_retry_that_nobody_wrote_is_no_later_than_the_next_pull() -> None:
+def test_default_retry_interval_is_capped_at_the_pull_interval() -> None:
     settings = read_replicas(document(metrics={"pullInterval": "20s"}), origin=ORIGIN)
 
     assert settings.pull.retry_ms == 20_000

@@ -25,12 +25,12 @@ CUSTOM: Final = MetricsApiGroup(
 VERSION: Final = '{"groupVersion":"external.metrics.k8s.io/v1beta1","version":"v1beta1"}'
 
 
-def test_an_external_value() -> None:
-    made = metrics_api.external_list(
+def test_external_metric_value_list_encoding() -> None:
+    encoded = metrics_api.external_list(
         "hpa_expect_replicas", Decimal(12), labels={"hpa_target_name": "chat"}, unix_s=UNIX_S
     )
 
-    assert made.decode() == (
+    assert encoded.decode() == (
         '{"kind":"ExternalMetricValueList","apiVersion":"external.metrics.k8s.io/v1beta1",'
         '"metadata":{},"items":[{"metricName":"hpa_expect_replicas",'
         '"metricLabels":{"hpa_target_name":"chat"},"timestamp":"2026-01-02T03:00:45Z","window":0,'
@@ -38,12 +38,12 @@ def test_an_external_value() -> None:
     )
 
 
-def test_a_custom_value() -> None:
+def test_custom_metric_value_list_encoding() -> None:
     subject = Subject(kind="StatefulSet", namespace="game", name="chat", api_version="apps/v1")
 
-    made = metrics_api.custom_list("replicas", Decimal(12), subject=subject, unix_s=UNIX_S)
+    encoded = metrics_api.custom_list("replicas", Decimal(12), subject=subject, unix_s=UNIX_S)
 
-    assert made.decode() == (
+    assert encoded.decode() == (
         '{"kind":"MetricValueList","apiVersion":"custom.metrics.k8s.io/v1beta2","metadata":{},'
         '"items":[{"describedObject":{"kind":"StatefulSet","namespace":"game","name":"chat",'
         '"apiVersion":"apps/v1"},"metric":{"name":"replicas","selector":null},'
@@ -68,11 +68,11 @@ def test_a_quantity_is_exact_or_rounded_up(value: str, text: str) -> None:
 
 
 def test_discovery_in_its_plain_form() -> None:
-    listed = metrics_api.api_group_list([GROUP]).decode()
+    group_list = metrics_api.api_group_list([GROUP]).decode()
     group = metrics_api.api_group(GROUP).decode()
     resources = metrics_api.resource_list(GROUP).decode()
 
-    assert listed == (
+    assert group_list == (
         '{"kind":"APIGroupList","apiVersion":"v1","groups":[{"name":"external.metrics.k8s.io",'
         f'"versions":[{VERSION}],"preferredVersion":{VERSION}}}]}}'
     )
@@ -89,9 +89,9 @@ def test_discovery_in_its_plain_form() -> None:
 
 
 def test_discovery_in_its_aggregated_form() -> None:
-    made = metrics_api.discovery_list([GROUP]).decode()
+    encoded = metrics_api.discovery_list([GROUP]).decode()
 
-    assert made == (
+    assert encoded == (
         '{"kind":"APIGroupDiscoveryList","apiVersion":"apidiscovery.k8s.io/v2","metadata":{},'
         '"items":[{"metadata":{"name":"external.metrics.k8s.io","creationTimestamp":null},'
         '"versions":[{"version":"v1beta1","resources":[{"resource":"hpa_expect_replicas",'
@@ -101,7 +101,7 @@ def test_discovery_in_its_aggregated_form() -> None:
     )
 
 
-def test_metrics_of_objects_are_below_their_resource() -> None:
+def test_object_metrics_are_listed_as_subresources() -> None:
     resources = metrics_api.resource_list(CUSTOM).decode()
     aggregated = metrics_api.discovery_list([CUSTOM]).decode()
 
@@ -111,7 +111,7 @@ def test_metrics_of_objects_are_below_their_resource() -> None:
 
 
 @pytest.mark.parametrize(
-    ("accept", "wants"),
+    ("accept", "expected"),
     [
         (metrics_api.AGGREGATED_TYPE, True),
         (
@@ -124,14 +124,14 @@ def test_metrics_of_objects_are_below_their_resource() -> None:
         ("", False),
     ],
 )
-def test_the_aggregated_form_goes_to_those_who_ask_for_it(accept: str, *, wants: bool) -> None:
-    assert metrics_api.wants_aggregated(accept) is wants
+def test_accept_header_selects_aggregated_discovery(accept: str, *, expected: bool) -> None:
+    assert metrics_api.wants_aggregated(accept) is expected
 
 
-def test_a_refusal() -> None:
-    made = metrics_api.status("No.", 503).decode()
+def test_failure_status_encoding() -> None:
+    encoded = metrics_api.status("No.", 503).decode()
 
-    assert made == (
+    assert encoded == (
         '{"kind":"Status","apiVersion":"v1","metadata":{},"status":"Failure","message":"No.",'
         '"reason":"ServiceUnavailable","details":{},"code":503}'
     )
