@@ -123,27 +123,44 @@ class AutoscalerController:
     async def _reconcile(self) -> str:
         """Return why autoscaling is paused, or an empty string."""
         context = self._context
+        # 1. Apply the watch events here and nowhere else, so that all steps see one cluster.
         context.informers.flush()
         if context.informers.is_stale:
             return f"The cache is out of date: {context.informers.stale_reason}"
+
+        # 2. Restore before observing: a failure that is still visible extends the previous
+        #    leader's backoff instead of being overwritten by it.
         await self._status.restore()
         await self._observe()
+
+        # 3. Delete drained and broken instances before planning, and read the targets again:
+        #    they count against the maximum sizes and limits that pending pods need.
         if not context.may_remove:
             self._actuator.abort(self._actuator.drains, "the cluster state is incomplete")
         elif any([await self._lower_target(state) for state in self._registry.groups.values()]):
             await self._observe()
+
+        # 4. Untaint the nodes of abandoned drains, also in an unhealthy cluster. Planning has to
+        #    wait until the cache shows that, or it would add nodes for pods that fit these.
         inputs = self._simulation_input()
         manages_taints = context.may_write and self._companion is None
         if manages_taints and await self._actuator.release_nodes(inputs.group_of):
-            # Planning now would add nodes for pods that fit once the cache has caught up.
             return ""
+
+        # 5. Stop after the clean-up if many nodes are unready: new ones would fail the same way.
         if not self._registry.is_cluster_healthy:
             message = "Cluster is unhealthy: too many nodes are unready."
             self._events.record("ClusterUnhealthy", message, is_warning=True)
             return message
+
+        # 6. Plan both directions at once, so that no node is removed that a pending pod needs.
         await self._simulate(inputs)
+
+        # 7. Write the hints before the nodes exist, or the scheduler could get there first.
         await write_hints(context, self._simulation.hints)
         await self._scale_up(self._simulation.increases)
+
+        # 8. Scale down last, and not in a loop that scales up: the plan did not see those nodes.
         planner = self._simulator.scale_down
         if self._companion is not None and context.may_write:
             await _call(self._companion.protect(self._cache.nodes, self._simulation.protected))
