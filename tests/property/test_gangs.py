@@ -7,8 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from springtide.engine.gang.shortfall import shortfall
-from springtide.engine.gang.target import ExistingNodes
+from springtide.engine.gang_planning.shortfall import shortfall
+from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup

@@ -6,8 +6,8 @@ A pod that fits does not start while its gang is below its minimum.
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from springtide.engine.gang.shortfall import shortfall
-from springtide.engine.gang.target import ExistingNodes
+from springtide.engine.gang_planning.shortfall import shortfall
+from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.model.gang import HELD_REASONS, Gang
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState

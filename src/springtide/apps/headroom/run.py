@@ -20,7 +20,7 @@ from springtide.apps.headroom.report import HeadroomReport
 from springtide.base.clock import Clock
 from springtide.base.progress import ProgressReporter
 from springtide.base.verbosity import LogLevel, VerboseLogger
-from springtide.engine.gang.target import ExistingNodes
+from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.engine.headroom import compute_headroom
 from springtide.engine.headroom.exact import ExactHeadroom
 from springtide.engine.placement.classes import PodClassifier, without_quota

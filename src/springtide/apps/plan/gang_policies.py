@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.engine.gang.tally import tally
+from springtide.engine.gang_planning.tally import tally
 from springtide.engine.gang_scheduler.allocate import allocate_job
 from springtide.engine.scaleup.plan_types import GangResult, PlanInput, ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import UnschedulablePods

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from springtide.apps.plan.report import GangReport, TaskReport
-from springtide.engine.gang.tally import GangTally
+from springtide.engine.gang_planning.tally import GangTally
 from springtide.engine.scaleup.plan_types import GangResult
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.gang import Gang

@@ -15,7 +15,7 @@ from springtide.base.clock import Clock
 from springtide.base.progress import ProgressReporter
 from springtide.base.verbosity import LogLevel, VerboseLogger
 from springtide.engine.explain import ChangeKind
-from springtide.engine.gang.target import ExistingNodes
+from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.model.overlay import Overlay
 from springtide.model.problem import InputProblem
 from springtide.state.cluster_state import ClusterState, open_cluster_state

@@ -6,7 +6,7 @@ import msgspec
 
 from springtide.base.clock import Clock
 from springtide.base.progress import NullProgress, ProgressReporter
-from springtide.engine.gang.tally import GangTally
+from springtide.engine.gang_planning.tally import GangTally
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.estimator import NewNode

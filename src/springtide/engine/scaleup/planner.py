@@ -10,12 +10,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.engine.gang.allocation import GangAllocation, allocate_gangs, retry_gangs
-from springtide.engine.gang.bounds import upper_bounds
-from springtide.engine.gang.domains import TopologyDomain, list_domains
-from springtide.engine.gang.shortfall import GangShortfall, explain_shortfall
-from springtide.engine.gang.tally import tally
-from springtide.engine.gang.target import equivalence_key
+from springtide.engine.gang_planning.allocation import GangAllocation, allocate_gangs, retry_gangs
+from springtide.engine.gang_planning.bounds import upper_bounds
+from springtide.engine.gang_planning.domains import TopologyDomain, list_domains
+from springtide.engine.gang_planning.shortfall import GangShortfall, explain_shortfall
+from springtide.engine.gang_planning.tally import tally
+from springtide.engine.gang_planning.target import equivalence_key
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaleup.apply import (

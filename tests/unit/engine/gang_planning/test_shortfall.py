@@ -1,7 +1,7 @@
 """Gang shortfalls on existing nodes."""
 
-from springtide.engine.gang.shortfall import shortfall
-from springtide.engine.gang.target import ExistingNodes, equivalence_key
+from springtide.engine.gang_planning.shortfall import shortfall
+from springtide.engine.gang_planning.target import ExistingNodes, equivalence_key
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
 from springtide.model.gang import Gang, GangTask

@@ -1,6 +1,6 @@
 """Counting the pods of a gang."""
 
-from springtide.engine.gang.tally import is_met, required_pods, tally
+from springtide.engine.gang_planning.tally import is_met, required_pods, tally
 from springtide.model.gang import GangTask
 from tests.support.builders.gangs import gang, uniform_gang
 from tests.support.builders.records import pod, replicas

@@ -4,8 +4,8 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Protocol
 
-from springtide.engine.gang.bounds import upper_bounds
-from springtide.engine.gang.domains import (
+from springtide.engine.gang_planning.bounds import upper_bounds
+from springtide.engine.gang_planning.domains import (
     DomainTarget,
     Placer,
     TopologyDomain,

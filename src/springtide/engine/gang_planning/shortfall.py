@@ -5,9 +5,9 @@ from typing import TypeVar
 
 import msgspec
 
-from springtide.engine.gang.domains import Placer
-from springtide.engine.gang.tally import GangTally, required_pods, tally, without
-from springtide.engine.gang.target import PlacementTarget, alternatives, trial
+from springtide.engine.gang_planning.domains import Placer
+from springtide.engine.gang_planning.tally import GangTally, required_pods, tally, without
+from springtide.engine.gang_planning.target import PlacementTarget, alternatives, trial
 from springtide.model.gang import Gang
 from springtide.model.pod import Pod
 

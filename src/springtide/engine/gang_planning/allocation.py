@@ -11,9 +11,14 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.gang.domains import colocated
-from springtide.engine.gang.tally import is_met, required_pods, without
-from springtide.engine.gang.target import PlacementTarget, alternatives, equivalence_key, trial
+from springtide.engine.gang_planning.domains import colocated
+from springtide.engine.gang_planning.tally import is_met, required_pods, without
+from springtide.engine.gang_planning.target import (
+    PlacementTarget,
+    alternatives,
+    equivalence_key,
+    trial,
+)
 from springtide.model.gang import Gang
 from springtide.model.pod import Pod
 

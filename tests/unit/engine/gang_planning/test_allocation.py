@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from springtide.engine.gang.allocation import GangAllocation, allocate_gangs, retry_gangs
-from springtide.engine.gang.target import ExistingNodes
+from springtide.engine.gang_planning.allocation import GangAllocation, allocate_gangs, retry_gangs
+from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
 from springtide.model.gang import Gang, GangTask
