@@ -1,5 +1,6 @@
 """Options of `springtide autoscaler`. They have Cluster Autoscaler's names and defaults."""
 
+import math
 import os
 from collections.abc import Callable
 from typing import Any, Final
@@ -7,6 +8,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
+from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     ChoiceListParam,
@@ -226,27 +228,30 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
 @_boolean("--extender-strict-tls", "false", "Reject extenders that have enableHTTPS but no CA.")
 @policy_options
 @click.pass_context
-def autoscaler(ctx: click.Context, /, **flags: Any) -> None:
+def autoscaler(ctx: click.Context, /, **options: Any) -> None:
     """Run the autoscaler, unless a subcommand is given."""
     if ctx.invoked_subcommand is not None:
-        if any(ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in flags):
+        if any(ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in options):
             ctx.fail(f"Put the flags after {ctx.invoked_subcommand!r}.")
         return
+    for name, value in options.items():
+        if isinstance(value, float) and not math.isfinite(value):
+            raise CommandError(f"--{name.replace('_', '-')} must be a finite number.", USAGE)
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    from springtide.cli.autoscaler import run  # noqa: PLC0415 - keeps --help fast
+    from springtide.cli.autoscaler import flags, run  # noqa: PLC0415 - keeps --help fast
 
-    run.execute(flags)
+    run.execute(flags.AutoscalerFlags.from_options(options))
 
 
 @autoscaler.command("status")
 @_connection
 @output_option
 @click.pass_context
-def status(ctx: click.Context, /, **flags: str) -> None:
+def status(ctx: click.Context, /, **options: str) -> None:
     """Show node groups, scale-ups in progress, backoffs and pods that no group helps.
 
     Exits with 1 if the autoscaler is paused or has written no status for five minutes.
     """
     from springtide.cli.autoscaler.status import show_status  # noqa: PLC0415 - keeps --help fast
 
-    ctx.exit(0 if show_status(**flags) else 1)
+    ctx.exit(0 if show_status(**options) else 1)

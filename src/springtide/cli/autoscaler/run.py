@@ -1,12 +1,11 @@
 """Turns the flags of `springtide autoscaler` into settings, connects, and serves."""
 
-import math
 import re
 import socket
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -15,6 +14,7 @@ from springtide.apps.autoscaler.providers import ProviderSettings, check_provide
 from springtide.apps.autoscaler.server import AutoscalerServer
 from springtide.apps.autoscaler.settings import AutoscalerSettings, DrainOptions
 from springtide.base.resource_names import CPU, MEMORY
+from springtide.cli.autoscaler.flags import AutoscalerFlags
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.serving import run_server
 from springtide.edge import files, kube
@@ -28,7 +28,6 @@ from springtide.edge.machine import (
     random_seed,
 )
 from springtide.engine.autoscaler.registry import RegistryOptions
-from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.quotas import CapacityQuota
 from springtide.engine.scaleup.similarity import GroupSimilarity
@@ -41,35 +40,26 @@ from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.extenders.classification import classify_extenders
 from springtide.state.extenders.http_filter import http_target
 from springtide.state.informers import ClusterInformers, watched_resources
-from springtide.state.registry import PlacementPolicies
 from springtide.wire import priorities
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.k8s.api_resources import ApiResource
 
-Flags = Mapping[str, Any]
-
 REQUEST_TIMEOUT_S: Final = 30.0
-_POSITIVE: Final = (
-    "scan_interval",
-    "max_node_provision_time",
-    "max_node_startup_time",
-    "initial_node_group_backoff_duration",
-)
 _OBJECT_NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 
-def execute(flags: Flags) -> None:
+def execute(flags: AutoscalerFlags) -> None:
     """Validate the configuration, then serve until SIGTERM or SIGINT."""
-    for name, problem in _invalid_flags(flags):
-        raise CommandError(f"--{name.replace('_', '-')} {problem}.", USAGE)
+    for flag, problem in _invalid_flags(flags):
+        raise CommandError(f"{flag} {problem}.", USAGE)
     settings = _settings(flags)
     build_expanders(settings.expanders, prices=PriceModel(cluster_size=0), rng=SeededRng(0))
     decoded = _read_files(flags, settings)
     provider = ProviderSettings(
-        name=flags["cloud_provider"],
-        cloud_config=flags["cloud_config"],
-        nodes=flags["nodes"],
-        auto_discovery=flags["node_group_auto_discovery"],
+        name=flags.cloud_provider,
+        cloud_config=flags.cloud_config,
+        nodes=flags.nodes,
+        auto_discovery=flags.node_group_auto_discovery,
         namespace=settings.namespace,
         is_dry_run=settings.is_dry_run,
     )
@@ -78,7 +68,7 @@ def execute(flags: Flags) -> None:
 
 
 async def _serve(
-    flags: Flags,
+    flags: AutoscalerFlags,
     settings: AutoscalerSettings,
     provider: ProviderSettings,
     decoded: DecodedInput,
@@ -86,17 +76,17 @@ async def _serve(
 ) -> None:
     clock, rng = MachineClock(), SeededRng(random_seed())
     options = kube.ConnectionOptions(
-        kubeconfig=flags["kubeconfig"], context=flags["context"], timeout_s=REQUEST_TIMEOUT_S
+        kubeconfig=flags.kubeconfig, context=flags.context, timeout_s=REQUEST_TIMEOUT_S
     )
     election = None
-    if flags["leader_elect"] and not settings.is_dry_run:
+    if flags.leader_elect and not settings.is_dry_run:
         election = LeaderElectionConfig(
             namespace=settings.namespace,
-            name=flags["leader_elect_resource_name"],
+            name=flags.leader_elect_resource_name,
             identity=f"{socket.gethostname()}_{random_bytes(8).hex()}",
             is_beside=False,
         )
-    with open_listeners(flags["address"]) as listeners:
+    with open_listeners(flags.address) as listeners:
         async with await kube.connect(options) as connection:
             timing = kube.InformerTiming(clock=clock, rng=rng)
             cluster = kube.KubeCluster(connection, waiting=timing)
@@ -105,7 +95,7 @@ async def _serve(
                 informers=ClusterInformers(
                     cluster,
                     decoded,
-                    policies=_policies(flags),
+                    policies=flags.policy.to_policies(),
                     resources=_resources(settings),
                     log=log,
                 ),
@@ -128,25 +118,35 @@ def _resources(settings: AutoscalerSettings) -> Iterator[ApiResource]:
         yield replace(CONFIG_MAPS, field_selector=selector)
 
 
-def _invalid_flags(flags: Flags) -> Iterator[tuple[str, str]]:
-    for name, value in flags.items():
-        if isinstance(value, float) and not math.isfinite(value):
-            yield name, "must be a finite number"
-    yield from (
-        (name, "must be positive, for example 10s") for name in _POSITIVE if not flags[name]
-    )
-    for name in ("max_node_group_backoff_duration", "node_group_backoff_reset_timeout"):
-        if flags[name] < flags["initial_node_group_backoff_duration"]:
-            yield name, "must be at least --initial-node-group-backoff-duration"
-    for name in ("namespace", "leader_elect_resource_name", "status_config_map_name"):
-        is_default = name == "status_config_map_name" and not flags[name]
-        if not is_default and not _OBJECT_NAME.fullmatch(flags[name]):
-            yield name, "must be a Kubernetes name of lowercase letters, digits, '-' and '.'"
+def _invalid_flags(flags: AutoscalerFlags) -> Iterator[tuple[str, str]]:
+    for flag, seconds in (
+        ("--scan-interval", flags.scan_interval),
+        ("--max-node-provision-time", flags.max_node_provision_time),
+        ("--max-node-startup-time", flags.max_node_startup_time),
+        ("--initial-node-group-backoff-duration", flags.initial_node_group_backoff_duration),
+    ):
+        if not seconds:
+            yield flag, "must be positive, for example 10s"
+    for flag, seconds in (
+        ("--max-node-group-backoff-duration", flags.max_node_group_backoff_duration),
+        ("--node-group-backoff-reset-timeout", flags.node_group_backoff_reset_timeout),
+    ):
+        if seconds < flags.initial_node_group_backoff_duration:
+            yield flag, "must be at least --initial-node-group-backoff-duration"
+    names = {
+        "--namespace": flags.namespace,
+        "--leader-elect-resource-name": flags.leader_elect_resource_name,
+    }
+    if flags.status_config_map_name:
+        names["--status-config-map-name"] = flags.status_config_map_name
+    for flag, name in names.items():
+        if not _OBJECT_NAME.fullmatch(name):
+            yield flag, "must be a Kubernetes name of lowercase letters, digits, '-' and '.'"
 
 
-def _read_files(flags: Flags, settings: AutoscalerSettings) -> DecodedInput:
-    scheduler_file = flags["scheduler_config_file"]
-    paths = [*flags["filename"], *filter(None, [scheduler_file])]
+def _read_files(flags: AutoscalerFlags, settings: AutoscalerSettings) -> DecodedInput:
+    scheduler_file = flags.scheduler_config_file
+    paths = [*flags.filename, *filter(None, [scheduler_file])]
     decoded = decode(files.read(paths, sys.stdin.buffer))
     if scheduler_file and decoded.scheduler is None:
         raise CommandError(
@@ -158,7 +158,7 @@ def _read_files(flags: Flags, settings: AutoscalerSettings) -> DecodedInput:
             "--filename: nodes and workloads are read from the cluster. Pass only configuration, such as NodeGroups and DeviceProfiles.",
             USAGE,
         )
-    state = build_cluster_state(decoded, policies=_policies(flags))
+    state = build_cluster_state(decoded, policies=flags.policy.to_policies())
     for problem in (
         *(problem for problem in decoded.problems if problem.is_blocking),
         *state.snapshot.problems,
@@ -175,21 +175,13 @@ def _read_files(flags: Flags, settings: AutoscalerSettings) -> DecodedInput:
     return decoded
 
 
-def _policies(flags: Flags) -> PlacementPolicies:
-    return PlacementPolicies(
-        node=flags["node_policy"],
-        device=flags["device_policy"],
-        is_strict=flags["strict_hami"],
-        device_model=flags["device_model"],
-    )
-
-
-def _capacity_ranges(flags: Flags) -> Iterator[tuple[str, int, int]]:
+def _capacity_ranges(flags: AutoscalerFlags) -> Iterator[tuple[str, int, int]]:
     """Yield each limited resource with its minimum and maximum."""
-    ranges = [("--gpu-total", *text.partition(":")[::2]) for text in flags["gpu_total"]]
-    for prefix, name in (("cores", CPU), ("memory", MEMORY)):
-        if text := flags[f"{prefix}_total"]:
-            ranges.append((f"--{prefix}-total", name, text))
+    ranges = [("--gpu-total", *text.partition(":")[::2]) for text in flags.gpu_total]
+    if flags.cores_total:
+        ranges.append(("--cores-total", CPU, flags.cores_total))
+    if flags.memory_total:
+        ranges.append(("--memory-total", MEMORY, flags.memory_total))
     for flag, name, text in ranges:
         match = re.fullmatch(r"([0-9]{1,9}):([0-9]{1,9})", text)
         if not name or match is None or int(match[1]) > int(match[2]):
@@ -199,71 +191,64 @@ def _capacity_ranges(flags: Flags) -> Iterator[tuple[str, int, int]]:
         yield name, int(match[1]) * unit, int(match[2]) * unit
 
 
-def _settings(flags: Flags) -> AutoscalerSettings:
-    similarity = GroupSimilarity(ignored_labels=frozenset(flags["balancing_ignore_label"]))
+def _settings(flags: AutoscalerFlags) -> AutoscalerSettings:
+    similarity = GroupSimilarity(ignored_labels=frozenset(flags.balancing_ignore_label))
     ranges = list(_capacity_ranges(flags))
     quotas = tuple(CapacityQuota(limits=((name, maximum),)) for name, _, maximum in ranges)
     return AutoscalerSettings(
-        namespace=flags["namespace"],
-        status_config_map=flags["status_config_map_name"],
-        writes_status=flags["write_status_configmap"],
-        is_dry_run=flags["dry_run"],
-        optimize_s=flags["optimize_s"],
-        scan_s=flags["scan_interval"],
+        namespace=flags.namespace,
+        status_config_map=flags.status_config_map_name,
+        writes_status=flags.write_status_configmap,
+        is_dry_run=flags.dry_run,
+        optimize_s=flags.optimize_s,
+        scan_s=flags.scan_interval,
         registry=RegistryOptions(
-            provision_s=flags["max_node_provision_time"],
-            startup_s=flags["max_node_startup_time"],
-            unready_count_ok=flags["ok_total_unready_count"],
-            unready_pct_max=flags["max_total_unready_percentage"],
-            backoff_s_initial=flags["initial_node_group_backoff_duration"],
-            backoff_s_max=flags["max_node_group_backoff_duration"],
-            backoff_reset_s=flags["node_group_backoff_reset_timeout"],
+            provision_s=flags.max_node_provision_time,
+            startup_s=flags.max_node_startup_time,
+            unready_count_ok=flags.ok_total_unready_count,
+            unready_pct_max=flags.max_total_unready_percentage,
+            backoff_s_initial=flags.initial_node_group_backoff_duration,
+            backoff_s_max=flags.max_node_group_backoff_duration,
+            backoff_reset_s=flags.node_group_backoff_reset_timeout,
         ),
-        startup_taints=flags["startup_taint"],
-        status_taints=flags["status_taint"],
-        expanders=flags["expander"],
-        limits=ScaleUpLimits(nodes_total_max=flags["max_nodes_total"], quotas=quotas),
+        startup_taints=flags.startup_taint,
+        status_taints=flags.status_taint,
+        expanders=flags.expander,
+        limits=ScaleUpLimits(nodes_total_max=flags.max_nodes_total, quotas=quotas),
         scale_up=ScaleUpOptions(
-            raises_to_minimum=flags["enforce_node_group_min_size"],
-            similarity=similarity if flags["balance_similar_node_groups"] else None,
+            raises_to_minimum=flags.enforce_node_group_min_size,
+            similarity=similarity if flags.balance_similar_node_groups else None,
         ),
         extender_calls=ExtenderCallOptions(
-            budget_s=flags["extender_loop_budget"],
-            calls_max=flags["extender_max_calls_per_loop"],
-            is_strict_tls=flags["extender_strict_tls"],
+            budget_s=flags.extender_loop_budget,
+            calls_max=flags.extender_max_calls_per_loop,
+            is_strict_tls=flags.extender_strict_tls,
         ),
-        priority_cutoff=flags["expendable_pods_priority_cutoff"],
-        new_pod_delay_s=flags["new_pod_scale_up_delay"],
+        priority_cutoff=flags.expendable_pods_priority_cutoff,
+        new_pod_delay_s=flags.new_pod_scale_up_delay,
         bypassed_schedulers=frozenset(
-            name for names in flags["bypassed_scheduler_names"] for name in names.split(",")
+            name for names in flags.bypassed_scheduler_names for name in names.split(",")
         ),
-        scales_down=flags["scale_down_enabled"],
-        scale_down=ScaleDownOptions(
-            utilization_threshold=flags["scale_down_utilization_threshold"],
-            gpu_utilization_threshold=flags["scale_down_gpu_utilization_threshold"],
-            ignores_daemon_sets=flags["ignore_daemonsets_utilization"],
-            ignores_mirror_pods=flags["ignore_mirror_pods_utilization"],
-            removes_unready=flags["scale_down_unready_enabled"],
+        scales_down=flags.scale_down_enabled,
+        scale_down=replace(
+            flags.scale_down.to_options(),
+            ignores_mirror_pods=flags.ignore_mirror_pods_utilization,
+            removes_unready=flags.scale_down_unready_enabled,
             capacity_min=tuple((name, minimum) for name, minimum, _ in ranges if minimum),
-            unneeded_s=flags["scale_down_unneeded_time"],
-            unready_s=flags["scale_down_unready_time"],
-            recheck_s=flags["unremovable_node_recheck_timeout"],
-            skips_system_pods=flags["skip_nodes_with_system_pods"],
-            skips_local_storage=flags["skip_nodes_with_local_storage"],
-            skips_custom_controllers=flags["skip_nodes_with_custom_controller_pods"],
-            skips_unknown_jobs=flags["skip_nodes_with_job_pods"],
-            allows_smaller_devices=flags["scale_down_allow_smaller_devices"],
-            parallelism_max=flags["max_scale_down_parallelism"],
-            drain_parallelism_max=flags["max_drain_parallelism"],
+            unneeded_s=flags.scale_down_unneeded_time,
+            unready_s=flags.scale_down_unready_time,
+            recheck_s=flags.unremovable_node_recheck_timeout,
+            parallelism_max=flags.max_scale_down_parallelism,
+            drain_parallelism_max=flags.max_drain_parallelism,
         ),
-        delay_after_add_s=flags["scale_down_delay_after_add"],
-        delay_after_delete_s=flags["scale_down_delay_after_delete"],
-        delay_after_failure_s=flags["scale_down_delay_after_failure"],
-        soft_taints_max=flags["max_bulk_soft_taint_count"],
+        delay_after_add_s=flags.scale_down_delay_after_add,
+        delay_after_delete_s=flags.scale_down_delay_after_delete,
+        delay_after_failure_s=flags.scale_down_delay_after_failure,
+        soft_taints_max=flags.max_bulk_soft_taint_count,
         drain=DrainOptions(
-            after_taint_s=flags["node_delete_delay_after_taint"],
-            eviction_s=flags["max_pod_eviction_time"],
-            termination_s=flags["max_graceful_termination_sec"],
-            delay_annotation_s=flags["node_deletion_delay_timeout"],
+            after_taint_s=flags.node_delete_delay_after_taint,
+            eviction_s=flags.max_pod_eviction_time,
+            termination_s=flags.max_graceful_termination_sec,
+            delay_annotation_s=flags.node_deletion_delay_timeout,
         ),
     )

@@ -75,7 +75,7 @@ _persist_cache: Final = click.option(
     "--leader-elect/--no-leader-elect", default=True, help="Schedule only while holding a Lease."
 )
 @click.option("--address", default=":8086", help="Address of /metrics, /healthz and /readyz.")
-def run(**flags: Any) -> None:
+def run(**options: Any) -> None:
     """Run the gang scheduler in a cluster.
 
     Binds the pods that name it, by whole gangs and queues, and returns evicted ranks to their
@@ -83,7 +83,7 @@ def run(**flags: Any) -> None:
     """
     from springtide.cli.gang import serve  # noqa: PLC0415 - keeps --help fast
 
-    serve.run_standalone(flags)
+    serve.run_standalone(serve.StandaloneFlags.from_options(options))
 
 
 @click.command("volcano", context_settings=_SETTINGS)
@@ -100,14 +100,14 @@ def run(**flags: Any) -> None:
     default="",
     help="A second address for /metrics, /healthz and /readyz only, such as :8086.",
 )
-def volcano(**flags: Any) -> None:
+def volcano(**options: Any) -> None:
     """Serve as the HTTP extender of Volcano's scheduler.
 
     Run it as a sidecar. It plans whole gangs, chooses chips and rejects any other allocation.
     """
     from springtide.cli.gang import serve  # noqa: PLC0415 - keeps --help fast
 
-    serve.run_volcano(flags)
+    serve.run_volcano(serve.VolcanoFlags.from_options(options))
 
 
 @click.command("status", context_settings=_SETTINGS)
@@ -120,11 +120,11 @@ def volcano(**flags: Any) -> None:
     help="Output format.",
 )
 @click.pass_context
-def status(ctx: click.Context, /, **flags: Any) -> None:
+def status(ctx: click.Context, /, **options: Any) -> None:
     """Show queues, waiting jobs and the hit rate.
 
     Exits with 1 if the scheduler has written no status for five minutes.
     """
     from springtide.cli.gang.status import show_status  # noqa: PLC0415 - keeps --help fast
 
-    ctx.exit(0 if show_status(**flags) else 1)
+    ctx.exit(0 if show_status(**options) else 1)

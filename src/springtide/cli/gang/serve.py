@@ -1,9 +1,8 @@
 """Turns the flags of `gang run` and `gang volcano` into a service, connects, and serves."""
 
 import socket
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import partial
-from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -11,6 +10,7 @@ from msgspec.structs import replace
 from springtide.apps.gang_scheduler.context import GangContext, GangSettings
 from springtide.apps.gang_scheduler.server import standalone_service, volcano_service
 from springtide.cli.exit_codes import USAGE, CommandError
+from springtide.cli.flags import Flags
 from springtide.cli.serving import read_config_document, run_server
 from springtide.edge import kube
 from springtide.edge.json_log import Log
@@ -28,16 +28,37 @@ from springtide.runtime.service import Service, open_listeners, serve, shutdown_
 from springtide.state.informers import ClusterInformers
 from springtide.wire.ascend.init_params import read_volcano_config
 
-Flags = Mapping[str, Any]
+
+class ServerFlags(Flags, frozen=True):
+    """The flags that `gang run` and `gang volcano` share."""
+
+    scheduler_name: str
+    namespace: str
+    kubeconfig: str
+    context: str
+    config: str | None
+    persist_cache: bool
+    address: str
 
 
-def run_standalone(flags: Flags) -> None:
+class StandaloneFlags(ServerFlags, frozen=True):
+    preempt: bool
+    reclaim: bool
+    enqueue: bool
+    leader_elect: bool
+
+
+class VolcanoFlags(ServerFlags, frozen=True):
+    metrics_address: str
+
+
+def run_standalone(flags: StandaloneFlags) -> None:
     """Schedule until SIGTERM or SIGINT."""
     settings = replace(
         _settings(flags),
-        preempts=flags["preempt"],
-        reclaims=flags["reclaim"],
-        enqueues=flags["enqueue"],
+        preempts=flags.preempt,
+        reclaims=flags.reclaim,
+        enqueues=flags.enqueue,
     )
     election = LeaderElectionConfig(
         namespace=settings.namespace,
@@ -45,21 +66,25 @@ def run_standalone(flags: Flags) -> None:
         identity=f"{socket.gethostname()}_{random_bytes(8).hex()}",
         is_beside=False,
     )
-    service = partial(standalone_service, election=election if flags["leader_elect"] else None)
+    service = partial(standalone_service, election=election if flags.leader_elect else None)
     run_server(partial(_serve, flags, settings, service))
 
 
-def run_volcano(flags: Flags) -> None:
+def run_volcano(flags: VolcanoFlags) -> None:
     """Serve Volcano's requests until SIGTERM or SIGINT."""
-    run_server(partial(_serve, flags, _settings(flags), volcano_service))
+    run_server(
+        partial(
+            _serve, flags, _settings(flags), volcano_service, metrics_address=flags.metrics_address
+        )
+    )
 
 
-def _settings(flags: Flags) -> GangSettings:
+def _settings(flags: ServerFlags) -> GangSettings:
     return GangSettings(
-        scheduler_name=flags["scheduler_name"],
-        namespace=flags["namespace"],
-        config=_read_config(flags["config"]) if flags["config"] else GangConfig(),
-        persists_cache=flags["persist_cache"],
+        scheduler_name=flags.scheduler_name,
+        namespace=flags.namespace,
+        config=_read_config(flags.config) if flags.config else GangConfig(),
+        persists_cache=flags.persist_cache,
     )
 
 
@@ -80,13 +105,17 @@ def _read_config(path: str) -> GangConfig:
 
 
 async def _serve(
-    flags: Flags, settings: GangSettings, service: Callable[[GangContext], Service], log: Log
+    flags: ServerFlags,
+    settings: GangSettings,
+    service: Callable[[GangContext], Service],
+    log: Log,
+    metrics_address: str = "",
 ) -> None:
     timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(random_seed()))
     options = kube.ConnectionOptions(
-        kubeconfig=flags["kubeconfig"], context=flags["context"], timeout_s=REQUEST_TIMEOUT_S
+        kubeconfig=flags.kubeconfig, context=flags.context, timeout_s=REQUEST_TIMEOUT_S
     )
-    with open_listeners(flags["address"], flags.get("metrics_address", "")) as listeners:
+    with open_listeners(flags.address, metrics_address) as listeners:
         async with await kube.connect(options) as connection:
             cluster = kube.KubeCluster(connection, waiting=timing)
             context = GangContext(

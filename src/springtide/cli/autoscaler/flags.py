@@ -1,0 +1,92 @@
+"""The flags of `springtide autoscaler`, in the order of its options."""
+
+from springtide.cli.flags import Flags, PolicyFlags
+from springtide.engine.scaledown import ScaleDownOptions
+
+
+class ScaleDownFlags(Flags, frozen=True):
+    """The scale-down flags that `springtide consolidate` has too."""
+
+    scale_down_utilization_threshold: float
+    scale_down_gpu_utilization_threshold: float
+    ignore_daemonsets_utilization: bool
+    skip_nodes_with_system_pods: bool
+    skip_nodes_with_local_storage: bool
+    skip_nodes_with_custom_controller_pods: bool
+    skip_nodes_with_job_pods: bool
+    scale_down_allow_smaller_devices: bool
+
+    def to_options(self) -> ScaleDownOptions:
+        return ScaleDownOptions(
+            utilization_threshold=self.scale_down_utilization_threshold,
+            gpu_utilization_threshold=self.scale_down_gpu_utilization_threshold,
+            ignores_daemon_sets=self.ignore_daemonsets_utilization,
+            skips_system_pods=self.skip_nodes_with_system_pods,
+            skips_local_storage=self.skip_nodes_with_local_storage,
+            skips_custom_controllers=self.skip_nodes_with_custom_controller_pods,
+            skips_unknown_jobs=self.skip_nodes_with_job_pods,
+            allows_smaller_devices=self.scale_down_allow_smaller_devices,
+        )
+
+
+class AutoscalerFlags(Flags, frozen=True):
+    """Durations are in seconds."""
+
+    cloud_provider: str
+    cloud_config: str
+    nodes: tuple[str, ...]
+    node_group_auto_discovery: tuple[str, ...]
+    filename: tuple[str, ...]
+    scheduler_config_file: str
+    kubeconfig: str
+    context: str
+    namespace: str
+    status_config_map_name: str
+    dry_run: bool
+    address: str
+    leader_elect: bool
+    leader_elect_resource_name: str
+    write_status_configmap: bool
+    scan_interval: float
+    expander: tuple[str, ...]
+    optimize_s: float | None
+    max_nodes_total: int
+    cores_total: str
+    memory_total: str
+    gpu_total: tuple[str, ...]
+    enforce_node_group_min_size: bool
+    balance_similar_node_groups: bool
+    balancing_ignore_label: tuple[str, ...]
+    expendable_pods_priority_cutoff: int
+    new_pod_scale_up_delay: float
+    bypassed_scheduler_names: tuple[str, ...]
+    startup_taint: tuple[str, ...]
+    status_taint: tuple[str, ...]
+    max_node_provision_time: float
+    max_node_startup_time: float
+    initial_node_group_backoff_duration: float
+    max_node_group_backoff_duration: float
+    node_group_backoff_reset_timeout: float
+    ok_total_unready_count: int
+    max_total_unready_percentage: float
+    scale_down_enabled: bool
+    scale_down_unneeded_time: float
+    scale_down_unready_time: float
+    scale_down_delay_after_add: float
+    scale_down_delay_after_delete: float
+    scale_down_delay_after_failure: float
+    scale_down: ScaleDownFlags
+    scale_down_unready_enabled: bool
+    ignore_mirror_pods_utilization: bool
+    unremovable_node_recheck_timeout: float
+    max_scale_down_parallelism: int
+    max_drain_parallelism: int
+    max_bulk_soft_taint_count: int
+    node_delete_delay_after_taint: float
+    max_pod_eviction_time: float
+    max_graceful_termination_sec: int
+    node_deletion_delay_timeout: float
+    extender_loop_budget: float
+    extender_max_calls_per_loop: int
+    extender_strict_tls: bool
+    policy: PolicyFlags

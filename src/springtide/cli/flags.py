@@ -1,0 +1,46 @@
+"""Typed records of a command's options, with one record for each group that commands share."""
+
+from collections.abc import Mapping
+from typing import Any, Self
+
+import msgspec
+
+from springtide.model.device_model import DeviceModelOption
+from springtide.state.registry import PlacementPolicies
+
+
+class Flags(msgspec.Struct, frozen=True):
+    """Fields named after click parameters. A field that is itself `Flags` groups several."""
+
+    @classmethod
+    def from_options(cls, options: Mapping[str, Any]) -> Self:
+        """Build the record from a command's keyword arguments, all of which need a field."""
+        remaining = dict(options)
+        flags = cls._take(remaining)
+        assert not remaining, f"{cls.__name__} has no field for {', '.join(remaining)}"
+        return flags
+
+    @classmethod
+    def _take(cls, options: dict[str, Any]) -> Self:
+        values = {}
+        for field in msgspec.structs.fields(cls):
+            is_group = isinstance(field.type, type) and issubclass(field.type, Flags)
+            values[field.name] = field.type._take(options) if is_group else options.pop(field.name)  # noqa: SLF001
+        return cls(**values)
+
+
+class PolicyFlags(Flags, frozen=True):
+    """The values of `policy_options`."""
+
+    node_policy: str
+    device_policy: str
+    strict_hami: bool
+    device_model: DeviceModelOption
+
+    def to_policies(self) -> PlacementPolicies:
+        return PlacementPolicies(
+            node=self.node_policy,
+            device=self.device_policy,
+            is_strict=self.strict_hami,
+            device_model=self.device_model,
+        )
