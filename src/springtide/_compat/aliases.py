@@ -5,13 +5,14 @@ The table maps an old module to its new module and its changed names. A new name
 """
 
 import json
-import warnings
 from importlib import import_module
 from importlib.abc import Loader
 from importlib.machinery import ModuleSpec
 from importlib.resources import files
 from types import ModuleType
 from typing import Final
+
+from springtide._compat.members import warn_renamed
 
 PREFIX: Final = "springtide."
 _MISSING: Final = object()
@@ -55,7 +56,7 @@ class MovedModuleLoader(Loader):
         return MovedModule(spec.name)
 
     def exec_module(self, module: ModuleType) -> None:
-        _warn(module.__name__, ALIASES[module.__name__][0], stacklevel=2)
+        warn_renamed(module.__name__, ALIASES[module.__name__][0], stacklevel=2)
 
 
 def moved_module_spec(name: str) -> ModuleSpec | None:
@@ -75,7 +76,7 @@ def resolve(module: str, name: str, stacklevel: int) -> object:
         return import_module(f"{module}.{name}")
     if value is _MISSING:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    _warn(f"{module}.{name}", f"{new_module}.{new_name}", stacklevel)
+    warn_renamed(f"{module}.{name}", f"{new_module}.{new_name}", stacklevel)
     return value
 
 
@@ -83,7 +84,3 @@ def _locate(module: str, name: str) -> tuple[str, str]:
     new_module, renamed = ALIASES.get(module, (module, {}))
     defining_module, _, new_name = renamed.get(name, name).rpartition(":")
     return PREFIX + defining_module if defining_module else new_module, new_name
-
-
-def _warn(old: str, new: str, stacklevel: int) -> None:
-    warnings.warn(f"{old} is deprecated; use {new}.", DeprecationWarning, stacklevel=stacklevel + 1)

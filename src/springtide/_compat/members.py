@@ -7,22 +7,26 @@ from typing import Any, TypeVar
 _Class = TypeVar("_Class", bound=type)
 
 
+def warn_renamed(old: str, new: str, stacklevel: int) -> None:
+    warnings.warn(f"{old} is deprecated; use {new}.", DeprecationWarning, stacklevel=stacklevel + 1)
+
+
 class _Alias:
     """Forwards reads and writes to the member's new name, with a warning."""
 
     def __init__(self, owner: type, old: str, new: str) -> None:
         self._old, self._new = old, new
-        self._message = f"{owner.__name__}.{old} is deprecated; use {new}."
+        self._label = f"{owner.__name__}.{old}"
 
     def __get__(self, instance: object, owner: type) -> object:
-        warnings.warn(self._message, DeprecationWarning, stacklevel=2)
+        warn_renamed(self._label, self._new, stacklevel=2)
         overriding = [base for base in owner.__mro__ if _overrides(base, self._old)]
         target = owner if instance is None else instance
         # After an override of the old name, only `super()` gets here. It must not lead back to it.
         return getattr(super(overriding[-1], target) if overriding else target, self._new)
 
     def __set__(self, instance: object, value: object) -> None:
-        warnings.warn(self._message, DeprecationWarning, stacklevel=2)
+        warn_renamed(self._label, self._new, stacklevel=2)
         setattr(instance, self._new, value)
 
     def __delete__(self, instance: object) -> None:

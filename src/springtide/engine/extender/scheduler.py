@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from springtide._compat.families import adapt_families
 from springtide._compat.members import deprecated_aliases
 from springtide.engine.devices.family import DeviceFamily, NodeLockSpec
 from springtide.engine.extender import admission, events
@@ -84,7 +85,7 @@ class DeviceScheduler:
         assert settings.writes_at_bind or not settings.leaves_choice, (
             "leaves_choice requires writes_at_bind"
         )
-        self.families = families
+        self.families = families = adapt_families(families)
         self.settings = settings
         self.is_leading = True
         self.is_entitled = True

@@ -5,6 +5,7 @@ from typing import Final
 
 import numpy as np
 
+from springtide._compat.families import adapt_families
 from springtide.engine.devices.family import DeviceFamily, PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.policy import Ranks
@@ -39,7 +40,7 @@ class FragmentationPolicy:
     """Prefers placements that keep free capacity usable for future pods."""
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
-        self._families = families
+        self._families = families = adapt_families(families)
         self._shapes = ShapeHistogram()
         self._states = {name: DeviceStateTable(family) for name, family in families.items()}
         self._device_utilities: dict[str, DeviceUtility] = {}

@@ -6,7 +6,6 @@ from typing import Final
 import msgspec
 from msgspec.structs import asdict, replace
 
-from springtide._compat.members import deprecated_aliases
 from springtide.engine.devices.family import AdmissionAdditions, DevicePortion, PodResources
 from springtide.engine.devices.reasons import DeviceReason
 from springtide.engine.devices.standard import StandardFamily
@@ -44,7 +43,6 @@ class _Partition(msgspec.Struct, frozen=True, omit_defaults=True):
     cores: int = msgspec.field(name="core", default=0)
 
 
-@deprecated_aliases(ask="parse_pod_request", spell="to_resources")
 class Ascend(StandardFamily):
     """Ascend NPUs: whole chips, chips partitioned by templates, modules of two, and the soft split."""
 

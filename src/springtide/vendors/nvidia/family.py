@@ -5,6 +5,7 @@ from collections.abc import Hashable, Mapping
 import numpy as np
 import numpy.typing as npt
 
+from springtide._compat.families import RENAMED_METHODS
 from springtide._compat.members import deprecated_aliases
 from springtide.engine.devices.checks import rejection_of_codes
 from springtide.engine.devices.family import (
@@ -38,17 +39,7 @@ from springtide.vendors.nvidia.request import ANNOTATIONS, NvidiaPodRequest, par
 from springtide.vendors.nvidia.usage import shares_of
 
 
-@deprecated_aliases(
-    ask="parse_pod_request",
-    spell="to_resources",
-    wishes="reducible_requests",
-    fill="headroom",
-    screen="fast_filter",
-    refusal="rejection",
-    stated="declared_charges",
-    most="max_charges",
-    within="with_quota",
-)
+@deprecated_aliases(**RENAMED_METHODS)
 class Nvidia:
     """See `DeviceFamily` for the methods' contracts."""
 
