@@ -169,6 +169,10 @@ class ClusterInformers:
             self._decode_section(section)
         return self.cache
 
+    def sync(self) -> None:
+        """Flush, and bring the cache's ledger up to date as well."""
+        self.flush().sync()
+
     def _apply(self, buffer: Mapping[str, Any], kind: str, put: Callable[[str, Any], None]) -> None:
         for key, entry in buffer.items():
             record, raw = entry or (None, None)

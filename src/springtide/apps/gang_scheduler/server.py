@@ -3,9 +3,9 @@
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
-from typing import Any, Final, Generic, Never, TypeVar
+from typing import Any, Final, Never, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -14,12 +14,17 @@ from springtide.apps.gang_scheduler.context import GangContext
 from springtide.apps.gang_scheduler.controller import GangController
 from springtide.apps.gang_scheduler.standalone import StandaloneController
 from springtide.apps.gang_scheduler.volcano import Response, VolcanoController
-from springtide.edge.serving import HealthCheck, HttpRequest, HttpResponse, Route, text_response
+from springtide.edge.serving import HttpRequest, HttpResponse, Route, text_response
 from springtide.edge.serving.bodies import BodyLimits
 from springtide.model.gang_job import EvictionReason
-from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
-from springtide.runtime.leader_election import LeaderElectionConfig, create_elector
-from springtide.runtime.service import Service, freeze_heap_after
+from springtide.runtime.controller import POLL_S, ControllerRunner
+from springtide.runtime.leader_election import (
+    LeaderElectionConfig,
+    LeaderElector,
+    LeadershipCallback,
+    create_elector,
+)
+from springtide.runtime.service import Service
 from springtide.wire import volcano
 from springtide.wire.openapi import Content, Endpoint
 
@@ -29,9 +34,6 @@ BODY_LIMITS: Final = BodyLimits(size_max=256 << 20, time_s_max=30)
 SILENCE_S_MAX: Final = 60.0
 """A sidecar leads until its Volcano has made no request for this long."""
 DRAIN_S_MAX: Final = 15.0
-TAKEOVER_S: Final = 1.0
-"""The time for the watches to deliver the last writes of the previous leader."""
-_POLL_S: Final = 0.2
 _VERBS: Final[
     Mapping[str, tuple[type, Callable[[VolcanoController, Any], Awaitable[Response]]]]
 ] = {
@@ -52,26 +54,28 @@ _VERBS: Final[
 
 def standalone_service(context: GangContext, election: LeaderElectionConfig | None) -> Service:
     """Return the service of `gang run`."""
-    elector = create_elector(
-        context.cluster,
-        election,
-        on_change=partial(context.log, "leadership"),
-        clock=context.clock,
-        wall_clock=context.wall_clock,
-        log=context.log,
+    runner = _create_runner(
+        context,
+        lambda on_change: create_elector(
+            context.cluster,
+            election,
+            on_change=on_change,
+            clock=context.clock,
+            wall_clock=context.wall_clock,
+            log=context.log,
+        ),
+        StandaloneController,
+        on_leadership=partial(context.log, "leadership"),
     )
-    runner = _TermRunner(replace(context, is_leader=elector.is_leader), StandaloneController)
-
-    async def elect() -> Never:
-        await context.informers.synced.wait()
-        await elector.run()
 
     async def stop() -> None:
-        await runner.drain()
-        await elector.release()
+        if runner.controller is not None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(DRAIN_S_MAX):
+                    await runner.controller.drain()
+        await runner.stop()
 
-    service = runner.service()
-    return replace(service, tasks=(*service.tasks, elect), on_drained=stop)
+    return replace(runner.service(context.metrics.registry), on_drained=stop)
 
 
 def volcano_service(context: GangContext) -> Service:
@@ -81,7 +85,7 @@ def volcano_service(context: GangContext) -> Service:
     def is_leader() -> bool:
         return context.clock.monotonic_s() < last_request_s + SILENCE_S_MAX
 
-    runner = _TermRunner(replace(context, is_leader=is_leader), VolcanoController)
+    runner = _create_runner(context, partial(_SidecarElector, is_leader), VolcanoController)
 
     async def handle(verb: str, request: HttpRequest) -> HttpResponse:
         nonlocal last_request_s
@@ -109,7 +113,7 @@ def volcano_service(context: GangContext) -> Service:
         )
         for verb in (*_VERBS, *volcano.NEUTRAL_RESPONSES)
     ]
-    service = runner.service()
+    service = runner.service(context.metrics.registry)
     return replace(
         service,
         routes=(*service.routes, *verbs),
@@ -118,45 +122,37 @@ def volcano_service(context: GangContext) -> Service:
     )
 
 
-class _TermRunner(Generic[ControllerT]):
-    """Runs a new controller for each term. A standby only keeps its informer cache current."""
+def _create_runner(
+    context: GangContext,
+    elector: Callable[[LeadershipCallback], LeaderElector],
+    controller: Callable[[GangContext], ControllerT],
+    *,
+    on_leadership: LeadershipCallback | None = None,
+) -> ControllerRunner[ControllerT]:
+    runner: ControllerRunner[ControllerT] = ControllerRunner(
+        context.informers,
+        elector,
+        lambda: nullcontext(controller(replace(context, is_leader=runner.is_leader))),
+        on_leadership=on_leadership,
+    )
+    context.metrics.is_leader.set_function(lambda: runner.controller is not None)
+    return runner
 
-    def __init__(self, context: GangContext, create: Callable[[GangContext], ControllerT]) -> None:
-        self._context = context
-        self._create = create
-        self.controller: ControllerT | None = None
 
-    def service(self) -> Service:
-        informers, metrics = self._context.informers, self._context.metrics
-        metrics.is_leader.set_function(lambda: self.controller is not None)
-        readiness = ReadinessChecks(
-            lambda: [HealthCheck(name="informers", why=informers.stale_reason)]
-        )
-        return Service(
-            routes=(*probe_routes(readiness), metrics_route(metrics.registry)),
-            readiness=readiness,
-            tasks=(informers.run, self._run, partial(freeze_heap_after, informers.synced)),
-        )
+class _SidecarElector:
+    """Polls a condition that changes with the clock, in place of a lease."""
 
-    async def drain(self) -> None:
-        if self.controller is not None:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(DRAIN_S_MAX):
-                    await self.controller.drain()
+    def __init__(self, is_leader: Callable[[], bool], on_change: LeadershipCallback) -> None:
+        self.is_leader = is_leader
+        self._on_change = on_change
 
-    async def _run(self) -> Never:
-        context = self._context
-        await context.informers.synced.wait()
+    async def run(self) -> Never:
+        is_leading = False
         while True:
-            context.informers.flush().sync()
-            await asyncio.sleep(_POLL_S)
-            if not context.is_leader():
-                continue
-            await asyncio.sleep(TAKEOVER_S)
-            async with asyncio.TaskGroup() as group:
-                self.controller = self._create(context)
-                task = group.create_task(self.controller.run())
-                while context.is_leader():  # noqa: ASYNC110 - leadership ends by the clock
-                    await asyncio.sleep(_POLL_S)
-                self.controller = None
-                task.cancel()
+            if self.is_leader() != is_leading:
+                is_leading = not is_leading
+                self._on_change(is_leading=is_leading)
+            await asyncio.sleep(POLL_S)
+
+    async def release(self) -> None:
+        """Do nothing, because the lease is Volcano's."""
