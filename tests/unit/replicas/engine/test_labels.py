@@ -196,7 +196,7 @@ def test_l_10_no_event_carries_the_readiness_of_kubernetes() -> None:
 
     assert fields == {
         "is_available",
-        "at_ms", "cause", "index", "is_ahead", "now_ms", "ready", "ready_offset_ms", "stateful",
+        "at_ms", "cause", "index", "is_prestop", "now_ms", "ready", "ready_offset_ms", "stateful",
         "status", "target_offset_ms",
     }  # fmt: skip
 
