@@ -1,13 +1,18 @@
 """Test tiers, and settings that apply to every test."""
 
+import asyncio
 import gc
+import inspect
 from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.support.fakes import virtual_time
+
 HERE = Path(__file__).parent
 NOT_APPLICABLE = "not applicable:"
+ASYNC_RUNNERS = {"virtual_time": virtual_time.run, "real_time": asyncio.run}
 
 # Property tests draw the same examples in every run. They have no deadline, because timings on a
 # shared machine say nothing about the code; `timeout` in pyproject.toml still ends a test that hangs.
@@ -48,6 +53,19 @@ def pytest_collection():
         gc.freeze()
         gc.set_threshold(20_000)
         gc.enable()
+
+
+def pytest_pyfunc_call(pyfuncitem):
+    """Run an `async def` test on the event loop that its closest marker selects."""
+    test = pyfuncitem.obj
+    if not inspect.iscoroutinefunction(test):
+        return None
+    marker = next((mark for mark in pyfuncitem.iter_markers() if mark.name in ASYNC_RUNNERS), None)
+    if marker is None:
+        pytest.fail("Mark this async test with virtual_time or real_time.", pytrace=False)
+    arguments = {name: pyfuncitem.funcargs[name] for name in inspect.signature(test).parameters}
+    ASYNC_RUNNERS[marker.name](test(**arguments))
+    return True
 
 
 @pytest.hookimpl(wrapper=True)

@@ -1,6 +1,5 @@
 """etcd authentication and its error messages, on a real server."""
 
-import asyncio
 from pathlib import Path
 
 import pytest
@@ -24,30 +23,28 @@ from tests.support.harness.stores import member, names, record
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(not program(), reason=MISSING)]
 
 
-def test_password_authentication_is_repeated_after_an_etcd_restart(tmp_path: Path) -> None:
+@pytest.mark.real_time
+async def test_password_authentication_is_repeated_after_an_etcd_restart(tmp_path: Path) -> None:
     secret = tmp_path / "password"
     secret.write_text("chat-password\n", encoding="utf-8")
 
-    async def scenario() -> None:
-        async with running_etcd(tmp_path) as etcd:
-            await enable_auth(etcd)
-            store = store_at(etcd.url, user="chat", password_file=str(secret))
-            async with watching_store(store) as events:
-                await store.join(member("chat-1"))
-                await events.wait_for_latest(MembersRead, lambda read: names(read) == ["chat-1"])
-                lock = await store.acquire("chat-1", ttl_ms=5_000)
-                await etcd.stop()
-                await events.wait_for(StoreUnavailable)
-                mark = events.mark
-                await etcd.start()
-                await events.wait_for(Confirmed, since=mark)
-                assert lock is not None
-                await store.renew(lock.token)
-                await store.release(lock.token)
-                await store.leave()
-                await events.wait_for_latest(MembersRead, lambda read: not read.members)
-
-    asyncio.run(scenario())
+    async with running_etcd(tmp_path) as etcd:
+        await enable_auth(etcd)
+        store = store_at(etcd.url, user="chat", password_file=str(secret))
+        async with watching_store(store) as events:
+            await store.join(member("chat-1"))
+            await events.wait_for_latest(MembersRead, lambda read: names(read) == ["chat-1"])
+            lock = await store.acquire("chat-1", ttl_ms=5_000)
+            await etcd.stop()
+            await events.wait_for(StoreUnavailable)
+            mark = events.mark
+            await etcd.start()
+            await events.wait_for(Confirmed, since=mark)
+            assert lock is not None
+            await store.renew(lock.token)
+            await store.release(lock.token)
+            await store.leave()
+            await events.wait_for_latest(MembersRead, lambda read: not read.members)
 
 
 @pytest.mark.parametrize(
@@ -58,36 +55,32 @@ def test_password_authentication_is_repeated_after_an_etcd_restart(tmp_path: Pat
         ("", "", "Set user and passwordFile"),
     ],
 )
-def test_denied_user_gets_an_error_with_the_remedy(
+@pytest.mark.real_time
+async def test_denied_user_gets_an_error_with_the_remedy(
     tmp_path: Path, user: str, password: str, message: str
 ) -> None:
     secret = tmp_path / "password"
     secret.write_text(password, encoding="utf-8")
 
-    async def scenario() -> None:
-        async with running_etcd(tmp_path) as etcd:
-            await enable_auth(etcd)
-            file = str(secret) if user else ""
-            store = store_at(etcd.url, user=user, password_file=file)
-            async with watching_store(store) as events:
-                outage = await events.wait_for(StoreUnavailable)
-                with pytest.raises(StoreDeniedError):
-                    await store.read_status()
+    async with running_etcd(tmp_path) as etcd:
+        await enable_auth(etcd)
+        file = str(secret) if user else ""
+        store = store_at(etcd.url, user=user, password_file=file)
+        async with watching_store(store) as events:
+            outage = await events.wait_for(StoreUnavailable)
+            with pytest.raises(StoreDeniedError):
+                await store.read_status()
 
-                assert message in outage.why
-
-    asyncio.run(scenario())
+            assert message in outage.why
 
 
-def test_credentials_are_unused_when_authentication_is_disabled(tmp_path: Path) -> None:
-    async def scenario() -> None:
-        async with (
-            running_etcd(tmp_path) as etcd,
-            store_at(etcd.url, user="chat", password_file="/nowhere") as store,
-        ):
-            assert await store.read_status() == StatusRead(status=None)
-
-    asyncio.run(scenario())
+@pytest.mark.real_time
+async def test_credentials_are_unused_when_authentication_is_disabled(tmp_path: Path) -> None:
+    async with (
+        running_etcd(tmp_path) as etcd,
+        store_at(etcd.url, user="chat", password_file="/nowhere") as store,
+    ):
+        assert await store.read_status() == StatusRead(status=None)
 
 
 def issue_certificate(folder: Path, name: str, authority: trustme.CA) -> ExtenderTLSConfig:
@@ -99,7 +92,8 @@ def issue_certificate(folder: Path, name: str, authority: trustme.CA) -> Extende
     return ExtenderTLSConfig(ca_file=str(folder / "ca.pem"), cert_file=str(cert), key_file=str(key))
 
 
-def test_client_certificate_is_reloaded_without_a_restart(
+@pytest.mark.real_time
+async def test_client_certificate_is_reloaded_without_a_restart(
     tmp_path: Path,
 ) -> None:
     authority, foreign = trustme.CA(), trustme.CA()
@@ -113,16 +107,13 @@ def test_client_certificate_is_reloaded_without_a_restart(
         "--client-cert-auth",
     )
 
-    async def scenario() -> None:
-        async with running_etcd(tmp_path, EtcdOptions(options=options, tls=server)) as etcd:
-            store = store_at(etcd.url, tls=issue_certificate(tmp_path, "chat", foreign))
-            async with watching_store(store) as events:
-                await events.wait_for(StoreUnavailable)
-                with pytest.raises(StoreUnreachableError):
-                    await store.put_record(1, record("chat-1"))
-                issue_certificate(tmp_path, "chat", authority)
-                await events.wait_for(Confirmed)
+    async with running_etcd(tmp_path, EtcdOptions(options=options, tls=server)) as etcd:
+        store = store_at(etcd.url, tls=issue_certificate(tmp_path, "chat", foreign))
+        async with watching_store(store) as events:
+            await events.wait_for(StoreUnavailable)
+            with pytest.raises(StoreUnreachableError):
                 await store.put_record(1, record("chat-1"))
-                await events.wait_for_latest(RecordsRead, lambda read: 1 in read.records)
-
-    asyncio.run(scenario())
+            issue_certificate(tmp_path, "chat", authority)
+            await events.wait_for(Confirmed)
+            await store.put_record(1, record("chat-1"))
+            await events.wait_for_latest(RecordsRead, lambda read: 1 in read.records)

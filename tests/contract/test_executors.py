@@ -381,19 +381,17 @@ def test_command_receives_the_scale_request_in_its_environment(tmp_path: Path) -
     assert harness.file.invocations == [["chat", "8", "3", "2", "1,2"]]
 
 
-def test_unreachable_webhook_is_a_definite_failure() -> None:
+@pytest.mark.real_time
+async def test_unreachable_webhook_is_a_definite_failure() -> None:
     config = WebhookExecutorConfig(
         workload="chat", url="http://127.0.0.1:9/", observe_url="http://127.0.0.1:9/"
     )
 
-    async def work() -> None:
-        async with WebhookExecutor(config) as executor:
-            with pytest.raises(ActionFailedError, match="cannot be reached"):
-                await executor.scale(scale_request(3))
-            with pytest.raises(ObservationError):
-                await executor.observe()
-
-    asyncio.run(work())
+    async with WebhookExecutor(config) as executor:
+        with pytest.raises(ActionFailedError, match="cannot be reached"):
+            await executor.scale(scale_request(3))
+        with pytest.raises(ObservationError):
+            await executor.observe()
 
 
 def test_concurrent_scale_update_is_not_overwritten() -> None:

@@ -84,68 +84,64 @@ async def members(folder: Path) -> AsyncIterator[tuple[Etcd, Members]]:
                 await controller.close()
 
 
-def test_members_keep_their_indexes_while_others_join_leave_and_die(tmp_path: Path) -> None:
+@pytest.mark.real_time
+async def test_members_keep_their_indexes_while_others_join_leave_and_die(tmp_path: Path) -> None:
     """Covers R-33. B-17."""
 
-    async def scenario() -> None:
-        async with members(tmp_path) as (_, group):
-            await asyncio.gather(*(group.start(name) for name in ("zoe", "max", "ann")))
-            await wait_until(lambda: set(group.indexes.values()) == {1, 2, 3}, lambda: "none")
-            first = {index: name for name, index in group.indexes.items()}
-            await group.controllers.pop(first[1]).close()
-            await group.kill(first[2])
-            await group.start("bob")
-            await group.wait_for_indexes(**{first[3]: 3, "bob": 1})
-            await asyncio.sleep(2 * TIMING.member_ttl_s)
+    async with members(tmp_path) as (_, group):
+        await asyncio.gather(*(group.start(name) for name in ("zoe", "max", "ann")))
+        await wait_until(lambda: set(group.indexes.values()) == {1, 2, 3}, lambda: "none")
+        first = {index: name for name, index in group.indexes.items()}
+        await group.controllers.pop(first[1]).close()
+        await group.kill(first[2])
+        await group.start("bob")
+        await group.wait_for_indexes(**{first[3]: 3, "bob": 1})
+        await asyncio.sleep(2 * TIMING.member_ttl_s)
 
-            await group.start("eve")
-            await group.wait_for_indexes(**{first[3]: 3, "bob": 1, "eve": 2})
-
-    asyncio.run(scenario())
+        await group.start("eve")
+        await group.wait_for_indexes(**{first[3]: 3, "bob": 1, "eve": 2})
 
 
-def test_immediately_restarted_member_keeps_its_index_past_the_old_lease(tmp_path: Path) -> None:
+@pytest.mark.real_time
+async def test_immediately_restarted_member_keeps_its_index_past_the_old_lease(
+    tmp_path: Path,
+) -> None:
     """The claim does not depend on the lease of the previous run."""
 
-    async def scenario() -> None:
-        async with members(tmp_path) as (etcd, group):
-            await group.start("zoe")
-            await group.wait_for_indexes(zoe=1)
-            (before,) = (await etcd.transact(get(INDEX_KEY))).ranges[0].kvs
-            await group.kill("zoe")
-            await group.start("zoe")
-            await group.wait_for_indexes(zoe=1)
-            await asyncio.sleep(2 * TIMING.member_ttl_s)
+    async with members(tmp_path) as (etcd, group):
+        await group.start("zoe")
+        await group.wait_for_indexes(zoe=1)
+        (before,) = (await etcd.transact(get(INDEX_KEY))).ranges[0].kvs
+        await group.kill("zoe")
+        await group.start("zoe")
+        await group.wait_for_indexes(zoe=1)
+        await asyncio.sleep(2 * TIMING.member_ttl_s)
 
-            (after,) = (await etcd.transact(get(INDEX_KEY))).ranges[0].kvs
-            assert after.mod_revision > before.mod_revision
-            await group.start("max")
-            await group.wait_for_indexes(zoe=1, max=2)
-
-    asyncio.run(scenario())
+        (after,) = (await etcd.transact(get(INDEX_KEY))).ranges[0].kvs
+        assert after.mod_revision > before.mod_revision
+        await group.start("max")
+        await group.wait_for_indexes(zoe=1, max=2)
 
 
-def test_indexes_survive_an_etcd_restart_and_data_loss(tmp_path: Path) -> None:
+@pytest.mark.real_time
+async def test_indexes_survive_an_etcd_restart_and_data_loss(tmp_path: Path) -> None:
     """F-17 and F-18."""
 
-    async def scenario() -> None:
-        async with members(tmp_path) as (etcd, group):
-            await group.start("zoe")
-            await group.wait_for_indexes(zoe=1)
-            await group.start("max")
-            await group.wait_for_indexes(zoe=1, max=2)
-            await etcd.stop()
-            await asyncio.sleep(TIMING.member_ttl_s)
-            await etcd.start()
-            await asyncio.sleep(TIMING.member_ttl_s)
-            await group.wait_for_indexes(zoe=1, max=2)
-            await etcd.wipe()
-            await asyncio.sleep(TIMING.member_ttl_s)
+    async with members(tmp_path) as (etcd, group):
+        await group.start("zoe")
+        await group.wait_for_indexes(zoe=1)
+        await group.start("max")
+        await group.wait_for_indexes(zoe=1, max=2)
+        await etcd.stop()
+        await asyncio.sleep(TIMING.member_ttl_s)
+        await etcd.start()
+        await asyncio.sleep(TIMING.member_ttl_s)
+        await group.wait_for_indexes(zoe=1, max=2)
+        await etcd.wipe()
+        await asyncio.sleep(TIMING.member_ttl_s)
 
-            await group.start("ann")
-            await group.wait_for_indexes(zoe=1, max=2, ann=3)
-
-    asyncio.run(scenario())
+        await group.start("ann")
+        await group.wait_for_indexes(zoe=1, max=2, ann=3)
 
 
 def test_discovery_value_is_stored_under_its_key_and_reaches_other_members(tmp_path: Path) -> None:

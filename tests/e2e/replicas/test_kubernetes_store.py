@@ -265,79 +265,73 @@ def test_no_member_may_scale_anything(plane: ControlPlane) -> None:
     }
 
 
-def test_terminating_pod_stays_a_member_and_is_ready_while_labelled(
+@pytest.mark.real_time
+async def test_terminating_pod_stays_a_member_and_is_ready_while_labelled(
     plane: ControlPlane,
 ) -> None:
-    async def scenario() -> None:
-        async with three_members(plane) as ((_, _, last), (events, *_)):
-            member = await last.own_member(boot="chat-7/first")
-            await last.join(as_serving(member))
-            await events.wait_for_latest(MembersRead, lambda read: read.members[-1].is_ready)
-            path = f"{PODS}/chat-7"
-            await asyncio.to_thread(plane.request, "DELETE", path, {"gracePeriodSeconds": 30})
-            terminating = await events.wait_for_latest(
-                MembersRead, lambda read: read.members[-1].is_stopping
-            )
-            await last.join(member)
-            drained = await events.wait_for_latest(
-                MembersRead, lambda read: not read.members[-1].is_ready
-            )
-            await asyncio.to_thread(plane.request, "DELETE", path, {"gracePeriodSeconds": 0})
-            removed = await events.wait_for_latest(MembersRead, lambda read: len(read.members) == 2)
+    async with three_members(plane) as ((_, _, last), (events, *_)):
+        member = await last.own_member(boot="chat-7/first")
+        await last.join(as_serving(member))
+        await events.wait_for_latest(MembersRead, lambda read: read.members[-1].is_ready)
+        path = f"{PODS}/chat-7"
+        await asyncio.to_thread(plane.request, "DELETE", path, {"gracePeriodSeconds": 30})
+        terminating = await events.wait_for_latest(
+            MembersRead, lambda read: read.members[-1].is_stopping
+        )
+        await last.join(member)
+        drained = await events.wait_for_latest(
+            MembersRead, lambda read: not read.members[-1].is_ready
+        )
+        await asyncio.to_thread(plane.request, "DELETE", path, {"gracePeriodSeconds": 0})
+        removed = await events.wait_for_latest(MembersRead, lambda read: len(read.members) == 2)
 
-            assert terminating.members[-1].name == "chat-7"
-            assert (terminating.members[-1].is_ready, terminating.members[-1].is_alive) == (
-                True,
-                False,
-            )
-            assert drained.members[-1].is_stopping
-            assert [peer.name for peer in removed.members] == ["chat-5", "chat-6"]
-
-    asyncio.run(scenario())
+        assert terminating.members[-1].name == "chat-7"
+        assert (terminating.members[-1].is_ready, terminating.members[-1].is_alive) == (
+            True,
+            False,
+        )
+        assert drained.members[-1].is_stopping
+        assert [peer.name for peer in removed.members] == ["chat-5", "chat-6"]
 
 
-def test_restarted_container_is_not_ready_until_it_reports_readiness(
+@pytest.mark.real_time
+async def test_restarted_container_is_not_ready_until_it_reports_readiness(
     plane: ControlPlane,
 ) -> None:
     """Covers F-14 in part. The killed run's pod labels are ignored, but its record counts."""
 
-    async def scenario() -> None:
-        async with three_members(plane) as ((first, second, _), (events, *_)):
-            await second.join(as_serving(await second.own_member(boot="chat-6/first")))
-            await second.put_record(
-                2, ProtectionRecord(member="chat-6", boot="chat-6/first", at_ms=1)
+    async with three_members(plane) as ((first, second, _), (events, *_)):
+        await second.join(as_serving(await second.own_member(boot="chat-6/first")))
+        await second.put_record(2, ProtectionRecord(member="chat-6", boot="chat-6/first", at_ms=1))
+        await events.wait_for_latest(MembersRead, lambda read: read.members[1].is_ready)
+        async with connected(plane) as connection:
+            # This member stays silent, like a killed process.
+            silent = new_store(connection, "chat-7")
+            await silent.join(as_serving(await silent.own_member(boot="chat-7/again")))
+            await events.wait_for_latest(MembersRead, lambda read: read.members[2].is_ready)
+            await asyncio.to_thread(report_status, plane, "chat-7", restarts=1)
+            killed = await events.wait_for_latest(
+                MembersRead, lambda read: not read.members[2].is_ready
             )
-            await events.wait_for_latest(MembersRead, lambda read: read.members[1].is_ready)
-            async with connected(plane) as connection:
-                # This member stays silent, like a killed process.
-                silent = new_store(connection, "chat-7")
-                await silent.join(as_serving(await silent.own_member(boot="chat-7/again")))
-                await events.wait_for_latest(MembersRead, lambda read: read.members[2].is_ready)
-                await asyncio.to_thread(report_status, plane, "chat-7", restarts=1)
-                killed = await events.wait_for_latest(
-                    MembersRead, lambda read: not read.members[2].is_ready
-                )
-                await silent.join(await silent.own_member(boot="chat-7/third"))
-                restarted = await events.wait_for_latest(
-                    MembersRead, lambda read: read.members[2].boot == "chat-7/third"
-                )
-
-            assert killed.members[2].boot != "chat-7/again"
-            assert not restarted.members[2].is_ready
-            assert set(events.all(RecordsRead)[-1].records) == {2}
-
-            async def is_label_restored() -> bool:
-                pod = await asyncio.to_thread(plane.request, "GET", f"{PODS}/chat-6")
-                return bool(pod["metadata"]["labels"].get("hpa_scaling_ready") == "1")
-
-            body = {"metadata": {"labels": {"hpa_scaling_ready": None}}}
-            await asyncio.to_thread(
-                plane.request, "PATCH", f"{PODS}/chat-6", body, content_type=MERGE_PATCH
+            await silent.join(await silent.own_member(boot="chat-7/third"))
+            restarted = await events.wait_for_latest(
+                MembersRead, lambda read: read.members[2].boot == "chat-7/third"
             )
-            await eventually(is_label_restored, timeout_s=TIMEOUT_S)
-            assert first is not second
 
-    asyncio.run(scenario())
+        assert killed.members[2].boot != "chat-7/again"
+        assert not restarted.members[2].is_ready
+        assert set(events.all(RecordsRead)[-1].records) == {2}
+
+        async def is_label_restored() -> bool:
+            pod = await asyncio.to_thread(plane.request, "GET", f"{PODS}/chat-6")
+            return bool(pod["metadata"]["labels"].get("hpa_scaling_ready") == "1")
+
+        body = {"metadata": {"labels": {"hpa_scaling_ready": None}}}
+        await asyncio.to_thread(
+            plane.request, "PATCH", f"{PODS}/chat-6", body, content_type=MERGE_PATCH
+        )
+        await eventually(is_label_restored, timeout_s=TIMEOUT_S)
+        assert first is not second
 
 
 def as_serving(member: Member) -> Member:

@@ -35,6 +35,8 @@ from tests.support.harness.simulation_server import (
 )
 from tests.support.harness.simulation_service import A10, Json, node, pod
 
+pytestmark = pytest.mark.real_time
+
 T = TypeVar("T")
 
 
@@ -66,33 +68,27 @@ def pod_with_uid(name: str, gpumem: int = 20000) -> Json:
     return item
 
 
-def test_filter_returns_typed_records(tmp_path: Path) -> None:
-    async def work() -> None:
-        async with simulator(tmp_path) as server:
-            result = await with_sync_client(
-                client_config(server),
-                lambda client: client.filter(pod(), [node("t", A10), node("u")]),
-            )
+async def test_filter_returns_typed_records(tmp_path: Path) -> None:
+    async with simulator(tmp_path) as server:
+        result = await with_sync_client(
+            client_config(server),
+            lambda client: client.filter(pod(), [node("t", A10), node("u")]),
+        )
 
-            assert result.failed_and_unresolvable_nodes == {"u": "node unregistered"}
-            assert list(result.allocations) == ["t"]
-
-    run(work())
+        assert result.failed_and_unresolvable_nodes == {"u": "node unregistered"}
+        assert list(result.allocations) == ["t"]
 
 
-def test_estimate_returns_the_node_count(tmp_path: Path) -> None:
-    async def work() -> None:
-        async with simulator(tmp_path) as server:
-            result = await with_sync_client(
-                client_config(server),
-                lambda client: client.estimate(
-                    [node("t", A10)], [(pod_with_uid("p"), 3)], rules=EstimateRules.DEVICES
-                ),
-            )
+async def test_estimate_returns_the_node_count(tmp_path: Path) -> None:
+    async with simulator(tmp_path) as server:
+        result = await with_sync_client(
+            client_config(server),
+            lambda client: client.estimate(
+                [node("t", A10)], [(pod_with_uid("p"), 3)], rules=EstimateRules.DEVICES
+            ),
+        )
 
-            assert result.estimates[0].nodes == 3
-
-    run(work())
+        assert result.estimates[0].nodes == 3
 
 
 def test_session_reverts_uncommitted_forks_and_closes_with_its_block(
@@ -123,7 +119,7 @@ def test_session_reverts_uncommitted_forks_and_closes_with_its_block(
     run(work())
 
 
-def test_fork_is_reverted_on_an_exception(tmp_path: Path) -> None:
+async def test_fork_is_reverted_on_an_exception(tmp_path: Path) -> None:
     def fail_in_fork(session: Session) -> None:
         with session.fork():
             session.place([(pod_with_uid("a"), "t")])
@@ -135,106 +131,88 @@ def test_fork_is_reverted_on_an_exception(tmp_path: Path) -> None:
                 fail_in_fork(session)
             return sum(len(entry.pods) for entry in session.content())
 
-    async def work() -> None:
-        async with simulator(tmp_path) as server:
-            assert await with_sync_client(client_config(server), what_if) == 0
-
-    run(work())
+    async with simulator(tmp_path) as server:
+        assert await with_sync_client(client_config(server), what_if) == 0
 
 
-def test_async_client_gives_the_same_results(tmp_path: Path) -> None:
-    async def work() -> None:
-        async with simulator(tmp_path) as server, AsyncClient(client_config(server)) as client:
-            filtered = await client.filter(pod(), [node("u")])
-            estimated = await client.estimate(
-                [node("t", A10)], [(pod_with_uid("p"), 3)], rules=EstimateRules.DEVICES
+async def test_async_client_gives_the_same_results(tmp_path: Path) -> None:
+    async with simulator(tmp_path) as server, AsyncClient(client_config(server)) as client:
+        filtered = await client.filter(pod(), [node("u")])
+        estimated = await client.estimate(
+            [node("t", A10)], [(pod_with_uid("p"), 3)], rules=EstimateRules.DEVICES
+        )
+        async with client.session([node("t", A10)]) as session:
+            async with session.fork():
+                await session.place([(pod_with_uid("a"), "t")])
+                (evaluation,) = await session.evaluate([pod_with_uid("b")], allocations=True)
+            await session.place([(pod_with_uid("c"), "t")])
+            await session.add(copies=[copies_of(node("c", A10), 1)])
+            await session.remove_nodes(["c-0"])
+            content = await session.content()
+            removed = await session.remove(["c"])
+
+        assert filtered.failed_and_unresolvable_nodes == {"u": "node unregistered"}
+        assert estimated.estimates[0].nodes == 3
+        assert evaluation.refused[0].reason == "1/1 CardInsufficientMemory"
+        assert [entry.uid for entry in content[0].pods] == ["c"]
+        assert removed.removed[0].uid == "c"
+
+
+async def test_problem_responses_raise_typed_exceptions(tmp_path: Path) -> None:
+    async with simulator(tmp_path) as server, AsyncClient(client_config(server)) as client:
+        async with client.session([node("t", A10)]) as session:
+            with pytest.raises(BadRequestError, match="no node elsewhere") as invalid:
+                await session.place([(pod_with_uid("a"), "elsewhere")])
+            await server.call_json(
+                "POST", f"/v1/sessions/{session.id}:fork", {"operationId": "another's"}
             )
-            async with client.session([node("t", A10)]) as session:
-                async with session.fork():
-                    await session.place([(pod_with_uid("a"), "t")])
-                    (evaluation,) = await session.evaluate([pod_with_uid("b")], allocations=True)
-                await session.place([(pod_with_uid("c"), "t")])
-                await session.add(copies=[copies_of(node("c", A10), 1)])
-                await session.remove_nodes(["c-0"])
-                content = await session.content()
-                removed = await session.remove(["c"])
+            with pytest.raises(StaleRevisionError) as stale:
+                await session.commit()
+            await server.request("DELETE", f"/v1/sessions/{session.id}")
+            with pytest.raises(SessionGoneError):
+                await session.content()
+        with pytest.raises(BadRequestError, match="two nodes with the name t"):
+            await client.filter(pod(), [node("t"), node("t")])
 
-            assert filtered.failed_and_unresolvable_nodes == {"u": "node unregistered"}
-            assert estimated.estimates[0].nodes == 3
-            assert evaluation.refused[0].reason == "1/1 CardInsufficientMemory"
-            assert [entry.uid for entry in content[0].pods] == ["c"]
-            assert removed.removed[0].uid == "c"
-
-    run(work())
+        assert invalid.value.problem.status == 422
+        assert stale.value.problem.revision == 1
 
 
-def test_problem_responses_raise_typed_exceptions(tmp_path: Path) -> None:
-    async def work() -> None:
-        async with simulator(tmp_path) as server, AsyncClient(client_config(server)) as client:
-            async with client.session([node("t", A10)]) as session:
-                with pytest.raises(BadRequestError, match="no node elsewhere") as invalid:
-                    await session.place([(pod_with_uid("a"), "elsewhere")])
-                await server.call_json(
-                    "POST", f"/v1/sessions/{session.id}:fork", {"operationId": "another's"}
-                )
-                with pytest.raises(StaleRevisionError) as stale:
-                    await session.commit()
-                await server.request("DELETE", f"/v1/sessions/{session.id}")
-                with pytest.raises(SessionGoneError):
-                    await session.content()
-            with pytest.raises(BadRequestError, match="two nodes with the name t"):
-                await client.filter(pod(), [node("t"), node("t")])
-
-            assert invalid.value.problem.status == 422
-            assert stale.value.problem.revision == 1
-
-    run(work())
+async def test_unlisted_client_gets_access_denied_from_filter_and_estimate(tmp_path: Path) -> None:
+    async with (
+        simulator(tmp_path) as server,
+        AsyncClient(client_config(server, "stranger")) as client,
+    ):
+        with pytest.raises(AccessDeniedError, match="stranger"):
+            await client.filter(pod(), [node("t")])
+        with pytest.raises(AccessDeniedError, match="stranger"):
+            await client.estimate([node("t")], [(pod(), 1)])
 
 
-def test_unlisted_client_gets_access_denied_from_filter_and_estimate(tmp_path: Path) -> None:
-    async def work() -> None:
-        async with (
-            simulator(tmp_path) as server,
-            AsyncClient(client_config(server, "stranger")) as client,
-        ):
-            with pytest.raises(AccessDeniedError, match="stranger"):
-                await client.filter(pod(), [node("t")])
-            with pytest.raises(AccessDeniedError, match="stranger"):
-                await client.estimate([node("t")], [(pod(), 1)])
-
-    run(work())
-
-
-def test_a_token_is_read_for_every_call(tmp_path: Path) -> None:
+async def test_a_token_is_read_for_every_call(tmp_path: Path) -> None:
     async def review(token: str) -> str:
         return "robot" if token == "good" else ""
 
-    async def work() -> None:
-        settings = settings_with(access=AccessPolicy(identities=frozenset({"robot"})))
-        async with simulator(tmp_path, settings=settings, review=review) as server:
-            file = tmp_path / "token"
-            file.write_text("old\n")
-            authority = server.pki.files.client_authorities
-            config = Server(url=server.url, ca_file=authority, token_file=str(file))
-            async with AsyncClient(config) as client:
-                with pytest.raises(AccessDeniedError):
-                    await client.filter(pod(), [node("t")])
-                file.write_text("good\n")
-
-                assert (await client.filter(pod(), [node("t")])).failed_and_unresolvable_nodes
-
-    run(work())
-
-
-def test_unreachable_server_raises_service_unreachable(tmp_path: Path) -> None:
-    async def work() -> None:
-        async with simulator(tmp_path) as server:
-            config = client_config(server, tries_max=1)
+    settings = settings_with(access=AccessPolicy(identities=frozenset({"robot"})))
+    async with simulator(tmp_path, settings=settings, review=review) as server:
+        file = tmp_path / "token"
+        file.write_text("old\n")
+        authority = server.pki.files.client_authorities
+        config = Server(url=server.url, ca_file=authority, token_file=str(file))
         async with AsyncClient(config) as client:
-            with pytest.raises(ServiceUnreachableError, match="did not respond"):
+            with pytest.raises(AccessDeniedError):
                 await client.filter(pod(), [node("t")])
+            file.write_text("good\n")
 
-    run(work())
+            assert (await client.filter(pod(), [node("t")])).failed_and_unresolvable_nodes
+
+
+async def test_unreachable_server_raises_service_unreachable(tmp_path: Path) -> None:
+    async with simulator(tmp_path) as server:
+        config = client_config(server, tries_max=1)
+    async with AsyncClient(config) as client:
+        with pytest.raises(ServiceUnreachableError, match="did not respond"):
+            await client.filter(pod(), [node("t")])
 
 
 GET_SESSION = get_call("s")

@@ -30,7 +30,6 @@ from tests.support.fakes.kubernetes.hpa_behavior import Policy as Rule
 from tests.support.fakes.kubernetes.hpa_calculator import EXACT, Metric, Scale
 from tests.support.fakes.kubernetes.hpa_cases import items_of
 from tests.support.fakes.kubernetes.hpa_manifest import autoscaler_of
-from tests.support.fakes.virtual_time import run
 from tests.support.harness.members import (
     ROOMS,
     SETTINGS,
@@ -147,23 +146,21 @@ def test_fc_067_decision_without_a_metric_names_the_missing_one(cpu: int, replic
     assert "external is unknown (transport): The Prometheus request failed" in result.why
 
 
-def test_fc_068_empty_query_result_changes_nothing_until_samples_return() -> None:
+@pytest.mark.virtual_time
+async def test_fc_068_empty_query_result_changes_nothing_until_samples_return() -> None:
     """Covers R-12 in part."""
 
-    async def work() -> None:
-        async with fleet(6, replace(SETTINGS, schedule=QUICK), load=580) as group:
-            await seconds_until(lambda: status_of(group) is not None)
-            group.load.result_override, group.load.total = QuerySucceeded(series=()), 100
-            await asyncio.sleep(600)
-            expected = {member.controller.snapshot().expected for member in group.members.values()}
-            (policy_status,) = group.members["chat-0"].controller.snapshot().policies
-            group.load.result_override = None
-            await until(group, 2)
+    async with fleet(6, replace(SETTINGS, schedule=QUICK), load=580) as group:
+        await seconds_until(lambda: status_of(group) is not None)
+        group.load.result_override, group.load.total = QuerySucceeded(series=()), 100
+        await asyncio.sleep(600)
+        expected = {member.controller.snapshot().expected for member in group.members.values()}
+        (policy_status,) = group.members["chat-0"].controller.snapshot().policies
+        group.load.result_override = None
+        await until(group, 2)
 
-            assert expected == {6}
-            assert (policy_status.up_unknown, policy_status.down_unknown) == ("no_data", "no_data")
-
-    run(work())
+        assert expected == {6}
+        assert (policy_status.up_unknown, policy_status.down_unknown) == ("no_data", "no_data")
 
 
 def test_fc_069_absolute_count_is_not_multiplied_by_current_replicas() -> None:
@@ -247,27 +244,23 @@ def test_fc_075_a_fallback_is_a_floor_that_starts_after_repeated_failure(
     assert ("using its fallback of 5 replicas" in result.why) == (failures == 3)
 
 
-def test_fc_075_members_scale_down_to_the_fallback_while_one_metric_is_missing() -> None:
-    async def work() -> None:
-        external = replace(ROOMS, name="external", fallback=PolicyFallback(replicas=5, failures=3))
-        group = MemberFleet(
-            with_policies(ROOMS, external, settings=replace(SETTINGS, schedule=QUICK))
-        )
-        group.load = OneMetricMissing(780)
-        for index in range(1, 9):
-            await group.add(index)
-        await seconds_until(lambda: status_of(group) is not None)
-        group.load.total = 240
-        await until(group, 5)
-        await asyncio.sleep(10 * 20)
-        status = status_of(group)
-        await group.close()
+@pytest.mark.virtual_time
+async def test_fc_075_members_scale_down_to_the_fallback_while_one_metric_is_missing() -> None:
+    external = replace(ROOMS, name="external", fallback=PolicyFallback(replicas=5, failures=3))
+    group = MemberFleet(with_policies(ROOMS, external, settings=replace(SETTINGS, schedule=QUICK)))
+    group.load = OneMetricMissing(780)
+    for index in range(1, 9):
+        await group.add(index)
+    await seconds_until(lambda: status_of(group) is not None)
+    group.load.total = 240
+    await until(group, 5)
+    await asyncio.sleep(10 * 20)
+    status = status_of(group)
+    await group.close()
 
-        assert status is not None
-        assert status.expect == 5
-        assert "external failed" in status.reason
-
-    run(work())
+    assert status is not None
+    assert status.expect == 5
+    assert "external failed" in status.reason
 
 
 @pytest.mark.parametrize(("t2", "current"), [(None, 3), (None, 12), (4, 3), (4, 12), (4, 20)])

@@ -15,6 +15,8 @@ from tests.support.harness.extender import (
 )
 from tests.support.harness.loopback import call
 
+pytestmark = pytest.mark.real_time
+
 NULL = b"null"
 MALFORMED_FILTERS: list[bytes | dict[str, Any]] = [
     b"",
@@ -40,36 +42,30 @@ def assert_nothing_reserved(extender: RunningExtender) -> None:
 
 
 @pytest.mark.parametrize("body", MALFORMED_FILTERS)
-def test_fc_025_malformed_filter_call_returns_an_error_and_changes_nothing(
+async def test_fc_025_malformed_filter_call_returns_an_error_and_changes_nothing(
     body: bytes | dict[str, Any],
 ) -> None:
     world = one_node()
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store)) as extender:
-            response = await extender.post("/filter", body)
-            assert_nothing_reserved(extender)
-            after = await extender.filter(world.add_pod("p", gpu=1), "n1")
+    async with running_extender(FailingCluster(world.store)) as extender:
+        response = await extender.post("/filter", body)
+        assert_nothing_reserved(extender)
+        after = await extender.filter(world.add_pod("p", gpu=1), "n1")
 
-            assert response["Error"]
-            assert (response["Nodes"], response["NodeNames"]) == (None, None)
-            assert after["NodeNames"] == ["n1"]
-
-    run(work())
+        assert response["Error"]
+        assert (response["Nodes"], response["NodeNames"]) == (None, None)
+        assert after["NodeNames"] == ["n1"]
 
 
-def test_fc_025_malformed_bind_call_returns_an_error_and_changes_nothing() -> None:
+async def test_fc_025_malformed_bind_call_returns_an_error_and_changes_nothing() -> None:
     world = one_node()
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store)) as extender:
-            response = await extender.post("/bind", {})
+    async with running_extender(FailingCluster(world.store)) as extender:
+        response = await extender.post("/bind", {})
 
-            assert response["Error"] == "extender binding args missing PodName"
-            assert world.lock("n1") is None
-            assert_nothing_reserved(extender)
-
-    run(work())
+        assert response["Error"] == "extender binding args missing PodName"
+        assert world.lock("n1") is None
+        assert_nothing_reserved(extender)
 
 
 def lower_camel_keys(value: dict[str, Any]) -> dict[str, Any]:
@@ -107,39 +103,33 @@ def test_fc_040_accepts_both_key_cases_and_responds_with_go_field_names(
     }
 
 
-def test_fc_043_rejects_a_filter_call_with_both_nodes_and_node_names() -> None:
+async def test_fc_043_rejects_a_filter_call_with_both_nodes_and_node_names() -> None:
     world = one_node()
     pod = world.add_pod("p", gpu=1)
     both = {"Pod": pod, "NodeNames": ["n1"], "Nodes": {"items": [{"metadata": {"name": "n1"}}]}}
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store)) as extender:
-            response = await extender.post("/filter", both)
+    async with running_extender(FailingCluster(world.store)) as extender:
+        response = await extender.post("/filter", both)
 
-            assert "Nodes and NodeNames are mutually exclusive" in response["Error"]
-            assert_nothing_reserved(extender)
-
-    run(work())
+        assert "Nodes and NodeNames are mutually exclusive" in response["Error"]
+        assert_nothing_reserved(extender)
 
 
-def test_fc_043_filter_call_needs_a_leader_with_synced_caches() -> None:
+async def test_fc_043_filter_call_needs_a_leader_with_synced_caches() -> None:
     world = one_node()
     pod = world.add_pod("p", gpu=1)
     settings = ExtenderSettings(deadlines=ExtenderDeadlines(ready_s=0.01, drain_s=1.0))
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store), settings=settings) as extender:
-            extender.server.driver.set_leading(is_leading=False)
-            follower = await extender.filter(pod, "n1")
-            extender.server.driver.set_leading(is_leading=True)
-            extender.server.driver.ready.clear()
-            unsynced = await extender.filter(pod, "n1")
-            extender.server.driver.ready.set()
+    async with running_extender(FailingCluster(world.store), settings=settings) as extender:
+        extender.server.driver.set_leading(is_leading=False)
+        follower = await extender.filter(pod, "n1")
+        extender.server.driver.set_leading(is_leading=True)
+        extender.server.driver.ready.clear()
+        unsynced = await extender.filter(pod, "n1")
+        extender.server.driver.ready.set()
 
-            assert follower["Error"]
-            assert unsynced["Error"]
-            assert_nothing_reserved(extender)
-            openapi = await call(extender.calls, "GET", "/openapi.json")
-            assert msgspec.json.decode(openapi.body)["openapi"] == "3.1.0"
-
-    run(work())
+        assert follower["Error"]
+        assert unsynced["Error"]
+        assert_nothing_reserved(extender)
+        openapi = await call(extender.calls, "GET", "/openapi.json")
+        assert msgspec.json.decode(openapi.body)["openapi"] == "3.1.0"

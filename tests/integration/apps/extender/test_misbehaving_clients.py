@@ -15,10 +15,11 @@ from tests.support.harness.extender import (
     FakeCluster,
     RunningExtender,
     pod_object,
-    run,
     running_extender,
 )
 from tests.support.harness.loopback import RawResponse, call, connected, head, read_response
+
+pytestmark = pytest.mark.real_time
 
 PATHS = ("/filter", "/bind", "/webhook")
 SETTINGS = ExtenderSettings(
@@ -67,25 +68,22 @@ async def attacked() -> AsyncIterator[RunningExtender]:
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_truncated_body_closes_the_connection(path: str) -> None:
+async def test_truncated_body_closes_the_connection(path: str) -> None:
     body = valid_body(path)
 
-    async def work() -> None:
-        async with attacked() as extender:
-            for length in (1, len(body) - 1):
-                async with connected(extender.calls) as (_, writer):
-                    writer.write(head("POST", path, length=len(body)) + body[:length])
-                    await writer.drain()
-            async with connected(extender.calls) as (reader, writer):
-                writer.write(head("POST", path, length=len(body)) + body[:-1])
-                writer.write_eof()
-                assert await reader.read() == b""
-
-    run(work())
+    async with attacked() as extender:
+        for length in (1, len(body) - 1):
+            async with connected(extender.calls) as (_, writer):
+                writer.write(head("POST", path, length=len(body)) + body[:length])
+                await writer.drain()
+        async with connected(extender.calls) as (reader, writer):
+            writer.write(head("POST", path, length=len(body)) + body[:-1])
+            writer.write_eof()
+            assert await reader.read() == b""
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_trickled_body_times_out(path: str) -> None:
+async def test_trickled_body_times_out(path: str) -> None:
     body = valid_body(path)
 
     async def trickle(writer: asyncio.StreamWriter) -> None:
@@ -93,34 +91,30 @@ def test_trickled_body_times_out(path: str) -> None:
             writer.write(bytes([byte]))
             await asyncio.sleep(0.01)
 
-    async def work() -> None:
-        async with attacked() as extender, connected(extender.calls) as (reader, writer):
-            writer.write(head("POST", path, length=len(body)))
-            trickling = asyncio.create_task(trickle(writer))
-            error = error_text(path, await read_response(reader))
-            trickling.cancel()
-            assert "was not received within 0.1 s" in error
-
-    run(work())
+    async with attacked() as extender, connected(extender.calls) as (reader, writer):
+        writer.write(head("POST", path, length=len(body)))
+        trickling = asyncio.create_task(trickle(writer))
+        error = error_text(path, await read_response(reader))
+        trickling.cancel()
+        assert "was not received within 0.1 s" in error
 
 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("extra", ["Content-Length: 3000000\r\n", CHUNKED], ids=["told", "chunked"])
-def test_oversized_body_gets_an_error_response_after_the_upload(path: str, extra: str) -> None:
+async def test_oversized_body_gets_an_error_response_after_the_upload(
+    path: str, extra: str
+) -> None:
     async def send(writer: asyncio.StreamWriter) -> None:
         part = b" " * 30_000
         for _ in range(100):
             writer.write(b"7530\r\n" + part + b"\r\n" if extra == CHUNKED else part)
             await writer.drain()
 
-    async def work() -> None:
-        async with attacked() as extender, connected(extender.calls) as (reader, writer):
-            writer.write(head("POST", path, extra=extra))
-            # A client that reads only after sending the whole body must still get the response.
-            await send(writer)
-            assert "larger than" in error_text(path, await read_response(reader))
-
-    run(work())
+    async with attacked() as extender, connected(extender.calls) as (reader, writer):
+        writer.write(head("POST", path, extra=extra))
+        # A client that reads only after sending the whole body must still get the response.
+        await send(writer)
+        assert "larger than" in error_text(path, await read_response(reader))
 
 
 @pytest.mark.parametrize("path", PATHS)
@@ -139,55 +133,45 @@ def test_oversized_body_gets_an_error_response_after_the_upload(path: str, extra
     ],
     ids=["deep", "lists", "deep-pod", "deep-review", "deep-affinity", "utf-8", "mark", "numbers"],
 )
-def test_undecodable_body_gets_an_error_message(path: str, body: bytes) -> None:
-    async def work() -> None:
-        async with attacked() as extender:
-            response = await call(extender.calls, "POST", path, body, extra=JSON_BODY)
-            assert error_text(path, response)
-
-    run(work())
+async def test_undecodable_body_gets_an_error_message(path: str, body: bytes) -> None:
+    async with attacked() as extender:
+        response = await call(extender.calls, "POST", path, body, extra=JSON_BODY)
+        assert error_text(path, response)
 
 
 @pytest.mark.parametrize("version", ["v1", "v1beta1"])
-def test_pod_with_a_deeply_nested_unknown_field_gets_an_admission_response(version: str) -> None:
+async def test_pod_with_a_deeply_nested_unknown_field_gets_an_admission_response(
+    version: str,
+) -> None:
     deep = b'{"metadata":{"name":"evil"},"spec":{"containers":[{"name":"c"}],"x":' + DEEP + b"1"
     body = valid_body("/webhook", version=version).replace(
         msgspec.json.encode(POD), deep + b"}" * 20_002
     )
 
-    async def work() -> None:
-        async with attacked() as extender:
-            response = await call(extender.calls, "POST", "/webhook", body, extra=JSON_BODY)
-            assert msgspec.json.decode(response.body)["apiVersion"].startswith("admission.k8s.io/")
-
-    run(work())
+    async with attacked() as extender:
+        response = await call(extender.calls, "POST", "/webhook", body, extra=JSON_BODY)
+        assert msgspec.json.decode(response.body)["apiVersion"].startswith("admission.k8s.io/")
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_rejects_a_compressed_body(path: str) -> None:
+async def test_rejects_a_compressed_body(path: str) -> None:
     body = gzip.compress(valid_body(path))
 
-    async def work() -> None:
-        async with attacked() as extender:
-            extra = f"{JSON_BODY}Content-Encoding: gzip\r\n"
-            response = await call(extender.calls, "POST", path, body, extra=extra)
-            assert error_text(path, response) == "send the body uncompressed, not as gzip"
-
-    run(work())
+    async with attacked() as extender:
+        extra = f"{JSON_BODY}Content-Encoding: gzip\r\n"
+        response = await call(extender.calls, "POST", path, body, extra=extra)
+        assert error_text(path, response) == "send the body uncompressed, not as gzip"
 
 
 @pytest.mark.parametrize("kind", ["text/plain", "application/x-www-form-urlencoded", "\x80;;=", ""])
-def test_filter_accepts_any_content_type(kind: str) -> None:
+async def test_filter_accepts_any_content_type(kind: str) -> None:
     body = valid_body("/filter").replace(b"nvidia.com/gpu", b"cpu")
 
-    async def work() -> None:
-        async with attacked() as extender:
-            response = await call(
-                extender.calls, "POST", "/filter", body, extra=f"Content-Type: {kind}\r\n"
-            )
-            assert msgspec.json.decode(response.body)["NodeNames"] == ["a"]
-
-    run(work())
+    async with attacked() as extender:
+        response = await call(
+            extender.calls, "POST", "/filter", body, extra=f"Content-Type: {kind}\r\n"
+        )
+        assert msgspec.json.decode(response.body)["NodeNames"] == ["a"]
 
 
 @pytest.mark.parametrize(
@@ -211,77 +195,61 @@ def test_filter_accepts_any_content_type(kind: str) -> None:
         *("path", "connect", "version", "many-fields", "long-path", "tls", "http2"),
     ],
 )
-def test_malformed_http_closes_only_its_own_connection(data: bytes) -> None:
-    async def work() -> None:
-        async with attacked() as extender, connected(extender.calls) as (reader, writer):
-            writer.write(data)
-            try:
-                response = await reader.read()
-            except ConnectionError:
-                response = b""
-            assert response.partition(b"\r\n")[0] in (b"", b"HTTP/1.1 400 Bad Request")
-
-    run(work())
+async def test_malformed_http_closes_only_its_own_connection(data: bytes) -> None:
+    async with attacked() as extender, connected(extender.calls) as (reader, writer):
+        writer.write(data)
+        try:
+            response = await reader.read()
+        except ConnectionError:
+            response = b""
+        assert response.partition(b"\r\n")[0] in (b"", b"HTTP/1.1 400 Bad Request")
 
 
-def test_http_1_0_request_gets_a_response_and_the_connection_closes() -> None:
-    async def work() -> None:
-        async with attacked() as extender, connected(extender.calls) as (reader, writer):
-            writer.write(b"POST /bind HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}")
-            assert "missing PodName" in error_text("/bind", await read_response(reader))
-            assert await reader.read() == b""
-
-    run(work())
+async def test_http_1_0_request_gets_a_response_and_the_connection_closes() -> None:
+    async with attacked() as extender, connected(extender.calls) as (reader, writer):
+        writer.write(b"POST /bind HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}")
+        assert "missing PodName" in error_text("/bind", await read_response(reader))
+        assert await reader.read() == b""
 
 
-def test_pipelined_requests_get_responses_in_order() -> None:
-    async def work() -> None:
-        async with attacked() as extender, connected(extender.calls) as (reader, writer):
-            for path in PATHS * 50:
-                writer.write(head("POST", path, length=2) + b"{}")
-                writer.write(head("GET", "/livez"))
-            for path in PATHS * 50:
-                assert error_text(path, await read_response(reader))
-                assert (await read_response(reader)).body == b"ok"
-
-    run(work())
+async def test_pipelined_requests_get_responses_in_order() -> None:
+    async with attacked() as extender, connected(extender.calls) as (reader, writer):
+        for path in PATHS * 50:
+            writer.write(head("POST", path, length=2) + b"{}")
+            writer.write(head("GET", "/livez"))
+        for path in PATHS * 50:
+            assert error_text(path, await read_response(reader))
+            assert (await read_response(reader)).body == b"ok"
 
 
 @pytest.mark.parametrize(("length", "first"), [(2, b"100 Continue"), (3_000_000, b"200 OK")])
-def test_expect_100_continue_gets_continue_or_an_early_error(length: int, first: bytes) -> None:
-    async def work() -> None:
-        async with attacked() as extender, connected(extender.calls) as (reader, writer):
-            writer.write(head("POST", "/bind", length=length, extra="Expect: 100-continue\r\n"))
-            assert await reader.readline() == b"HTTP/1.1 " + first + b"\r\n"
-            if length == 2:
-                await reader.readline()
-                writer.write(b"{}")
-                assert "missing PodName" in error_text("/bind", await read_response(reader))
+async def test_expect_100_continue_gets_continue_or_an_early_error(
+    length: int, first: bytes
+) -> None:
+    async with attacked() as extender, connected(extender.calls) as (reader, writer):
+        writer.write(head("POST", "/bind", length=length, extra="Expect: 100-continue\r\n"))
+        assert await reader.readline() == b"HTTP/1.1 " + first + b"\r\n"
+        if length == 2:
+            await reader.readline()
+            writer.write(b"{}")
+            assert "missing PodName" in error_text("/bind", await read_response(reader))
 
-    run(work())
 
-
-def test_stalled_clients_do_not_block_others() -> None:
+async def test_stalled_clients_do_not_block_others() -> None:
     body = valid_body("/filter")
 
-    async def work() -> None:
-        async with attacked() as extender, AsyncExitStack() as stack:
-            for _ in range(200):
-                _, writer = await stack.enter_async_context(connected(extender.calls))
-                writer.write(head("POST", "/filter", length=len(body)) + body[:-1])
-            assert (await call(extender.calls, "GET", "/readyz")).status == 200
-
-    run(work())
+    async with attacked() as extender, AsyncExitStack() as stack:
+        for _ in range(200):
+            _, writer = await stack.enter_async_context(connected(extender.calls))
+            writer.write(head("POST", "/filter", length=len(body)) + body[:-1])
+        assert (await call(extender.calls, "GET", "/readyz")).status == 200
 
 
 @pytest.mark.parametrize("path", ["/nowhere", "/livez", "/metrics"])
-def test_unread_body_does_not_prevent_the_response(path: str) -> None:
-    async def work() -> None:
-        async with attacked() as extender, connected(extender.calls) as (reader, writer):
-            writer.write(head("POST", path, length=3_000_000))
-            for _ in range(100):
-                writer.write(b" " * 30_000)
-                await writer.drain()
-            assert (await read_response(reader)).status in (404, 405)
-
-    run(work())
+async def test_unread_body_does_not_prevent_the_response(path: str) -> None:
+    async with attacked() as extender, connected(extender.calls) as (reader, writer):
+        writer.write(head("POST", path, length=3_000_000))
+        for _ in range(100):
+            writer.write(b" " * 30_000)
+            await writer.drain()
+        assert (await read_response(reader)).status in (404, 405)

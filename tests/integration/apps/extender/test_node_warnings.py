@@ -1,15 +1,18 @@
 """Unusable device registrations are logged once, and counted under a readable reason."""
 
+import pytest
+
 from springtide.apps.extender.informers import NodeWarnings
 from springtide.state.registry import PlacementPolicies, build_families
 from tests.support.builders.families import SAMPLES
 from tests.support.builders.records import REGISTRATION
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.harness.device_scheduler import SchedulerCluster
-from tests.support.harness.extender import NODES, FakeCluster, run, running_extender, until
+from tests.support.harness.extender import NODES, FakeCluster, running_extender, until
 
 
-def test_unusable_registrations_are_logged_when_first_seen() -> None:
+@pytest.mark.real_time
+async def test_unusable_registrations_are_logged_when_first_seen() -> None:
     world = FakeCluster()
     world.add_node("n1")
     world.add_node("n2")
@@ -19,19 +22,16 @@ def test_unusable_registrations_are_logged_when_first_seen() -> None:
 
     annotate("n1", REGISTRATION, "[{nonsense, a/b")
 
-    async def work() -> None:
-        async with running_extender(MemoryCluster(world.store)) as extender:
-            log = extender.log
-            annotate("n1", "unrelated", "change")
-            annotate("n2", REGISTRATION, "[{")
-            await until(lambda: len(log.of("registration_unreadable")) > 1)
-            await extender.filter(world.add_pod("p", gpu=1), "n1")
+    async with running_extender(MemoryCluster(world.store)) as extender:
+        log = extender.log
+        annotate("n1", "unrelated", "change")
+        annotate("n2", REGISTRATION, "[{")
+        await until(lambda: len(log.of("registration_unreadable")) > 1)
+        await extender.filter(world.add_pod("p", gpu=1), "n1")
 
-        assert [record["node"] for record in log.of("registration_unreadable")] == ["n1", "n2"]
-        assert str(log.of("registration_unreadable")[0]["message"]).count(REGISTRATION) == 1
-        assert log.of("filter")[0]["reasons"] == {"device registration malformed": 1}
-
-    run(work())
+    assert [record["node"] for record in log.of("registration_unreadable")] == ["n1", "n2"]
+    assert str(log.of("registration_unreadable")[0]["message"]).count(REGISTRATION) == 1
+    assert log.of("filter")[0]["reasons"] == {"device registration malformed": 1}
 
 
 def test_devices_of_a_disabled_family_are_logged() -> None:

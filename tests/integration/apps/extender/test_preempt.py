@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from tests.support.fakes.memory_cluster import MemoryCluster
-from tests.support.harness.extender import FakeCluster, run, running_extender
+from tests.support.harness.extender import FakeCluster, running_extender
 from tests.support.harness.loopback import call
 
 
@@ -12,21 +12,19 @@ from tests.support.harness.loopback import call
     ("field", "victim"),
     [("NodeNameToMetaVictims", {"UID": "u"}), ("NodeNameToVictims", {"metadata": {"uid": "u"}})],
 )
-def test_both_forms_of_victims_are_returned_as_uids(field: str, victim: object) -> None:
+@pytest.mark.real_time
+async def test_both_forms_of_victims_are_returned_as_uids(field: str, victim: object) -> None:
     world = FakeCluster()
     world.add_node("n1")
     pod, victims = world.add_pod("p", gpu=1), {"Pods": [victim], "NumPDBViolations": 1}
     malformed = msgspec.json.encode({"Pod": pod, field: {"n1": {"Pods": [{}]}}})
 
-    async def work() -> None:
-        async with running_extender(MemoryCluster(world.store)) as extender:
-            result = await extender.post(
-                "/preempt", {"Pod": pod, field: {"n1": victims, "cpu": victims}}
-            )
-            error = await call(extender.calls, "POST", "/preempt", malformed)
+    async with running_extender(MemoryCluster(world.store)) as extender:
+        result = await extender.post(
+            "/preempt", {"Pod": pod, field: {"n1": victims, "cpu": victims}}
+        )
+        error = await call(extender.calls, "POST", "/preempt", malformed)
 
-        expected = {"n1": {"Pods": [{"UID": "u"}], "NumPDBViolations": 1}}
-        assert result == {"NodeNameToMetaVictims": expected}
-        assert (error.status, error.body.strip()) == (400, b"a victim in Pods has no UID")
-
-    run(work())
+    expected = {"n1": {"Pods": [{"UID": "u"}], "NumPDBViolations": 1}}
+    assert result == {"NodeNameToMetaVictims": expected}
+    assert (error.status, error.body.strip()) == (400, b"a victim in Pods has no UID")

@@ -14,10 +14,11 @@ from tests.support.harness.extender import (
     FailingCluster,
     FakeCluster,
     new_scheduler,
-    run,
     running_extender,
 )
 from tests.support.harness.loopback import call
+
+pytestmark = pytest.mark.real_time
 
 CALLS = Path(__file__).parents[3] / "recorded" / "kube-extender-calls"
 OFFERS = DeviceSchedulerSettings(
@@ -37,75 +38,64 @@ def two_nodes() -> FakeCluster:
 
 # The second pod gets its device count only at admission.
 @pytest.mark.parametrize(("form", "best"), [("names", 10), ("nodes", 0)])
-def test_recorded_calls_return_the_nodes_and_their_scores(form: str, best: int) -> None:
+async def test_recorded_calls_return_the_nodes_and_their_scores(form: str, best: int) -> None:
     world = two_nodes()
     filter_call, priority_call = (
         (CALLS / f"{form}-{verb}.json").read_bytes() for verb in ("filter", "prioritize")
     )
 
-    async def work() -> None:
-        async with running_extender(
-            FailingCluster(world.store), scheduler=new_scheduler(OFFERS)
-        ) as extender:
-            busy = world.add_pod("busy", gpu=1, gpumem=5000)
-            await extender.filter(busy, "gpu-1")
-            assert await extender.bind(busy, "gpu-1") == ""
+    async with running_extender(
+        FailingCluster(world.store), scheduler=new_scheduler(OFFERS)
+    ) as extender:
+        busy = world.add_pod("busy", gpu=1, gpumem=5000)
+        await extender.filter(busy, "gpu-1")
+        assert await extender.bind(busy, "gpu-1") == ""
 
-            filtered = await extender.post("/filter", filter_call)
-            scores = await extender.post("/prioritize", priority_call)
+        filtered = await extender.post("/filter", filter_call)
+        scores = await extender.post("/prioritize", priority_call)
 
-            items = (filtered["Nodes"] or {}).get("items", [])
-            names = filtered["NodeNames"] or [item["metadata"]["name"] for item in items]
-            assert names == ["gpu-2", "gpu-1"]
-            assert filtered["Error"] == ""
-            assert scores == [{"Host": "gpu-2", "Score": 0}, {"Host": "gpu-1", "Score": best}]
-
-    run(work())
+        items = (filtered["Nodes"] or {}).get("items", [])
+        names = filtered["NodeNames"] or [item["metadata"]["name"] for item in items]
+        assert names == ["gpu-2", "gpu-1"]
+        assert filtered["Error"] == ""
+        assert scores == [{"Host": "gpu-2", "Score": 0}, {"Host": "gpu-1", "Score": best}]
 
 
-def test_the_node_that_the_scheduler_chose_is_reserved_by_the_bind() -> None:
+async def test_the_node_that_the_scheduler_chose_is_reserved_by_the_bind() -> None:
     world = two_nodes()
     train = world.add_pod("train", gpu=1, gpumem=5000)
 
-    async def work() -> None:
-        async with running_extender(
-            FailingCluster(world.store), scheduler=new_scheduler(OFFERS)
-        ) as extender:
-            filtered = await extender.filter(train, "gpu-1", "gpu-2")
-            before = dict(world.annotations("train"))
-            error = await extender.bind(train, "gpu-2")
-            await extender.wait_idle()
+    async with running_extender(
+        FailingCluster(world.store), scheduler=new_scheduler(OFFERS)
+    ) as extender:
+        filtered = await extender.filter(train, "gpu-1", "gpu-2")
+        before = dict(world.annotations("train"))
+        error = await extender.bind(train, "gpu-2")
+        await extender.wait_idle()
 
-            assert filtered["NodeNames"] == ["gpu-1", "gpu-2"]
-            assert before == {}
-            assert error == ""
-            assert world.annotations("train")[NODE] == "gpu-2"
-            assert world.pod("train")["spec"]["nodeName"] == "gpu-2"
-            (record,) = [
-                entry for entry in extender.log.of("filter") if entry["pod"] == "team/train"
-            ]
-            assert record["verdict"] == "offered"
-
-    run(work())
+        assert filtered["NodeNames"] == ["gpu-1", "gpu-2"]
+        assert before == {}
+        assert error == ""
+        assert world.annotations("train")[NODE] == "gpu-2"
+        assert world.pod("train")["spec"]["nodeName"] == "gpu-2"
+        (record,) = [entry for entry in extender.log.of("filter") if entry["pod"] == "team/train"]
+        assert record["verdict"] == "offered"
 
 
-def test_errors_use_http_status_because_the_response_has_no_error_field() -> None:
+async def test_errors_use_http_status_because_the_response_has_no_error_field() -> None:
     world = FakeCluster()
     world.add_node("a")
     settings = ExtenderSettings(
         deadlines=ExtenderDeadlines(drain_s=1.0), sizes=ExtenderLimits(body_bytes=1000)
     )
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store), settings=settings) as extender:
-            broken = await call(extender.calls, "POST", "/prioritize", b"{")
-            large = await call(extender.calls, "POST", "/prioritize", b" " * 1001)
-            extender.server.driver.set_leading(is_leading=False)
-            body = json.dumps({"Pod": world.add_pod("p", gpu=1), "NodeNames": ["a"]}).encode()
-            following = await call(extender.calls, "POST", "/prioritize", body)
+    async with running_extender(FailingCluster(world.store), settings=settings) as extender:
+        broken = await call(extender.calls, "POST", "/prioritize", b"{")
+        large = await call(extender.calls, "POST", "/prioritize", b" " * 1001)
+        extender.server.driver.set_leading(is_leading=False)
+        body = json.dumps({"Pod": world.add_pod("p", gpu=1), "NodeNames": ["a"]}).encode()
+        following = await call(extender.calls, "POST", "/prioritize", body)
 
-            assert (broken.status, large.status, following.status) == (400, 413, 503)
-            assert b"unexpected EOF" in broken.body
-            assert b"is not the leader" in following.body
-
-    run(work())
+        assert (broken.status, large.status, following.status) == (400, 413, 503)
+        assert b"unexpected EOF" in broken.body
+        assert b"is not the leader" in following.body

@@ -18,10 +18,11 @@ from tests.support.harness.extender import (
     PODS,
     FakeCluster,
     new_scheduler,
-    run,
     running_extender,
     until,
 )
+
+pytestmark = pytest.mark.real_time
 
 CASES = Path(__file__).parents[3] / "cases"
 
@@ -48,68 +49,59 @@ def load_case(name: str) -> FakeCluster:
     return world
 
 
-def test_a_pod_that_is_filtered_again_during_its_bind_can_be_bound() -> None:
+async def test_a_pod_that_is_filtered_again_during_its_bind_can_be_bound() -> None:
     world = FakeCluster()
     world.add_node("n1")
     first, second = world.add_pod("a", gpu=1), world.add_pod("b", gpu=1)
 
-    async def work() -> None:
-        async with running_extender(MemoryCluster(world.store)) as extender:
-            await extender.filter(first, "n1")
-            await extender.bind(first, "n1")
-            await extender.filter(second, "n1")
-            abandoned = asyncio.create_task(extender.bind(second, "n1"))
-            await until(lambda: extender.server.driver.binds)
+    async with running_extender(MemoryCluster(world.store)) as extender:
+        await extender.filter(first, "n1")
+        await extender.bind(first, "n1")
+        await extender.filter(second, "n1")
+        abandoned = asyncio.create_task(extender.bind(second, "n1"))
+        await until(lambda: extender.server.driver.binds)
 
-            await extender.filter(second, "n1")
+        await extender.filter(second, "n1")
 
-            assert extender.server.driver.binds == 0
-            assert "cancelled" in await abandoned
-            world.allocate("n1")
-            assert await extender.bind(second, "n1") == ""
-
-    run(work())
+        assert extender.server.driver.binds == 0
+        assert "cancelled" in await abandoned
+        world.allocate("n1")
+        assert await extender.bind(second, "n1") == ""
 
 
 @pytest.mark.parametrize("writes_at_bind", [True, False])
-def test_a_failed_bind_releases_its_cards(*, writes_at_bind: bool) -> None:
+async def test_a_failed_bind_releases_its_cards(*, writes_at_bind: bool) -> None:
     world = load_case("failed-bind-keeps-cards")
     first, other = (world.store.read(PODS, "ml", name) for name in ("first", "other"))
     live = new_scheduler(DeviceSchedulerSettings(writes_at_bind=writes_at_bind))
 
-    async def work() -> None:
-        async with running_extender(
-            FailingBindings(world, ApiServerError("500")), scheduler=live
-        ) as extender:
-            await extender.filter(first, "gpu-1")
+    async with running_extender(
+        FailingBindings(world, ApiServerError("500")), scheduler=live
+    ) as extender:
+        await extender.filter(first, "gpu-1")
 
-            assert await extender.bind(first, "gpu-1") == "500"
-            assert (await extender.filter(other, "gpu-1"))["NodeNames"] == ["gpu-1"]
-
-    run(work())
+        assert await extender.bind(first, "gpu-1") == "500"
+        assert (await extender.filter(other, "gpu-1"))["NodeNames"] == ["gpu-1"]
 
 
-def test_a_lock_does_not_expire_during_allocation() -> None:
+async def test_a_lock_does_not_expire_during_allocation() -> None:
     world = load_case("lock-expires-during-allocation")
     old = node_lock.encode(MachineWallClock().unix_s() - 7 * 60, ("ml", "slow"))
     world.store.merge(NODES, "", "gpu-1", {"metadata": {"annotations": {LOCK: old}}})
     pod = world.store.read(PODS, "ml", "next")
     live = new_scheduler(DeviceSchedulerSettings(single_wait_s=0))
 
-    async def work() -> None:
-        async with running_extender(MemoryCluster(world.store), scheduler=live) as extender:
-            await extender.filter(pod, "gpu-1")
+    async with running_extender(MemoryCluster(world.store), scheduler=live) as extender:
+        await extender.filter(pod, "gpu-1")
 
-            assert (await extender.bind(pod, "gpu-1")).endswith("node lock contention")
-            assert world.lock("gpu-1") == old
-
-    run(work())
+        assert (await extender.bind(pod, "gpu-1")).endswith("node lock contention")
+        assert world.lock("gpu-1") == old
 
 
 @pytest.mark.parametrize(
     ("count", "retry_after_s", "error"), [(10, 0.001, ""), (11, 0.001, "429"), (1, 3600, "429")]
 )
-def test_a_throttled_binding_is_retried_within_limits(
+async def test_a_throttled_binding_is_retried_within_limits(
     count: int, retry_after_s: float, error: str
 ) -> None:
     world = FakeCluster()
@@ -117,32 +109,26 @@ def test_a_throttled_binding_is_retried_within_limits(
     pod = world.add_pod("p", gpu=1)
     cluster = FailingBindings(world, *[ThrottledError("429", retry_after_s)] * count)
 
-    async def work() -> None:
-        async with running_extender(cluster) as extender:
-            await extender.filter(pod, "n1")
+    async with running_extender(cluster) as extender:
+        await extender.filter(pod, "n1")
 
-            assert await extender.bind(pod, "n1") == error
-
-    run(work())
+        assert await extender.bind(pod, "n1") == error
 
 
 @pytest.mark.parametrize("name", ["p", "missing"])
-def test_a_reservation_for_an_unknown_uid_is_released(name: str) -> None:
+async def test_a_reservation_for_an_unknown_uid_is_released(name: str) -> None:
     world = FakeCluster()
     world.add_node("n1")
     metadata = {"name": name, "namespace": "team", "uid": "unknown"}
     pod = {**world.add_pod("p", gpu=1), "metadata": metadata}
     live = new_scheduler(DeviceSchedulerSettings(writes_at_bind=True))
 
-    async def work() -> None:
-        async with running_extender(MemoryCluster(world.store), scheduler=live) as extender:
-            driver = extender.server.driver
-            assert (await extender.filter(pod, "n1"))["NodeNames"] == ["n1"]
+    async with running_extender(MemoryCluster(world.store), scheduler=live) as extender:
+        driver = extender.server.driver
+        assert (await extender.filter(pod, "n1"))["NodeNames"] == ["n1"]
 
-            driver.submit(live.tick(now_s=driver.now_s() + 3))
-            await extender.wait_idle()
+        driver.submit(live.tick(now_s=driver.now_s() + 3))
+        await extender.wait_idle()
 
-            assert not live.ledger.holdings
-            assert "unknown" not in live.pods.pending
-
-    run(work())
+        assert not live.ledger.holdings
+        assert "unknown" not in live.pods.pending

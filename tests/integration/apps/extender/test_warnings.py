@@ -9,7 +9,7 @@ from springtide.apps.extender.setup import startup_warnings
 from springtide.wire.config.extender import AccessEntry, ExtenderDocument
 from tests.support.builders.records import card
 from tests.support.fakes.memory_cluster import MemoryCluster
-from tests.support.harness.extender import FakeCluster, node_object, run, running_extender
+from tests.support.harness.extender import FakeCluster, node_object, running_extender
 
 
 @pytest.mark.parametrize(
@@ -28,19 +28,17 @@ def test_startup_warnings(host: str, fields: dict[str, Any], expected: list[str]
     assert list(dict(startup_warnings(ExtenderDocument(**fields), settings, host=host))) == expected
 
 
-def test_a_template_node_sent_to_filter_is_logged_once() -> None:
+@pytest.mark.real_time
+async def test_a_template_node_sent_to_filter_is_logged_once() -> None:
     world = FakeCluster()
     world.add_node("real")
     pod = world.add_pod("train", gpu=1)
 
-    async def work() -> None:
-        async with running_extender(MemoryCluster(world.store)) as extender:
-            for name in ("real", "template-1", "template-2"):
-                nodes = {"items": [node_object(name, [card("a")])]}
-                await extender.post("/filter", {"Pod": pod, "Nodes": nodes})
+    async with running_extender(MemoryCluster(world.store)) as extender:
+        for name in ("real", "template-1", "template-2"):
+            nodes = {"items": [node_object(name, [card("a")])]}
+            await extender.post("/filter", {"Pod": pod, "Nodes": nodes})
 
-            (warning,) = extender.log.of("unknown_node")
-            assert warning["node"] == "template-1"
-            assert "/filter-simulation" in str(warning["message"])
-
-    run(work())
+        (warning,) = extender.log.of("unknown_node")
+        assert warning["node"] == "template-1"
+        assert "/filter-simulation" in str(warning["message"])

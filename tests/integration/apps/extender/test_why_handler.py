@@ -16,11 +16,12 @@ from tests.support.harness.extender import (
     FailingCluster,
     FakeCluster,
     RunningExtender,
-    run,
     running_extender,
     until,
 )
 from tests.support.harness.loopback import RawResponse, call
+
+pytestmark = pytest.mark.real_time
 
 REGISTER = "hami.io/node-nvidia-register"
 HANDSHAKE = "hami.io/node-handshake"
@@ -54,107 +55,92 @@ async def why(extender: RunningExtender, query: str) -> Any:
     "query",
     ["pod=team/big", "pod=pod/big&namespace=team", "pod=big&namespace=team", "pod=pod/team/big"],
 )
-def test_unschedulable_pod_gets_reasons_and_suggested_changes(query: str) -> None:
+async def test_unschedulable_pod_gets_reasons_and_suggested_changes(query: str) -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("big", gpu=1, gpumem=90000)
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store)) as extender:
-            pod = await why(extender, query)
+    async with running_extender(FailingCluster(world.store)) as extender:
+        pod = await why(extender, query)
 
-            assert pod.pods == ("team/big",)
-            assert not pod.fits
-            assert pod.verdicts[0].reason == "2/2 CardInsufficientMemory"
-            assert pod.changes[0].text == "request nvidia.com/gpumem: 24576 instead of 90000"
-
-    run(work())
+        assert pod.pods == ("team/big",)
+        assert not pod.fits
+        assert pod.verdicts[0].reason == "2/2 CardInsufficientMemory"
+        assert pod.changes[0].text == "request nvidia.com/gpumem: 24576 instead of 90000"
 
 
-def test_unwritten_reservations_count_as_allocated() -> None:
+async def test_unwritten_reservations_count_as_allocated() -> None:
     world = FakeCluster()
     world.add_node("a")
     cluster = FailingCluster(world.store)
     first = world.add_pod("first", gpu=2, gpumem=20000)
     world.add_pod("next", gpu=1, gpumem=20000)
 
-    async def work() -> None:
-        async with running_extender(cluster) as extender:
-            cluster.unblocked.clear()
-            filtering = asyncio.create_task(extender.filter(first, "a"))
-            await until(lambda: extender.scheduler.pods.reservations)
+    async with running_extender(cluster) as extender:
+        cluster.unblocked.clear()
+        filtering = asyncio.create_task(extender.filter(first, "a"))
+        await until(lambda: extender.scheduler.pods.reservations)
 
-            about_next = await why(extender, "pod=team/next")
-            about_first = await why(extender, "pod=team/first")
-            cluster.unblocked.set()
-            await filtering
+        about_next = await why(extender, "pod=team/next")
+        about_first = await why(extender, "pod=team/first")
+        cluster.unblocked.set()
+        await filtering
 
-            assert NODE not in first["metadata"].get("annotations", {})
-            assert not about_next.fits
-            assert about_next.verdicts[0].reason == "2/2 CardInsufficientMemory"
-            assert about_first.fits
-
-    run(work())
+        assert NODE not in first["metadata"].get("annotations", {})
+        assert not about_next.fits
+        assert about_next.verdicts[0].reason == "2/2 CardInsufficientMemory"
+        assert about_first.fits
 
 
-def test_unregistered_devices_are_not_counted() -> None:
+async def test_unregistered_devices_are_not_counted() -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("train", gpu=1, gpumem=1000)
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store)) as extender:
-            node = world.store.read(NODES, "", "a")
-            registered = node["metadata"]["annotations"][REGISTER]
-            no_devices = {"status": {"allocatable": {"nvidia.com/gpu": "0"}}}
-            stale_handshake = {
-                "metadata": {"annotations": {HANDSHAKE: "Requesting_2020-01-01 00:00:00"}}
-            }
-            world.store.merge(NODES, "", "a", {**no_devices, **stale_handshake})
-            await until(lambda: extender.scheduler.ledger.view(0, "NVIDIA") is None)
+    async with running_extender(FailingCluster(world.store)) as extender:
+        node = world.store.read(NODES, "", "a")
+        registered = node["metadata"]["annotations"][REGISTER]
+        no_devices = {"status": {"allocatable": {"nvidia.com/gpu": "0"}}}
+        stale_handshake = {
+            "metadata": {"annotations": {HANDSHAKE: "Requesting_2020-01-01 00:00:00"}}
+        }
+        world.store.merge(NODES, "", "a", {**no_devices, **stale_handshake})
+        await until(lambda: extender.scheduler.ledger.view(0, "NVIDIA") is None)
 
-            pod = await why(extender, "pod=team/train")
+        pod = await why(extender, "pod=team/train")
 
-            assert registered
-            assert not pod.fits
-            assert pod.verdicts[0].reason == "node unregistered"
-
-    run(work())
+        assert registered
+        assert not pod.fits
+        assert pod.verdicts[0].reason == "node unregistered"
 
 
-def test_all_nodes_returns_one_verdict_per_node() -> None:
+async def test_all_nodes_returns_one_verdict_per_node() -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_node("b")
     world.add_pod("big", gpu=1, gpumem=90000)
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store)) as extender:
-            pod = await why(extender, "pod=team/big&allNodes=true")
+    async with running_extender(FailingCluster(world.store)) as extender:
+        pod = await why(extender, "pod=team/big&allNodes=true")
 
-            assert [verdict.nodes for verdict in pod.verdicts] == [("a",), ("b",)]
-            assert pod.verdicts[0].devices[0].devices[0].reason == "CardInsufficientMemory"
-
-    run(work())
+        assert [verdict.nodes for verdict in pod.verdicts] == [("a",), ("b",)]
+        assert pod.verdicts[0].devices[0].devices[0].reason == "CardInsufficientMemory"
 
 
-def test_uses_the_configured_policies_and_resource_names() -> None:
+async def test_uses_the_configured_policies_and_resource_names() -> None:
     config = {"nvidia": {"resourceCountName": "example.com/gpu"}}
     placement = PlacementSettings(policies=PlacementPolicies(node="spread"), device_config=config)
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("train", gpu=1, gpumem=1000)
 
-    async def work() -> None:
-        async with running_extender(
-            FailingCluster(world.store), settings=ExtenderSettings(choosing=placement)
-        ) as extender:
-            pod = await why(extender, "pod=team/train")
+    async with running_extender(
+        FailingCluster(world.store), settings=ExtenderSettings(choosing=placement)
+    ) as extender:
+        pod = await why(extender, "pod=team/train")
 
-            # No node has this resource, and the extender does not manage it.
-            assert "Insufficient nvidia.com/gpu" in pod.verdicts[0].reason or pod.fits
-
-    run(work())
+        # No node has this resource, and the extender does not manage it.
+        assert "Insufficient nvidia.com/gpu" in pod.verdicts[0].reason or pod.fits
 
 
 @pytest.mark.parametrize(
@@ -170,58 +156,44 @@ def test_uses_the_configured_policies_and_resource_names() -> None:
         ),
     ],
 )
-def test_invalid_queries_return_an_error_message(query: str, status: int, sentence: str) -> None:
+async def test_invalid_queries_return_an_error_message(
+    query: str, status: int, sentence: str
+) -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("train", gpu=1)
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store)) as extender:
-            response = await get_why(extender, query)
+    async with running_extender(FailingCluster(world.store)) as extender:
+        response = await get_why(extender, query)
 
-            assert response.status == status
-            assert sentence in msgspec.json.decode(response.body)["error"]
-
-    run(work())
+        assert response.status == status
+        assert sentence in msgspec.json.decode(response.body)["error"]
 
 
-def test_returns_503_before_the_caches_sync() -> None:
-    async def work() -> None:
-        async with running_extender(
-            SilentCluster(FakeCluster().store), wait_ready=False
-        ) as extender:
-            response = await get_why(extender, "pod=team/train")
+async def test_returns_503_before_the_caches_sync() -> None:
+    async with running_extender(SilentCluster(FakeCluster().store), wait_ready=False) as extender:
+        response = await get_why(extender, "pod=team/train")
 
-            assert response.status == 503
-            assert "caches have not synced yet" in msgspec.json.decode(response.body)["error"]
-
-    run(work())
+        assert response.status == 503
+        assert "caches have not synced yet" in msgspec.json.decode(response.body)["error"]
 
 
 @pytest.mark.e2e
-def test_excess_concurrent_queries_return_503() -> None:
+async def test_excess_concurrent_queries_return_503() -> None:
     world = FakeCluster()
     world.add_node("a")
     world.add_pod("train", gpu=1)
 
-    async def work() -> None:
-        async with running_extender(FailingCluster(world.store)) as extender:
-            responses = await asyncio.gather(
-                *(get_why(extender, "pod=team/train") for _ in range(14))
-            )
-            after = await extender.filter(world.add_pod("next", gpu=1), "a")
+    async with running_extender(FailingCluster(world.store)) as extender:
+        responses = await asyncio.gather(*(get_why(extender, "pod=team/train") for _ in range(14)))
+        after = await extender.filter(world.add_pod("next", gpu=1), "a")
 
-            statuses = [response.status for response in responses]
-            assert statuses.count(503) == 14 - 9
-            assert statuses.count(200) == 9
-            assert after["NodeNames"] == ["a"]
-
-    run(work())
+        statuses = [response.status for response in responses]
+        assert statuses.count(503) == 14 - 9
+        assert statuses.count(200) == 9
+        assert after["NodeNames"] == ["a"]
 
 
-def test_is_not_served_on_the_metrics_listener() -> None:
-    async def work() -> None:
-        async with running_extender(FailingCluster(FakeCluster().store)) as extender:
-            assert (await extender.get("/v1/why?pod=a/b")).status == 404
-
-    run(work())
+async def test_is_not_served_on_the_metrics_listener() -> None:
+    async with running_extender(FailingCluster(FakeCluster().store)) as extender:
+        assert (await extender.get("/v1/why?pod=a/b")).status == 404

@@ -4,10 +4,11 @@ import asyncio
 from pathlib import Path
 from typing import Any, Never
 
+import pytest
 from msgspec.structs import replace
 
 from tests.support.fakes.memory_cluster import MemoryCluster
-from tests.support.harness.extender import NODE, NODES, PODS, FakeCluster, run, until
+from tests.support.harness.extender import NODE, NODES, PODS, FakeCluster, until
 from tests.support.harness.simulation_server import RunningSimulator, simulator
 from tests.support.harness.simulation_service import (
     A10,
@@ -35,7 +36,8 @@ async def evaluate(server: RunningSimulator, requested: Json, *names: str) -> Js
     return await server.call_json("POST", "/filter-simulation", body(requested, *nodes))
 
 
-def test_existing_nodes_have_their_usage_and_templates_are_empty(tmp_path: Path) -> None:
+@pytest.mark.real_time
+async def test_existing_nodes_have_their_usage_and_templates_are_empty(tmp_path: Path) -> None:
     world = FakeCluster()
     holder = occupy(world, "full")
     occupy(world, "garbled", "GPU-a,NVIDIA,much,0:;")
@@ -43,41 +45,36 @@ def test_existing_nodes_have_their_usage_and_templates_are_empty(tmp_path: Path)
     world.add_node("sick", replace(A10, is_healthy=False))
     names = ("full", "garbled", "free", "sick", "template")
 
-    async def work() -> None:
-        async with simulator(tmp_path, cluster=MemoryCluster(world.store)) as server:
-            first = await evaluate(server, LARGE, *names)
-            assert fitting_nodes(first) == ["free", "template"]
-            assert first["FailedNodes"]["full"] == "1/1 CardInsufficientMemory"
-            assert "unreadable" in reasons(first)["garbled"]
-            assert first["allocations"]["free"][ALLOCATED] == "GPU-a,NVIDIA,20000,0:;"
+    async with simulator(tmp_path, cluster=MemoryCluster(world.store)) as server:
+        first = await evaluate(server, LARGE, *names)
+        assert fitting_nodes(first) == ["free", "template"]
+        assert first["FailedNodes"]["full"] == "1/1 CardInsufficientMemory"
+        assert "unreadable" in reasons(first)["garbled"]
+        assert first["allocations"]["free"][ALLOCATED] == "GPU-a,NVIDIA,20000,0:;"
 
-            assert fitting_nodes(await evaluate(server, holder, "full")) == ["full"]
-            emptied = body(LARGE, node("full", A10, pods=[]))
-            assert fitting_nodes(await server.call_json("POST", "/filter-simulation", emptied)) == [
-                "full"
-            ]
-            assert await evaluate(server, LARGE, *names) == first
+        assert fitting_nodes(await evaluate(server, holder, "full")) == ["full"]
+        emptied = body(LARGE, node("full", A10, pods=[]))
+        assert fitting_nodes(await server.call_json("POST", "/filter-simulation", emptied)) == [
+            "full"
+        ]
+        assert await evaluate(server, LARGE, *names) == first
 
-            world.store.delete(PODS, "team", "full", {})
-            world.store.delete(NODES, "", "sick", {})
-            assert list(reasons(await evaluate(server, LARGE, *names))) == ["garbled"]
-
-    run(work())
+        world.store.delete(PODS, "team", "full", {})
+        world.store.delete(NODES, "", "sick", {})
+        assert list(reasons(await evaluate(server, LARGE, *names))) == ["garbled"]
 
 
-def test_is_not_ready_before_the_pods_have_synced(tmp_path: Path) -> None:
+@pytest.mark.real_time
+async def test_is_not_ready_before_the_pods_have_synced(tmp_path: Path) -> None:
     class WithoutPods(MemoryCluster):
         async def follow(self, kind: Any, deliver: Any, **options: Any) -> Never:
             if kind.resource.plural == "pods":
                 await asyncio.Event().wait()
             await super().follow(kind, deliver, **options)
 
-    async def work() -> None:
-        async with simulator(tmp_path, cluster=WithoutPods(FakeCluster().store)) as server:
-            await until(lambda: server.log.of("profiles"))
-            probe = await server.request("GET", "/readyz")
+    async with simulator(tmp_path, cluster=WithoutPods(FakeCluster().store)) as server:
+        await until(lambda: server.log.of("profiles"))
+        probe = await server.request("GET", "/readyz")
 
-            assert b"[-]pods-synced" in probe.body
-            assert not server.server.ready.is_set()
-
-    run(work())
+        assert b"[-]pods-synced" in probe.body
+        assert not server.server.ready.is_set()

@@ -94,7 +94,8 @@ def test_a_plugin_gets_the_cluster_and_its_stderr_is_shown(
 
 
 @pytest.mark.parametrize("source", ["plugin", "files"])
-def test_a_renewed_client_certificate_is_used(tmp_path: Path, source: str) -> None:
+@pytest.mark.real_time
+async def test_a_renewed_client_certificate_is_used(tmp_path: Path, source: str) -> None:
     pki, accepted = SimulationPki(tmp_path), []
     files = {"client-certificate": "crt", "client-key": "key"}
     user = plugin(f"cat '{tmp_path}/output'") if source == "plugin" else files
@@ -110,20 +111,15 @@ def test_a_renewed_client_certificate_is_used(tmp_path: Path, source: str) -> No
         names = request.get_extra_info("peercert")["subjectAltName"]
         return web.Response(status=200 if names[0][1] == f"{accepted[-1]}.example" else 401)
 
-    async def work() -> None:
-        server = RawTestServer(handle)
-        await server.start_server(ssl=server_tls(pki))
-        cluster = {"certificate-authority": pki.files.client_authorities}
-        config = kubeconfig(
-            tmp_path / "config", str(server.make_url("")), user=user, cluster=cluster
-        )
-        issue("first")
-        async with server, await connect(ConnectionOptions(kubeconfig=config)) as connection:
-            assert (await connection.get(PATH, ())).status == 200
-            issue("second")
-            assert (await connection.get(PATH, ())).status == 200
-
-    asyncio.run(work())
+    server = RawTestServer(handle)
+    await server.start_server(ssl=server_tls(pki))
+    cluster = {"certificate-authority": pki.files.client_authorities}
+    config = kubeconfig(tmp_path / "config", str(server.make_url("")), user=user, cluster=cluster)
+    issue("first")
+    async with server, await connect(ConnectionOptions(kubeconfig=config)) as connection:
+        assert (await connection.get(PATH, ())).status == 200
+        issue("second")
+        assert (await connection.get(PATH, ())).status == 200
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from springtide.apps.extender.api_writer import ApiWriter, WriterLimits
 from springtide.edge.cluster import MetadataPatch, ObjectRef
 from springtide.edge.machine import MachineWallClock
@@ -24,8 +26,10 @@ from springtide.runtime.events import BACKLOG_MAX, WAIT_S
 from tests.support.fakes import virtual_time
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
-from tests.support.harness.extender import NODES, FakeCluster, run
+from tests.support.harness.extender import NODES, FakeCluster
 from tests.support.harness.loopback import CapturedLog
+
+pytestmark = pytest.mark.real_time
 
 LIMITS = WriterLimits(request_s=5.0, requests_max=4, commands_max=100)
 LARGE_QUEUE = WriterLimits(request_s=5.0, requests_max=4, commands_max=100_000)
@@ -59,129 +63,114 @@ def patch(value: str, *, version: str = "", bind: str = "b") -> PatchNode:
     return PatchNode(name="a", annotations={"k": value}, version=version, bind=bind)
 
 
-def test_reports_the_result_of_each_command() -> None:
+async def test_reports_the_result_of_each_command() -> None:
     world = FakeCluster()
     world.add_node("a")
     pod = world.add_pod("train", gpu=1)
     uid = pod["metadata"]["uid"]
 
-    async def work() -> None:
-        async with api_writer(MemoryCluster(world.store)) as writer:
-            recorder = Recorder(writer)
-            for command in (
-                patch("1"),
-                patch("2", version="1"),
-                ReadNode(name="a", bind="b"),
-                ReadNode(name="nowhere", bind="b"),
-                ReadPod(namespace="team", name="train", bind="b"),
-                PatchPod(uid="other", namespace="team", name="train", annotations={}, bind="b"),
-                CreateBinding(uid=uid, namespace="team", name="train", node="a", bind="b"),
-                ReadPod(namespace="team", name="train", bind="b"),
-                CreateBinding(uid=uid, namespace="team", name="train", node="a", bind="b"),
-                AnswerBind(uid=uid, error="why"),
-            ):
-                writer.submit((command,))
-                await writer.wait_idle()
-
-        outcomes = [outcome for _, outcome in recorder.outcomes]
-        assert isinstance(outcomes[0], CommandSucceeded)
-        assert isinstance(outcomes[2], NodeRead)
-        assert outcomes[2].annotations["k"] == "1"
-        assert outcomes[2].version == outcomes[0].version
-        assert outcomes[4] == PodRead(is_finished=False)
-        assert outcomes[6] == CommandSucceeded()
-        assert outcomes[7] == PodRead(is_finished=False, node="a")
-        failures = [outcome.fault for outcome in outcomes if isinstance(outcome, CommandFailed)]
-        assert failures == [
-            FailureKind.CONFLICT,
-            FailureKind.NOT_FOUND,
-            FailureKind.CONFLICT,
-            FailureKind.CONFLICT,
-        ]
-        assert recorder.responses == [AnswerBind(uid=uid, error="why")]
-
-    run(work())
-
-
-def test_commands_for_one_node_keep_their_order() -> None:
-    world = FakeCluster()
-    world.add_node("a")
-
-    async def work() -> None:
-        async with api_writer(MemoryCluster(world.store)) as writer:
-            writer.submit(tuple(patch(str(index), bind="") for index in range(50)))
+    async with api_writer(MemoryCluster(world.store)) as writer:
+        recorder = Recorder(writer)
+        for command in (
+            patch("1"),
+            patch("2", version="1"),
+            ReadNode(name="a", bind="b"),
+            ReadNode(name="nowhere", bind="b"),
+            ReadPod(namespace="team", name="train", bind="b"),
+            PatchPod(uid="other", namespace="team", name="train", annotations={}, bind="b"),
+            CreateBinding(uid=uid, namespace="team", name="train", node="a", bind="b"),
+            ReadPod(namespace="team", name="train", bind="b"),
+            CreateBinding(uid=uid, namespace="team", name="train", node="a", bind="b"),
+            AnswerBind(uid=uid, error="why"),
+        ):
+            writer.submit((command,))
             await writer.wait_idle()
 
-        node = world.store.read(NODES, "", "a")
-        assert node["metadata"]["annotations"]["k"] == "49"
-        assert writer.pending == 0
+    outcomes = [outcome for _, outcome in recorder.outcomes]
+    assert isinstance(outcomes[0], CommandSucceeded)
+    assert isinstance(outcomes[2], NodeRead)
+    assert outcomes[2].annotations["k"] == "1"
+    assert outcomes[2].version == outcomes[0].version
+    assert outcomes[4] == PodRead(is_finished=False)
+    assert outcomes[6] == CommandSucceeded()
+    assert outcomes[7] == PodRead(is_finished=False, node="a")
+    failures = [outcome.fault for outcome in outcomes if isinstance(outcome, CommandFailed)]
+    assert failures == [
+        FailureKind.CONFLICT,
+        FailureKind.NOT_FOUND,
+        FailureKind.CONFLICT,
+        FailureKind.CONFLICT,
+    ]
+    assert recorder.responses == [AnswerBind(uid=uid, error="why")]
 
-    run(work())
+
+async def test_commands_for_one_node_keep_their_order() -> None:
+    world = FakeCluster()
+    world.add_node("a")
+
+    async with api_writer(MemoryCluster(world.store)) as writer:
+        writer.submit(tuple(patch(str(index), bind="") for index in range(50)))
+        await writer.wait_idle()
+
+    node = world.store.read(NODES, "", "a")
+    assert node["metadata"]["annotations"]["k"] == "49"
+    assert writer.pending == 0
 
 
-def test_commands_for_one_pod_keep_their_order_with_or_without_a_bind() -> None:
+async def test_commands_for_one_pod_keep_their_order_with_or_without_a_bind() -> None:
     world = FakeCluster()
     pod = world.add_pod("train", gpu=1)
     uid = pod["metadata"]["uid"]
 
-    async def work() -> None:
-        async with api_writer(MemoryCluster(world.store)) as writer:
-            Recorder(writer)
-            for index in range(50):
-                annotations = {"k": str(index)}
-                bind = "b" if index % 2 else ""
-                writer.submit(
-                    (
-                        PatchPod(
-                            uid=uid,
-                            namespace="team",
-                            name="train",
-                            annotations=annotations,
-                            bind=bind,
-                        ),
-                    )
+    async with api_writer(MemoryCluster(world.store)) as writer:
+        Recorder(writer)
+        for index in range(50):
+            annotations = {"k": str(index)}
+            bind = "b" if index % 2 else ""
+            writer.submit(
+                (
+                    PatchPod(
+                        uid=uid,
+                        namespace="team",
+                        name="train",
+                        annotations=annotations,
+                        bind=bind,
+                    ),
                 )
-            await writer.wait_idle()
+            )
+        await writer.wait_idle()
 
-        assert world.annotations("train")["k"] == "49"
-
-    run(work())
+    assert world.annotations("train")["k"] == "49"
 
 
-def test_requests_to_a_hanging_api_server_time_out() -> None:
+async def test_requests_to_a_hanging_api_server_time_out() -> None:
     world = FakeCluster()
     world.add_node("a")
     limits = WriterLimits(request_s=0.01, requests_max=1, commands_max=100)
 
-    async def work() -> None:
-        async with api_writer(HangingCluster(world.store), limits=limits) as writer:
-            recorder = Recorder(writer)
-            writer.submit((patch("1"), patch("2", bind="c")))
-            await writer.wait_idle()
+    async with api_writer(HangingCluster(world.store), limits=limits) as writer:
+        recorder = Recorder(writer)
+        writer.submit((patch("1"), patch("2", bind="c")))
+        await writer.wait_idle()
 
-        assert [bind for bind, _ in recorder.outcomes] == ["b", "c"]
-        for _, outcome in recorder.outcomes:
-            assert isinstance(outcome, CommandFailed)
-            assert outcome.fault is FailureKind.OTHER
-            assert "did not respond within" in outcome.message
-
-    run(work())
+    assert [bind for bind, _ in recorder.outcomes] == ["b", "c"]
+    for _, outcome in recorder.outcomes:
+        assert isinstance(outcome, CommandFailed)
+        assert outcome.fault is FailureKind.OTHER
+        assert "did not respond within" in outcome.message
 
 
-def test_commands_beyond_the_queue_limit_are_dropped_immediately() -> None:
+async def test_commands_beyond_the_queue_limit_are_dropped_immediately() -> None:
     world = FakeCluster()
     world.add_node("a")
     limits = WriterLimits(request_s=5.0, requests_max=1, commands_max=1)
 
-    async def work() -> None:
-        async with api_writer(HangingCluster(world.store), limits=limits) as writer:
-            recorder = Recorder(writer)
-            writer.submit((patch("1", bind=""), patch("2", bind="c"), patch("3", bind="")))
+    async with api_writer(HangingCluster(world.store), limits=limits) as writer:
+        recorder = Recorder(writer)
+        writer.submit((patch("1", bind=""), patch("2", bind="c"), patch("3", bind="")))
 
-            assert [bind for bind, _ in recorder.outcomes] == ["c"]
-            assert writer.dropped == 2
-
-    run(work())
+        assert [bind for bind, _ in recorder.outcomes] == ["c"]
+        assert writer.dropped == 2
 
 
 class SlowCluster(MemoryCluster):

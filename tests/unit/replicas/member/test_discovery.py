@@ -11,7 +11,6 @@ from springtide.replicas import Callback, Discovery
 from springtide.replicas.engine.suggestions import ReplicaSuggestion
 from springtide.replicas.model.policy import MetricPolicy
 from springtide.replicas.model.values import ValueFolder, ValueKey
-from tests.support.fakes.virtual_time import run
 from tests.support.harness.members import (
     ROOMS,
     SETTINGS,
@@ -20,6 +19,8 @@ from tests.support.harness.members import (
     fleet,
     seconds_until,
 )
+
+pytestmark = pytest.mark.virtual_time
 
 MATCHES: Final = ValueFolder(name="matches")
 SESSIONS: Final = replace(ROOMS, name="sessions", up_per_replica=10, down_per_replica=5)
@@ -58,172 +59,146 @@ def values_at(group: MemberFleet, folder: ValueFolder = MATCHES) -> dict[str, st
 # -- by name
 
 
-def test_b_8_discoveries_are_found_by_the_name_that_they_were_made_with() -> None:
-    async def work() -> None:
-        async with fleet(1) as group:
-            controller = group.members["chat-0"].controller
-            matches = controller.create_discovery("matches", empty_setup)
-            ranks = controller.create_discovery("ranks", empty_setup)
-            await matches.set_value("m").durable()
-            await ranks.set_value("r").durable()
+async def test_b_8_discoveries_are_found_by_the_name_that_they_were_made_with() -> None:
+    async with fleet(1) as group:
+        controller = group.members["chat-0"].controller
+        matches = controller.create_discovery("matches", empty_setup)
+        ranks = controller.create_discovery("ranks", empty_setup)
+        await matches.set_value("m").durable()
+        await ranks.set_value("r").durable()
 
-            assert controller.find_discovery("matches") is matches
-            assert controller.find_discovery("ranks") is ranks
-            assert controller.find_discovery("rank") is None
-            assert values_at(group) == {"": "m"}
-
-    run(work())
+        assert controller.find_discovery("matches") is matches
+        assert controller.find_discovery("ranks") is ranks
+        assert controller.find_discovery("rank") is None
+        assert values_at(group) == {"": "m"}
 
 
-def test_removed_discovery_is_not_found_and_notifies_no_listener() -> None:
-    async def work() -> None:
-        async with fleet(1) as group:
-            listener = RecordingListener()
-            controller = group.members["chat-0"].controller
-            discovery = controller.create_discovery("matches", with_policy())
-            discovery.on_changed(None, listener)
-            await asyncio.sleep(1)
+async def test_removed_discovery_is_not_found_and_notifies_no_listener() -> None:
+    async with fleet(1) as group:
+        listener = RecordingListener()
+        controller = group.members["chat-0"].controller
+        discovery = controller.create_discovery("matches", with_policy())
+        discovery.on_changed(None, listener)
+        await asyncio.sleep(1)
 
-            assert controller.remove_discovery("matches")
-            assert not controller.remove_discovery("matches")
-            assert controller.find_discovery("matches") is None
-            group.backend.put_value(ValueKey(MATCHES), "8")
-            await asyncio.sleep(1)
-            assert listener.calls == []
-
-    run(work())
+        assert controller.remove_discovery("matches")
+        assert not controller.remove_discovery("matches")
+        assert controller.find_discovery("matches") is None
+        group.backend.put_value(ValueKey(MATCHES), "8")
+        await asyncio.sleep(1)
+        assert listener.calls == []
 
 
 @pytest.mark.parametrize("name", ["", "a/b", ".leader", "x" * 100])
-def test_name_that_is_not_a_valid_path_is_rejected(name: str) -> None:
-    async def work() -> None:
-        async with fleet(1) as group:
-            controller = group.members["chat-0"].controller
+async def test_name_that_is_not_a_valid_path_is_rejected(name: str) -> None:
+    async with fleet(1) as group:
+        controller = group.members["chat-0"].controller
 
-            with pytest.raises(ValueError, match=r"must be non-empty|shorten"):
-                controller.create_discovery(name, empty_setup)
-            assert controller.find_discovery(name) is None
-
-    run(work())
+        with pytest.raises(ValueError, match=r"must be non-empty|shorten"):
+            controller.create_discovery(name, empty_setup)
+        assert controller.find_discovery(name) is None
 
 
 # -- the suggestion
 
 
-def test_suggestion_uses_the_policies_and_providers_of_the_discovery() -> None:
+async def test_suggestion_uses_the_policies_and_providers_of_the_discovery() -> None:
     """Covers R-13."""
 
-    async def work() -> None:
-        async with fleet(3, load=45) as group:
-            controller = group.members["chat-1"].controller
-            discovery = controller.create_discovery("matches", with_policy())
-            plain = await discovery.suggestion()
-            remove = discovery.add_provider("double", DoublingProvider())
-            doubled = await discovery.suggestion()
-            remove()
+    async with fleet(3, load=45) as group:
+        controller = group.members["chat-1"].controller
+        discovery = controller.create_discovery("matches", with_policy())
+        plain = await discovery.suggestion()
+        remove = discovery.add_provider("double", DoublingProvider())
+        doubled = await discovery.suggestion()
+        remove()
 
-            assert plain == ReplicaSuggestion(5, 9)
-            assert doubled == ReplicaSuggestion(10, 10)
-            assert await discovery.suggestion() == plain
-
-    run(work())
+        assert plain == ReplicaSuggestion(5, 9)
+        assert doubled == ReplicaSuggestion(10, 10)
+        assert await discovery.suggestion() == plain
 
 
-def test_policies_are_polled_only_on_demand_or_with_an_active_callback() -> None:
-    async def work() -> None:
-        async with fleet(2, load=45) as group:
-            await asyncio.sleep(120)
-            discovery = group.members["chat-1"].controller.create_discovery(
-                "matches", with_policy()
-            )
-            pull = discovery.poller.pulls["sessions"]
-            await asyncio.sleep(120)
-            assert pull.last_poll is None
+async def test_policies_are_polled_only_on_demand_or_with_an_active_callback() -> None:
+    async with fleet(2, load=45) as group:
+        await asyncio.sleep(120)
+        discovery = group.members["chat-1"].controller.create_discovery("matches", with_policy())
+        pull = discovery.poller.pulls["sessions"]
+        await asyncio.sleep(120)
+        assert pull.last_poll is None
 
-            await discovery.suggestion()
-            first = pull.last_poll
-            await asyncio.sleep(30)
-            second = pull.last_poll
-            await asyncio.sleep(60)
-            third = pull.last_poll
-            await asyncio.sleep(120)
+        await discovery.suggestion()
+        first = pull.last_poll
+        await asyncio.sleep(30)
+        second = pull.last_poll
+        await asyncio.sleep(60)
+        third = pull.last_poll
+        await asyncio.sleep(120)
 
-            assert first is not None
-            assert second is not first
-            assert pull.last_poll is third
+        assert first is not None
+        assert second is not first
+        assert pull.last_poll is third
 
-            remove = pull.on("instant", Callback(lambda _: None), is_active=True)
-            await asyncio.sleep(60)
-            assert pull.last_poll is not third
-            remove()
-
-    run(work())
+        remove = pull.on("instant", Callback(lambda _: None), is_active=True)
+        await asyncio.sleep(60)
+        assert pull.last_poll is not third
+        remove()
 
 
-def test_ready_is_notified_after_the_first_poll_and_again_after_a_reload() -> None:
-    async def work() -> None:
-        async with fleet(1, load=45) as group:
-            listener = RecordingListener()
-            group.load.total = None
-            controller = group.members["chat-0"].controller
-            discovery = controller.create_discovery("matches", with_policy())
-            assert not discovery.is_ready
-            discovery.on_ready(listener)
-            await seconds_until(lambda: bool(listener.calls))
-            group.load.total = 45
-            await asyncio.sleep(60)
+async def test_ready_is_notified_after_the_first_poll_and_again_after_a_reload() -> None:
+    async with fleet(1, load=45) as group:
+        listener = RecordingListener()
+        group.load.total = None
+        controller = group.members["chat-0"].controller
+        discovery = controller.create_discovery("matches", with_policy())
+        assert not discovery.is_ready
+        discovery.on_ready(listener)
+        await seconds_until(lambda: bool(listener.calls))
+        group.load.total = 45
+        await asyncio.sleep(60)
 
-            assert listener.calls == [()]
-            await controller.reload(SETTINGS)
-            await asyncio.sleep(30)
-            assert listener.calls == [(), ()]
-
-    run(work())
+        assert listener.calls == [()]
+        await controller.reload(SETTINGS)
+        await asyncio.sleep(30)
+        assert listener.calls == [(), ()]
 
 
-def test_b_7_reload_reruns_setup_and_drops_earlier_callbacks() -> None:
-    async def work() -> None:
-        async with fleet(1, load=45) as group:
-            calls: list[str] = []
+async def test_b_7_reload_reruns_setup_and_drops_earlier_callbacks() -> None:
+    async with fleet(1, load=45) as group:
+        calls: list[str] = []
 
-            def setup(discovery: Discovery) -> None:
-                discovery.reset()
-                pull = discovery.add_policy(SESSIONS)
-                pull.on("instant", Callback(lambda _: calls.append("instant")), is_active=True)
+        def setup(discovery: Discovery) -> None:
+            discovery.reset()
+            pull = discovery.add_policy(SESSIONS)
+            pull.on("instant", Callback(lambda _: calls.append("instant")), is_active=True)
 
-            controller = group.members["chat-0"].controller
-            discovery = controller.create_discovery("matches", setup)
-            await asyncio.sleep(5)
-            calls.clear()
-            await controller.reload(SETTINGS)
-            await asyncio.sleep(5)
+        controller = group.members["chat-0"].controller
+        discovery = controller.create_discovery("matches", setup)
+        await asyncio.sleep(5)
+        calls.clear()
+        await controller.reload(SETTINGS)
+        await asyncio.sleep(5)
 
-            assert calls == ["instant"]
-            assert list(discovery.poller.pulls) == ["sessions"]
-
-    run(work())
+        assert calls == ["instant"]
+        assert list(discovery.poller.pulls) == ["sessions"]
 
 
-def test_setup_failure_on_reload_keeps_the_earlier_policies() -> None:
-    async def work() -> None:
-        async with fleet(1, load=45) as group:
-            is_broken = False
+async def test_setup_failure_on_reload_keeps_the_earlier_policies() -> None:
+    async with fleet(1, load=45) as group:
+        is_broken = False
 
-            def setup(discovery: Discovery) -> None:
-                discovery.reset()
-                if is_broken:
-                    raise RuntimeError("no")
-                discovery.add_policy(SESSIONS)
+        def setup(discovery: Discovery) -> None:
+            discovery.reset()
+            if is_broken:
+                raise RuntimeError("no")
+            discovery.add_policy(SESSIONS)
 
-            member = group.members["chat-0"]
-            discovery = member.controller.create_discovery("matches", setup)
-            is_broken = True
-            await member.controller.reload(SETTINGS)
+        member = group.members["chat-0"]
+        discovery = member.controller.create_discovery("matches", setup)
+        is_broken = True
+        await member.controller.reload(SETTINGS)
 
-            assert list(discovery.poller.pulls) == ["sessions"]
-            assert any("matches" in str(entry) for entry in member.log.named("complaint"))
-            with pytest.raises(RuntimeError):
-                member.controller.create_discovery("ranks", setup)
-            assert member.controller.find_discovery("ranks") is None
-
-    run(work())
+        assert list(discovery.poller.pulls) == ["sessions"]
+        assert any("matches" in str(entry) for entry in member.log.named("complaint"))
+        with pytest.raises(RuntimeError):
+            member.controller.create_discovery("ranks", setup)
+        assert member.controller.find_discovery("ranks") is None

@@ -9,8 +9,9 @@ from msgspec.structs import replace
 from springtide.replicas.model.behavior import SAFE, ControllerMode
 from springtide.replicas.model.limits import RoundSchedule
 from springtide.replicas.model.settings import ReplicaSettings
-from tests.support.fakes.virtual_time import run
 from tests.support.harness.members import SETTINGS, fleet, seconds_until, status_of, until
+
+pytestmark = pytest.mark.virtual_time
 
 QUICK: Final = replace(
     SETTINGS, schedule=RoundSchedule(start_delay_ms=2_000, period_ms=2_000, scaling_delay_ms=2_000)
@@ -20,78 +21,66 @@ DRAINING: Final = replace(QUICK, knobs=replace(SAFE, mode=ControllerMode.DRAIN_A
 SERVING: Final = (True, True)
 
 
-def test_observe_mode_decides_but_drains_no_member() -> None:
+async def test_observe_mode_decides_but_drains_no_member() -> None:
     """Covers R-42."""
 
-    async def work() -> None:
-        async with fleet(4, OBSERVING, load=350) as group:
-            await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
-            await seconds_until(lambda: status_of(group) is not None)
-            group.load.total = 100
-            for member in group.members.values():
-                member.holds_state = False
-            await until(group, 2)
-            await asyncio.sleep(60)
+    async with fleet(4, OBSERVING, load=350) as group:
+        await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
+        await seconds_until(lambda: status_of(group) is not None)
+        group.load.total = 100
+        for member in group.members.values():
+            member.holds_state = False
+        await until(group, 2)
+        await asyncio.sleep(60)
 
-            assert [member.labels for member in group.members.values()] == [SERVING] * 4
-
-    run(work())
+        assert [member.labels for member in group.members.values()] == [SERVING] * 4
 
 
 @pytest.mark.parametrize(("before", "after"), [(OBSERVING, QUICK), (QUICK, OBSERVING)])
-def test_switching_observe_mode_requires_a_restart(
+async def test_switching_observe_mode_requires_a_restart(
     before: ReplicaSettings, after: ReplicaSettings
 ) -> None:
     """The two modes use different store keys, so a reload alone would split the fleet."""
 
-    async def work() -> None:
-        async with fleet(1, before, load=50) as group:
-            member = group.members["chat-0"]
-            with pytest.raises(ValueError, match="restart the member to change it"):
-                await member.controller.reload(after)
-
-    run(work())
+    async with fleet(1, before, load=50) as group:
+        member = group.members["chat-0"]
+        with pytest.raises(ValueError, match="restart the member to change it"):
+            await member.controller.reload(after)
 
 
-def test_drain_all_keeps_members_ready_while_they_hold_state() -> None:
+async def test_drain_all_keeps_members_ready_while_they_hold_state() -> None:
     """Every member leaves Target at once, and Ready with its state; at least one replica stays expected."""
 
-    async def work() -> None:
-        async with fleet(3, QUICK, load=250) as group:
-            await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
-            await seconds_until(lambda: status_of(group) is not None)
-            for member in group.members.values():
-                await member.controller.reload(DRAINING)
-            await asyncio.sleep(30)
-            moving = [member.labels for member in group.members.values()]
-            for member in group.members.values():
-                member.holds_state = False
-            await asyncio.sleep(5)
-            drained = [member.labels for member in group.members.values()]
-            status = status_of(group)
+    async with fleet(3, QUICK, load=250) as group:
+        await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
+        await seconds_until(lambda: status_of(group) is not None)
+        for member in group.members.values():
+            await member.controller.reload(DRAINING)
+        await asyncio.sleep(30)
+        moving = [member.labels for member in group.members.values()]
+        for member in group.members.values():
+            member.holds_state = False
+        await asyncio.sleep(5)
+        drained = [member.labels for member in group.members.values()]
+        status = status_of(group)
 
-            assert moving == [(False, True)] * 3
-            assert drained == [(False, False)] * 3
-            assert status is not None
-            assert status.expect >= 1
-
-    run(work())
+        assert moving == [(False, True)] * 3
+        assert drained == [(False, False)] * 3
+        assert status is not None
+        assert status.expect >= 1
 
 
-def test_leaving_member_serves_until_its_state_has_moved() -> None:
+async def test_leaving_member_serves_until_its_state_has_moved() -> None:
     """Covers R-43 in part, R-18: seen by others, it is no Target, and still Ready."""
 
-    async def work() -> None:
-        async with fleet(3, QUICK, load=250) as group:
-            await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
-            await seconds_until(lambda: status_of(group) is not None)
-            group.load.total = 100
-            last, other = group.members["chat-2"], group.members["chat-0"]
-            await seconds_until(lambda: last.labels == (False, True))
-            await asyncio.sleep(120)
-            ready = {member.name for member in other.controller.select("chat")}
-            target = {member.name for member in other.controller.select("chat", "target")}
+    async with fleet(3, QUICK, load=250) as group:
+        await seconds_until(lambda: all(x.labels == SERVING for x in group.members.values()))
+        await seconds_until(lambda: status_of(group) is not None)
+        group.load.total = 100
+        last, other = group.members["chat-2"], group.members["chat-0"]
+        await seconds_until(lambda: last.labels == (False, True))
+        await asyncio.sleep(120)
+        ready = {member.name for member in other.controller.select("chat")}
+        target = {member.name for member in other.controller.select("chat", "target")}
 
-            assert ready - target == {"chat-2"}
-
-    run(work())
+        assert ready - target == {"chat-2"}

@@ -34,6 +34,8 @@ from springtide.replicas.wire.config.member import ApplicationEntry
 from tests.support.fakes.scripted_server import Body, ScriptedReply, ScriptedServer
 from tests.support.harness.members import SETTINGS, FakeLoad, MemberLog
 
+pytestmark = pytest.mark.real_time
+
 QUICK: Final = replace(
     SETTINGS,
     schedule=RoundSchedule(start_delay_ms=50, period_ms=50, scaling_delay_ms=50),
@@ -187,80 +189,68 @@ async def until(condition: Callable[[], object]) -> None:
     raise AssertionError("it never came to that")
 
 
-def test_status_shows_labels_round_and_inputs() -> None:
-    async def work() -> None:
-        async with running() as member:
-            await until(lambda: member.controller.snapshot().status is not None)
-            await until(member.controller.is_ready)
-            status, document = await member.request("GET", "/v1/status")
-            _, members = await member.request("GET", "/v1/members?mode=all")
-            _, configuration = await member.request("GET", "/v1/configuration")
+async def test_status_shows_labels_round_and_inputs() -> None:
+    async with running() as member:
+        await until(lambda: member.controller.snapshot().status is not None)
+        await until(member.controller.is_ready)
+        status, document = await member.request("GET", "/v1/status")
+        _, members = await member.request("GET", "/v1/members?mode=all")
+        _, configuration = await member.request("GET", "/v1/configuration")
 
-            assert status == 200
-            assert (document["name"], document["isTarget"], document["isReady"]) == (
-                "chat-0",
-                True,
-                True,
-            )
-            assert document["round"]["generation"] >= 1
-            assert document["inputs"][0]["policy"] == "rooms"
-            assert [entry["name"] for entry in members] == ["chat-0"]
-            assert configuration == {"kind": "ReplicasConfiguration"}
-
-    asyncio.run(work())
-
-
-def test_metrics_reflect_the_current_snapshot() -> None:
-    async def work() -> None:
-        async with running() as member:
-            await until(lambda: member.controller.snapshot().expected is not None)
-            await until(member.controller.is_ready)
-            status, exposition = await member.request("GET", "/metrics")
-            _, document = await member.request("GET", "/v1/status")
-
-        samples = {
-            sample.name: sample.value
-            for family in text_string_to_metric_families(exposition)
-            for sample in family.samples
-        }
         assert status == 200
-        assert samples["hpa_expect_replicas"] == 1
-        assert samples["hpa_status_generation"] == document["round"]["generation"]
-        assert (samples["hpa_scaling_target"], samples["hpa_scaling_ready"]) == (1, 1)
-        assert "hpa_rule_cpu_permillage" not in samples
-
-    asyncio.run(work())
-
-
-def test_invalid_mode_is_rejected_with_the_valid_modes() -> None:
-    async def work() -> None:
-        async with running() as member:
-            status, text = await member.request("GET", "/v1/members?mode=both")
-
-            assert (status, text) == (400, 'Invalid mode "both"; use ready, target or all.')
-
-    asyncio.run(work())
+        assert (document["name"], document["isTarget"], document["isReady"]) == (
+            "chat-0",
+            True,
+            True,
+        )
+        assert document["round"]["generation"] >= 1
+        assert document["inputs"][0]["policy"] == "rooms"
+        assert [entry["name"] for entry in members] == ["chat-0"]
+        assert configuration == {"kind": "ReplicasConfiguration"}
 
 
-def test_only_the_leader_accepts_an_override() -> None:
-    async def work() -> None:
-        backend = MemoryBackend(MachineClock())
-        async with running(backend=backend) as leader, running(backend=backend, index=2) as other:
-            await until(leader.controller.is_leader)
-            await until(lambda: other.controller.snapshot().leader == "chat-0")
-            rejected = await other.request("POST", "/v1/replicas", {"replicas": 6})
-            accepted = await leader.request("POST", "/v1/replicas", {"replicas": 6, "force": True})
-            await until(lambda: (leader.controller.snapshot().ordered) == 6)
-            cleared = await leader.request("POST", "/v1/replicas", {"replicas": None})
+async def test_metrics_reflect_the_current_snapshot() -> None:
+    async with running() as member:
+        await until(lambda: member.controller.snapshot().expected is not None)
+        await until(member.controller.is_ready)
+        status, exposition = await member.request("GET", "/metrics")
+        _, document = await member.request("GET", "/v1/status")
 
-            assert rejected == (409, "This member is not the leader; send the request to chat-0.")
-            assert accepted == (
-                200,
-                {"message": "Override set to 6 replicas, subject to the bounds."},
-            )
-            assert cleared[0] == 200
+    samples = {
+        sample.name: sample.value
+        for family in text_string_to_metric_families(exposition)
+        for sample in family.samples
+    }
+    assert status == 200
+    assert samples["hpa_expect_replicas"] == 1
+    assert samples["hpa_status_generation"] == document["round"]["generation"]
+    assert (samples["hpa_scaling_target"], samples["hpa_scaling_ready"]) == (1, 1)
+    assert "hpa_rule_cpu_permillage" not in samples
 
-    asyncio.run(work())
+
+async def test_invalid_mode_is_rejected_with_the_valid_modes() -> None:
+    async with running() as member:
+        status, text = await member.request("GET", "/v1/members?mode=both")
+
+        assert (status, text) == (400, 'Invalid mode "both"; use ready, target or all.')
+
+
+async def test_only_the_leader_accepts_an_override() -> None:
+    backend = MemoryBackend(MachineClock())
+    async with running(backend=backend) as leader, running(backend=backend, index=2) as other:
+        await until(leader.controller.is_leader)
+        await until(lambda: other.controller.snapshot().leader == "chat-0")
+        rejected = await other.request("POST", "/v1/replicas", {"replicas": 6})
+        accepted = await leader.request("POST", "/v1/replicas", {"replicas": 6, "force": True})
+        await until(lambda: (leader.controller.snapshot().ordered) == 6)
+        cleared = await leader.request("POST", "/v1/replicas", {"replicas": None})
+
+        assert rejected == (409, "This member is not the leader; send the request to chat-0.")
+        assert accepted == (
+            200,
+            {"message": "Override set to 6 replicas, subject to the bounds."},
+        )
+        assert cleared[0] == 200
 
 
 @pytest.mark.parametrize(
@@ -276,47 +266,40 @@ def test_only_the_leader_accepts_an_override() -> None:
         ("/v1/recovered", {"holdsState": "yes"}, "holdsState"),
     ],
 )
-def test_invalid_override_names_its_field(path: str, body: dict[str, object], field: str) -> None:
-    async def work() -> None:
-        async with running() as member:
-            status, text = await member.request("POST", path, body)
+async def test_invalid_override_names_its_field(
+    path: str, body: dict[str, object], field: str
+) -> None:
+    async with running() as member:
+        status, text = await member.request("POST", path, body)
 
-            assert status == 400
-            assert field in text
-
-    asyncio.run(work())
-
-
-def test_request_without_a_token_reaches_only_probes(tmp_path: Path) -> None:
-    async def work() -> None:
-        token = tmp_path / "token"
-        token.write_text("s3cret\n", encoding="ascii")
-        async with running(token_file=str(token)) as member:
-            denied, _ = await member.request("GET", "/v1/status")
-            healthy, _ = await member.request("GET", "/healthz")
-
-            assert (denied, healthy) == (401, 200)
-
-    asyncio.run(work())
+        assert status == 400
+        assert field in text
 
 
-def test_prestop_hook_waits_for_the_drain() -> None:
+async def test_request_without_a_token_reaches_only_probes(tmp_path: Path) -> None:
+    token = tmp_path / "token"
+    token.write_text("s3cret\n", encoding="ascii")
+    async with running(token_file=str(token)) as member:
+        denied, _ = await member.request("GET", "/v1/status")
+        healthy, _ = await member.request("GET", "/healthz")
+
+        assert (denied, healthy) == (401, 200)
+
+
+async def test_prestop_hook_waits_for_the_drain() -> None:
     """Covers R-43 in part, and B-1: the schedule of rounds is kept."""
 
-    async def work() -> None:
-        app = FakeApplication()
-        async with running(app) as member:
-            await until(member.controller.is_ready)
-            timed_out = await member.request("GET", "/hpa/prestop?timeout=0.5")
-            app.stateful = ScriptedReply(body=b"false")
-            drained = await member.request("GET", "/hpa/prestop?timeout=5")
-            wrong = await member.request("GET", "/hpa/prestop?timeout=soon")
+    app = FakeApplication()
+    async with running(app) as member:
+        await until(member.controller.is_ready)
+        timed_out = await member.request("GET", "/hpa/prestop?timeout=0.5")
+        app.stateful = ScriptedReply(body=b"false")
+        drained = await member.request("GET", "/hpa/prestop?timeout=5")
+        wrong = await member.request("GET", "/hpa/prestop?timeout=soon")
 
-            assert timed_out == (504, "Timed out; this member is still draining.")
-            assert drained == (200, "drained")
-            assert wrong[0] == 400
-
-    asyncio.run(work())
+        assert timed_out == (504, "Timed out; this member is still draining.")
+        assert drained == (200, "drained")
+        assert wrong[0] == 400
 
 
 @pytest.mark.parametrize(
@@ -328,34 +311,28 @@ def test_prestop_hook_waits_for_the_drain() -> None:
     ],
     ids=["text", "500", "cut"],
 )
-def test_invalid_stateful_response_keeps_the_member_protected(reply: ScriptedReply) -> None:
-    async def work() -> None:
-        app = FakeApplication()
-        async with running(app) as member:
-            await until(member.controller.is_ready)
-            app.stateful = reply
-            status, _ = await member.request("GET", "/hpa/prestop?timeout=1")
+async def test_invalid_stateful_response_keeps_the_member_protected(reply: ScriptedReply) -> None:
+    app = FakeApplication()
+    async with running(app) as member:
+        await until(member.controller.is_ready)
+        app.stateful = reply
+        status, _ = await member.request("GET", "/hpa/prestop?timeout=1")
 
-            assert status == 504
-            assert member.controller.is_ready()
-
-    asyncio.run(work())
+        assert status == 504
+        assert member.controller.is_ready()
 
 
-def test_failed_event_delivery_is_retried_with_the_latest_event_of_each_kind() -> None:
-    async def work() -> None:
-        app = FakeApplication()
-        app.stateful = ScriptedReply(body=b"false")
-        app.failures_left = 3
-        async with running(app) as member:
-            await until(member.controller.is_ready)
-            await until(lambda: bool(app.events_of("ready_changed")))
-            member.controller.overrides.shutdown(0)
-            await until(lambda: app.events_of("target_changed")[-1:] == [NOT_TARGET])
+async def test_failed_event_delivery_is_retried_with_the_latest_event_of_each_kind() -> None:
+    app = FakeApplication()
+    app.stateful = ScriptedReply(body=b"false")
+    app.failures_left = 3
+    async with running(app) as member:
+        await until(member.controller.is_ready)
+        await until(lambda: bool(app.events_of("ready_changed")))
+        member.controller.overrides.shutdown(0)
+        await until(lambda: app.events_of("target_changed")[-1:] == [NOT_TARGET])
 
-            assert {"kind": "leader", "isLeader": True} in app.events
-
-    asyncio.run(work())
+        assert {"kind": "leader", "isLeader": True} in app.events
 
 
 NOT_TARGET: Final = {"kind": "target_changed", "isTarget": False}

@@ -3,9 +3,11 @@
 import asyncio
 from typing import Final
 
+import pytest
+
 from springtide.replicas.apps.executor.store_source import StoreSource
 from springtide.replicas.store import MemoryStore
-from tests.support.fakes.virtual_time import LoopClock, run
+from tests.support.fakes.virtual_time import LoopClock
 from tests.support.harness.members import (
     LoopWallClock,
     MemberFleet,
@@ -13,6 +15,8 @@ from tests.support.harness.members import (
     seconds_until,
     status_of,
 )
+
+pytestmark = pytest.mark.virtual_time
 
 
 def source_of(group: MemberFleet) -> tuple[StoreSource, MemoryStore]:
@@ -27,75 +31,63 @@ def source_of(group: MemberFleet) -> tuple[StoreSource, MemoryStore]:
 AGE_S_MAX: Final = 60.0
 
 
-def test_desired_count_comes_from_the_status_and_the_floor_from_the_records() -> None:
-    async def work() -> None:
-        async with fleet(3, load=250) as group:
-            source, _ = source_of(group)
-            watcher = asyncio.create_task(source.watch())
-            before = await source.wish()
-            await seconds_until(lambda: status_of(group) is not None)
-            await asyncio.sleep(60)
-            desired = await source.wish()
-            watcher.cancel()
+async def test_desired_count_comes_from_the_status_and_the_floor_from_the_records() -> None:
+    async with fleet(3, load=250) as group:
+        source, _ = source_of(group)
+        watcher = asyncio.create_task(source.watch())
+        before = await source.wish()
+        await seconds_until(lambda: status_of(group) is not None)
+        await asyncio.sleep(60)
+        desired = await source.wish()
+        watcher.cancel()
 
-            assert (before.expect, before.floor) == (None, None)
-            assert before.why == "the store has not been read yet"
-            assert (desired.expect, desired.floor) == (3, 3)
-            assert desired.generation
-            assert desired.ready == frozenset({1, 2, 3})
-
-    run(work())
+        assert (before.expect, before.floor) == (None, None)
+        assert before.why == "the store has not been read yet"
+        assert (desired.expect, desired.floor) == (3, 3)
+        assert desired.generation
+        assert desired.ready == frozenset({1, 2, 3})
 
 
-def test_killed_member_keeps_the_floor() -> None:
+async def test_killed_member_keeps_the_floor() -> None:
     """Covers R-58 in part: the record outlives it."""
 
-    async def work() -> None:
-        async with fleet(3, load=250) as group:
-            source, _ = source_of(group)
-            watcher = asyncio.create_task(source.watch())
-            await asyncio.sleep(80)
-            await group.members.pop("chat-2").kill()
-            await asyncio.sleep(40)
-            desired = await source.wish()
-            watcher.cancel()
+    async with fleet(3, load=250) as group:
+        source, _ = source_of(group)
+        watcher = asyncio.create_task(source.watch())
+        await asyncio.sleep(80)
+        await group.members.pop("chat-2").kill()
+        await asyncio.sleep(40)
+        desired = await source.wish()
+        watcher.cancel()
 
-            assert desired.floor == 3
-
-    run(work())
+        assert desired.floor == 3
 
 
-def test_desired_state_is_unknown_after_the_store_is_unavailable_too_long() -> None:
-    async def work() -> None:
-        async with fleet(2, load=150) as group:
-            source, store = source_of(group)
-            watcher = asyncio.create_task(source.watch())
-            await asyncio.sleep(80)
-            store.is_partitioned = True
-            await asyncio.sleep(AGE_S_MAX / 2)
-            soon = await source.wish()
-            await asyncio.sleep(AGE_S_MAX)
-            late = await source.wish()
-            watcher.cancel()
+async def test_desired_state_is_unknown_after_the_store_is_unavailable_too_long() -> None:
+    async with fleet(2, load=150) as group:
+        source, store = source_of(group)
+        watcher = asyncio.create_task(source.watch())
+        await asyncio.sleep(80)
+        store.is_partitioned = True
+        await asyncio.sleep(AGE_S_MAX / 2)
+        soon = await source.wish()
+        await asyncio.sleep(AGE_S_MAX)
+        late = await source.wish()
+        watcher.cancel()
 
-            assert soon.expect == 2
-            assert (late.expect, late.floor) == (None, None)
-            assert late.why.startswith("the store is unavailable")
-
-    run(work())
+        assert soon.expect == 2
+        assert (late.expect, late.floor) == (None, None)
+        assert late.why.startswith("the store is unavailable")
 
 
-def test_a_damaged_status_keeps_the_last_good_one() -> None:
-    async def work() -> None:
-        async with fleet(2, load=150) as group:
-            source, _ = source_of(group)
-            watcher = asyncio.create_task(source.watch())
-            await asyncio.sleep(80)
-            group.backend.damage("it is no JSON.")
-            await asyncio.sleep(1)
-            desired = await source.wish()
-            watcher.cancel()
+async def test_a_damaged_status_keeps_the_last_good_one() -> None:
+    async with fleet(2, load=150) as group:
+        source, _ = source_of(group)
+        watcher = asyncio.create_task(source.watch())
+        await asyncio.sleep(80)
+        group.backend.damage("it is no JSON.")
+        await asyncio.sleep(1)
+        desired = await source.wish()
+        watcher.cancel()
 
-            assert desired.expect == 2
-
-    run(work())
+        assert desired.expect == 2
