@@ -21,8 +21,8 @@ from typing import Final
 ROOT: Final = Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(ROOT), str(ROOT / "src")]
 
-from examples.rooms.showing import DemoOptions, run_demo  # noqa: E402
-from examples.rooms.weather import FAULTS  # noqa: E402
+from examples.rooms.demo import DemoOptions, run_demo  # noqa: E402
+from examples.rooms.faults import FAULTS  # noqa: E402
 from tests.support.harness.rooms.scenario import ScenarioOutcome, run_scenario  # noqa: E402
 
 PROCESSES: Final = 2

@@ -6,9 +6,9 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
+from examples.rooms.demo import DemoOptions, run_demo
 from examples.rooms.etcd import EtcdStartError
-from examples.rooms.showing import DemoOptions, run_demo
-from examples.rooms.weather import FAULTS
+from examples.rooms.faults import FAULTS
 
 MEMBERS: Final = range(4, 13)
 

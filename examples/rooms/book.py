@@ -2,10 +2,10 @@
 
 Exactly one member accepts writes to a room. A transfer has four steps:
 
-1. The owner offers the room. The receiver logs Expecting, which counts as state.
-2. The owner logs Giving, increments the version and stops accepting writes.
-3. The owner sends the room. The receiver logs Taken or Refused.
-4. The owner logs Given, or Kept with another version increment.
+1. The owner offers the room. The receiver logs TransferExpected, which counts as state.
+2. The owner logs TransferStarted, increments the version and stops accepting writes.
+3. The owner sends the room. The receiver logs RoomReceived or RoomRejected.
+4. The owner logs TransferCompleted, or TransferAborted with another version increment.
 
 Entries are written before responding, so a member can resume after a crash at any step. Late or
 duplicate transfers have a stale version and are ignored.
@@ -36,7 +36,7 @@ class Changed(msgspec.Struct, frozen=True, tag=True):
     people: int | None
 
 
-class Giving(msgspec.Struct, frozen=True, tag=True):
+class TransferStarted(msgspec.Struct, frozen=True, tag="Giving"):
     """A transfer started; the room accepts no writes."""
 
     id: str
@@ -44,47 +44,55 @@ class Giving(msgspec.Struct, frozen=True, tag=True):
     to: str
 
 
-class Given(msgspec.Struct, frozen=True, tag=True):
+class TransferCompleted(msgspec.Struct, frozen=True, tag="Given"):
     """The receiver confirmed the transfer."""
 
     id: str
 
 
-class Kept(msgspec.Struct, frozen=True, tag=True):
+class TransferAborted(msgspec.Struct, frozen=True, tag="Kept"):
     """The receiver rejected the transfer. The new version invalidates the copy sent."""
 
     id: str
     version: int
 
 
-class Expecting(msgspec.Struct, frozen=True, tag=True):
-    """This member agreed to receive a room from `giver`."""
+class TransferExpected(msgspec.Struct, frozen=True, tag="Expecting"):
+    """This member agreed to receive a room from `sender`."""
 
     id: str
-    giver: str
+    sender: str = msgspec.field(name="giver")
 
 
-class Dropped(msgspec.Struct, frozen=True, tag=True):
+class TransferCancelled(msgspec.Struct, frozen=True, tag="Dropped"):
     """The sender cancelled the transfer."""
 
     id: str
 
 
-class Refused(msgspec.Struct, frozen=True, tag=True):
+class RoomRejected(msgspec.Struct, frozen=True, tag="Refused"):
     """An unexpected room arrived; that version will never be accepted."""
 
     id: str
     version: int
 
 
-class Taken(msgspec.Struct, frozen=True, tag=True):
+class RoomReceived(msgspec.Struct, frozen=True, tag="Taken"):
     """A room was received."""
 
     room: Room
 
 
 JournalEntry: TypeAlias = (
-    Created | Changed | Giving | Given | Kept | Expecting | Dropped | Refused | Taken
+    Created
+    | Changed
+    | TransferStarted
+    | TransferCompleted
+    | TransferAborted
+    | TransferExpected
+    | TransferCancelled
+    | RoomRejected
+    | RoomReceived
 )
 
 
@@ -129,8 +137,8 @@ class RoomBook:
         if not self.versions.accepts(room.id, room.version):
             return None
         if self.incoming.get(room.id) == sender:
-            return Taken(room)
-        return Refused(room.id, room.version)
+            return RoomReceived(room)
+        return RoomRejected(room.id, room.version)
 
     def apply(self, entry: JournalEntry) -> None:
         match entry:
@@ -140,23 +148,23 @@ class RoomBook:
             case Changed(id=key, text=text, people=people):
                 self.versions.write(key, self.rooms[key].version)
                 self.rooms[key] = changed(self.rooms[key], text=text, people=people)
-            case Giving(id=key, version=version, to=to):
+            case TransferStarted(id=key, version=version, to=to):
                 self._store(replace(self.rooms[key], version=version))
                 self.outgoing[key] = to
-            case Given(id=key):
+            case TransferCompleted(id=key):
                 self.moved_to[key] = self.outgoing.pop(key)
                 del self.rooms[key]
-            case Kept(id=key, version=version):
+            case TransferAborted(id=key, version=version):
                 del self.outgoing[key]
                 self._store(replace(self.rooms[key], version=version))
-            case Expecting(id=key, giver=sender):
+            case TransferExpected(id=key, sender=sender):
                 self.incoming[key] = sender
-            case Dropped(id=key):
+            case TransferCancelled(id=key):
                 self.incoming.pop(key, None)
-            case Refused(id=key, version=version):
+            case RoomRejected(id=key, version=version):
                 self.versions.record(key, version)
                 self.rejected[key] = version
-            case Taken(room=room):
+            case RoomReceived(room=room):
                 del self.incoming[room.id]
                 self.moved_to.pop(room.id, None)
                 self._store(room)

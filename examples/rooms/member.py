@@ -6,16 +6,16 @@ The same code runs as a process and in virtual time, with different dependencies
 import asyncio
 from typing import Final
 
-from examples.rooms.answering import RequestHandler
-from examples.rooms.holding import DurableRooms
-from examples.rooms.messages import Count, Counted, Message, Response
-from examples.rooms.moving import RoomMigrator
-from examples.rooms.world import Dependencies, PeerUnreachableError
+from examples.rooms.dependencies import Dependencies, PeerUnreachableError
+from examples.rooms.handler import RequestHandler
+from examples.rooms.messages import GetOccupancy, Message, Occupancy, Response
+from examples.rooms.migration import RoomMigrator
+from examples.rooms.storage import DurableRooms
 from springtide.replicas import Identity, ReplicaController
 from springtide.replicas.member.migration import Draining
 from springtide.replicas.member.peer_check import PeerCheck
 from springtide.replicas.member.shutdown import drain
-from springtide.replicas.model.member import Member as OtherMember
+from springtide.replicas.model.member import Member
 from springtide.replicas.model.settings import ReplicaSettings
 
 RECOVERY_S: Final = 1.0
@@ -26,7 +26,7 @@ EMPTY_S: Final = 0.2
 
 
 class RoomsMember:
-    """A running member. The server calls `answer` for each request."""
+    """A running member. The server calls `handle` for each request."""
 
     def __init__(self, identity: Identity, settings: ReplicaSettings, deps: Dependencies) -> None:
         self._deps = deps
@@ -63,9 +63,9 @@ class RoomsMember:
             asyncio.create_task(self._recover(), name="rooms-recovering"),
         ]
 
-    async def answer(self, message: Message) -> Response:
+    async def handle(self, message: Message) -> Response:
         """Handle a request from a user or a peer."""
-        return await self._handler.answer(message)
+        return await self._handler.handle(message)
 
     async def leave(self, *, timeout_s: float | None = None) -> bool:
         """Drain and stop; return whether all rooms were handed over."""
@@ -93,12 +93,14 @@ class RoomsMember:
         """Return whether peers are reachable. The journal is already loaded at this point."""
         return await self._peer_check.check(self.controller.snapshot().members)
 
-    async def _is_reachable(self, peer: OtherMember) -> bool:
+    async def _is_reachable(self, peer: Member) -> bool:
         try:
-            response = await self._deps.peers.request(peer.address, Count(), timeout_s=PING_S_MAX)
+            response = await self._deps.peers.request(
+                peer.address, GetOccupancy(), timeout_s=PING_S_MAX
+            )
         except PeerUnreachableError:
             return False
-        return isinstance(response, Counted)
+        return isinstance(response, Occupancy)
 
     async def _recover(self) -> None:
         """Take over the previous boot's protection record, or declare that no state is left."""

@@ -9,14 +9,14 @@ from examples.rooms.room import Room
 # -- user requests, which members may forward
 
 
-class Open(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class CreateRoom(msgspec.Struct, frozen=True, kw_only=True, tag="Open"):
     """Open a room."""
 
     people: int = 0
     hops: int = 0
 
 
-class Say(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class UpdateRoom(msgspec.Struct, frozen=True, kw_only=True, tag="Say"):
     """Post a message or update the occupancy."""
 
     room: str
@@ -25,7 +25,7 @@ class Say(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     hops: int = 0
 
 
-class Look(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class GetRoom(msgspec.Struct, frozen=True, kw_only=True, tag="Look"):
     """Read a room."""
 
     room: str
@@ -35,41 +35,41 @@ class Look(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 # -- peer requests
 
 
-class Offer(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class OfferTransfer(msgspec.Struct, frozen=True, kw_only=True, tag="Offer"):
     """Propose a transfer."""
 
     room: str
-    giver: str
+    sender: str = msgspec.field(name="giver")
 
 
-class Give(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class TransferRoom(msgspec.Struct, frozen=True, kw_only=True, tag="Give"):
     """Transfer a room."""
 
     room: Room
-    giver: str
+    sender: str = msgspec.field(name="giver")
 
 
-class Means(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class CheckTransfer(msgspec.Struct, frozen=True, kw_only=True, tag="Means"):
     """Check whether a proposed transfer is still intended."""
 
     room: str
     to: str
 
 
-class Where(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class LocateRoom(msgspec.Struct, frozen=True, kw_only=True, tag="Where"):
     """Check whether the peer has a room."""
 
     room: str
 
 
-class Count(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class GetOccupancy(msgspec.Struct, frozen=True, kw_only=True, tag="Count"):
     """Request the peer's occupancy. Also serves as a ping."""
 
 
 # -- responses
 
 
-class Shown(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class RoomResponse(msgspec.Struct, frozen=True, kw_only=True, tag="Shown"):
     """The room after the request, and the member that served it."""
 
     room: Room
@@ -82,7 +82,7 @@ class NotFound(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     room: str
 
 
-class Later(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class RetryLater(msgspec.Struct, frozen=True, kw_only=True, tag="Later"):
     """Temporarily unavailable; retry later."""
 
     retry_after_s: int
@@ -99,17 +99,19 @@ class No(msgspec.Struct, frozen=True, tag=True):
     why: str = ""
 
 
-class Never(msgspec.Struct, frozen=True, tag=True):
+class NeverCreated(msgspec.Struct, frozen=True, tag="Never"):
     """The name is in the peer's sequence, and the peer has not issued it."""
 
 
-class Counted(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class Occupancy(msgspec.Struct, frozen=True, kw_only=True, tag="Counted"):
     """A member's occupancy and room count."""
 
     people: int
     rooms: int
 
 
-UserRequest: TypeAlias = Open | Say | Look
-Message: TypeAlias = UserRequest | Offer | Give | Means | Where | Count
-Response: TypeAlias = Shown | NotFound | Later | Yes | No | Never | Counted
+UserRequest: TypeAlias = CreateRoom | UpdateRoom | GetRoom
+Message: TypeAlias = (
+    UserRequest | OfferTransfer | TransferRoom | CheckTransfer | LocateRoom | GetOccupancy
+)
+Response: TypeAlias = RoomResponse | NotFound | RetryLater | Yes | No | NeverCreated | Occupancy

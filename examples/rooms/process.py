@@ -22,16 +22,25 @@ import aiohttp
 import msgspec
 from aiohttp import web
 
-from examples.rooms.calling import HttpPeers
-from examples.rooms.crowded import PeerMetrics
+from examples.rooms.dependencies import Dependencies
 from examples.rooms.journal import FileJournal
 from examples.rooms.member import RoomsMember
-from examples.rooms.messages import Later, Look, Message, NotFound, Open, Response, Say, Shown
-from examples.rooms.remote import RemoteStore
+from examples.rooms.messages import (
+    CreateRoom,
+    GetRoom,
+    Message,
+    NotFound,
+    Response,
+    RetryLater,
+    RoomResponse,
+    UpdateRoom,
+)
+from examples.rooms.peer_client import HttpPeers
+from examples.rooms.peer_metrics import PeerMetrics
 from examples.rooms.settings import ETCD, MEMBER_TTL_S, name_of, settings
 from examples.rooms.state import MemberState, state_of
+from examples.rooms.store_client import RemoteStore
 from examples.rooms.switches import FaultSwitches, SkewedClock, SwitchedMetrics, SwitchedPeers
-from examples.rooms.world import Dependencies
 from springtide.edge.json_log import JsonLogger
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.replicas import Identity
@@ -44,8 +53,8 @@ from springtide.replicas.store.etcd import EtcdConfig, EtcdStore, EtcdTiming
 
 HOST: Final = "127.0.0.1"
 PACE: Final = EtcdTiming(member_ttl_s=MEMBER_TTL_S, confirm_s=2.0)
-T = TypeVar("T")
-_CODES: Final[dict[type, int]] = {Shown: 200, NotFound: 404, Later: 503}
+T = TypeVar("T", bound=msgspec.Struct)
+_CODES: Final[dict[type, int]] = {RoomResponse: 200, NotFound: 404, RetryLater: 503}
 
 
 class MemberServer:
@@ -75,25 +84,27 @@ class MemberServer:
     async def _peer_request(self, request: web.Request) -> web.Response:
         if self.member is None or self._switches.cut_peers:
             return web.Response(status=503)
-        response = await self.member.answer(self._decoder.decode(await request.read()))
+        response = await self.member.handle(self._decoder.decode(await request.read()))
         return web.Response(body=msgspec.json.encode(response), content_type="application/json")
 
     async def _open(self, request: web.Request) -> web.Response:
-        message = await _read(request, Open)
+        message = await _read(request, CreateRoom)
         return await self._user_request(request, message)
 
     async def _post(self, request: web.Request) -> web.Response:
-        message = await _read(request, Say, room=request.match_info["room"])
+        message = await _read(request, UpdateRoom, room=request.match_info["room"])
         return await self._user_request(request, message)
 
     async def _get(self, request: web.Request) -> web.Response:
-        return await self._user_request(request, Look(room=request.match_info["room"]))
+        return await self._user_request(request, GetRoom(room=request.match_info["room"]))
 
-    async def _user_request(self, request: web.Request, message: Open | Say | Look) -> web.Response:
+    async def _user_request(
+        self, request: web.Request, message: CreateRoom | UpdateRoom | GetRoom
+    ) -> web.Response:
         if self.member is None:
             return web.Response(status=503)
         hops = hops_of(request.headers.get(HOPS_HEADER))
-        response = await self.member.answer(msgspec.structs.replace(message, hops=hops))
+        response = await self.member.handle(msgspec.structs.replace(message, hops=hops))
         return web.Response(
             body=msgspec.json.encode(response),
             content_type="application/json",
@@ -122,13 +133,13 @@ async def _read(request: web.Request, kind: type[T], **fields: str) -> T:
     """Decode a user request, or respond with 400 and the validation error."""
     try:
         body = msgspec.json.decode(await request.read() or b"{}", type=dict[str, object])
-        return msgspec.convert({**body, **fields, "type": kind.__name__}, kind)
+        return msgspec.convert({**body, **fields, "type": kind.__struct_config__.tag}, kind)
     except msgspec.MsgspecError as error:
         raise web.HTTPBadRequest(text=f"{error}\n") from error
 
 
 def _retry(response: Response) -> dict[str, str]:
-    return {"Retry-After": str(response.retry_after_s)} if isinstance(response, Later) else {}
+    return {"Retry-After": str(response.retry_after_s)} if isinstance(response, RetryLater) else {}
 
 
 async def serve(args: argparse.Namespace) -> None:

@@ -14,15 +14,15 @@ class Room(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     version: int = 1
     people: int = 0
-    said: tuple[str, ...] = ()
+    messages: tuple[str, ...] = msgspec.field(default=(), name="said")
 
 
 def changed(room: Room, *, text: str, people: int | None) -> Room:
     """Return the next version of a room, with a new message or occupancy."""
-    messages = (*room.said, text)[-MESSAGES_MAX:] if text else room.said
+    messages = (*room.messages, text)[-MESSAGES_MAX:] if text else room.messages
     return Room(
         id=room.id,
         version=room.version + 1,
         people=room.people if people is None else people,
-        said=messages,
+        messages=messages,
     )

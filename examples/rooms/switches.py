@@ -2,12 +2,11 @@
 
 import msgspec
 
+from examples.rooms.dependencies import Peers, PeerUnreachableError
 from examples.rooms.messages import Message, Response
-from examples.rooms.world import Peers, PeerUnreachableError
 from springtide.base.clock import WallClock
 from springtide.replicas import Metrics
-from springtide.replicas.model.query_result import QueryResult as Said
-from springtide.replicas.model.query_result import Unreachable
+from springtide.replicas.model.query_result import QueryResult, Unreachable
 
 
 class FaultSwitches(msgspec.Struct, kw_only=True):
@@ -38,7 +37,7 @@ class SwitchedMetrics:
         self._metrics = metrics
         self._switches = switches
 
-    async def answer(self, text: str) -> Said:
+    async def answer(self, text: str) -> QueryResult:
         if self._switches.cut_prometheus:
             return Unreachable("network partition")
         return await self._metrics.answer(text)

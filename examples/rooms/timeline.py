@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from examples.rooms.checking import ConsistencyChecker
+from examples.rooms.checker import ConsistencyChecker
 from examples.rooms.state import MemberState
 
 HEAD: Final = "   time    round                 Target    Ready     rooms of each member"

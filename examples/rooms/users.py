@@ -8,9 +8,18 @@ from collections.abc import Callable, Sequence
 from random import Random
 from typing import Final, Never
 
-from examples.rooms.checking import ConsistencyChecker
-from examples.rooms.messages import Later, Look, NotFound, Open, Response, Say, Shown, UserRequest
-from examples.rooms.world import Peers, PeerUnreachableError
+from examples.rooms.checker import ConsistencyChecker
+from examples.rooms.dependencies import Peers, PeerUnreachableError
+from examples.rooms.messages import (
+    CreateRoom,
+    GetRoom,
+    NotFound,
+    Response,
+    RetryLater,
+    RoomResponse,
+    UpdateRoom,
+    UserRequest,
+)
 from springtide.base.clock import Clock
 
 REQUEST_S_MAX: Final = 20.0
@@ -47,8 +56,8 @@ class Users:
         """Create rooms with a total occupancy of `people`."""
         self._people = people
         while len(self.checker.rooms) < count:
-            response = await self.send(Open(people=people // count))
-            if isinstance(response, Shown):
+            response = await self.send(CreateRoom(people=people // count))
+            if isinstance(response, RoomResponse):
                 self.checker.record_open(response.room, response.by)
 
     def set_occupancy(self, people: int) -> None:
@@ -65,13 +74,13 @@ class Users:
         """Send one read or write and check the response."""
         since = self.checker.newest(room)
         if self._rng.randrange(10) < READS_IN_TEN:
-            response = await self.send(Look(room=room))
-            if isinstance(response, Shown):
+            response = await self.send(GetRoom(room=room))
+            if isinstance(response, RoomResponse):
                 self.checker.record_read(response.room, response.by, since=since)
         else:
             people = self._people // max(1, len(self.checker.rooms))
-            response = await self.send(Say(room=room, text=f"after {since}", people=people))
-            if isinstance(response, Shown):
+            response = await self.send(UpdateRoom(room=room, text=f"after {since}", people=people))
+            if isinstance(response, RoomResponse):
                 self.checker.record_write(response.room, response.by, since=since)
         if isinstance(response, NotFound):
             self.checker.record_lost(room)
@@ -81,8 +90,8 @@ class Users:
         missing: dict[str, str] = {}
         for room in self.checker.rooms:
             since = self.checker.newest(room)
-            response = await self.send(Look(room=room))
-            if isinstance(response, Shown):
+            response = await self.send(GetRoom(room=room))
+            if isinstance(response, RoomResponse):
                 self.checker.record_read(response.room, response.by, since=since)
             else:
                 missing[room] = str(response)
@@ -95,7 +104,7 @@ class Users:
         while True:
             response = await self._try(message)
             tries += 1
-            if not isinstance(response, Later):
+            if not isinstance(response, RetryLater):
                 counts.sent += 1
                 counts.first_try += tries == 1
                 counts.retried += tries > 1
@@ -111,9 +120,9 @@ class Users:
     async def _try(self, message: UserRequest) -> Response:
         addresses = self._ready_addresses()
         if not addresses:
-            return Later(retry_after_s=1, why="No member is Ready.")
+            return RetryLater(retry_after_s=1, why="No member is Ready.")
         address = self._rng.choice(addresses)
         try:
             return await self._peers.request(address, message, timeout_s=TRY_S_MAX)
         except PeerUnreachableError as error:
-            return Later(retry_after_s=1, why=f"No response: {error}")
+            return RetryLater(retry_after_s=1, why=f"No response: {error}")

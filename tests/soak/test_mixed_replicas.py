@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from examples.rooms import showing
-from examples.rooms.crew import ROOT, ProcessManager
+from examples.rooms import demo
+from examples.rooms.process_manager import ROOT, ProcessManager
 from tests.support.harness.etcd import MISSING, program
 
 RELEASE = "b7ea037"
@@ -44,12 +44,12 @@ def test_a_mixed_fleet_scales_out_and_in_without_losing_a_room(
             if process.child.returncode == 0:
                 drained.add(index)
 
-    monkeypatch.setattr(showing, "ProcessManager", MixedProcessManager)
-    options = showing.DemoOptions(
+    monkeypatch.setattr(demo, "ProcessManager", MixedProcessManager)
+    options = demo.DemoOptions(
         seconds=120, members=5, users=4, etcd=program(), folder=str(tmp_path)
     )
 
-    outcome = asyncio.run(showing.run_demo(options, print))
+    outcome = asyncio.run(demo.run_demo(options, print))
 
     assert outcome.is_ok
     assert outcome.moved > 0

@@ -9,8 +9,8 @@ from typing import Final
 import pytest
 from msgspec.structs import replace
 
-from examples.rooms.showing import DemoOptions, DemoResult, run_demo
-from examples.rooms.weather import FAULTS
+from examples.rooms.demo import DemoOptions, DemoResult, run_demo
+from examples.rooms.faults import FAULTS
 from tests.support.harness.etcd import MISSING, program
 
 ROOT: Final = Path(__file__).resolve().parents[3]

@@ -7,15 +7,15 @@ import pytest
 from examples.rooms.book import (
     Changed,
     Created,
-    Dropped,
-    Expecting,
-    Given,
-    Giving,
     JournalEntry,
-    Kept,
-    Refused,
     RoomBook,
-    Taken,
+    RoomReceived,
+    RoomRejected,
+    TransferAborted,
+    TransferCancelled,
+    TransferCompleted,
+    TransferExpected,
+    TransferStarted,
 )
 from examples.rooms.journal import FileJournal, JournalLockedError
 from examples.rooms.room import Room
@@ -33,15 +33,17 @@ def book(*entries: JournalEntry) -> RoomBook:
 
 
 def test_room_in_transfer_is_still_owned_but_rejects_writes() -> None:
-    sender = book(Created(LOBBY), Giving(LOBBY.id, 2, "rooms-1"))
+    sender = book(Created(LOBBY), TransferStarted(LOBBY.id, 2, "rooms-1"))
 
     assert sender.owned == 1
     assert not sender.accepts_writes(LOBBY.id)
 
 
 def test_transferred_room_is_owned_only_by_the_receiver() -> None:
-    sender = book(Created(LOBBY), Giving(LOBBY.id, 2, "rooms-1"), Given(LOBBY.id))
-    receiver = book(Expecting(LOBBY.id, "rooms-0"), Taken(MOVED))
+    sender = book(
+        Created(LOBBY), TransferStarted(LOBBY.id, 2, "rooms-1"), TransferCompleted(LOBBY.id)
+    )
+    receiver = book(TransferExpected(LOBBY.id, "rooms-0"), RoomReceived(MOVED))
 
     assert sender.owned == 0
     assert sender.moved_to == {LOBBY.id: "rooms-1"}
@@ -50,23 +52,25 @@ def test_transferred_room_is_owned_only_by_the_receiver() -> None:
 
 
 def test_expected_room_counts_as_owned_until_dropped() -> None:
-    assert book(Expecting(LOBBY.id, "rooms-0")).owned == 1
-    assert book(Expecting(LOBBY.id, "rooms-0"), Dropped(LOBBY.id)).owned == 0
+    assert book(TransferExpected(LOBBY.id, "rooms-0")).owned == 1
+    assert book(TransferExpected(LOBBY.id, "rooms-0"), TransferCancelled(LOBBY.id)).owned == 0
 
 
 def test_only_an_expected_room_is_accepted_and_only_once() -> None:
-    expecting = book(Expecting(LOBBY.id, "rooms-0"))
-    received = book(Expecting(LOBBY.id, "rooms-0"), Taken(MOVED))
+    expecting = book(TransferExpected(LOBBY.id, "rooms-0"))
+    received = book(TransferExpected(LOBBY.id, "rooms-0"), RoomReceived(MOVED))
 
-    assert expecting.entry_for(MOVED, "rooms-0") == Taken(MOVED)
-    assert expecting.entry_for(MOVED, "rooms-2") == Refused(LOBBY.id, 2)
-    assert RoomBook().entry_for(MOVED, "rooms-0") == Refused(LOBBY.id, 2)
+    assert expecting.entry_for(MOVED, "rooms-0") == RoomReceived(MOVED)
+    assert expecting.entry_for(MOVED, "rooms-2") == RoomRejected(LOBBY.id, 2)
+    assert RoomBook().entry_for(MOVED, "rooms-0") == RoomRejected(LOBBY.id, 2)
     assert received.entry_for(MOVED, "rooms-0") is None
 
 
 def test_late_copy_of_a_rejected_transfer_is_ignored_even_if_the_room_is_expected() -> None:
-    receiver = book(Refused(LOBBY.id, 2), Expecting(LOBBY.id, "rooms-0"))
-    sender = book(Created(LOBBY), Giving(LOBBY.id, 2, "rooms-1"), Kept(LOBBY.id, 3))
+    receiver = book(RoomRejected(LOBBY.id, 2), TransferExpected(LOBBY.id, "rooms-0"))
+    sender = book(
+        Created(LOBBY), TransferStarted(LOBBY.id, 2, "rooms-1"), TransferAborted(LOBBY.id, 3)
+    )
 
     assert receiver.entry_for(MOVED, "rooms-0") is None
     assert sender.accepts_writes(LOBBY.id)
@@ -74,18 +78,18 @@ def test_late_copy_of_a_rejected_transfer_is_ignored_even_if_the_room_is_expecte
 
 
 def test_room_returning_unchanged_is_accepted_as_a_newer_version() -> None:
-    entries = (Created(LOBBY), Giving(LOBBY.id, 2, "rooms-1"), Given(LOBBY.id))
+    entries = (Created(LOBBY), TransferStarted(LOBBY.id, 2, "rooms-1"), TransferCompleted(LOBBY.id))
     back = Room(id=LOBBY.id, version=3, people=3)
 
-    returned = book(*entries, Expecting(LOBBY.id, "rooms-1"))
+    returned = book(*entries, TransferExpected(LOBBY.id, "rooms-1"))
 
-    assert returned.entry_for(back, "rooms-1") == Taken(back)
+    assert returned.entry_for(back, "rooms-1") == RoomReceived(back)
 
 
 def test_each_change_increments_the_version() -> None:
     room_book = book(Created(LOBBY), Changed(LOBBY.id, "hello", None), Changed(LOBBY.id, "", 5))
 
-    assert room_book.rooms[LOBBY.id] == Room(id=LOBBY.id, version=3, people=5, said=("hello",))
+    assert room_book.rooms[LOBBY.id] == Room(id=LOBBY.id, version=3, people=5, messages=("hello",))
 
 
 @pytest.mark.parametrize(
@@ -113,8 +117,8 @@ def test_reopened_journal_returns_all_entries_except_a_torn_line(
     reopened = FileJournal(path)
 
     assert reopened.entries() == written
-    reopened.append(Giving(LOBBY.id, 3, "rooms-1"))
-    assert reopened.entries() == [*written, Giving(LOBBY.id, 3, "rooms-1")]
+    reopened.append(TransferStarted(LOBBY.id, 3, "rooms-1"))
+    assert reopened.entries() == [*written, TransferStarted(LOBBY.id, 3, "rooms-1")]
     reopened.close()
 
 

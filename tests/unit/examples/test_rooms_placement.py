@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from examples.rooms.placing import owner, target_count
+from examples.rooms.placement import owner, target_count
 from springtide.replicas import Snapshot
 from springtide.replicas.engine.phases import RoundPhase
 from springtide.replicas.member.ownership import owner_of

@@ -9,13 +9,13 @@ from typing import Final, Literal
 
 import msgspec
 
-from examples.rooms.book import JournalEntry as Written
+from examples.rooms.book import JournalEntry
+from examples.rooms.dependencies import Dependencies
+from examples.rooms.faults import Link
 from examples.rooms.member import RoomsMember
 from examples.rooms.scaler import Scaler, ScalingMetrics
 from examples.rooms.settings import down_window_s, name_of, settings
 from examples.rooms.users import Users
-from examples.rooms.weather import Link
-from examples.rooms.world import Dependencies
 from springtide.replicas import Identity, ReadyChanged
 from springtide.replicas.model.query_result import (
     QueryResult,
@@ -46,9 +46,9 @@ class Disk:
     def __init__(self, name: str, monitor: OwnershipMonitor) -> None:
         self._name = name
         self._monitor = monitor
-        self.entries: list[Written] = []
+        self.entries: list[JournalEntry] = []
 
-    def write(self, entry: Written) -> None:
+    def write(self, entry: JournalEntry) -> None:
         self._monitor.observe(self._name, entry)
         self.entries.append(entry)
 
@@ -60,10 +60,10 @@ class JournalHandle:
         self._disk = disk
         self.is_dead = False
 
-    def entries(self) -> list[Written]:
+    def entries(self) -> list[JournalEntry]:
         return list(self._disk.entries)
 
-    def append(self, entry: Written) -> None:
+    def append(self, entry: JournalEntry) -> None:
         if self.is_dead:
             raise OSError("this process has ended")
         self._disk.write(entry)
@@ -262,7 +262,7 @@ class VirtualDeployment:
     async def start(self, index: int) -> None:
         run = MemberRun(self, index, offset_s=self.offsets_s.get(index, 0.0))
         self.runs[index] = run
-        self.network.serve(run.name, Receiver(run.member.answer, run.context))
+        self.network.serve(run.name, Receiver(run.member.handle, run.context))
         loop = asyncio.get_running_loop()
         await loop.create_task(run.member.start(), context=run.context)
 

@@ -8,7 +8,15 @@ from typing import Final
 
 import msgspec
 
-from examples.rooms.book import Changed, Created, Given, Giving, JournalEntry, Kept, Taken
+from examples.rooms.book import (
+    Changed,
+    Created,
+    JournalEntry,
+    RoomReceived,
+    TransferAborted,
+    TransferCompleted,
+    TransferStarted,
+)
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.store import MemoryBackend
 from springtide.replicas.store.fencing import StatusWrite
@@ -50,18 +58,18 @@ class OwnershipMonitor:
                     )
                 self.owners[room.id] = {member}
                 self._rooms_on_disk(member).add(room.id)
-            case Taken(room=room):
+            case RoomReceived(room=room):
                 self._rooms_on_disk(member).add(room.id)
                 self._add_owner(member, room.id)
                 self.moves += 1
-            case Kept(id=room):
+            case TransferAborted(id=room):
                 self._add_owner(member, room)
-            case Giving(id=room):
+            case TransferStarted(id=room):
                 self.owners[room].discard(member)
             case Changed(id=room):
                 if self.owners[room] != {member}:
                     self._violations.add(f"{member} wrote to {room}, owned by {self.owners[room]}.")
-            case Given(id=room):
+            case TransferCompleted(id=room):
                 self._rooms_on_disk(member).discard(room)
                 if member in self.owners[room]:
                     self._violations.add(f"{member} gave {room} away and owns it.")

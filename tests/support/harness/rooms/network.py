@@ -8,8 +8,8 @@ from typing import Final
 
 import msgspec
 
+from examples.rooms.dependencies import PeerUnreachableError
 from examples.rooms.messages import Message, Response
-from examples.rooms.world import PeerUnreachableError
 
 HOP_S: Final = 0.002
 LATE_S_MAX: Final = 30.0
@@ -20,7 +20,7 @@ LATE_IN_TEN: Final = 3
 class Receiver(msgspec.Struct, frozen=True):
     """A handler and the context in which it runs."""
 
-    answer: Callable[[Message], Awaitable[Response]]
+    handle: Callable[[Message], Awaitable[Response]]
     context: contextvars.Context
 
 
@@ -88,7 +88,7 @@ class Network:
 
 
 async def _handle(receiver: Receiver, message: Message) -> Response:
-    return await receiver.answer(message)
+    return await receiver.handle(message)
 
 
 class NetworkClient(msgspec.Struct):

@@ -6,9 +6,9 @@ from typing import Any, Final
 
 import msgspec
 
-from examples.rooms.checking import RequestCounts
+from examples.rooms.checker import RequestCounts
+from examples.rooms.faults import FAULTS, FaultInjector
 from examples.rooms.settings import PEOPLE_PER_MEMBER, name_of
-from examples.rooms.weather import FAULTS, FaultInjector
 from springtide.replicas.member.ownership import owner_of
 from tests.support.harness.rooms.deployment import DeploymentSize, VirtualDeployment
 from tests.support.harness.rooms.invariants import InvariantError

@@ -6,8 +6,8 @@ from typing import Final, Self
 import aiohttp
 import msgspec
 
+from examples.rooms.dependencies import PeerUnreachableError
 from examples.rooms.messages import Message, Response
-from examples.rooms.world import PeerUnreachableError
 
 CONNECTIONS_MAX: Final = 64
 _DECODER: Final = msgspec.json.Decoder(Response)

@@ -3,11 +3,24 @@
 import asyncio
 from typing import Final, Never
 
-from examples.rooms.book import Dropped, Given, Giving, Kept
-from examples.rooms.holding import DurableRooms
-from examples.rooms.messages import Give, Means, Message, No, Offer, Response, Yes
-from examples.rooms.placing import owner
-from examples.rooms.world import Peers, PeerUnreachableError
+from examples.rooms.book import (
+    TransferAborted,
+    TransferCancelled,
+    TransferCompleted,
+    TransferStarted,
+)
+from examples.rooms.dependencies import Peers, PeerUnreachableError
+from examples.rooms.messages import (
+    CheckTransfer,
+    Message,
+    No,
+    OfferTransfer,
+    Response,
+    TransferRoom,
+    Yes,
+)
+from examples.rooms.placement import owner
+from examples.rooms.storage import DurableRooms
 from springtide.base.clock import Clock
 from springtide.replicas import ReplicaController
 from springtide.replicas.model.member import Member
@@ -79,10 +92,10 @@ class RoomMigrator:
             return None
         self._storage.offering.add((room, destination.name))
         try:
-            response = await self._send(destination, Offer(room=room, giver=self._name))
+            response = await self._send(destination, OfferTransfer(room=room, sender=self._name))
             if isinstance(response, Yes) and book.accepts_writes(room):
                 version = book.rooms[room].version + 1
-                self._storage.write(Giving(room, version, destination.name))
+                self._storage.write(TransferStarted(room, version, destination.name))
                 await self._transfer(room)
         finally:
             self._storage.offering.discard((room, destination.name))
@@ -93,14 +106,14 @@ class RoomMigrator:
         if receiver is None:
             return
         sent = book.rooms[room]
-        response = await self._send(receiver, Give(room=sent, giver=self._name))
+        response = await self._send(receiver, TransferRoom(room=sent, sender=self._name))
         if book.outgoing.get(room) != receiver.name or book.rooms[room].version != sent.version:
             return
         if isinstance(response, Yes):
-            self._storage.write(Given(room))
+            self._storage.write(TransferCompleted(room))
             self.moved += 1
         elif isinstance(response, No):
-            self._storage.write(Kept(room, sent.version + 1))
+            self._storage.write(TransferAborted(room, sent.version + 1))
 
     async def _check_incoming(self) -> None:
         """Check overdue incoming transfers with their senders."""
@@ -112,14 +125,14 @@ class RoomMigrator:
             if now_s - self._incoming_since_s[room] < RECHECK_S:
                 continue
             if await self._is_cancelled(room, sender) and book.incoming.get(room) == sender:
-                self._storage.write(Dropped(room))
+                self._storage.write(TransferCancelled(room))
 
     async def _is_cancelled(self, room: str, sender: str) -> bool:
         member = self._member(sender)
         if member is None:
             waited_s = self._clock.monotonic_s() - self._incoming_since_s[room]
             return waited_s > INCOMING_S_MAX
-        response = await self._send(member, Means(room=room, to=self._name))
+        response = await self._send(member, CheckTransfer(room=room, to=self._name))
         return isinstance(response, No)
 
     def _member(self, name: str) -> Member | None:

@@ -7,21 +7,21 @@ from typing import Final, Never
 import aiohttp
 import msgspec
 
-from examples.rooms.meeting import (
+from examples.rooms.store_server import (
     Acquire,
+    Conflict,
+    DeleteRecord,
     Done,
-    Forget,
     Join,
-    Keep,
     Leave,
     Poll,
-    Put,
-    Refused,
+    PutRecord,
+    PutStatus,
     Release,
     Renew,
     StoreRequest,
     StoreResponse,
-    Whole,
+    StoreState,
 )
 from springtide.base.clock import Clock
 from springtide.replicas.model.member import Member, ProtectionRecord
@@ -68,7 +68,7 @@ class RemoteStore:
             try:
                 poll = Poll(member=self._member, revision=revision, wipes=wipes)
                 response = await self._send(poll)
-                assert isinstance(response, Whole)
+                assert isinstance(response, StoreState)
                 revision, wipes = response.revision, response.wipes
                 notifier.emit_changes(response, now_s=self._clock.monotonic_s())
                 await asyncio.sleep(GATHER_S)
@@ -96,18 +96,18 @@ class RemoteStore:
         await self._send(Release(token))
 
     async def put_status(self, offer: StatusWrite) -> int:
-        return await self._number(Put(offer)) or 0
+        return await self._number(PutStatus(offer)) or 0
 
     async def read_status(self) -> StatusRead | StatusDamaged:
         response = await self._send(Poll(member=None, revision=-1, wipes=-1))
-        assert isinstance(response, Whole)
+        assert isinstance(response, StoreState)
         return response.status
 
     async def put_record(self, index: int, record: ProtectionRecord) -> None:
-        await self._send(Keep(index, record))
+        await self._send(PutRecord(index, record))
 
     async def delete_record(self, index: int, boot: str) -> None:
-        await self._send(Forget(index, boot))
+        await self._send(DeleteRecord(index, boot))
 
     def look_at(self, folders: Set[ValueFolder]) -> None:
         """Unsupported: the example has no application values."""
@@ -150,6 +150,6 @@ class RemoteStore:
         if response.status != 200:  # noqa: PLR2004
             raise StoreUnreachableError(f"The store returned HTTP {response.status}.")
         reply = _DECODER.decode(payload)
-        if isinstance(reply, Refused):
+        if isinstance(reply, Conflict):
             raise StoreConflictError(reply.reason, reply.why)
         return reply

@@ -2,8 +2,14 @@
 
 import asyncio
 
-from examples.rooms.book import Given, JournalEntry, Kept, RoomBook, Taken
-from examples.rooms.world import Journal
+from examples.rooms.book import (
+    JournalEntry,
+    RoomBook,
+    RoomReceived,
+    TransferAborted,
+    TransferCompleted,
+)
+from examples.rooms.dependencies import Journal
 from springtide.replicas.member.migration import InFlight
 
 
@@ -23,7 +29,7 @@ class DurableRooms:
         """Append an entry to the journal, then apply it."""
         self._journal.append(entry)
         self.book.apply(entry)
-        if isinstance(entry, Given | Kept | Taken):
+        if isinstance(entry, TransferCompleted | TransferAborted | RoomReceived):
             self._moved.set()
             self._moved = asyncio.Event()
 

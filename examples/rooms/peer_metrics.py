@@ -5,8 +5,8 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Final
 
-from examples.rooms.messages import Count, Counted
-from examples.rooms.world import Peers, PeerUnreachableError
+from examples.rooms.dependencies import Peers, PeerUnreachableError
+from examples.rooms.messages import GetOccupancy, Occupancy
 from springtide.base.clock import WallClock
 from springtide.replicas.model.member import Member
 from springtide.replicas.model.query_result import (
@@ -38,14 +38,14 @@ class PeerMetrics:
         rows = (("v", sum(values)), ("n", len(values)), ("age", AGE_S))
         return QuerySucceeded(series=tuple(self._row(*row) for row in rows))
 
-    async def _count(self, member: Member) -> Counted | None:
+    async def _count(self, member: Member) -> Occupancy | None:
         try:
             response = await self._peers.request(
-                member.address, Count(), timeout_s=REQUEST_TIMEOUT_S
+                member.address, GetOccupancy(), timeout_s=REQUEST_TIMEOUT_S
             )
         except PeerUnreachableError:
             return None
-        return response if isinstance(response, Counted) else None
+        return response if isinstance(response, Occupancy) else None
 
     def _row(self, name: str, value: int) -> TimeSeries:
         at_ms = int(self._wall_clock.unix_s() * 1000)

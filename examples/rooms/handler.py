@@ -5,31 +5,31 @@ from typing import Final, assert_never
 
 from msgspec.structs import replace
 
-from examples.rooms.book import Changed, Created, Expecting, Refused
-from examples.rooms.holding import DurableRooms
+from examples.rooms.book import Changed, Created, RoomRejected, TransferExpected
+from examples.rooms.dependencies import Peers, PeerUnreachableError
 from examples.rooms.messages import (
-    Count,
-    Counted,
-    Give,
-    Later,
-    Look,
-    Means,
+    CheckTransfer,
+    CreateRoom,
+    GetOccupancy,
+    GetRoom,
+    LocateRoom,
     Message,
-    Never,
+    NeverCreated,
     No,
     NotFound,
-    Offer,
-    Open,
+    Occupancy,
+    OfferTransfer,
     Response,
-    Say,
-    Shown,
+    RetryLater,
+    RoomResponse,
+    TransferRoom,
+    UpdateRoom,
     UserRequest,
-    Where,
     Yes,
 )
-from examples.rooms.placing import owner, target_count
+from examples.rooms.placement import owner, target_count
 from examples.rooms.room import Room
-from examples.rooms.world import Peers, PeerUnreachableError
+from examples.rooms.storage import DurableRooms
 from springtide.replicas import ReplicaController
 from springtide.replicas.member.forwarding import Forward, Forwarding, Serve, Unavailable
 from springtide.replicas.member.ownership import owner_of
@@ -52,30 +52,30 @@ class RequestHandler:
         self._name = controller.snapshot().name
         self._forwarding = Forwarding(name=self._name)
 
-    async def answer(self, message: Message) -> Response:
+    async def handle(self, message: Message) -> Response:
         match message:
-            case Open() | Say() | Look():
+            case CreateRoom() | UpdateRoom() | GetRoom():
                 with self._storage.requests:
                     return await self._handle_user(message)
-            case Offer():
+            case OfferTransfer():
                 return self._handle_offer(message)
-            case Give():
+            case TransferRoom():
                 return self._handle_transfer(message)
-            case Means(room=room, to=to):
+            case CheckTransfer(room=room, to=to):
                 is_intended = self._storage.book.outgoing.get(room) == to
                 return Yes() if is_intended or (room, to) in self._storage.offering else No()
-            case Where(room=room):
+            case LocateRoom(room=room):
                 return self._locate(room)
-            case Count():
+            case GetOccupancy():
                 book = self._storage.book
-                return Counted(people=book.people, rooms=len(book.rooms))
+                return Occupancy(people=book.people, rooms=len(book.rooms))
             case _:
                 assert_never(message)
 
     # -- users
 
     async def _handle_user(self, message: UserRequest) -> Response:
-        if isinstance(message, Open):
+        if isinstance(message, CreateRoom):
             return await self._open(message)
         book = self._storage.book
         if message.room in book.outgoing:
@@ -83,21 +83,21 @@ class RequestHandler:
         if book.accepts_writes(message.room):
             return self._serve(message)
         if message.room in book.outgoing:
-            return Later(retry_after_s=_RETRY_S, why=f"{message.room} is being transferred.")
+            return RetryLater(retry_after_s=_RETRY_S, why=f"{message.room} is being transferred.")
         return await self._route(message)
 
-    def _serve(self, message: Say | Look) -> Response:
-        if isinstance(message, Say):
+    def _serve(self, message: UpdateRoom | GetRoom) -> Response:
+        if isinstance(message, UpdateRoom):
             self._storage.write(Changed(message.room, message.text, message.people))
-        return Shown(room=self._storage.book.rooms[message.room], by=self._name)
+        return RoomResponse(room=self._storage.book.rooms[message.room], by=self._name)
 
-    async def _open(self, message: Open) -> Response:
+    async def _open(self, message: CreateRoom) -> Response:
         snapshot = self._controller.snapshot()
         count = target_count(snapshot)
         if self._accepts_rooms() and count > 0:
             name = self._new_name(snapshot.index or 0, count)
             self._storage.write(Created(Room(id=name, people=message.people)))
-            return Shown(room=self._storage.book.rooms[name], by=self._name)
+            return RoomResponse(room=self._storage.book.rooms[name], by=self._name)
         route = self._forwarding.decide(
             self._name, holds=False, hops=message.hops, count=count, members=snapshot.members
         )
@@ -109,7 +109,7 @@ class RequestHandler:
         names = [f"{self._name}.{start}.{attempt}" for attempt in range(NAME_ATTEMPTS_MAX)]
         return next((name for name in names if owner_of(name, count) == index), names[0])
 
-    async def _route(self, message: Say | Look) -> Response:
+    async def _route(self, message: UpdateRoom | GetRoom) -> Response:
         snapshot = self._controller.snapshot()
         route = self._forwarding.decide(
             message.room,
@@ -123,26 +123,28 @@ class RequestHandler:
             return await self._search(message, snapshot.members)
         return await self._forward(message, route)
 
-    async def _search(self, message: Say | Look, members: tuple[Member, ...]) -> Response:
+    async def _search(self, message: UpdateRoom | GetRoom, members: tuple[Member, ...]) -> Response:
         """Query all peers: a room whose owner is unavailable stays at its previous member."""
         peers = [peer for peer in members if peer.name != self._name]
         responses = await asyncio.gather(
-            *(self._send(peer, Where(room=message.room), SEARCH_S_MAX) for peer in peers)
+            *(self._send(peer, LocateRoom(room=message.room), SEARCH_S_MAX) for peer in peers)
         )
         for member, response in zip(peers, responses, strict=True):
             if isinstance(response, Yes):
                 return await self._forward(message, Forward(member, message.hops + 1))
-        if any(isinstance(reply, Never) for reply in (*responses, self._locate(message.room))):
+        if any(
+            isinstance(reply, NeverCreated) for reply in (*responses, self._locate(message.room))
+        ):
             return NotFound(room=message.room)
         responded = 1 + sum(isinstance(reply, No) for reply in responses)
         why = f"{responded} members responded, and none has {message.room}."
-        return Later(retry_after_s=_RETRY_S, why=why)
+        return RetryLater(retry_after_s=_RETRY_S, why=why)
 
     def _locate(self, room: str) -> Response:
         book = self._storage.book
         if room in book.rooms:
             return Yes()
-        return Never() if book.was_never_created(room, by=self._name) else No()
+        return NeverCreated() if book.was_never_created(room, by=self._name) else No()
 
     async def _forward(
         self, message: UserRequest, route: Serve | Forward | Unavailable
@@ -152,7 +154,7 @@ class RequestHandler:
                 forwarded = replace(message, hops=hops)
                 return await self._send(member, forwarded, FORWARD_S_MAX)
             case Unavailable(retry_after_s=retry_after_s, why=why):
-                return Later(retry_after_s=retry_after_s, why=why)
+                return RetryLater(retry_after_s=retry_after_s, why=why)
             case Serve():
                 raise AssertionError("local requests are not forwarded")
             case _:
@@ -162,7 +164,7 @@ class RequestHandler:
         try:
             return await self._peers.request(member.address, message, timeout_s=timeout_s)
         except PeerUnreachableError as error:
-            return Later(retry_after_s=_RETRY_S, why=f"{member.name} is unreachable: {error}")
+            return RetryLater(retry_after_s=_RETRY_S, why=f"{member.name} is unreachable: {error}")
 
     # -- peers
 
@@ -170,7 +172,7 @@ class RequestHandler:
         """Accept rooms only while Target and Ready: protected from scale-down and not draining."""
         return self._controller.is_target() and self._controller.is_ready()
 
-    def _handle_offer(self, message: Offer) -> Response:
+    def _handle_offer(self, message: OfferTransfer) -> Response:
         """Agree to receive a room if it hashes to this member."""
         if not self._accepts_rooms() or owner(
             message.room, self._controller.snapshot(), is_target=True
@@ -178,14 +180,14 @@ class RequestHandler:
             return No(f"{self._name} does not accept this room.")
         if message.room in self._storage.book.rooms:
             return No(f"{message.room} is here.")
-        if self._storage.book.incoming.get(message.room) != message.giver:
-            self._storage.write(Expecting(message.room, message.giver))
+        if self._storage.book.incoming.get(message.room) != message.sender:
+            self._storage.write(TransferExpected(message.room, message.sender))
         return Yes()
 
-    def _handle_transfer(self, message: Give) -> Response:
+    def _handle_transfer(self, message: TransferRoom) -> Response:
         room, book = message.room, self._storage.book
-        entry = book.entry_for(room, message.giver)
+        entry = book.entry_for(room, message.sender)
         if entry is not None:
             self._storage.write(entry)
-        is_rejected = isinstance(entry, Refused) or book.rejected.get(room.id) == room.version
+        is_rejected = isinstance(entry, RoomRejected) or book.rejected.get(room.id) == room.version
         return No(f"{room.id} was not expected.") if is_rejected else Yes()

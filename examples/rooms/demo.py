@@ -14,16 +14,16 @@ from typing import Any, Final, Never
 
 import msgspec
 
-from examples.rooms.calling import HttpPeers
-from examples.rooms.checking import ConsistencyChecker
-from examples.rooms.crew import ProcessManager
-from examples.rooms.places import in_etcd, in_memory
+from examples.rooms.checker import ConsistencyChecker
+from examples.rooms.faults import FaultInjector
+from examples.rooms.peer_client import HttpPeers
+from examples.rooms.process_manager import ProcessManager
 from examples.rooms.scaler import Scaler
 from examples.rooms.settings import PEOPLE_PER_MEMBER, down_window_s
 from examples.rooms.state import MemberState
+from examples.rooms.store_hosts import in_etcd, in_memory
 from examples.rooms.timeline import format_row, header, verdict
 from examples.rooms.users import Users
-from examples.rooms.weather import FaultInjector
 from springtide.edge.machine import MachineClock
 
 MEMBERS_FIRST: Final = 3

@@ -12,13 +12,13 @@ from typing import Final, Literal, Never
 import aiohttp
 import msgspec
 
-from examples.rooms.places import StoreHost
+from examples.rooms.faults import Link
 from examples.rooms.scaler import Scaler, ScalingMetrics
 from examples.rooms.settings import name_of
 from examples.rooms.state import MemberState
+from examples.rooms.store_hosts import StoreHost
 from examples.rooms.switches import FaultSwitches
 from examples.rooms.users import Users
-from examples.rooms.weather import Link
 from springtide.base.errors import SpringtideError
 
 POLL_S: Final = 0.3

@@ -62,30 +62,32 @@ class Release(msgspec.Struct, frozen=True, tag=True):
     token: int
 
 
-class Put(msgspec.Struct, frozen=True, tag=True):
+class PutStatus(msgspec.Struct, frozen=True, tag="Put"):
     """Write the status."""
 
     offer: StatusWrite
 
 
-class Keep(msgspec.Struct, frozen=True, tag=True):
+class PutRecord(msgspec.Struct, frozen=True, tag="Keep"):
     """Write a protection record."""
 
     index: int
     record: ProtectionRecord
 
 
-class Forget(msgspec.Struct, frozen=True, tag=True):
+class DeleteRecord(msgspec.Struct, frozen=True, tag="Forget"):
     """Delete the protection record of one boot."""
 
     index: int
     boot: str
 
 
-StoreRequest: TypeAlias = Poll | Join | Leave | Acquire | Renew | Release | Put | Keep | Forget
+StoreRequest: TypeAlias = (
+    Poll | Join | Leave | Acquire | Renew | Release | PutStatus | PutRecord | DeleteRecord
+)
 
 
-class Whole(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="Whole"):
     """The full state of the store."""
 
     status: StatusRead | StatusDamaged
@@ -112,14 +114,14 @@ class Done(msgspec.Struct, frozen=True, tag=True):
     number: int | None = None
 
 
-class Refused(msgspec.Struct, frozen=True, tag=True):
+class Conflict(msgspec.Struct, frozen=True, tag="Refused"):
     """A conflict."""
 
     reason: str
     why: str
 
 
-StoreResponse: TypeAlias = Whole | Done | Refused
+StoreResponse: TypeAlias = StoreState | Done | Conflict
 
 
 class StoreServer:
@@ -136,7 +138,7 @@ class StoreServer:
         try:
             reply = await self._handle(self._decoder.decode(await request.read()))
         except StoreConflictError as error:
-            reply = Refused(error.reason, str(error))
+            reply = Conflict(error.reason, str(error))
         return web.Response(body=msgspec.msgpack.encode(reply))
 
     async def _handle(self, request: StoreRequest) -> StoreResponse:
@@ -155,11 +157,11 @@ class StoreServer:
                 backend.renew(token)
             case Release(token=token):
                 backend.release(token)
-            case Put(offer=offer):
+            case PutStatus(offer=offer):
                 return Done(backend.put(offer))
-            case Keep(index=index, record=record):
+            case PutRecord(index=index, record=record):
                 backend.record(index, record)
-            case Forget(index=index, boot=boot):
+            case DeleteRecord(index=index, boot=boot):
                 self._forget(index, boot)
             case _:
                 assert_never(request)
@@ -170,13 +172,13 @@ class StoreServer:
         if record is not None and record.boot == boot:
             self.backend.record(index, None)
 
-    async def _poll(self, request: Poll) -> Whole:
+    async def _poll(self, request: Poll) -> StoreState:
         backend = self.backend
         if request.member is not None:
             backend.register(request.member)
         if (backend.revision, backend.wipes) == (request.revision, request.wipes):
             await backend.wait_for_change(timeout_s=POLL_S_MAX)
-        return Whole(
+        return StoreState(
             status=backend.status,
             members=backend.members,
             records=dict(backend.records),

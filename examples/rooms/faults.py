@@ -189,8 +189,8 @@ class FaultInjector:
         return self._rng.uniform(low, high) * self._pace
 
     def _random_member(self) -> int | None:
-        living = self._target.active
-        return self._rng.choice(living) if living else None
+        active = self._target.active
+        return self._rng.choice(active) if active else None
 
     def _later(self, seconds: float, recover: Callable[[], Awaitable[None]]) -> None:
         async def wait() -> None:

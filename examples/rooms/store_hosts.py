@@ -8,9 +8,9 @@ from typing import Final, Protocol
 from aiohttp import web
 
 from examples.rooms.etcd import EtcdServer
-from examples.rooms.lines import PausableProxy
-from examples.rooms.meeting import StoreServer
+from examples.rooms.proxy import PausableProxy
 from examples.rooms.settings import ETCD, MEMBER_TTL_S
+from examples.rooms.store_server import StoreServer
 from springtide.base.clock import Clock
 from springtide.replicas.store import MemoryBackend
 
