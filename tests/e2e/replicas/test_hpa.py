@@ -209,21 +209,20 @@ def test_replicas_follow_each_stage_of_a_scale_down(
     """Covers R-36 in part, R-44 in part. One scale-down from 12 to 10, a minute in seconds."""
     all_indices = list(range(1, 13))
     stages = [
-        ("committed", 12, all_indices, 12),
-        ("migrating", 12, all_indices, 12),
-        ("waiting, the last one drained", 12, [*all_indices[:11], 0], 12),
-        ("done, the one before it holds state", 10, [*all_indices[:11], 0], 11),
-        ("both drained", 10, [*all_indices[:10], 0, 0], 10),
+        (12, all_indices, 12),  # committed
+        (12, all_indices, 12),  # migrating
+        (12, [*all_indices[:11], 0], 12),  # waiting, the last one drained
+        (10, [*all_indices[:11], 0], 11),  # done, the one before it holds state
+        (10, [*all_indices[:10], 0, 0], 10),  # both drained
     ]
     with deletion_monitor(plane, "stages") as monitor:
         create_workload(plane, api, "stages", 12, EXPECTED, STATEFUL)
 
-        for stage, expected, indices, count in stages:
+        for expected, indices, count in stages:
             monitor.stateful_pods = pods("stages", *(index - 1 for index in indices if index))
             export(api, "stages", expected, indices)
             wait_for_replicas(plane, "stages", count)
             assert_stable(plane, "stages", count)
-            assert stage
     delete_workload(plane, "stages")
 
 

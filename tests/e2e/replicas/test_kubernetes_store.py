@@ -300,7 +300,7 @@ async def test_restarted_container_is_not_ready_until_it_reports_readiness(
 ) -> None:
     """Covers F-14 in part. The killed run's pod labels are ignored, but its record counts."""
 
-    async with three_members(plane) as ((first, second, _), (events, *_)):
+    async with three_members(plane) as ((_, second, _), (events, *_)):
         await second.join(as_serving(await second.own_member(boot="chat-6/first")))
         await second.put_record(2, ProtectionRecord(member="chat-6", boot="chat-6/first", at_ms=1))
         await events.wait_for_latest(MembersRead, lambda read: read.members[1].is_ready)
@@ -331,7 +331,6 @@ async def test_restarted_container_is_not_ready_until_it_reports_readiness(
             plane.request, "PATCH", f"{PODS}/chat-6", body, content_type=MERGE_PATCH
         )
         await eventually(is_label_restored, timeout_s=TIMEOUT_S)
-        assert first is not second
 
 
 def as_serving(member: Member) -> Member:

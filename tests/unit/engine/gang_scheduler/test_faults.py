@@ -133,7 +133,6 @@ def test_a_replacement_without_a_node_restarts_the_job():
     assert ranks(last) == [0, 2, 1]
     assert last.evictions[-1].is_forced
     assert last.waiting["default/j"].reason is WaitReason.RESTARTING
-    assert last.waiting["default/j"].reason is WaitReason.RESTARTING
 
 
 def test_a_burst_of_cycles_does_not_escalate():
