@@ -106,7 +106,7 @@ def test_stopped_member_disappears_after_it_exits(
     asyncio.run(executor.stop(1))
 
     eventually(lambda: states(executor), lambda actual: actual == {})
-    assert [index for index, _ in fleet.log_entries("asked")] == [1]
+    assert [index for index, _ in fleet.log_entries("sigterm")] == [1]
     asyncio.run(executor.stop(1))
     asyncio.run(executor.kill(1))
 
@@ -119,7 +119,7 @@ def test_member_that_ignores_stop_is_stopping_until_killed(
     eventually(fleet.started, lambda indexes: indexes == [1])
 
     asyncio.run(executor.stop(1))
-    eventually(lambda: fleet.log_entries("asked"), lambda entries: len(entries) == 1)
+    eventually(lambda: fleet.log_entries("sigterm"), lambda entries: len(entries) == 1)
     stopping = states(make_executor(fleet, is_stubborn=True))
     asyncio.run(executor.kill(1))
 
@@ -257,7 +257,7 @@ class CommandHarness:
         return asyncio.run(work(CommandExecutor(config)))
 
     def reject(self) -> None:
-        self.file.put(refuses=True)
+        self.file.put(rejects=True)
 
     def hang(self) -> None:
         self.file.put(hangs=True)

@@ -43,5 +43,5 @@ def pytest_runtest_makereport(
         for plane in item.funcargs.values():
             if isinstance(plane, ControlPlane):
                 for name in plane.processes.names:
-                    report.sections.append((f"last words of {name}", plane.processes.tail(name)))
+                    report.sections.append((f"log tail of {name}", plane.processes.tail(name)))
     return report

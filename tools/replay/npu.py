@@ -13,8 +13,8 @@ from springtide.model.gang_job import GangConfig, Job, Task
 from springtide.policies.gang.ordinary import OrdinaryPolicy
 from springtide.policies.gang.registry import policy_for
 from tools.replay import npu_topology
+from tools.replay.npu_cluster import Json, RecordedCluster
 from tools.replay.npu_comparison import Step, compare, skip_reason
-from tools.replay.npu_world import Json, World
 
 
 class _RecordedTies(OrdinaryPolicy, frozen=True, kw_only=True):
@@ -44,7 +44,7 @@ class _RecordedTies(OrdinaryPolicy, frozen=True, kw_only=True):
 
 def replay(case: Json) -> tuple[list[str], str]:
     """Return a scenario's unexplained differences, and the rule that explains any others."""
-    world, decisions, differences = World(case), Json(), list[str]()
+    cluster, decisions, differences = RecordedCluster(case), Json(), list[str]()
 
     def with_recorded_ties(job: Job, config: GangConfig) -> GangPolicy:
         policy = policy_for(job, config)
@@ -59,25 +59,25 @@ def replay(case: Json) -> tuple[list[str], str]:
     for index, script in enumerate(case["steps"]):
         recorded = case["outcomes"][0]["sessions"][index]
         if has_new_pods and script.get("changes"):
-            scheduler.history.observe(world.snapshot()[0], now_s, world.nodes)
+            scheduler.history.observe(cluster.snapshot()[0], now_s, cluster.nodes)
         now_s += script.get("after", 20)
         for change in script.get("changes", ()):
-            world.apply(change)
-        gang_input, tables, _ = snapshot = world.snapshot()
+            cluster.apply(change)
+        gang_input, tables, _ = snapshot = cluster.snapshot()
         if "victimsFor" in script:
             with scheduler.session(*snapshot, now_s=now_s) as session:
                 return _replay_victims(session, script["victimsFor"], recorded)
         decisions.clear()
         decisions.update({entry["pod"]: entry for entry in recorded.get("decisions", ())})
         result = scheduler.run_cycle(*snapshot, now_s=now_s)
-        step = Step(case, index, world, gang_input, tables.ledger, result)
+        step = Step(case, index, cluster, gang_input, tables.ledger, result)
         if violations := npu_topology.violations(step):
             return violations, ""
         differences += compare(step) or npu_topology.compare(step)
         if differences and not (skipped := skip_reason(step) or npu_topology.skip_reason(step)):
             return [f"step {index}: {'; '.join(differences)}"], ""
         differences.clear()
-        world.adopt(recorded)
+        cluster.adopt(recorded)
         has_new_pods = "placed" in recorded
     return [], skipped
 

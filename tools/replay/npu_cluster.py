@@ -16,7 +16,7 @@ Json = dict[str, Any]
 _ALLOCATED = ("huawei.com/Ascend", "huawei.com/npu", "super-pod-", "distributed-job")
 
 
-class World:
+class RecordedCluster:
     """Nodes, jobs and pods by name, in the recording's format.
 
     `previous` has the node on which each pod name last ran.

@@ -12,7 +12,7 @@ from springtide.policies.gang.registry import POLICIES, policy_name
 from springtide.wire.ascend.keys import POLICY_ANNOTATION, RANK_ANNOTATION, REAL_CHIPS_ANNOTATION
 from springtide.wire.ascend.pods import pod_annotations
 from springtide.wire.ascend.values import parse_chips
-from tools.replay.npu_world import Json, World
+from tools.replay.npu_cluster import Json, RecordedCluster
 
 _INVALID = {WaitReason.INVALID, WaitReason.NOT_ENOUGH_PODS}
 
@@ -22,7 +22,7 @@ class Step(NamedTuple):
 
     case: Json
     number: int
-    world: World
+    cluster: RecordedCluster
     input: GangInput
     ledger: Ledger
     result: CycleResult
@@ -44,7 +44,7 @@ def skip_reason(step: Step) -> str:
     named = {job.annotations.get(POLICY_ANNOTATION) for job in step.input.jobs}
     if named - {None, *POLICIES}:
         return "the plugin accepts an unknown policy"
-    placed, previous = step.recorded.get("placed", {}), step.world.previous
+    placed, previous = step.recorded.get("placed", {}), step.cluster.previous
     actual = sum(item.node == item.previous_node for item in step.result.assignments)
     expected = sum(entry["node"] == previous.get(name) for name, entry in placed.items())
     if actual > expected and placed.keys() <= {

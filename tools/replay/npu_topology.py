@@ -44,7 +44,7 @@ def compare(step: Step) -> Iterator[str]:
                 )
                 if footprint != recorded:
                     yield f"{job.key} uses the {field} {footprint}, recorded {recorded}"
-        returned = sum(actual[pod] == step.world.previous.get(pod) for pod in pods)
+        returned = sum(actual[pod] == step.cluster.previous.get(pod) for pod in pods)
         expected, _ = stable.get("returned", {}).get(job.key, (0, 0))
         if step.input.config.prefer_previous_node and returned < expected:
             yield f"{returned} ranks of {job.key} return, recorded {expected}"

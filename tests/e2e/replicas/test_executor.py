@@ -10,8 +10,7 @@ import pytest
 from tests.e2e.support.replicas.executor_process import LIMIT_S, ExecutorProcess, publish_metrics
 from tests.support.fakes.member_processes import MemberProcesses, ReplicaCountFile, members
 from tests.support.fakes.prometheus_api import FakePrometheus, PromReply, prometheus
-from tests.support.fakes.scripted_server import Body, ScriptedServer, scripted_server
-from tests.support.fakes.scripted_server import ScriptedReply as Answer
+from tests.support.fakes.scripted_server import Body, ScriptedReply, ScriptedServer, scripted_server
 from tests.support.harness.polling import eventually
 
 ALL = {1, 2, 3, 4}
@@ -41,7 +40,7 @@ def wait_for_starts(workers: MemberProcesses, count: int) -> None:
     """Wait until `count` members have started."""
     end_s = time.monotonic() + LIMIT_S
     while len(workers.started()) < count:
-        assert time.monotonic() < end_s, f"only {workers.started()} were born"
+        assert time.monotonic() < end_s, f"only {workers.started()} started"
         time.sleep(0.001)
 
 
@@ -74,7 +73,7 @@ def test_scales_up_and_down_without_stopping_serving_members(
 
         wait_until_running(workers, [1, 2])
         assert sorted(workers.started()) == [1, 2, 3, 4]
-        assert [index for index, _ in workers.log_entries("asked")] == [4, 3]
+        assert [index for index, _ in workers.log_entries("sigterm")] == [4, 3]
         assert executor.metric("hpa_executor_desired") == 2
         assert executor.metric("hpa_executor_observed") == 2
         assert executor.metric("hpa_executor_forced_kills_total") == 0
@@ -219,13 +218,13 @@ class Provisioner:
         self.calls: list[Body] = []
         self.is_late = True
 
-    def handle(self, path: str, request: Body) -> Answer | Body:
+    def handle(self, path: str, request: Body) -> ScriptedReply | Body:
         """Apply the request, then respond or hang."""
         if path == "/members":
             return {"replicas": self.members}
         self.calls.append(request)
         self.members += request["desired"] - request["current"]
-        return Answer(hangs=True) if self.is_late else {}
+        return ScriptedReply(hangs=True) if self.is_late else {}
 
 
 def webhook_config(server: ScriptedServer) -> dict[str, object]:

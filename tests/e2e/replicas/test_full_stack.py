@@ -39,7 +39,7 @@ def chat(stack: FullStack) -> Iterator[StackWorkload]:
     yield workload
     serving = {change.pod for change in stack.watch.deletions("chat-") if change.ready == "1"}
     workload.delete()
-    assert serving <= {MANUALLY_DELETED}, "a controller has deleted who served"
+    assert serving <= {MANUALLY_DELETED}, "a controller deleted a serving pod"
 
 
 class ScaleDownStep(msgspec.Struct, frozen=True):

@@ -138,7 +138,7 @@ def test_f_2_pushed_metrics_of_a_hung_member_are_detected_as_stale(
         frozen.thaw()
         group.wait_for(lambda status: not unknown_reasons(status)[1], group.leader())
 
-        assert totals == [STEADY_ROOMS + 2 * LOW_ROOMS], "the sum is there as ever"
+        assert totals == [STEADY_ROOMS + 2 * LOW_ROOMS], "the total is still available"
         assert ages_s[0] < 3, "and its samples are new"
         assert all(is_serving(member.status()) for member in others)
         assert min(status["expect_replicas"] for status in group.history()) == 3

@@ -119,7 +119,7 @@ def test_second_signal_stops_a_member_that_still_holds_state(backends: SharedBac
 
         assert code == 1
         assert not member.log_entries("stopped")[-1]["was_drained"]
-        assert group.records() == [1], "who may hold state is still written down"
+        assert group.records() == [1], "the protection record remains"
 
 
 def test_member_starts_without_etcd_and_joins_once_it_is_reachable(

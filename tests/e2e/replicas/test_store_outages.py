@@ -55,7 +55,7 @@ def test_f_17_etcd_outage_stops_decisions_and_all_members_keep_serving(
         consistently(lambda: all_serve(group), lambda is_true: is_true, for_s=2)
 
         assert early_counts == [3, 3, 3]
-        assert late_counts == [None, None, None], "an old number holds nobody up for good"
+        assert late_counts == [None, None, None], "a stale count is withdrawn"
         assert max(index or 0 for index in indexes) == 3
         assert all(index for index in indexes)
         assert not any(status["isLeader"] for status in statuses)

@@ -7,8 +7,13 @@ from typing import Any
 import msgspec
 
 from springtide.apps.simulation import AccessPolicy
-from springtide.edge.kube import ConnectionOptions as KubeAccess
-from springtide.edge.kube import InformerTiming, ReadOnlyWatcher, TokenReviews, connect
+from springtide.edge.kube import (
+    ConnectionOptions,
+    InformerTiming,
+    ReadOnlyWatcher,
+    TokenReviews,
+    connect,
+)
 from springtide.edge.machine import MachineClock, SeededRng
 from springtide.wire import yaml
 from springtide.wire.config.extender import ExtenderDocument, read_extender
@@ -76,7 +81,9 @@ def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
         timing = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
         async with (
             serve_api(api) as url,
-            await connect(KubeAccess(kubeconfig=kubeconfig(folder / "config", url))) as connection,
+            await connect(
+                ConnectionOptions(kubeconfig=kubeconfig(folder / "config", url))
+            ) as connection,
             simulator(
                 folder,
                 settings=settings_with(

@@ -164,9 +164,9 @@ def content(ledger: Ledger) -> dict[str, object]:
         },
         "quotas": ledger.quotas.counts(),
         "held claims": ledger.held_claims.counts(),
-        "presences": ledger.pod_index.content(),
-        "leanings": ledger.pod_index.affinity_scores.content(),
-        "unstated": ledger.default_requests[:, :count].tobytes(),
+        "pod index": ledger.pod_index.content(),
+        "affinity scores": ledger.pod_index.affinity_scores.content(),
+        "default requests": ledger.default_requests[:, :count].tobytes(),
         "holdings": dict(ledger.holdings),
     }
 

@@ -166,7 +166,7 @@ class KubeApi:
                 return reply
         return None
 
-    def answer(self, request: ReceivedRequest) -> ApiReply:
+    def respond(self, request: ReceivedRequest) -> ApiReply:
         """Handle any request except a watch."""
         if request.path == "/apis":
             return status(ApiStatusError(404, "NotFound", "discovery is not served"))
@@ -337,7 +337,7 @@ class DirectTransport:
             method=request.method, path=request.path, query=dict(request.query), body=body
         )
         self._api.requests.append(received)
-        reply = self._api.pop_scripted(received) or self._api.answer(received)
+        reply = self._api.pop_scripted(received) or self._api.respond(received)
         # Yield to other tasks, as a network call would.
         await asyncio.sleep(self._latency_s)
         return await _to_response(reply)
@@ -422,7 +422,7 @@ def _handler(api: KubeApi) -> Any:
             return await _send_reply(request, scripted)
         if "watch" in received.query:
             return await _stream(api, request, received)
-        return await _send_reply(request, api.answer(received))
+        return await _send_reply(request, api.respond(received))
 
     return handle
 

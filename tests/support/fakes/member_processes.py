@@ -14,25 +14,25 @@ from typing import Final
 
 MEMBER: Final = """
 import os, signal, sys
-index, births, stubborn = sys.argv[1], sys.argv[2], len(sys.argv) > 3
-def tell(what):
-    with open(births, "a") as file:
-        file.write(f"{what} {index} {os.getpid()}\\n")
-def end(*_):
-    tell("asked")
-    if not stubborn:
+index, log_path, ignores_sigterm = sys.argv[1], sys.argv[2], len(sys.argv) > 3
+def log(event):
+    with open(log_path, "a") as file:
+        file.write(f"{event} {index} {os.getpid()}\\n")
+def on_sigterm(*_):
+    log("sigterm")
+    if not ignores_sigterm:
         sys.exit()
-signal.signal(signal.SIGTERM, end)
-tell("born")
+signal.signal(signal.SIGTERM, on_sigterm)
+log("started")
 while True:
     signal.pause()
 """
 SYSTEMCTL: Final = '''#!{python} -S
-"""Stands for systemctl, as far as an executor calls it: units are real processes."""
+"""A fake of the systemctl commands that an executor calls. Units are real processes."""
 import fnmatch, os, pathlib, signal, subprocess, sys
 
 folder, command = pathlib.Path(os.environ["STANDIN_FOLDER"]), {command!r}
-arguments = [each for each in sys.argv[1:] if not each.startswith("--")]
+arguments = [arg for arg in sys.argv[1:] if not arg.startswith("--")]
 verb, name = arguments[0], arguments[-1]
 folder.mkdir(exist_ok=True)
 
@@ -45,18 +45,18 @@ def pid(unit):
     return 0 if state == "Z" else number
 
 if verb == "show":
-    for each in sorted(folder.iterdir()):
-        if fnmatch.fnmatch(each.name, name) and not each.name.endswith(".stopping"):
-            is_stopping = (folder / f"{{each.name}}.stopping").exists()
-            state = ("deactivating" if is_stopping else "active") if pid(each.name) else "inactive"
-            print(f"Id={{each.name}}\\nActiveState={{state}}\\nJob=0\\n")
+    for unit in sorted(folder.iterdir()):
+        if fnmatch.fnmatch(unit.name, name) and not unit.name.endswith(".stopping"):
+            is_stopping = (folder / f"{{unit.name}}.stopping").exists()
+            state = ("deactivating" if is_stopping else "active") if pid(unit.name) else "inactive"
+            print(f"Id={{unit.name}}\\nActiveState={{state}}\\nJob=0\\n")
 elif verb == "start" and not pid(name):
     if not name.startswith("chat@"):
         print(f"Unit {{name}} not found.", file=sys.stderr)
         sys.exit(5)
     index = name.partition("@")[2].partition(".")[0]
     (folder / f"{{name}}.stopping").unlink(missing_ok=True)
-    member = subprocess.Popen([each.replace("{{index}}", index) for each in command],
+    member = subprocess.Popen([arg.replace("{{index}}", index) for arg in command],
         stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
     (folder / name).write_text(str(member.pid))
 elif verb == "stop" and pid(name):
@@ -71,12 +71,12 @@ class MemberProcesses:
     """Reads the members' start and exit log."""
 
     def __init__(self, folder: Path) -> None:
-        self.log_path = folder / "births"
+        self.log_path = folder / "members.log"
         self.folder = folder
 
     def command(self, *, ignores_sigterm: bool = False) -> tuple[str, ...]:
         """Return a member's command line."""
-        flags = ("stubborn",) if ignores_sigterm else ()
+        flags = ("ignore-sigterm",) if ignores_sigterm else ()
         return (sys.executable, "-S", "-c", MEMBER, "{index}", str(self.log_path), *flags)
 
     def log_entries(self, event: str) -> list[tuple[int, int]]:
@@ -87,11 +87,11 @@ class MemberProcesses:
 
     def started(self) -> list[int]:
         """Return member indexes in start order."""
-        return [index for index, _ in self.log_entries("born")]
+        return [index for index, _ in self.log_entries("started")]
 
     def running(self) -> list[int]:
         """Return the indexes of running members, including duplicates."""
-        return sorted(index for index, pid in self.log_entries("born") if is_alive(pid))
+        return sorted(index for index, pid in self.log_entries("started") if is_alive(pid))
 
     def systemctl(self, *, ignores_sigterm: bool = False) -> dict[str, str]:
         """Install the fake systemctl and return an environment that finds it."""
@@ -120,7 +120,7 @@ def members(folder: Path) -> Iterator[MemberProcesses]:
     try:
         yield processes
     finally:
-        for _, pid in processes.log_entries("born"):
+        for _, pid in processes.log_entries("started"):
             if is_alive(pid):
                 with suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
@@ -128,19 +128,19 @@ def members(folder: Path) -> Iterator[MemberProcesses]:
 
 REPLICA_COUNT_SCRIPT: Final = """
 import json, os, sys, time
-path, how = sys.argv[1], sys.argv[2]
-found = json.load(open(path))
-if how == "observe":
-    print(found["replicas"])
+path, mode = sys.argv[1], sys.argv[2]
+state = json.load(open(path))
+if mode == "observe":
+    print(state["replicas"])
     sys.exit()
-if found["refuses"]:
+if state["rejects"]:
     print("the budget is spent", file=sys.stderr)
     sys.exit(3)
-order = [os.environ[f"HPA_{name}"] for name in ("WORKLOAD", "GENERATION", "DESIRED", "CURRENT", "KEEP")]
-found["orders"].append(order)
-found["replicas"] = int(os.environ["HPA_DESIRED"])
-json.dump(found, open(path, "w"))
-if found["hangs"]:
+invocation = [os.environ[f"HPA_{name}"] for name in ("WORKLOAD", "GENERATION", "DESIRED", "CURRENT", "KEEP")]
+state["invocations"].append(invocation)
+state["replicas"] = int(os.environ["HPA_DESIRED"])
+json.dump(state, open(path, "w"))
+if state["hangs"]:
     time.sleep(60)
 """
 
@@ -150,7 +150,7 @@ class ReplicaCountFile:
 
     def __init__(self, folder: Path, replicas: int) -> None:
         self.path = folder / "number.json"
-        document = {"replicas": replicas, "orders": [], "refuses": False, "hangs": False}
+        document = {"replicas": replicas, "invocations": [], "rejects": False, "hangs": False}
         self.path.write_text(json.dumps(document))
 
     def command(self, mode: str) -> tuple[str, ...]:
@@ -164,5 +164,5 @@ class ReplicaCountFile:
     @property
     def invocations(self) -> list[list[str]]:
         """Return the recorded invocations."""
-        invocations: list[list[str]] = json.loads(self.path.read_text())["orders"]
+        invocations: list[list[str]] = json.loads(self.path.read_text())["invocations"]
         return invocations

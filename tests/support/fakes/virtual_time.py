@@ -19,7 +19,7 @@ class _Selector(selectors.SelectSelector):
         self.now_s = 0.0
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        assert timeout is not None, "everybody waits for somebody else, so nothing will happen"
+        assert timeout is not None, "deadlock: all tasks wait, and no timer is set"
         self.now_s += max(timeout, 0.0)
         return super().select(0)
 

@@ -47,7 +47,7 @@ async def until(condition: Callable[[], object]) -> None:
     """Yield to the event loop until a condition holds."""
     end_s = time.monotonic() + TIMEOUT_S
     while not condition():
-        assert time.monotonic() < end_s, "it never came to that"
+        assert time.monotonic() < end_s, "the condition did not hold in time"
         await asyncio.sleep(0)
 
 
@@ -122,7 +122,7 @@ class FakeCluster:
     def allocate(self, node: str) -> None:
         """Act as the device plugin for the pod that holds the node lock."""
         lock = self.lock(node)
-        assert lock is not None, "nobody is to be served"
+        assert lock is not None, "the node is not locked"
         namespace, name = lock.split(",")[1:]
         patch = {"metadata": {"annotations": {PHASE: "success"}}, "status": {"phase": "Running"}}
         self.store.merge(PODS, namespace, name, patch)

@@ -144,7 +144,7 @@ CHAINS: Mapping[str, tuple[Sequence[Json], str]] = {
         ],
         f'CSIStorageCapacity/shop/c, capacity: "much" {NO_QUANTITY}. {SKIPPED}',
     ),
-    "where there is room": (
+    "storage capacity": (
         [
             api_object("CSIStorageCapacity", "c", version="storage.k8s.io/v1", namespace="shop")
             | {

@@ -123,7 +123,7 @@ def test_h_5_default_tolerance_ignores_larger_changes_at_higher_counts(
 
 
 def test_h_9_failed_metric_is_reported_while_the_other_still_applies() -> None:
-    outcome = reconcile_once(ROWS["H-9 it grows in spite of a fault"])
+    outcome = reconcile_once(ROWS["H-9 failed metric allows scale-up"])
 
     assert outcome.is_failed
     assert outcome.is_active
@@ -190,7 +190,7 @@ def test_bounds_apply_at_once_and_without_any_metric() -> None:
     default, capped = exact(UNLIMITED), exact(UNLIMITED, max_replicas=8)
     low = Scale(desired=0, current=0)
 
-    assert reconcile_once(ROWS["H-12 a maximum that is lowered counts at once"]).replicas == 8
+    assert reconcile_once(ROWS["H-12 lowered maximum applies immediately"]).replicas == 8
     assert replica_counts(capped, 8, [30]) == [8]
     assert (
         reconcile(default, HpaHistory(), scale=low, metric_values=(None,), now_s=0.0)[1].replicas
@@ -244,8 +244,8 @@ def test_f_24_history_is_lost_when_the_controller_restarts() -> None:
 
 
 def test_repeated_reconcile_lists_every_replica_count() -> None:
-    scale_up = ROWS["H-13 it grows by four or doubles"]
-    scale_down = ROWS["H-14 it shrinks by one"]
+    scale_up = ROWS["H-13 scale-up adds four or doubles"]
+    scale_down = ROWS["H-14 scale-down removes one"]
 
     assert reconcile_repeatedly(autoscaler_of(scale_up), scale_up.scale, scale_up.values) == [
         2,

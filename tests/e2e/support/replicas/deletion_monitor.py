@@ -45,7 +45,7 @@ def deletion_monitor(plane: ControlPlane, app: str) -> Iterator[DeletionMonitor]
     thread.start()
     try:
         yield monitor
-        assert thread.is_alive(), "nobody has watched"
+        assert thread.is_alive(), "the watch ended early"
     finally:
         monitor.stopped.set()
         thread.join()

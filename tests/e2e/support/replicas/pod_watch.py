@@ -101,7 +101,7 @@ def watching(plane: ControlPlane) -> Iterator[PodWatch]:
     thread.start()
     try:
         yield watch
-        assert thread.is_alive(), "nobody has watched"
+        assert thread.is_alive(), "the watch ended early"
     finally:
         watch.stopped.set()
         thread.join()

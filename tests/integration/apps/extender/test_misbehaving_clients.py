@@ -100,7 +100,9 @@ async def test_trickled_body_times_out(path: str) -> None:
 
 
 @pytest.mark.parametrize("path", PATHS)
-@pytest.mark.parametrize("extra", ["Content-Length: 3000000\r\n", CHUNKED], ids=["told", "chunked"])
+@pytest.mark.parametrize(
+    "extra", ["Content-Length: 3000000\r\n", CHUNKED], ids=["content-length", "chunked"]
+)
 async def test_oversized_body_gets_an_error_response_after_the_upload(
     path: str, extra: str
 ) -> None:

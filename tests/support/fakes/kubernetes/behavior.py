@@ -24,7 +24,7 @@ ALLOCATES: Final = "standin.springtide.io/allocates"
 class PluginBehavior(StrEnum):
     """A device plugin's response to Allocate."""
 
-    ANSWERS = "answers"
+    SUCCEEDS = "succeeds"
     FAILS = "fails"
     SILENT = "silent"
 
@@ -37,7 +37,7 @@ class NodeBehavior(msgspec.Struct, frozen=True, kw_only=True):
 
     is_silent: bool = False
     is_reporting: bool = True
-    allocates: PluginBehavior = PluginBehavior.ANSWERS
+    allocates: PluginBehavior = PluginBehavior.SUCCEEDS
     allocate_s: float = 0.0
     start_s: float = 0.0
     run_s: float = FOREVER

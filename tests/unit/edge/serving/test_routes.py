@@ -82,7 +82,7 @@ class Call:
         self.bugs: list[tuple[str, Exception]] = []
         self.headers: dict[bytes, bytes] = {}
         self.status = 0
-        self.answer = b""
+        self.response_body = b""
 
     def run(self, *, guard: RequestGuard = allow_all) -> "Call":
         """Run the call."""
@@ -102,7 +102,7 @@ class Call:
         if message["type"] == "http.response.start":
             self.status, self.headers = message["status"], dict(message["headers"])
         else:
-            self.answer += message["body"]
+            self.response_body += message["body"]
 
 
 @pytest.mark.parametrize(
@@ -139,7 +139,7 @@ def test_handler_receives_the_whole_request() -> None:
     call = Call("POST", "/boats/ida:sail", body=b"fast", query=b"a=1&b").run()
 
     assert call.status == 200
-    assert call.answer == (
+    assert call.response_body == (
         b"/boats/ida:sail {'name': 'ida'} {'a': ['1'], 'b': ['']} header b'fast'"
     )
 

@@ -277,7 +277,7 @@ def test_unbound_reservation_expires_and_its_annotations_are_removed() -> None:
     assert cluster.scheduler.pods.expired == 1
 
 
-@pytest.mark.parametrize("gpu", [1, 2], ids=["placed", "refused"])
+@pytest.mark.parametrize("gpu", [1, 2], ids=["placed", "rejected"])
 def test_pod_deleted_before_its_filter_call_leaves_no_state(gpu: int) -> None:
     cluster = SchedulerCluster(DeviceSchedulerSettings(reservation_timeout_s=60))
     cluster.add(gpu_node("n1", card("GPU-a")))

@@ -8,7 +8,7 @@ from tests.support.builders.records import card, pod
 from tests.support.harness.device_scheduler import SchedulerCluster, gpu_node
 
 CONFIG = {
-    "newcomer": [{"resourceCountName": "example.com/chip"}],
+    "newvendor": [{"resourceCountName": "example.com/chip"}],
     "vnpus": [{"resourceName": "example.com/npu"}],
 }
 
@@ -23,7 +23,7 @@ def cluster_with(config: dict[str, object] | None) -> SchedulerCluster:
 
 @pytest.mark.parametrize("gpu", [0, 1])
 def test_an_unsupported_resource_is_never_placed(gpu: int) -> None:
-    resource, vendor = "example.com/chip", "newcomer"
+    resource, vendor = "example.com/chip", "newvendor"
     cluster, pending = cluster_with(CONFIG), pod("p", gpu=gpu, others={resource: 1})
 
     assert f"{resource} ({vendor})" in cluster.filter(pending).refusals["n1"]

@@ -33,7 +33,7 @@ def test_a_new_node_holds_what_the_pods_of_its_template_take() -> None:
         (NO_INTER_POD_CONSTRAINTS, spread("zone"), True),
         (spread("zone"), NO_INTER_POD_CONSTRAINTS, True),
     ],
-    ids=["nobody looks", "the waiting pod looks", "the own pod looks"],
+    ids=["no constraints", "on the pending pod", "on the template pod"],
 )
 def test_template_pods_are_indexed_only_with_inter_pod_constraints(
     agent: InterPodConstraints,

@@ -165,7 +165,7 @@ def test_e5_large_pods_take_the_permitted_nodes_first() -> None:
         pytest.param([(5, 30, 5), (3, 50, 6)], 0, id="E10"),
         pytest.param([(6, 30, 5), (5, 90, 90)], 1, id="E11"),
         pytest.param([(3, 80, 80), (3, 70, 70), (4, 50, 5)], 2, id="E12 the later of equals"),
-        pytest.param([(2, 0, 0), (4, 0, 0)], 1, id="E14 nothing asked"),
+        pytest.param([(2, 0, 0), (4, 0, 0)], 1, id="E14 no requests"),
         pytest.param([(2, 60, 60), (100, 1, 5)], 0, id="E15"),
     ],
 )

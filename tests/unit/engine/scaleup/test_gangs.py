@@ -14,8 +14,7 @@ from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
 from springtide.policies.expanders import LeastWasteExpander
 from tests.support.builders.expander_options import price_expander
-from tests.support.builders.gangs import sized_gang as of_sizes
-from tests.support.builders.gangs import uniform_gang
+from tests.support.builders.gangs import sized_gang, uniform_gang
 from tests.support.builders.ledgers import content
 from tests.support.builders.records import node, pod
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, template
@@ -98,7 +97,7 @@ def test_obstacle_is_reported_with_needed_and_allowed_nodes() -> None:
 
 
 def test_a_pod_that_no_node_could_take_is_the_obstacle_of_its_gang() -> None:
-    result = run_plan([of_sizes("g", 2, [1, 9])], [sized("small", SMALL)])
+    result = run_plan([sized_gang("g", 2, [1, 9])], [sized("small", SMALL)])
 
     outcome = only_gang(result)
     assert outcome.obstacle is not None
@@ -125,7 +124,7 @@ def test_without_groups_the_nodes_are_the_obstacle() -> None:
 def test_no_nodes_are_needed_if_a_member_fits_no_group() -> None:
     closed = sized("small", SMALL, max_size=2)
 
-    outcome = only_gang(run_plan([of_sizes("g", 3, [2, 2, 9])], [closed]))
+    outcome = only_gang(run_plan([sized_gang("g", 3, [2, 2, 9])], [closed]))
 
     assert outcome.obstacle is not None
     assert outcome.nodes_needed == 0

@@ -162,7 +162,7 @@ ROWS = {
         options={"ng1": 1},
         skipped={"ng2": 'exceeded quota: "ng2", resources: cpu'},
     ),
-    "O-8 quotas leave nobody a node": Row(
+    "O-8 quotas allow no node": Row(
         groups=TWO_GROUPS,
         pending=[pod("p", cpu=1)],
         existing=TWO_OF_TWO_CORES,
@@ -200,7 +200,7 @@ ROWS = {
         new_sizes={"std-pool": 2},
         options={"gpu-pool": 1, "std-pool": 1},
     ),
-    "O-16 a pod that wants a device": Row(
+    "O-16 pod with a device request": Row(
         groups=[candidate("gpu-pool", gpu_node(1)), candidate("std-pool", gpu_node(0))],
         pending=[gpu_pod(1, cpu="2")],
         new_sizes={"gpu-pool": 2},

@@ -12,9 +12,9 @@ PODS = {
     "A-13": ("chat-4", 0, "", 5),
     "A-15": ("chat-7", 5, "", 3),
     "A-16": ("chat", 0, "", None),
-    "a label goes first": ("chat-4", 0, "2", 3),
+    "label takes precedence": ("chat-4", 0, "2", 3),
     "before the start": ("chat-4", 5, "", None),
-    "a label of words": ("chat-4", 0, "two", None),
+    "non-numeric label": ("chat-4", 0, "two", None),
     "an overlong ordinal": ("chat-12345678901", 0, "", None),
 }
 

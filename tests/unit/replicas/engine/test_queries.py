@@ -196,7 +196,7 @@ def test_a_query_without_its_workload_is_not_scoped() -> None:
 
 NAMES = {
     "a unit": ("hpa_rule_cpu", "permillage", MetricKind.GAUGE, "hpa_rule_cpu_permillage"),
-    "the unit is there already": ("open_count", "count", MetricKind.GAUGE, "open_count"),
+    "name ends with the unit": ("open_count", "count", MetricKind.GAUGE, "open_count"),
     "one is no unit": ("open", "1", MetricKind.GAUGE, "open"),
     "a unit of UCUM": ("memory", "By", MetricKind.GAUGE, "memory_bytes"),
     "a counter": ("rooms.opened", "", MetricKind.COUNTER, "rooms_opened_total"),

@@ -394,6 +394,6 @@ async def test_f_14_and_15_a_kill_of_the_highest_keeps_its_floor_until_it_is_bac
         await asyncio.sleep(200)
         later = {member.controller.snapshot().stateful_index for member in group.members.values()}
 
-        assert floors == {4}, "each says it, so that the next leader need not be known for it"
+        assert floors == {4}, "every member reports the floor, whichever leads next"
         # It restarted above the desired count and never served: its record stays.
         assert max(floor for floor in later if floor is not None) == 4

@@ -53,12 +53,12 @@ async def test_releasing_a_running_member_is_rejected_with_a_remedy():
 
 
 class FakeApplication:
-    answer = True
+    response = True
 
     async def yes_or_no(self, url):
-        if self.answer is None:
+        if self.response is None:
             raise HttpUnreachableError(url, "Connection refused")
-        return self.answer
+        return self.response
 
 
 async def test_a_dead_application_loses_target_and_keeps_its_floor():
@@ -74,7 +74,7 @@ async def test_a_dead_application_loses_target_and_keeps_its_floor():
             (False, 12, False),
             (True, 5, True),
         ):
-            fake.answer = response
+            fake.response = response
             await asyncio.sleep(seconds)
             assert member.labels == (is_target, True)
             assert set(group.backend.records) == {1, 2}

@@ -123,7 +123,7 @@ def test_a_whole_card_is_taken_where_the_quota_covers_it() -> None:
             id="T97 large init",
         ),
         pytest.param(pod(container("a", gpu=1, mem=600), container("b", gpu=1, mem=600)), True),
-        pytest.param(pod(container(gpu=1, pct=100)), False, id="parts are nobody's number yet"),
+        pytest.param(pod(container(gpu=1, pct=100)), False, id="percentages are not counted"),
         pytest.param(pod(container()), False, id="no card"),
     ],
 )

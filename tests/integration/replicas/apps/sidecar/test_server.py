@@ -13,8 +13,14 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from springtide.edge.http import CallbackClient
 from springtide.edge.machine import MachineClock, MachineWallClock
-from springtide.edge.serving import BodyBudget, Listener, RouteTable, open_listener, server_for
-from springtide.edge.serving import HttpApplication as Served
+from springtide.edge.serving import (
+    BodyBudget,
+    HttpApplication,
+    Listener,
+    RouteTable,
+    open_listener,
+    server_for,
+)
 from springtide.replicas import Identity, MemberLost, ReplicaController, TargetChanged
 from springtide.replicas.apps.sidecar import ApplicationClient, SidecarHandlers
 from springtide.replicas.apps.sidecar.application import event_payload
@@ -128,7 +134,7 @@ async def running(
     )
     listener = open_listener("127.0.0.1:0")
     server = server_for(
-        Served(
+        HttpApplication(
             RouteTable(handlers.routes()),
             budget=BodyBudget(1 << 20),
             tell_bug=lambda path, bug: log("bug", path=path, bug=repr(bug)),

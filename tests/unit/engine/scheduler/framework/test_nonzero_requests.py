@@ -15,7 +15,7 @@ EMPTY = container({})
     ("spec", "expected"),
     [
         pytest.param(PodSpec(containers=(FULL,)), None, id="everything is stated"),
-        pytest.param(PodSpec(containers=(EMPTY, EMPTY)), (2 * CPU, 2 * MEMORY), id="nothing is"),
+        pytest.param(PodSpec(containers=(EMPTY, EMPTY)), (2 * CPU, 2 * MEMORY), id="no requests"),
         pytest.param(
             PodSpec(containers=(FULL, container({"cpu": "0"}))), (0, MEMORY), id="zero is stated"
         ),

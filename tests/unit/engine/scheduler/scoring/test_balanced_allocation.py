@@ -31,7 +31,7 @@ def config_of(*names: str) -> ScoringConfig:
             {"cpu": "3", "example.com/gpu": "9"},
             {"cpu": "3", "memory": "25"},
             73,
-            id="an extended resource that is not asked for does not count",
+            id="unrequested extended resource is ignored",
         ),
     ],
 )

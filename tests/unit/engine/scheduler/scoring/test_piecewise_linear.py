@@ -17,7 +17,7 @@ SHAPE = (ShapePoint(10, 3), ShapePoint(20, 7), ShapePoint(50, 2))
         pytest.param(22, 100, 67, id="falling, towards the score before"),
         pytest.param(80, 100, 20, id="after the last point"),
         pytest.param(300, 100, 20, id="overcommitted"),
-        pytest.param(0, 0, 20, id="nothing is there"),
+        pytest.param(0, 0, 20, id="zero capacity"),
     ],
 )
 def test_score_is_interpolated_between_points(used: int, capacity: int, expected: int) -> None:

@@ -15,12 +15,12 @@ def pod_of(**fields: Any) -> Json:
 
 
 WORKLOADS: dict[str, tuple[Json, list[str]]] = {
-    "nothing": (workload(), []),
-    "a label of a member in the selector": (
+    "valid": (workload(), []),
+    "member label in the selector": (
         workload(selector={"matchLabels": {"app": "chat", "hpa_scaling_target": "1"}}),
         ['labels spec.selector.matchLabels["hpa_scaling_target"]'],
     ),
-    "a label of a member in an expression": (
+    "member label in an expression": (
         workload(
             selector={
                 "matchLabels": {"app": "chat"},
@@ -29,11 +29,11 @@ WORKLOADS: dict[str, tuple[Json, list[str]]] = {
         ),
         ["labels spec.selector.matchExpressions[0]"],
     ),
-    "a label of a member in the template": (
+    "member label in the template": (
         workload(labels={"hpa_scaling_ready": "0"}),
         ['labels spec.template.metadata.labels["hpa_scaling_ready"]'],
     ),
-    "an account of all pods": (
+    "default service account": (
         workload(pod={"serviceAccountName": "default"}),
         [f"account {POD}.serviceAccountName"],
     ),
@@ -41,25 +41,28 @@ WORKLOADS: dict[str, tuple[Json, list[str]]] = {
         pod_of(lifecycle={}),
         [f"preStop {FIRST}.lifecycle.preStop", "update spec.updateStrategy"],
     ),
-    "a hook that asks nobody": (
+    "hook that does not drain": (
         pod_of(lifecycle={"preStop": {"exec": {"command": ["sleep", "5"]}}}),
         [f"preStop {FIRST}.lifecycle.preStop"],
     ),
     "no namespace": (pod_of(env=[{"name": "POD_NAME"}]), [f"namespace {FIRST}.env"]),
     "no name": (pod_of(env=[{"name": "POD_NAMESPACE"}]), [f"name {FIRST}.env"]),
     "no port": (pod_of(ports=[]), [f"port {POD}.containers"]),
-    "an ordinal that nobody is told": (workload(ordinals={"start": 5}), [f"ordinals {FIRST}.env"]),
-    "a number that is set": (workload(replicas=4), ["replicas spec.replicas"]),
+    "start ordinal missing from the environment": (
+        workload(ordinals={"start": 5}),
+        [f"ordinals {FIRST}.env"],
+    ),
+    "explicit replicas": (workload(replicas=4), ["replicas spec.replicas"]),
     "no replicas": (workload(replicas=0), ["zero spec.replicas"]),
     "more replicas than the limit": (
         workload(replicas=41),
         ["max spec.replicas", "replicas spec.replicas"],
     ),
-    "one after the other": (
+    "ordered pod management": (
         workload(podManagementPolicy="OrderedReady", minReadySeconds=30),
         ["order spec.podManagementPolicy", "order spec.minReadySeconds"],
     ),
-    "volumes that go": (
+    "volumes deleted on scale-down": (
         workload(persistentVolumeClaimRetentionPolicy={"whenScaled": "Delete"}),
         ["volumes spec.persistentVolumeClaimRetentionPolicy.whenScaled"],
     ),
@@ -73,21 +76,21 @@ BOTH = [metric(E), metric(S)]
 EXACT = {"tolerance": "0", "selectPolicy": "Disabled"}
 
 SCALERS: dict[str, tuple[list[Json], list[str]]] = {
-    "nothing": ([hpa()], []),
-    "one of another workload": ([hpa(), hpa("lobby", target="lobby", metrics=[CPU])], []),
-    "two": ([hpa(), hpa("chat-cpu")], ["two metadata.name"]),
+    "valid": ([hpa()], []),
+    "HPA of another workload": ([hpa(), hpa("lobby", target="lobby", metrics=[CPU])], []),
+    "two HPAs": ([hpa(), hpa("chat-cpu")], ["two metadata.name"]),
     "an older version": ([{**hpa(), "apiVersion": "autoscaling/v1"}], ["version apiVersion"]),
     "a foreign metric": ([hpa(metrics=[*BOTH, CPU])], ["foreign spec.metrics[2]"]),
-    "a value": (
+    "Value target": (
         [hpa(metrics=[metric(E, target=VALUE), metric(S)])],
         ["value spec.metrics[0].external.target.type"],
     ),
-    "another average": (
+    "wrong average value": (
         [hpa(metrics=[metric(E), metric(S, target={"type": "AverageValue", "averageValue": "2"})])],
         ["value spec.metrics[1].external.target.averageValue"],
     ),
-    "no index": ([hpa(metrics=[metric(E)])], ["both spec.metrics"]),
-    "a slash": (
+    "no stateful index metric": ([hpa(metrics=[metric(E)])], ["both spec.metrics"]),
+    "slash in a selector": (
         [hpa(metrics=[metric(E, labels=SLASH), metric(S)])],
         ['slash spec.metrics[0].external.metric.selector.matchLabels["hpa_target_api_version"]'],
     ),
@@ -107,10 +110,10 @@ SCALERS: dict[str, tuple[list[Json], list[str]]] = {
         [hpa(behavior={"scaleUp": EXACT, "scaleDown": EXACT | {"stabilizationWindowSeconds": 0}})],
         ["window spec.behavior.scaleDown.stabilizationWindowSeconds"],
     ),
-    "open": (
+    "scale-down enabled": (
         [hpa(behavior={"scaleUp": EXACT, "scaleDown": {"tolerance": 0}})],
         ["closed spec.behavior.scaleDown.selectPolicy"],
     ),
-    "zero": ([hpa(minReplicas=0)], ["zero spec.minReplicas"]),
-    "a lower limit": ([hpa(maxReplicas=12)], ["max spec.maxReplicas"]),
+    "zero minReplicas": ([hpa(minReplicas=0)], ["zero spec.minReplicas"]),
+    "maxReplicas below the limit": ([hpa(maxReplicas=12)], ["max spec.maxReplicas"]),
 }  # fmt: skip

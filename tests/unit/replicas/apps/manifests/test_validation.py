@@ -53,7 +53,7 @@ def test_h_12_max_replicas_below_the_floor_is_rejected() -> None:
 
 
 BAD: dict[str, tuple[dict[str, Any], str]] = {
-    "a kind that nobody knows": ({"workload": {"name": "c", "kind": "CloneSet"}}, "workload.kind"),
+    "unknown kind": ({"workload": {"name": "c", "kind": "CloneSet"}}, "workload.kind"),
     "no replicas at all": ({"replicas": {"min": 0, "max": 9}}, "replicas.min"),
     "an older fleet without any": (
         {"profile": "legacy", "replicas": {"min": 0, "max": 9}},

@@ -116,20 +116,20 @@ ROWS: Final = [
     pytest.param(
         outcome(S, ("3", 5), workload=replace(FOUR, recorded=2)),
         "3",
-        id="M-10 nothing is written down of those who are not heard",
+        id="M-10 silent members have no records",
     ),
     pytest.param(
         outcome(S, ("1", 5), ("2", 5), ("3", 5), ("0", 5), workload=replace(FOUR, recorded=2)),
         "3",
-        id="M-10 more is said than written",
+        id="M-10 more samples than records",
     ),
     pytest.param(
-        outcome(S, workload=replace(FOUR, recorded=4)), "404 NoSamples", id="M-10 nobody has spoken"
+        outcome(S, workload=replace(FOUR, recorded=4)), "404 NoSamples", id="M-10 no samples"
     ),
     pytest.param(
         outcome(S, ("2", 90), workload=replace(FOUR, recorded=4)),
         "503 StaleSamples",
-        id="M-10 nobody speaks any more",
+        id="M-10 stale samples",
     ),
     pytest.param(outcome(E, ("8", 5), later_s=20), "8", id="M-11 held"),
     pytest.param(outcome(E, ("8", 5), later_s=40), "503 SourceUnavailable", id="M-11 too long"),

@@ -149,14 +149,14 @@ def test_failed_pod_patch_is_retried_in_the_background() -> None:
 def test_pod_patch_is_retried_after_a_conflict() -> None:
     async def scenario(namespace: FakeNamespace) -> None:
         store = namespace.store()
-        namespace.fail("/api/v1/namespaces/t/pods/chat-0", 409, times=0)
         await store.join(MEMBER)
-        read = namespace.api.answer(namespace.api.requests[0])
+        read = namespace.api.respond(namespace.api.requests[0])
         namespace.api.scripted = [("/api/v1/namespaces/t/pods/chat-0", read)]
         namespace.fail("/api/v1/namespaces/t/pods/chat-0", 409, times=1)
 
         await store.join(msgspec.structs.replace(MEMBER, is_ready=False))
 
+        assert not namespace.api.scripted, "the conflict was served"
         assert namespace.read_pod()["metadata"]["labels"]["hpa_scaling_ready"] == "0"
 
     run_scenario(scenario)
