@@ -13,7 +13,8 @@ import yaml
 
 from springtide.state.registry import FAMILIES
 from springtide.wire.config.profile_schema import KIND, ProfileSpec, ProfileStatusEntry
-from springtide.wire.k8s.api_resources import RESOURCES, SPRINGTIDE_GROUP
+from springtide.wire.k8s.api_resources import RESOURCES
+from springtide.wire.k8s.kinds import SPRINGTIDE_GROUP
 
 Schema = dict[str, Any]
 

@@ -4,14 +4,11 @@ import re
 from typing import Final
 
 from springtide.wire.configurations import SCHEDULER_GROUP, SCHEDULER_KIND
-from springtide.wire.k8s.api_resources import RESOURCES
-from springtide.wire.k8s.kinds import group_of, supported_kinds
-from springtide.wire.k8s.pool_kinds import POOL_KINDS, is_pool_kind
+from springtide.wire.k8s.kinds import API_KINDS, group_of
+from springtide.wire.k8s.pool_kinds import is_pool_kind
 from springtide.wire.k8s.unknown_workloads import misspelling
 
-_USED: Final = supported_kinds().union(
-    POOL_KINDS, ((api.group, api.kind) for api in RESOURCES), {(SCHEDULER_GROUP, SCHEDULER_KIND)}
-)
+_USED: Final = {kind.key for kind in API_KINDS} | {(SCHEDULER_GROUP, SCHEDULER_KIND)}
 _USED_CUSTOM_GROUPS: Final = frozenset(group for group, _ in _USED if "." in group)
 _REFERENCE: Final = rb"(?:ownerReferences|involvedObject|regarding|related|subjects|[a-z]\w*Ref)"
 _REFERENCES: Final = re.compile(

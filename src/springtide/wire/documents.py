@@ -180,10 +180,12 @@ class _InputDecoder:
     def finish(self) -> DecodedInput:
         objects, custom = self._objects, self._custom
         objects.finish()
-        nodes = tuple(objects.nodes.values())
-        profiles, problems = custom.usable_profiles(nodes)
+        records: dict[str, Any] = {
+            field: tuple(by_key.values()) for field, by_key in objects.records.items()
+        }
+        profiles, problems = custom.usable_profiles(records["nodes"])
         return DecodedInput(
-            nodes=nodes,
+            **records,
             pods=tuple(objects.pods.values()),
             manifests=tuple(objects.manifests.values()),
             admission=objects.admission,
@@ -194,11 +196,8 @@ class _InputDecoder:
             device_objects=objects.device_objects,
             pod_selectors=objects.pod_selectors,
             namespaces=objects.namespaces,
-            budgets=tuple(objects.budgets.values()),
-            quotas=tuple(objects.quotas.values()),
             pod_groups=objects.pod_groups,
             priority_classes=objects.priorities,
-            queues=tuple(objects.queues.values()),
             groups=tuple(custom.groups.values()),
             pool_objects=tuple(self._pool_objects),
             priorities=self._priorities,

@@ -5,8 +5,9 @@ from typing import Final, Generic, TypeVar
 
 import msgspec
 
-from springtide.wire.k8s.api_resources import RESOURCES, SPRINGTIDE_GROUP, ApiResource
+from springtide.wire.k8s.api_resources import RESOURCES, ApiResource
 from springtide.wire.k8s.config_maps import decode_config_map
+from springtide.wire.k8s.kinds import SPRINGTIDE_GROUP
 from springtide.wire.k8s.leases import decode_lease
 
 T = TypeVar("T")

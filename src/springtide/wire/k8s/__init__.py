@@ -1,7 +1,7 @@
 """Decodes Kubernetes API objects into model records.
 
 `schema` declares the fields in use, `decode_cache` converts repeated fragments once, and `kinds`
-lists the supported kinds. `objects` collects whole lists and isolates invalid items. `decode_node`
+is the table of API kinds. `objects` collects whole lists and isolates invalid items. `decode_node`
 and `decode_pod` decode a single object.
 """
 

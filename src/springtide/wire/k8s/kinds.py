@@ -1,96 +1,166 @@
-"""The supported object kinds, their decoders and their display names."""
+"""The table of API kinds, and the decoders, scopes and display names that follow from it."""
 
-from typing import Final, TypeAlias
+from collections.abc import Callable
+from functools import partial, reduce
+from operator import or_
+from typing import TYPE_CHECKING, Any, Final, Literal, Protocol
 
 import msgspec
 
 from springtide.model.gang import GangApi
 from springtide.wire.k8s import dra_schema, schema, storage_schema
-from springtide.wire.k8s.controllers.table import RUNTIME_KINDS, WORKLOAD_KINDS
-from springtide.wire.k8s.disruption import PodDisruptionBudget
-from springtide.wire.k8s.dra_schema import DeviceObject
+from springtide.wire.k8s.controllers.table import TABLE
+from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
 from springtide.wire.k8s.limit_ranges import LimitRange
+from springtide.wire.k8s.nodes import to_node
 from springtide.wire.k8s.pod_groups import PodGroup, Workload
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
-from springtide.wire.k8s.queues import Queue
-from springtide.wire.k8s.resource_quotas import ResourceQuota
-from springtide.wire.k8s.storage_schema import StorageObject
+from springtide.wire.k8s.queues import Queue, to_queue
+from springtide.wire.k8s.resource_quotas import ResourceQuota, to_quota
 from springtide.wire.k8s.workloads import kind_of, namespace_of
 
-Object: TypeAlias = (
-    schema.Object
-    | StorageObject
-    | DeviceObject
-    | PodDisruptionBudget
-    | ResourceQuota
-    | LimitRange
-    | PodGroup
-    | Queue
-    | Workload
-)
+SPRINGTIDE_GROUP: Final = "springtide.io"
+STORAGE: Final = "storage.k8s.io"
+CLAIMS: Final = "resource.k8s.io"
+CLAIM_VERSIONS: Final = ("v1", "v1beta2", "v1beta1")
 
-AnyObject: TypeAlias = Object | schema.CustomResource
+
+class ApiKind(msgspec.Struct, frozen=True):
+    """One row of the table.
+
+    - `field`: the field of `DecodedInput` that the objects go to.
+    - `schema`: the struct to decode them with; without one, the field's reader gets their JSON.
+    - `convert`: makes the record of one object; without it, the field has a collector of its own.
+    - `versions`: in order of preference.
+    - `listing`: whether a live cluster is asked for them. There is no result without an `essential`
+      kind, a `queued` one can wait for capacity without having any pod, and only the reports read a
+      `report` one.
+    - `is_gated`: the kind is built in, but behind a feature gate.
+    - `plural`: the name of the resource, if it is not the regular plural.
+    """
+
+    group: str
+    name: str
+    field: str
+    schema: type[msgspec.Struct] | None = None
+    convert: Callable[[Any, DecodeCache], object] | None = None
+    versions: tuple[str, ...] = ("v1",)
+    is_namespaced: bool = True
+    listing: Literal["essential", "always", "queued", "report", "never"] = "always"
+    is_gated: bool = False
+    plural: str = ""
+
+    @property
+    def key(self) -> tuple[str, str]:
+        return self.group, self.name
+
+
+_cluster: Final = partial(ApiKind, is_namespaced=False)
+_dra: Final = partial(ApiKind, versions=CLAIM_VERSIONS)
+_report: Final = partial(ApiKind, listing="report")
+_BETA: Final = ("v1beta2", "v1beta1")
+_V1_OR_BETA: Final = ("v1", "v1beta1")
+_ALPHA: Final = ("v1alpha1",)
+_CUSTOM: Final = schema.CustomResource
+
+# Generated RBAC rules follow this order.
+# fmt: off
+API_KINDS: Final = (
+    _cluster("", "Node", "nodes", schema.Node, to_node, listing="essential"),
+    ApiKind("", "Pod", "pods", schema.Pod, listing="essential"),
+    _cluster("", "Namespace", "admission", schema.Namespace),
+    ApiKind("", "ResourceQuota", "quotas", ResourceQuota, to_quota),
+    ApiKind("", "Service", "pod_selectors", schema.Service),
+    ApiKind("", "ReplicationController", "workloads", schema.ReplicationController),
+    # In a live cluster, its ReplicaSets represent a Deployment.
+    ApiKind("apps", "Deployment", "workloads", schema.Deployment, listing="never"),
+    ApiKind("apps", "ReplicaSet", "workloads", schema.ReplicaSet),
+    ApiKind("apps", "StatefulSet", "workloads", schema.StatefulSet),
+    ApiKind("apps", "DaemonSet", "daemon_sets", schema.DaemonSet),
+    *(ApiKind(row.group, row.kind, "workloads", _CUSTOM, versions=row.versions, listing="queued")
+      for row in TABLE),
+    ApiKind("batch", "Job", "workloads", schema.Job, listing="queued"),
+    *(ApiKind(row.group, name, "workloads", _CUSTOM, versions=_ALPHA, is_namespaced=index == 0)
+      for row in TABLE for index, name in enumerate(row.runtimes)),
+    _cluster("scheduling.k8s.io", "PriorityClass", "admission", schema.PriorityClass),
+    _cluster("node.k8s.io", "RuntimeClass", "admission", schema.RuntimeClass),
+    ApiKind("policy", "PodDisruptionBudget", "budgets", PodDisruptionBudget,
+            lambda budget, _: to_budget(budget)),
+
+    ApiKind("", "PersistentVolumeClaim", "storage", storage_schema.PersistentVolumeClaim),
+    _cluster("", "PersistentVolume", "storage", storage_schema.PersistentVolume),
+    _cluster(STORAGE, "StorageClass", "storage", storage_schema.StorageClass),
+    _cluster(STORAGE, "CSINode", "storage", storage_schema.CSINode),
+    _cluster(STORAGE, "CSIDriver", "storage", storage_schema.CSIDriver),
+    ApiKind(STORAGE, "CSIStorageCapacity", "storage", storage_schema.CSIStorageCapacity,
+            plural="csistoragecapacities"),
+    _cluster(STORAGE, "VolumeAttachment", "storage", storage_schema.VolumeAttachment),
+
+    _dra(CLAIMS, "ResourceClaim", "device_objects", dra_schema.ResourceClaim),
+    _dra(CLAIMS, "ResourceClaimTemplate", "device_objects", dra_schema.ResourceClaimTemplate),
+    _dra(CLAIMS, "ResourceSlice", "device_objects", dra_schema.ResourceSlice, is_namespaced=False),
+    _dra(CLAIMS, "DeviceClass", "device_objects", dra_schema.DeviceClass, is_namespaced=False),
+
+    ApiKind(GangApi.WORKLOAD.value, "Workload", "pod_groups", Workload,
+            versions=_ALPHA, is_gated=True),
+    ApiKind(GangApi.WORKLOAD.value, "PodGroup", "pod_groups", PodGroup,
+            versions=("v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"), is_gated=True),
+    ApiKind(GangApi.COSCHEDULING.value, "PodGroup", "pod_groups", PodGroup, versions=_ALPHA),
+    ApiKind(GangApi.VOLCANO.value, "PodGroup", "pod_groups", PodGroup, versions=("v1beta1",)),
+    _cluster(GangApi.VOLCANO.value, "Queue", "queues", Queue, to_queue, versions=("v1beta1",)),
+
+    _cluster(CLAIMS, "DeviceTaintRule", "device_objects", dra_schema.DeviceTaintRule,
+             versions=("v1", "v1beta2", "v1alpha3"), is_gated=True),
+    ApiKind("", "ConfigMap", "config_maps"),
+    _report("", "LimitRange", "admission", LimitRange),
+    _report("", "ServiceAccount", "admission"),
+
+    _report("kueue.x-k8s.io", "LocalQueue", "custom_objects", versions=_BETA),
+    _report("kueue.x-k8s.io", "ClusterQueue", "custom_objects", versions=_BETA, is_namespaced=False),
+    _report("kueue.x-k8s.io", "Workload", "custom_objects", versions=_BETA),
+    _report("autoscaling.x-k8s.io", "ProvisioningRequest", "custom_objects", versions=_V1_OR_BETA),
+    _report("autoscaling.x-k8s.io", "CapacityBuffer", "custom_objects",
+            versions=("v1beta1", "v1alpha1")),
+
+    _report("machine.openshift.io", "MachineSet", "pool_objects", versions=("v1beta1",)),
+    _report("cloud.google.com", "ComputeClass", "pool_objects", is_namespaced=False),
+    _report("karpenter.k8s.aws", "EC2NodeClass", "pool_objects",
+            versions=_V1_OR_BETA, is_namespaced=False),
+    _cluster("karpenter.sh", "NodePool", "pool_objects", versions=_V1_OR_BETA),
+    ApiKind("cluster.x-k8s.io", "MachineDeployment", "pool_objects", versions=_BETA),
+    ApiKind("cluster.x-k8s.io", "MachinePool", "pool_objects", versions=_BETA),
+    _cluster("eksctl.io", "ClusterConfig", "pool_objects", versions=("v1alpha5",), listing="never"),
+
+    _cluster(SPRINGTIDE_GROUP, "NodeGroups", "groups", versions=_ALPHA, plural="nodegroups"),
+    _cluster(SPRINGTIDE_GROUP, "DeviceProfile", "profiles", versions=_ALPHA),
+)
+# fmt: on
+
+KINDS_BY_SCHEMA: Final = {kind.schema: kind for kind in API_KINDS if kind.schema is not None}
+"""Kinds that share a schema also share their field and converter."""
+
+if TYPE_CHECKING:
+
+    class Object(Protocol):
+        """What all schemas have in common. At run time, this is their tagged union."""
+
+        @property
+        def api_version(self) -> str: ...
+        @property
+        def metadata(self) -> schema.Metadata: ...
+
+else:
+    Object = reduce(or_, (struct for struct in KINDS_BY_SCHEMA if struct is not _CUSTOM))
 
 CUSTOM_DECODER: Final = msgspec.json.Decoder(schema.CustomResource)
-CUSTOM_KINDS: Final = frozenset({*WORKLOAD_KINDS, *RUNTIME_KINDS})
-DECODERS: Final[dict[tuple[str, str], msgspec.json.Decoder[Object]]] = {
-    ("", "Node"): msgspec.json.Decoder(schema.Node),
-    ("", "Pod"): msgspec.json.Decoder(schema.Pod),
-    ("", "Namespace"): msgspec.json.Decoder(schema.Namespace),
-    ("", "ResourceQuota"): msgspec.json.Decoder(ResourceQuota),
-    ("", "LimitRange"): msgspec.json.Decoder(LimitRange),
-    ("", "Service"): msgspec.json.Decoder(schema.Service),
-    ("", "ReplicationController"): msgspec.json.Decoder(schema.ReplicationController),
-    ("apps", "Deployment"): msgspec.json.Decoder(schema.Deployment),
-    ("apps", "ReplicaSet"): msgspec.json.Decoder(schema.ReplicaSet),
-    ("apps", "StatefulSet"): msgspec.json.Decoder(schema.StatefulSet),
-    ("apps", "DaemonSet"): msgspec.json.Decoder(schema.DaemonSet),
-    ("batch", "Job"): msgspec.json.Decoder(schema.Job),
-    ("scheduling.k8s.io", "PriorityClass"): msgspec.json.Decoder(schema.PriorityClass),
-    ("policy", "PodDisruptionBudget"): msgspec.json.Decoder(PodDisruptionBudget),
-    ("node.k8s.io", "RuntimeClass"): msgspec.json.Decoder(schema.RuntimeClass),
-    ("", "PersistentVolumeClaim"): msgspec.json.Decoder(storage_schema.PersistentVolumeClaim),
-    ("", "PersistentVolume"): msgspec.json.Decoder(storage_schema.PersistentVolume),
-    ("storage.k8s.io", "StorageClass"): msgspec.json.Decoder(storage_schema.StorageClass),
-    ("storage.k8s.io", "CSINode"): msgspec.json.Decoder(storage_schema.CSINode),
-    ("storage.k8s.io", "CSIDriver"): msgspec.json.Decoder(storage_schema.CSIDriver),
-    ("storage.k8s.io", "CSIStorageCapacity"): msgspec.json.Decoder(
-        storage_schema.CSIStorageCapacity
-    ),
-    ("storage.k8s.io", "VolumeAttachment"): msgspec.json.Decoder(storage_schema.VolumeAttachment),
-    ("resource.k8s.io", "ResourceClaim"): msgspec.json.Decoder(dra_schema.ResourceClaim),
-    ("resource.k8s.io", "ResourceClaimTemplate"): msgspec.json.Decoder(
-        dra_schema.ResourceClaimTemplate
-    ),
-    ("resource.k8s.io", "DeviceClass"): msgspec.json.Decoder(dra_schema.DeviceClass),
-    ("resource.k8s.io", "ResourceSlice"): msgspec.json.Decoder(dra_schema.ResourceSlice),
-    ("resource.k8s.io", "DeviceTaintRule"): msgspec.json.Decoder(dra_schema.DeviceTaintRule),
-    (GangApi.WORKLOAD, "Workload"): msgspec.json.Decoder(Workload),
-    (GangApi.WORKLOAD, "PodGroup"): msgspec.json.Decoder(PodGroup),
-    (GangApi.COSCHEDULING, "PodGroup"): msgspec.json.Decoder(PodGroup),
-    (GangApi.VOLCANO, "PodGroup"): msgspec.json.Decoder(PodGroup),
-    (GangApi.VOLCANO, "Queue"): msgspec.json.Decoder(Queue),
+CUSTOM_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.schema is _CUSTOM)
+DECODERS: Final[dict[tuple[str, str], msgspec.json.Decoder[Any]]] = {
+    kind.key: msgspec.json.Decoder(kind.schema)
+    for kind in API_KINDS
+    if kind.schema is not None and kind.schema is not _CUSTOM
 }
-# Cluster-scoped kinds.
-_CLUSTER_WIDE: Final = frozenset(
-    {
-        "Node",
-        "Namespace",
-        "PriorityClass",
-        "Queue",
-        "RuntimeClass",
-        "PersistentVolume",
-        "StorageClass",
-        "CSINode",
-        "CSIDriver",
-        "VolumeAttachment",
-        "DeviceClass",
-        "ResourceSlice",
-        "DeviceTaintRule",
-        "ClusterTrainingRuntime",
-        "ClusterServingRuntime",
-    }
-)
+_CLUSTER_WIDE: Final = frozenset(kind.name for kind in API_KINDS if not kind.is_namespaced)
 
 
 class ObjectList(schema.ApiStruct, frozen=True):
@@ -130,7 +200,7 @@ def raw_object_name(kind: str, value: object, location: str) -> str:
     return f"{kind}/{namespace if has_namespace else DEFAULT_NAMESPACE}/{name}"
 
 
-def name_of(obj: AnyObject, location: str) -> str:
+def name_of(obj: Object, location: str) -> str:
     """Return an object's display name; `location` identifies one without a name."""
     kind, metadata = kind_of(obj), obj.metadata
     if not metadata.name:

@@ -9,13 +9,13 @@ from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache, partial
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
 
 from springtide._compat.members import deprecated_aliases
-from springtide.model import gang, queue
+from springtide.model import gang
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.node import Node
 from springtide.model.pod import Pod
@@ -32,13 +32,12 @@ from springtide.wire.k8s.admission_input import Admission, ManifestTemplate
 from springtide.wire.k8s.class_admission import apply_classes, resolve_priority
 from springtide.wire.k8s.custom_objects import CustomObject, to_custom_object
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, decode_untyped
-from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
 from springtide.wire.k8s.dra import DraCollector
-from springtide.wire.k8s.dra_schema import DeviceObject
 from springtide.wire.k8s.kinds import (
+    API_KINDS,
     CUSTOM_DECODER,
     DECODERS,
-    AnyObject,
+    KINDS_BY_SCHEMA,
     Object,
     ObjectList,
     group_of,
@@ -46,15 +45,12 @@ from springtide.wire.k8s.kinds import (
     name_of,
     raw_object_name,
 )
-from springtide.wire.k8s.limit_ranges import LimitRange
-from springtide.wire.k8s.nodes import to_node
-from springtide.wire.k8s.pod_groups import PodGroup, PodGroupCollector, Workload
+from springtide.wire.k8s.pod_groups import PodGroup, PodGroupCollector
 from springtide.wire.k8s.pod_selectors import SelectorCollector
 from springtide.wire.k8s.pods import is_manifest, to_pod
-from springtide.wire.k8s.queues import Queue, to_queue
-from springtide.wire.k8s.resource_quotas import ResourceQuota, to_quota
+from springtide.wire.k8s.resource_quotas import ResourceQuota
 from springtide.wire.k8s.storage import StorageCollector
-from springtide.wire.k8s.storage_schema import StorageClass, StorageObject
+from springtide.wire.k8s.storage_schema import StorageClass
 from springtide.wire.k8s.workload_collector import CONFLICT, WorkloadCollector, unsupported_kind
 from springtide.wire.k8s.workloads import (
     Replicated,
@@ -98,21 +94,24 @@ def _no_json() -> msgspec.Raw:
 class ObjectCollector:
     """Decoded objects by name.
 
-    With `keeps_raws`, `raws` holds the JSON of nodes, unbound pods and workloads. Scoring fields
-    are decoded only `with_preferences`.
+    `records` holds the kinds that have a converter, by their field of `DecodedInput`. With
+    `keeps_raws`, `raws` holds the JSON of nodes, unbound pods and workloads. Scoring fields are
+    decoded only `with_preferences`.
     """
 
     def __init__(self, *, keeps_raws: bool = False, with_preferences: bool = False) -> None:
         self._keeps_raws = keeps_raws
         self.raws: dict[str, msgspec.Raw] = {}
         self.cache = DecodeCache(with_preferences=with_preferences)
-        self.nodes: dict[str, Node] = {}
+        self.records: dict[str, dict[str, Any]] = {
+            kind.field: {} for kind in API_KINDS if kind.convert is not None
+        }
+        self.nodes: dict[str, Node] = self.records["nodes"]
+        self.budgets: dict[str, DisruptionBudget] = self.records["budgets"]
+        self.quotas: dict[str, NamespaceQuota] = self.records["quotas"]
         self.pods: dict[str, Pod] = {}
         self.manifests: dict[str, Pod] = {}
         self.daemon_sets: dict[str, DaemonSet] = {}
-        self.queues: dict[str, queue.Queue] = {}
-        self.budgets: dict[str, DisruptionBudget] = {}
-        self.quotas: dict[str, NamespaceQuota] = {}
         self.custom_objects: list[CustomObject] = []
         self.sources: dict[str, str] = {}
         self.problems: list[InputProblem] = []
@@ -123,9 +122,15 @@ class ObjectCollector:
         self._devices = DraCollector()
         self._selectors = SelectorCollector()
         self._gangs = PodGroupCollector()
+        self._add_by_field: dict[str, Callable[[Any], bool]] = {
+            "storage": self._storage.add,
+            "device_objects": self._devices.add,
+            "pod_selectors": self._selectors.add,
+            "pod_groups": self._gangs.add,
+        }
         self._workloads = WorkloadCollector()
         self._workload_groups: list[gang.PodGroup] = []
-        self._unnamed: list[tuple[AnyObject, str, _Json]] = []
+        self._unnamed: list[tuple[Any, str, _Json]] = []
         self._admission = AdmissionCollector(self.cache)
         self.namespaces = self._admission.namespaces
         self._manifest_json: dict[str, _Json] = {}
@@ -167,7 +172,7 @@ class ObjectCollector:
         self, raw: bytes | msgspec.Raw, *, group: str, kind: str, source: str, at: str
     ) -> None:
         """Decode and add one object; `at` locates it if it has no name."""
-        obj: AnyObject
+        obj: Object
         try:
             if (decoder := DECODERS.get((group, kind))) is not None:
                 obj = decode_typed(raw, decoder)
@@ -343,14 +348,14 @@ class ObjectCollector:
         if count > _LIMITS.get(kind, count):
             raise _too_many(kind, source)
 
-    def _add(self, obj: AnyObject, kind: str, source: str, location: str, raw: _Json) -> None:
+    def _add(self, obj: Object, kind: str, source: str, location: str, raw: _Json) -> None:
         self._count(kind, source)
         if obj.metadata.name or not obj.metadata.generate_name:
             self._store(obj, source, name_of(obj, location), raw)
         else:
             self._unnamed.append((obj, source, raw))
 
-    def _store(self, obj: AnyObject, source: str, name: str, raw: _Json) -> None:
+    def _store(self, obj: Object, source: str, name: str, raw: _Json) -> None:
         try:
             is_new = self._dispatch(obj, source, raw)
         except MalformedObjectError as error:
@@ -369,57 +374,29 @@ class ObjectCollector:
         ):
             self.raws[name] = raw()
 
-    def _dispatch(self, obj: AnyObject, source: str, raw: _Json) -> bool:
-        """Store an object and return False for a duplicate."""
-        match obj:
-            case schema.Pod():
-                return self._add_pod(obj, raw)
-            case schema.Node() | PodDisruptionBudget() | ResourceQuota():
-                if isinstance(obj, ResourceQuota):
-                    self._admission.add_quota(obj.metadata, source)
-                return self._add_simple(obj)
-            case schema.DaemonSet():
-                return self._add_daemon_set(obj)
-            case schema.PriorityClass() | schema.RuntimeClass() | schema.Namespace() | LimitRange():
-                return self._admission.add(obj, source)
-            case (
-                schema.Deployment()
-                | schema.ReplicaSet()
-                | schema.StatefulSet()
-                | schema.Job()
-                | schema.ReplicationController()
-                | schema.CustomResource()
-            ):
+    def _dispatch(self, obj: Any, source: str, raw: _Json) -> bool:
+        """Store an object where the row of its kind says, and return False for a duplicate."""
+        if type(obj) is schema.Pod:
+            return self._add_pod(obj, raw)
+        kind = KINDS_BY_SCHEMA[type(obj)]
+        # Admission also needs to know whether the input shows these two kinds in full.
+        if kind.schema is ResourceQuota:
+            self._admission.add_quota(obj.metadata, source)
+        elif kind.schema is StorageClass:
+            self._admission.record_kind(kind.name, obj.metadata, source)
+        if kind.convert is not None:
+            record, name = kind.convert(obj, self.cache), obj.metadata.name
+            key = f"{namespace_of(obj.metadata)}/{name}" if kind.is_namespaced else name
+            return self.records[kind.field].setdefault(key, record) is record
+        match kind.field:
+            case "workloads":
                 return self._add_workload(obj, source)
-            case _:
-                if isinstance(obj, StorageClass):
-                    self._admission.record_kind("StorageClass", obj.metadata, source)
-                return self._add_other(obj)
-
-    def _add_simple(self, obj: schema.Node | PodDisruptionBudget | ResourceQuota) -> bool:
-        if isinstance(obj, ResourceQuota):
-            quota = to_quota(obj, self.cache)
-            return self.quotas.setdefault(quota.key, quota) is quota
-        if isinstance(obj, PodDisruptionBudget):
-            budget = to_budget(obj)
-            return self.budgets.setdefault(budget.key, budget) is budget
-        node = to_node(obj, self.cache)
-        return self.nodes.setdefault(node.name, node) is node
-
-    def _add_other(
-        self,
-        obj: schema.Service | StorageObject | DeviceObject | PodGroup | Workload | Queue,
-    ) -> bool:
-        if isinstance(obj, Queue):
-            converted = to_queue(obj, self.cache)
-            return self.queues.setdefault(converted.name, converted) is converted
-        if isinstance(obj, PodGroup | Workload):
-            return self._gangs.add(obj)
-        if isinstance(obj, DeviceObject):
-            return self._devices.add(obj)
-        if isinstance(obj, schema.Service):
-            return self._selectors.add(obj)
-        return self._storage.add(obj)
+            case "daemon_sets":
+                return self._add_daemon_set(obj)
+            case "admission":
+                return self._admission.add(obj, source)
+            case field:
+                return self._add_by_field[field](obj)
 
     def _add_pod(self, obj: schema.Pod, raw: _Json) -> bool:
         from_manifest = is_manifest(obj)

@@ -6,20 +6,13 @@ Their readers in `wire.pools` are imported only when an input has any.
 from collections.abc import Mapping
 from typing import Any, Final
 
+from springtide.wire.k8s.kinds import API_KINDS
 from springtide.wire.origin import Origin
 
 STATUS_CONFIG_MAP: Final = "cluster-autoscaler-status"
 COMPANION_STATUS_CONFIG_MAP: Final = "springtide-autoscaler-status"
 STATUS_CONFIG_MAPS: Final = (COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP)
-POOL_KINDS: Final = {
-    ("eksctl.io", "ClusterConfig"),
-    ("karpenter.sh", "NodePool"),
-    ("karpenter.k8s.aws", "EC2NodeClass"),
-    ("cloud.google.com", "ComputeClass"),
-    ("machine.openshift.io", "MachineSet"),
-    ("cluster.x-k8s.io", "MachineDeployment"),
-    ("cluster.x-k8s.io", "MachinePool"),
-}
+POOL_KINDS: Final = {kind.key for kind in API_KINDS if kind.field == "pool_objects"}
 
 PoolObject = tuple[str, Mapping[str, Any], Origin]
 """The kind, content and location of an object that has not been validated yet."""

@@ -38,7 +38,7 @@ _NODE_CONDITION_TAINTS: Final = (
 _NO_NETWORK: Final = ("node.kubernetes.io/network-unavailable", NO_SCHEDULE)
 
 
-def kind_of(obj: msgspec.Struct) -> str:
+def kind_of(obj: object) -> str:
     """Return the kind of a decoded object."""
     return obj.kind if type(obj) is schema.CustomResource else type(obj).__name__
 

@@ -12,8 +12,7 @@ from springtide.model.scheduler_config import SchedulerConfiguration
 from springtide.wire.config.nodegroups import NodeGroupsDocument
 from springtide.wire.config.profile_schema import ProfileDocument
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.api_resources import RESOURCES
-from springtide.wire.k8s.kinds import DECODERS, supported_kinds
+from springtide.wire.k8s.kinds import API_KINDS, DECODERS
 from springtide.wire.kubescheduler.defaults import DEFAULT_PLUGINS
 from springtide.wire.kubescheduler.go_types import ARGUMENTS
 from springtide.wire.snapshot import workloads
@@ -75,8 +74,7 @@ ALLOWED: Final = (
 ) - _UNUSED
 ENUMERATED: Final = API_WORDS.union(
     (term for term in workloads.TERMS if term[:1].isupper()),
-    (kind for _, kind in supported_kinds()),
-    (resource.kind for resource in RESOURCES),
+    (kind.name for kind in API_KINDS),
     (plugin.name for plugin in DEFAULT_PLUGINS),
     (f"{name}Args" for name in ARGUMENTS),
     *(info.values for info in _TYPES if isinstance(info, inspect.LiteralType)),

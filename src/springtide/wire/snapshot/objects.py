@@ -16,7 +16,7 @@ from springtide.wire.configurations import embedded_configs, is_device_config
 from springtide.wire.custom_resources import GROUP, KINDS
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.api_resources import RESOURCES
-from springtide.wire.k8s.kinds import group_of, is_supported_kind
+from springtide.wire.k8s.kinds import API_KINDS, group_of
 from springtide.wire.origin import Origin
 from springtide.wire.snapshot.workloads import placeholder
 from springtide.wire.source import InputSource
@@ -25,9 +25,7 @@ from springtide.wire.stream import DocumentReader, load, may_hold_workload
 Object: TypeAlias = dict[str, Any]
 
 NO_KIND: Final = "objects without a kind"
-_RESOURCE_KINDS: Final = {(resource.group, resource.kind) for resource in RESOURCES} - {
-    ("", "ConfigMap")
-}
+_KNOWN_KINDS: Final = {kind.key for kind in API_KINDS}
 _LISTABLE: Final = {
     (resource.group, resource.kind): resource
     for resource in RESOURCES
@@ -111,11 +109,7 @@ def _select(value: object) -> Object | None:
         return value
     is_springtide = group in {GROUP, snapshot_marker.GROUP} or (kind in KINDS and not version)
     is_scheduler = (group, kind) == (kubescheduler.GROUP, kubescheduler.KIND)
-    is_known = (
-        (group, kind) in _RESOURCE_KINDS
-        or is_supported_kind(group, kind)
-        or pool_kinds.is_pool_kind(group, kind)
-    )
+    is_known = (group, kind) in _KNOWN_KINDS or pool_kinds.is_pool_kind(group, kind)
     return (
         value
         if is_springtide or is_scheduler or is_known or is_device_config(value)

@@ -18,7 +18,8 @@ from springtide.edge.cluster.errors import (
 from springtide.edge.kube.pagination import RESTARTS_MAX, list_pages
 from springtide.edge.kube.retry import TRIES_MAX, WAIT_MAX_S, ApiBackoff
 from springtide.edge.kube.transport import ApiResponse, Query
-from springtide.wire.k8s.api_resources import CLAIM_VERSIONS, RESOURCES, ApiResource
+from springtide.wire.k8s.api_resources import RESOURCES, ApiResource
+from springtide.wire.k8s.kinds import CLAIM_VERSIONS
 from tests.support.fakes.clock import FirstRng
 from tests.support.fakes.list_server import (
     PATHS,

@@ -15,7 +15,7 @@ from springtide.wire.k8s.pool_kinds import POOL_KINDS
 def test_every_supported_kind_is_listed_from_the_cluster_unless_file_only() -> None:
     listed = {(api.group, api.kind) for api in RESOURCES}
 
-    assert supported_kinds() - listed == FILE_ONLY_KINDS
+    assert (supported_kinds() | POOL_KINDS) - listed == FILE_ONLY_KINDS
 
 
 @pytest.mark.parametrize("kind", ["Secret", "Event", "Lease"])

@@ -41,7 +41,6 @@ from springtide.wire.k8s.schema.nodes import (
     NodeSpec,
     NodeStatus,
 )
-from springtide.wire.k8s.schema.objects import Object
 from springtide.wire.k8s.schema.pods import (
     AwsDisk,
     AzureDisk,
@@ -119,7 +118,6 @@ __all__ = [
     "NodeSpec",
     "NodeStatus",
     "NodeTerm",
-    "Object",
     "Overhead",
     "OwnerReference",
     "Pod",
