@@ -11,7 +11,6 @@ from springtide.edge.cluster.errors import ClusterError, KubeconfigError
 from springtide.edge.json_log import Log
 from springtide.edge.serving import CertificateFiles, ServerCertificates
 from springtide.runtime.service import OPEN_FILES, server_process
-from springtide.wire import yaml
 from springtide.wire.origin import Origin
 
 T = TypeVar("T")
@@ -19,13 +18,7 @@ T = TypeVar("T")
 
 def read_config_document(config: str) -> tuple[Origin, object]:
     """Read a file with exactly one document; return its origin and value."""
-    source = files.read((config,), sys.stdin.buffer)[0]
-    documents = yaml.load_documents(source.data, source.name)
-    if len(documents) != 1:
-        raise CommandError(
-            f"{config} contains {len(documents)} documents; expected exactly one.", USAGE
-        )
-    return Origin(source=source.name, document=documents[0]), documents[0].value
+    return files.read_one_document(config, sys.stdin.buffer)
 
 
 def run_server(

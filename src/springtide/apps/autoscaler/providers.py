@@ -33,7 +33,7 @@ from springtide.edge import kube
 from springtide.edge.cluster import (
     WatchScope,
 )
-from springtide.edge.files import read as read_files
+from springtide.edge.files import read_one_document
 from springtide.edge.json_log import Log
 from springtide.edge.kube import KubeCluster
 from springtide.edge.machine import MachineClock, SeededRng, random_seed
@@ -49,12 +49,11 @@ from springtide.model.node_labels import INSTANCE_TYPE, KARPENTER_POOL
 from springtide.model.rejection import Rejection
 from springtide.state.inputs import InvalidInputError, families_of
 from springtide.state.registry import PlacementPolicies
-from springtide.wire import strict, yaml
+from springtide.wire import strict
 from springtide.wire.documents import DecodedInput
 from springtide.wire.origin import Origin
 from springtide.wire.providers.config import GrpcConfig, KwokConfig, KwokFaults, PlaceholderConfig
 from springtide.wire.providers.groups import parse_seconds
-from springtide.wire.source import to_utf8
 
 T = TypeVar("T")
 
@@ -318,18 +317,11 @@ def _discovery_pairs(text: str, prefix: str) -> dict[str, str]:
 
 
 def _read_config(settings: ProviderSettings, schema: type[T]) -> tuple[T, Origin]:
-    origin = Origin(source=settings.cloud_config or "--cloud-config")
     if not settings.cloud_config:
+        origin = Origin(source="--cloud-config")
         return strict.read({}, schema, origin=origin), origin
-    documents = [
-        document
-        for source in read_files([settings.cloud_config], BytesIO())
-        for document in yaml.load_documents(to_utf8(source.data), source.name)
-    ]
-    if len(documents) != 1:
-        raise origin.error((), f"--cloud-config needs one YAML document; found {len(documents)}.")
-    origin = replace(origin, document=documents[0])
-    return strict.read(documents[0].value, schema, origin=origin), origin
+    origin, value = read_one_document(settings.cloud_config, BytesIO())
+    return strict.read(value, schema, origin=origin), origin
 
 
 def _seconds(text: str, origin: Origin, *path: str) -> float:

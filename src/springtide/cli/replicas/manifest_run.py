@@ -34,7 +34,6 @@ from springtide.replicas.wire.config.durations import parse_ms
 from springtide.replicas.wire.config.entries import ReplicasDocument
 from springtide.replicas.wire.config.replicas import read_document, read_replicas
 from springtide.replicas.wire.workloads import read_scaling_objects
-from springtide.wire import yaml
 from springtide.wire.config.profile_encoder import UnrepresentableError, selector_object
 from springtide.wire.origin import Origin
 from springtide.wire.source import InputSource
@@ -75,15 +74,9 @@ def _output_kind(flags: Mapping[str, Any]) -> ManifestOutput:
 
 
 def _configuration(path: str) -> ManifestInput:
-    (source,) = _read_one(path)
-    documents = yaml.load_documents(source.data, source.name)
-    if len(documents) != 1:
-        raise CommandError(
-            f"{path} contains {len(documents)} documents; expected exactly one.", USAGE
-        )
-    origin = Origin(source=source.name, document=documents[0])
-    document = read_document(documents[0].value, origin=origin)
-    settings = read_replicas(documents[0].value, origin=origin)
+    origin, value = files.read_one_document(path, sys.stdin.buffer)
+    document = read_document(value, origin=origin)
+    settings = read_replicas(value, origin=origin)
     grace = document.controller.stop_grace or "0s"
     grace_ms = parse_ms(grace, origin, ("controller", "stopGrace"))
     return ManifestInput(

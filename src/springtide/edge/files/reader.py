@@ -24,6 +24,8 @@ from springtide.edge.files.errors import (
     FileTooLargeError,
     FileUnreadableError,
 )
+from springtide.wire import yaml
+from springtide.wire.origin import Origin
 from springtide.wire.source import InputSource, to_utf8
 
 SOURCE_BYTES_MAX: Final = 2 << 30
@@ -50,6 +52,24 @@ def read(paths: Sequence[str], stdin: BinaryIO) -> list[InputSource]:
         for path in paths
         for source in reader.read(path)
     ]
+
+
+def read_one_document(path: str, stdin: BinaryIO) -> tuple[Origin, object]:
+    """Return the origin and value of the only YAML document at a path.
+
+    Raises `FileError` or `DocumentError`.
+    """
+    sources = read((path,), stdin)
+    documents = [
+        (Origin(source=source.name, document=document), document.value)
+        for source in sources
+        for document in yaml.load_documents(to_utf8(source.data), source.name)
+    ]
+    if len(documents) != 1:
+        name, subject = (sources[0].name, "file") if len(sources) == 1 else (path, "directory")
+        reason = f"the {subject} contains {len(documents)} documents; expected exactly one."
+        raise Origin(source=name).error((), reason)
+    return documents[0]
 
 
 class _FileReader:

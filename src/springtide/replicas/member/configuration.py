@@ -20,7 +20,6 @@ from springtide.replicas.wire.config.entries import ReplicasDocument
 from springtide.replicas.wire.config.lint import lint
 from springtide.replicas.wire.config.member import check_member
 from springtide.replicas.wire.config.replicas import read_document, read_replicas
-from springtide.wire import yaml
 from springtide.wire.errors import DocumentError
 from springtide.wire.origin import Origin
 
@@ -53,12 +52,9 @@ class MemberConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
 def read_configuration(config: str) -> MemberConfiguration:
     """Read a file, or standard input for `-`; raises FileError or DocumentError."""
-    source = files.read((config,), sys.stdin.buffer if config == _STDIN else io.BytesIO())[0]
-    documents = yaml.load_documents(source.data, source.name)
-    if len(documents) != 1:
-        reason = f"the file contains {len(documents)} documents; expected exactly one."
-        raise Origin(source=source.name).error((), reason)
-    return _validate(documents[0].value, Origin(source=source.name, document=documents[0]))
+    stdin = sys.stdin.buffer if config == _STDIN else io.BytesIO()
+    origin, value = files.read_one_document(config, stdin)
+    return _validate(value, origin)
 
 
 def _validate(value: Any, origin: Origin) -> MemberConfiguration:
