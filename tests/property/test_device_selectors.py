@@ -6,9 +6,15 @@ from hypothesis import strategies as st
 from springtide.base.quantity import NANO, Quantity
 from springtide.base.quantity import compare as compare_quantities
 from springtide.model.resource_slices import DeviceProperties
-from springtide.wire.cel import CelEvaluator, encoding
+from springtide.wire.cel import CelEvaluator
 from springtide.wire.cel.semver import SemanticVersion, parse
-from springtide.wire.cel.values import compare, encode_quantity
+from springtide.wire.cel.values import (
+    compare,
+    decode_number,
+    encode_number,
+    encode_quantity,
+    encode_semver,
+)
 
 NUMBERS = st.integers(0, 2**64 - 1)
 NAMES = st.from_regex(r"[0-9A-Za-z-]{0,3}[A-Za-z-][0-9A-Za-z-]{0,3}", fullmatch=True)
@@ -59,7 +65,7 @@ def test_a_build_part_changes_nothing(version: SemanticVersion, build: str) -> N
 def test_encoded_versions_preserve_order(
     pair: tuple[SemanticVersion, SemanticVersion],
 ) -> None:
-    left, right = map(encoding.encode_semver, pair)
+    left, right = map(encode_semver, pair)
 
     assert (left < right) == (rank(pair[0]) < rank(pair[1]))
     assert (left == right) == (pair[0] == pair[1])
@@ -67,10 +73,10 @@ def test_encoded_versions_preserve_order(
 
 @given(st.integers(), st.integers())
 def test_encoded_numbers_preserve_order(left: int, right: int) -> None:
-    encoded = encoding.encode_number(left), encoding.encode_number(right)
+    encoded = encode_number(left), encode_number(right)
 
     assert (encoded[0] < encoded[1]) == (left < right)
-    assert tuple(map(encoding.decode_number, encoded)) == (left, right)
+    assert tuple(map(decode_number, encoded)) == (left, right)
 
 
 @given(QUANTITIES, QUANTITIES)

@@ -1,18 +1,23 @@
 """Compiles CEL expressions, with the additional validation of the API server."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Final
 
 from cel_expr_python import cel
 
 from springtide.model.resource_slices import DeviceSelectorError
-from springtide.wire.cel import checking, environment, limits, messages, serialization
+from springtide.wire.cel import environment, limits, messages, patterns, serialization, tree
 from springtide.wire.cel.declarations import DEVICE_FIELDS
 from springtide.wire.cel.program import CelProgram, CompileFailure
 from springtide.wire.cel.rewriter import rewrite_expression
+from springtide.wire.cel.serialization import DYNAMIC, CheckedExpression
+from springtide.wire.cel.tree import Node
 
+_RESULTS: Final = ("bool", DYNAMIC)
+_PATTERN_FUNCTIONS: Final = ("matches", "find", "findAll")
+_LITERAL_FUNCTIONS: Final = ("duration", "timestamp", "int", "uint", "double", "bool")
 # Device fields are declared as variables, to which `has()` cannot be applied.
 _HAS_FIELD: Final = re.compile(rf"\bhas\(\s*device\s*\.\s*(?:{'|'.join(DEVICE_FIELDS)})\s*\)")
 
@@ -28,10 +33,8 @@ def compile_expression(text: str) -> CelProgram | CompileFailure:
     return _build_program(text, serialization.decode_checked(serialized))
 
 
-def _build_program(
-    text: str, expression: serialization.CheckedExpression
-) -> CelProgram | CompileFailure:
-    reason = checking.validate_expression(text, expression)
+def _build_program(text: str, expression: CheckedExpression) -> CelProgram | CompileFailure:
+    reason = validate_expression(text, expression)
     if reason is not None:
         return CompileFailure(reason)
     rewritten = rewrite_expression(expression)
@@ -56,3 +59,77 @@ def _evaluate(program: cel.Expression, variables: Mapping[str, object]) -> bool:
 
 def _as_true(match: re.Match[str]) -> str:
     return "true".ljust(len(match[0]))
+
+
+def validate_expression(text: str, expression: CheckedExpression) -> str | None:
+    """Return the first error that the API server reports but the library does not."""
+    kind = expression.kind(expression.root)
+    if kind not in _RESULTS:
+        return f"it must evaluate to bool, not {kind}"
+    for offset, message in _node_errors(expression, expression.root):
+        return messages.with_position(text, offset, message)
+    return limits.cost_error(expression)
+
+
+def _node_errors(
+    expression: CheckedExpression, node: Node, *, is_mixed: bool = False
+) -> Iterator[tuple[int, str]]:
+    match node:
+        case tree.ListLiteral() if not is_mixed:
+            yield from _mixed_type_errors(expression, node.elements)
+        case tree.MapLiteral():
+            keys = tuple(entry.key for entry in node.entries if entry.key is not None)
+            yield from _mixed_type_errors(expression, keys)
+            yield from _mixed_type_errors(expression, tuple(entry.value for entry in node.entries))
+        case tree.Call():
+            yield from _literal_errors(expression, node)
+        case _:
+            pass
+    # The arguments of `format` may have mixed types.
+    allows_mixed = isinstance(node, tree.Call) and node.function == "format"
+    for child in tree.children(node):
+        yield from _node_errors(expression, child, is_mixed=allows_mixed)
+
+
+def _mixed_type_errors(
+    expression: CheckedExpression, nodes: tuple[Node, ...]
+) -> Iterator[tuple[int, str]]:
+    for node in nodes[1:]:
+        if expression.types.get(node.id) != expression.types.get(nodes[0].id):
+            expected, actual = expression.kind(nodes[0]), expression.kind(node)
+            yield _offset(expression, node), f"expected type '{expected}' but found '{actual}'"
+
+
+def _literal_errors(expression: CheckedExpression, call: tree.Call) -> Iterator[tuple[int, str]]:
+    literal = next((node for node in call.arguments if isinstance(node, tree.Constant)), None)
+    if literal is None or literal.text is None:
+        return
+    if call.function in _PATTERN_FUNCTIONS and call.arguments[0] is literal:
+        reason = patterns.pattern_error(literal.text) or _evaluation_error(_on_empty_text(call))
+    elif call.function in _LITERAL_FUNCTIONS:
+        reason = _evaluation_error(call)
+    else:
+        return
+    if reason is not None:
+        message = f"invalid {call.function} argument: {reason}"
+        yield _offset(expression, literal), message
+
+
+def _on_empty_text(call: tree.Call) -> tree.Call:
+    empty = tree.Constant(call.id + 1_000_000, tree.text(""))
+    return tree.Call(id=call.id, function=call.function, arguments=call.arguments[:1], target=empty)
+
+
+def _evaluation_error(node: Node) -> str | None:
+    standalone = CheckedExpression(root=node, types={}, offsets={})
+    program = environment.evaluator().deserialize(
+        serialization.encode_parsed(rewrite_expression(standalone).root)
+    )
+    value = program.eval(data={})
+    return (
+        messages.format_runtime_error(str(value.value())) if environment.is_error(value) else None
+    )
+
+
+def _offset(expression: CheckedExpression, node: Node) -> int:
+    return expression.offsets.get(node.id, 0)

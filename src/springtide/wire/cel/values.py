@@ -14,7 +14,7 @@ from typing import Final
 from springtide.base import quantity as quantities
 from springtide.base.quantity import NANO, Quantity
 from springtide.model.resource_slices import VersionAttribute
-from springtide.wire.cel import encoding, semver
+from springtide.wire.cel import semver
 
 MARK: Final = b"~"
 CACHE_ENTRIES: Final = 4096
@@ -23,6 +23,17 @@ _QUANTITY: Final = b"\xffq"
 _VERSION: Final = b"\xffv"
 _TAG_LENGTH: Final = 2
 _NAMES: Final = {_QUANTITY: "kubernetes.Quantity", _VERSION: "kubernetes.Semver"}
+
+_NEGATIVE: Final = b"0"
+_POSITIVE: Final = b"1"
+_SIGN_LENGTH: Final = 1
+_LENGTH_DIGITS: Final = 5
+_COMPLEMENT: Final = bytes.maketrans(b"0123456789", b"9876543210")
+
+_PART_DIGITS: Final = 20
+_RELEASE: Final = b"2"
+# Sorts below every identifier character, so that `a` precedes `ab`.
+_END: Final = b" "
 
 CelValue = bool | int | str | bytes
 
@@ -46,13 +57,37 @@ def encode_string(text: str) -> str:
 @lru_cache(maxsize=CACHE_ENTRIES)
 def encode_quantity(value: Quantity) -> bytes:
     is_plain = value.nano % NANO or value.as_int64() is not None
-    return _QUANTITY + encoding.encode_number(value.nano) + (b"" if is_plain else MARK)
+    return _QUANTITY + encode_number(value.nano) + (b"" if is_plain else MARK)
 
 
 @lru_cache(maxsize=CACHE_ENTRIES)
 def encode_version(text: str, is_lenient: bool = False) -> bytes:  # noqa: FBT001, FBT002
     """Parse and encode a version, or raise ValueError."""
-    return _VERSION + encoding.encode_semver(semver.parse(text, is_lenient=is_lenient))
+    return _VERSION + encode_semver(semver.parse(text, is_lenient=is_lenient))
+
+
+def encode_number(number: int) -> bytes:
+    """Encode sign, digit count and digits; negative numbers are complemented."""
+    digits = str(abs(number)).encode()
+    encoded = str(len(digits)).zfill(_LENGTH_DIGITS).encode() + digits
+    return _POSITIVE + encoded if number >= 0 else _NEGATIVE + encoded.translate(_COMPLEMENT)
+
+
+def decode_number(encoded: bytes) -> int:
+    digits = bytes(encoded[_SIGN_LENGTH + _LENGTH_DIGITS :])
+    is_negative = encoded[:_SIGN_LENGTH] == _NEGATIVE
+    return -int(digits.translate(_COMPLEMENT)) if is_negative else int(digits)
+
+
+def encode_semver(version: semver.SemanticVersion) -> bytes:
+    """Encode a version so that a release sorts above its pre-releases."""
+    numbers = "".join(str(part).zfill(_PART_DIGITS) for part in version.numbers).encode()
+    return numbers + (b"".join(map(_identifier, version.pre)) or _RELEASE)
+
+
+def decode_version_part(encoded: bytes, index: int) -> int:
+    """Decode the major (0), minor (1) or patch (2) number."""
+    return int(encoded[index * _PART_DIGITS : (index + 1) * _PART_DIGITS])
 
 
 def quantity(text: str) -> bytes:
@@ -146,7 +181,7 @@ def _tag(value: bytes) -> bytes:
 def _nano(value: bytes) -> int:
     if _tag(value) != _QUANTITY:
         raise _mismatch("quantity function", value)
-    return encoding.decode_number(value[_TAG_LENGTH:].rstrip(MARK))
+    return decode_number(value[_TAG_LENGTH:].rstrip(MARK))
 
 
 def _quantity(value: bytes | int) -> Quantity:
@@ -160,9 +195,15 @@ def _quantity(value: bytes | int) -> Quantity:
 def _version_part(value: bytes, index: int) -> int:
     if _tag(value) != _VERSION:
         raise _mismatch("version function", value)
-    return encoding.decode_version_part(value[_TAG_LENGTH:], index)
+    return decode_version_part(value[_TAG_LENGTH:], index)
 
 
 def _mismatch(function: str, *values: bytes) -> TypeError:
     names = ", ".join(_NAMES.get(_tag(value), "bytes") for value in values)
     return TypeError(f"no such overload: {function}({names})")
+
+
+def _identifier(identifier: int | str) -> bytes:
+    if isinstance(identifier, str):
+        return b"1" + identifier.encode() + _END
+    return b"0" + str(identifier).zfill(_PART_DIGITS).encode() + _END
