@@ -35,7 +35,7 @@ _RANK_LETTERS: Final = "aeln"
 
 @deprecated_aliases(given="mapping", know="register")
 class Pseudonyms:
-    """The pseudonyms of one key.
+    """The pseudonyms of one key; `known` has the registered words and the device IDs seen.
 
     Planning breaks ties by name. With `keeps_order`, a pseudonym starts with the rank of its word,
     so ties are broken alike, but it then depends on the other words of the input.
@@ -47,6 +47,7 @@ class Pseudonyms:
         self._by_original: dict[str, str] = {}
         self._used: set[str] = set()
         self._ranks: dict[str, str] = {}
+        self.known: set[str] = set()
 
     @property
     def mapping(self) -> dict[str, str]:
@@ -67,6 +68,7 @@ class Pseudonyms:
 
     def register(self, word: str, prefix: str) -> None:
         """Give a word a pseudonym that shows what it names, unless the word is public."""
+        self.known.add(word)
         if not is_value(word):
             self.name(word, prefix)
 
@@ -127,6 +129,7 @@ class Pseudonyms:
             return self.name(word) if word else word
         kind, suffix = matched["kind"] or "", matched["place"] or ""
         card = word.removesuffix(suffix)
+        self.known.add(card)
         return (
             self._get_or_create(card, lambda digest: kind + str(uuid.UUID(bytes=digest[:16])))
             + suffix
