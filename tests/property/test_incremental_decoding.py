@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -94,3 +95,27 @@ def test_full_node_objects_are_decoded_in_several_steps() -> None:
     steps = list(read_filter_incrementally(body.encode(), DecodeCache(), step_bytes=5000))
 
     assert len(steps) >= 10
+
+
+POD = '{"metadata":{"name":"p","namespace":"n","uid":"u"},"spec":{}}'
+ITEMS = '[{"metadata":{"name":"a"}}]'
+
+
+@pytest.mark.parametrize(
+    ("members", "names"),
+    [
+        ('"pod":POD,"Pod":[],"pod":POD,"Nodes":{"items":ITEMS}', ("a",)),
+        ('"Pod":POD,"Nodes":{"items":ITEMS},"NODES":1,"Nodes":{"items":ITEMS}', ("a",)),
+        ('"Pod":POD,"Nodes":{"items":[],"Items":[],"items":ITEMS}', ("a",)),
+        ('"Pod":POD,"Nodes":{"items":ITEMS,"Items":null}', ()),
+        ('"Pod":POD,"NodeNames":["b"],"nodenames":null,"Nodes":{"items":ITEMS}', ("a",)),
+    ],
+)
+def test_last_key_wins_among_different_spellings(members: str, names: tuple[str, ...]) -> None:
+    data = ("{" + members.replace("POD", POD).replace("ITEMS", ITEMS) + "}").encode()
+
+    arguments = read(data, step_bytes=len(data))
+
+    assert isinstance(arguments, FilterArguments)
+    assert arguments.names == names
+    assert_same_result(data)

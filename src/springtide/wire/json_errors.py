@@ -7,6 +7,8 @@ import msgspec
 
 from springtide.wire.errors import MalformedDocumentError
 
+DECODE_ERRORS: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
+
 _MALFORMED: Final = re.compile(r"JSON is malformed: (?P<what>.*) \(byte (?P<byte>\d+)\)")
 _TRUNCATED: Final = "Input data was truncated"
 _TRAILING: Final = "trailing characters"

@@ -15,6 +15,7 @@ from springtide.wire.extender import go_json
 from springtide.wire.extender.go_json import is_null
 from springtide.wire.extender.json_scanner import Buffer, JsonScanError, JsonScanner
 from springtide.wire.extender.result import MetaPod, MetaVictims
+from springtide.wire.json_errors import DECODE_ERRORS
 from springtide.wire.k8s import DecodeCache, decode_pod
 
 BODY: Final = "the body"
@@ -88,7 +89,7 @@ def read_filter_incrementally(
     if len(data) > step_bytes:
         try:
             return (yield from _scan(data, parts, step_bytes))
-        except (JsonScanError, MalformedArgumentsError, *go_json.DECODE_ERRORS):
+        except (JsonScanError, MalformedArgumentsError, *DECODE_ERRORS):
             pass  # The full decode below reports the error.
     return _read_at_once(data, parts)
 
@@ -217,7 +218,7 @@ def _pod(raw: msgspec.Raw | None, cache: DecodeCache) -> Pod:
         raise MalformedArgumentsError(NO_POD)
     try:
         return decode_pod(raw, cache)
-    except (MalformedObjectError, *go_json.DECODE_ERRORS) as error:
+    except (MalformedObjectError, *DECODE_ERRORS) as error:
         raise MalformedArgumentsError(f"Pod cannot be read: {error}") from error
 
 
@@ -229,7 +230,7 @@ def _objects(nodes: msgspec.Raw) -> tuple[msgspec.Raw, ...]:
 def _name(node: msgspec.Raw) -> str:
     try:
         name = _NODE.decode(node).metadata.name
-    except go_json.DECODE_ERRORS as error:
+    except DECODE_ERRORS as error:
         raise MalformedArgumentsError(f"a node in Nodes cannot be read: {error}") from error
     if not name:
         raise MalformedArgumentsError("a node in Nodes has no name")

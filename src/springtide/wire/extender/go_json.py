@@ -10,14 +10,13 @@ from typing import Final, TypeVar
 import msgspec
 
 from springtide.wire.errors import DocumentError
-from springtide.wire.json_errors import end_of_first
+from springtide.wire.extender.json_scanner import JsonScanError, JsonScanner
+from springtide.wire.json_errors import DECODE_ERRORS, end_of_first
 
 T = TypeVar("T")
 
 ErrorFactory = Callable[[str], DocumentError]
 """Builds the exception to raise from a message."""
-
-DECODE_ERRORS: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 
 _MEMBERS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 _NULL: Final = b"null"
@@ -30,10 +29,16 @@ def decode_object(
     if bytes(memoryview(data)[:8]).strip() == _NULL:
         return {}
     try:
-        members = _MEMBERS.decode(data)
-    except DECODE_ERRORS as error:
+        spelled = _MEMBERS.decode(data)
+        members = {key.lower(): raw for key, raw in spelled.items()}
+        if len(members) < len(spelled):
+            # A dict keeps a repeated key at its first position, so it cannot tell which spelling
+            # comes last.
+            scanner = JsonScanner(bytes(data))
+            members = {key: scanner.value() for key in scanner.members()}
+    except (JsonScanError, *DECODE_ERRORS) as error:
         raise make_error(f"{subject} is not a JSON object") from error
-    return {key.lower(): raw for key, raw in members.items() if not is_null(raw)}
+    return {key: raw for key, raw in members.items() if not is_null(raw)}
 
 
 def is_null(raw: msgspec.Raw) -> bool:

@@ -10,8 +10,7 @@ from typing import Final
 import msgspec
 
 from springtide.wire.errors import DocumentError
-from springtide.wire.extender.go_json import DECODE_ERRORS
-from springtide.wire.json_errors import end_of_first
+from springtide.wire.json_errors import DECODE_ERRORS, end_of_first
 
 Buffer = bytes | bytearray
 

@@ -16,6 +16,7 @@ from springtide.model.resources import Resources
 from springtide.wire.errors import DocumentError, MalformedObjectError
 from springtide.wire.extender import go_json
 from springtide.wire.extender.json_scanner import Buffer
+from springtide.wire.json_errors import DECODE_ERRORS
 from springtide.wire.k8s import DecodeCache, decode_pod
 
 ABSENT: Final = msgspec.Raw()
@@ -114,7 +115,7 @@ def _metadata(raw: msgspec.Raw | bytes) -> _Metadata:
     if end > 0:
         try:
             metadata = _NODE.decode(head[: end + 1] + b"}").metadata
-        except go_json.DECODE_ERRORS:
+        except DECODE_ERRORS:
             pass
         else:
             if metadata.name:
@@ -126,7 +127,7 @@ def read_node(raw: msgspec.Raw | bytes, where: str, *, with_capacity: bool = Tru
     """Decode a node's metadata and device capacity, or raise MalformedRequestError."""
     try:
         metadata, capacity = _metadata_and_capacity(raw) if with_capacity else (_metadata(raw), ())
-    except (quantity.MalformedQuantityError, *go_json.DECODE_ERRORS) as error:
+    except (quantity.MalformedQuantityError, *DECODE_ERRORS) as error:
         raise MalformedRequestError(f"{where} cannot be read: {error}") from error
     if not metadata.name:
         raise InvalidRequestError(f"{where} has no name: set metadata.name")
@@ -142,7 +143,7 @@ def read_pod(raw: msgspec.Raw | bytes, where: str, parts: DecodeCache) -> Pod:
     """Decode a pod without admission defaults, or raise MalformedRequestError."""
     try:
         return decode_pod(raw, parts)
-    except (MalformedObjectError, *go_json.DECODE_ERRORS) as error:
+    except (MalformedObjectError, *DECODE_ERRORS) as error:
         raise MalformedRequestError(f"{where} cannot be read: {error}") from error
 
 
@@ -150,7 +151,7 @@ def _split(data: Buffer) -> tuple[msgspec.Raw, tuple[msgspec.Raw, ...]]:
     """Return the pod and the nodes."""
     try:
         args = _FAST_DECODER.decode(data)
-    except go_json.DECODE_ERRORS:
+    except DECODE_ERRORS:
         return _split_case_insensitive(data)
     return args.pod, args.nodes.items or ()
 

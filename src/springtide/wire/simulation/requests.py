@@ -12,8 +12,8 @@ import msgspec
 from msgspec import Meta, Raw
 
 from springtide.wire.errors import DocumentError
-from springtide.wire.extender.go_json import DECODE_ERRORS
 from springtide.wire.extender.json_scanner import Buffer
+from springtide.wire.json_errors import DECODE_ERRORS
 from springtide.wire.validation import to_object_error
 
 OperationId = Annotated[

@@ -34,7 +34,7 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.extender.go_json import DECODE_ERRORS
+from springtide.wire.json_errors import DECODE_ERRORS
 from springtide.wire.k8s import decode_node
 from springtide.wire.simulation import MalformedRequestError, requests
 from springtide.wire.simulation.requests import DynamicFields, EstimateRules
