@@ -186,14 +186,16 @@ def check_headers(headers: Mapping[str, str], path: FieldPath, origin: Origin) -
             raise origin.error((*path, MapKey(name)), reason)
 
 
-def check_address(url: str, path: FieldPath, origin: Origin) -> None:
+def check_address(
+    url: str, path: FieldPath, origin: Origin, *, example: str = "http://prometheus.monitoring:9090"
+) -> None:
     try:
         parts = urlsplit(url)
         is_valid = parts.scheme in ("http", "https") and bool(parts.hostname)
     except ValueError:
         is_valid = False
     if not is_valid:
-        reason = f'"{url}" is not a valid URL; use the form http://prometheus.monitoring:9090.'
+        reason = f'"{url}" is not a valid URL; use the form {example}.'
         raise origin.error(path, reason)
 
 

@@ -2,9 +2,8 @@
 
 import ipaddress
 from typing import Final, Protocol
-from urllib.parse import urlsplit
 
-from springtide.replicas.wire.config.adapter import PrometheusEntry, check_headers
+from springtide.replicas.wire.config.adapter import PrometheusEntry, check_address, check_headers
 from springtide.replicas.wire.config.durations import parse_ms, parse_whole_seconds_ms
 from springtide.wire.config.sections import ClientTlsEntry, Strict
 from springtide.wire.origin import Origin
@@ -16,6 +15,7 @@ TIMEOUT_MS_MIN: Final = 10
 MEMBER_MS_MIN: Final = 2_000
 """etcd leases use whole seconds and are renewed three times per TTL."""
 CONFIRM_MS_MIN: Final = 1_000
+_URL_EXAMPLE: Final = "http://127.0.0.1:8080/path"
 
 
 class EtcdEntry(Strict, frozen=True, kw_only=True):
@@ -123,7 +123,7 @@ def check_member(entry: MemberSections, origin: Origin) -> None:
     _check_application(entry.application, origin)
     _check_process(entry.process, origin)
     if entry.prometheus is not None:
-        _check_url(entry.prometheus.url, ("prometheus", "url"), origin)
+        check_address(entry.prometheus.url, ("prometheus", "url"), origin, example=_URL_EXAMPLE)
         parse_ms(entry.prometheus.timeout, origin, ("prometheus", "timeout"), min_ms=100)
         check_headers(entry.prometheus.headers, ("prometheus", "headers"), origin)
 
@@ -133,7 +133,7 @@ def check_etcd(entry: EtcdEntry, origin: Origin, path: FieldPath) -> None:
         reason = f"expected 1 to {ENDPOINTS_MAX} endpoints, got {len(entry.endpoints)}."
         raise origin.error((*path, "endpoints"), reason)
     for index, endpoint in enumerate(entry.endpoints):
-        _check_url(endpoint, (*path, "endpoints", index), origin)
+        check_address(endpoint, (*path, "endpoints", index), origin, example=_URL_EXAMPLE)
     for name, text in (("prefix", entry.prefix), ("discovery", entry.discovery)):
         if not text.startswith("/"):
             raise origin.error(
@@ -166,7 +166,7 @@ def _check_application(entry: ApplicationEntry, origin: Origin) -> None:
         ("events", entry.events),
     ):
         if url:
-            _check_url(url, ("application", name), origin)
+            check_address(url, ("application", name), origin, example=_URL_EXAMPLE)
     parse_ms(entry.timeout, origin, ("application", "timeout"), min_ms=TIMEOUT_MS_MIN)
 
 
@@ -186,10 +186,3 @@ def _is_loopback(host: str) -> bool:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
         return False
-
-
-def _check_url(url: str, path: FieldPath, origin: Origin) -> None:
-    parts = urlsplit(url)
-    if parts.scheme not in {"http", "https"} or not parts.hostname:
-        reason = f'"{url}" is not a valid URL; use the form http://127.0.0.1:8080/path.'
-        raise origin.error(path, reason)
