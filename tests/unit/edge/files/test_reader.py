@@ -6,7 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from springtide.edge.files import FileEmptyError, FileMissingError, FileUnreadableError, read
+from springtide.edge.files import (
+    FileEmptyError,
+    FileMissingError,
+    FileUnreadableError,
+    read,
+    read_one_document,
+)
+from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.source import InputSource
 
 EMPTY_STDIN = io.BytesIO()
@@ -105,3 +112,28 @@ def test_truncated_gzip_file_raises(tmp_path: Path) -> None:
 
     with pytest.raises(FileUnreadableError, match="invalid gzip data"):
         read([str(path)], EMPTY_STDIN)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_one_document_is_returned_with_its_line(encoding: str) -> None:
+    origin, value = read_one_document("-", io.BytesIO("# comment\nsize: 1\n".encode(encoding)))
+
+    assert (origin.label, value) == ("standard input:2", {"size": 1})
+
+
+@pytest.mark.parametrize(
+    ("texts", "message"),
+    [
+        (["# comment\n"], "the file contains 0 documents"),
+        (["a: 1\n---\nb: 2\n"], "the file contains 2 documents"),
+        (["a: 1\n", "b: 2\n"], "the directory contains 2 documents"),
+    ],
+)
+def test_other_numbers_of_documents_are_rejected(
+    tmp_path: Path, texts: list[str], message: str
+) -> None:
+    for index, text in enumerate(texts):
+        (tmp_path / f"{index}.yaml").write_text(text)
+
+    with pytest.raises(InvalidDocumentError, match=message):
+        read_one_document(str(tmp_path), EMPTY_STDIN)

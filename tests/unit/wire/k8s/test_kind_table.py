@@ -19,6 +19,8 @@ JSON_KINDS = {"ConfigMap", "ServiceAccount", "NodeGroups", "DeviceProfile"}
 TEMPLATE = {"spec": {"containers": [{"name": "main", "image": "app"}]}}
 REQUIRED_FIELDS: dict[str, dict[str, object]] = {
     "Pod": TEMPLATE,
+    "PodGroup": {"spec": {"schedulingPolicy": {"basic": {}}}},
+    "DeviceTaintRule": {"spec": {"taint": {"key": "broken", "effect": "NoSchedule"}}},
     "DaemonSet": {"spec": {"template": TEMPLATE}},
 }
 
