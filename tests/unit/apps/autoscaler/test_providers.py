@@ -54,7 +54,7 @@ def test_bad_flags_and_groups_are_rejected_with_the_remedy(name, flags, message)
         ("kwok", "groups: {l40: {}}", "no such group"),
         ("placeholder", "priorityClassName: Very Low", "line 1: priorityClassName"),
         ("placeholder", "imag: pause", 'did you mean "image"'),
-        ("placeholder", "image: a\n---\nimage: b", "found 2"),
+        ("placeholder", "image: a\n---\nimage: b", "contains 2 documents"),
     ],
 )
 def test_a_bad_cloud_config_is_rejected_with_the_field(tmp_path, name, text, message):
