@@ -13,7 +13,6 @@ from typing import Final, TypeVar
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
-from springtide.apps.autoscaler.hints import write_hints
 from springtide.apps.autoscaler.nodes import NodeTracker
 from springtide.apps.autoscaler.scale_down import ScaleDownActuator
 from springtide.apps.autoscaler.simulation import (
@@ -24,6 +23,7 @@ from springtide.apps.autoscaler.simulation import (
     needs_node,
 )
 from springtide.apps.autoscaler.status import StatusPublisher
+from springtide.apps.autoscaler.steering import Nominator, write_hints
 from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import ClusterError
 from springtide.edge.json_log import log_exception
@@ -72,6 +72,7 @@ class AutoscalerController:
         self._status = StatusPublisher(context, self._registry, status_name)
         self._simulator = Simulator(context, is_companion=self._companion is not None)
         self._actuator = ScaleDownActuator(context, self._events, self._wake.set)
+        self._nominator = Nominator(context)
         self._input: SimulationInput | None = None
         self._simulation = Simulation()
         self._writes = RecentWrites()
@@ -124,7 +125,10 @@ class AutoscalerController:
         """Return why autoscaling is paused, or an empty string."""
         context = self._context
         # 1. Apply the watch events here and nowhere else, so that all steps see one cluster.
+        #    A pod that we have nominated is still pending, so no step may take it for placed.
         context.informers.flush()
+        self._simulator.nominations |= self._nominator.restore()
+        self._nominator.hide()
         if context.informers.is_stale:
             return f"The cache is out of date: {context.informers.stale_reason}"
 
@@ -157,8 +161,10 @@ class AutoscalerController:
         await self._simulate(inputs)
 
         # 7. Write the hints before the nodes exist, or the scheduler could get there first.
+        #    Nominations name nodes of earlier loops, and must not delay this loop's request.
         await write_hints(context, self._simulation.hints)
         await self._scale_up(self._simulation.increases)
+        await self._nominator.reconcile(self._simulator.nominations)
 
         # 8. Scale down last, and not in a loop that scales up: the plan did not see those nodes.
         planner = self._simulator.scale_down
@@ -327,6 +333,8 @@ class AutoscalerController:
         self._events.record("FailedToScaleUpGroup", message, is_warning=True)
 
     def _on_pod(self, pod: Pod) -> None:
+        if self._nominator.on_pod(pod):
+            self._wake.set()
         if not pod.node_name and needs_node(pod, self._settings):
             cached = self._cache.unbound.get(pod.key)
             if cached is None or not needs_node(cached, self._settings):

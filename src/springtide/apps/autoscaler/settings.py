@@ -38,6 +38,7 @@ class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
     priority_cutoff: int = -10
     new_pod_delay_s: float = 0.0
     bypassed_schedulers: frozenset[str] = frozenset()
+    nominates_pods: bool = True
 
     scales_down: bool = True
     scale_down: ScaleDownOptions = ScaleDownOptions()

@@ -16,6 +16,7 @@ from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
 from springtide.engine.autoscaler.hints import HintTracker
+from springtide.engine.autoscaler.nominations import hold_nominated, plan_nominations
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown import (
@@ -93,10 +94,14 @@ def needs_node(pod: Pod, settings: AutoscalerSettings) -> bool:
 
 
 class Simulator:
-    """Runs the planners. `scale_down` keeps the timers of unneeded nodes between loops."""
+    """Runs the planners. `scale_down` keeps the timers of unneeded nodes between loops.
+
+    `nominations` has the nodes that pending pods are steered to, by pod key.
+    """
 
     def __init__(self, context: AutoscalerContext, *, is_companion: bool) -> None:
         self.scale_down = ScaleDownPlanner(context.settings.scale_down)
+        self.nominations: dict[str, str] = {}
         self._context = context
         self._cache = context.informers.cache
         self._is_companion = is_companion
@@ -115,7 +120,7 @@ class Simulator:
                 inputs = self._reserve_hinted(state, inputs, overlay, now_s)
                 pending += self._displace(inputs.draining, overlay)
                 with context.metrics.duration.labels("scaleUp").time():
-                    result = self._plan(state, inputs, pending, overlay)
+                    result = self._plan_and_steer(state, inputs, pending, overlay)
                 self._hints.adopt(result, now_s, context.settings.registry.provision_s)
                 simulation = Simulation(
                     hints=self._hints.patches(state.snapshot.pending),
@@ -186,6 +191,31 @@ class Simulator:
         ]
         overlay.release_all([pod.uid for pod in pods])
         return list(map(as_pending, pods))
+
+    def _plan_and_steer(
+        self, state: ClusterState, inputs: SimulationInput, pending: Sequence[Pod], overlay: Overlay
+    ) -> ScaleUpPlan:
+        """Plan around the nominations to nodes that have started, and renew the others."""
+        previous, unusable = self.nominations, inputs.starting | inputs.deleted | inputs.draining
+        nominated = [
+            (pod, node)
+            for pod in (pending if previous else ())
+            if (node := previous.get(pod.key, "")) in inputs.group_of
+            and node not in unusable
+            and pod.uid not in self._hints.hints
+        ]
+        with overlay.trial():
+            held = hold_nominated(nominated, state.tables, overlay, state.classifier)
+            self.nominations = {pod.key: node for pod, node in held}
+            if held:
+                pending = [pod for pod in pending if pod.key not in self.nominations]
+            result = self._plan(state, inputs, pending, overlay)
+        if self._context.settings.nominates_pods:
+            starting = defaultdict(list)
+            for name in inputs.starting:
+                starting[inputs.group_of[name]].append(name)
+            self.nominations |= plan_nominations(result, starting, previous, state.classifier)
+        return replace(result, on_existing=(*held, *result.on_existing))
 
     def _plan(
         self, state: ClusterState, inputs: SimulationInput, pending: Sequence[Pod], overlay: Overlay

@@ -103,7 +103,8 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
     sections={
         "Node group": "--cloud-* --nodes --node-group-auto-discovery --filename",
         "Extender": "--scheduler-config-file --extender-*",
-        "Scale-up": "--exp* --optimize* --*-total --enforce-* --balanc* --new-pod-* --bypassed-*",
+        "Scale-up": "--exp* --optimize* --*-total --enforce-* --balanc* --new-pod-* --bypassed-* "
+        "--nominate-*",
         "Node health": "--sta*-taint --max-node-* --*-backoff-* --*-total-unready-*",
         "Scale-down": "--scale-down-* --ignore-* --skip-* --unremovable-* --max-* --node-delet*",
     },
@@ -158,6 +159,7 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
 @_option(
     "--expendable-pods-priority-cutoff", -10, "Pods below this priority cause no scale-up.", int
 )
+@_boolean("--nominate-pods", "true", "Steer pending pods to their planned nodes.")
 @_duration("--new-pod-scale-up-delay", "0s", "Pods younger than this cause no scale-up.")
 @_repeated(
     "--bypassed-scheduler-names",

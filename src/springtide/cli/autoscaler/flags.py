@@ -60,6 +60,7 @@ class AutoscalerFlags(Flags, frozen=True):
     expendable_pods_priority_cutoff: int
     new_pod_scale_up_delay: float
     bypassed_scheduler_names: tuple[str, ...]
+    nominate_pods: bool
     startup_taint: tuple[str, ...]
     status_taint: tuple[str, ...]
     max_node_provision_time: float

@@ -225,6 +225,7 @@ def _settings(flags: AutoscalerFlags) -> AutoscalerSettings:
             is_strict_tls=flags.extender_strict_tls,
         ),
         priority_cutoff=flags.expendable_pods_priority_cutoff,
+        nominates_pods=flags.nominate_pods,
         new_pod_delay_s=flags.new_pod_scale_up_delay,
         bypassed_schedulers=frozenset(
             name for names in flags.bypassed_scheduler_names for name in names.split(",")

@@ -8,6 +8,9 @@
   {{- if not $isCompanion }}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
   {{- end }}
+  {{- if ne (toString (get .flags "nominate-pods")) "false" }}
+  - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
+  {{- end }}
   {{- if .flags.optimize }}
   - {apiGroups: [""], resources: [pods], verbs: [patch]}
   {{- end }}

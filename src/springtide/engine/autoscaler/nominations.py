@@ -1,0 +1,74 @@
+"""Assigns the nodes of a plan to the real nodes that are starting.
+
+kube-scheduler spreads pods, so small ones would take a part of each new node and leave none for the
+large ones. Nominations keep the room of the larger pods free. The smallest pods need none, because
+they are all alike and fit whatever is left.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+
+from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.plan_types import ScaleUpPlan
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Pod
+
+
+def hold_nominated(
+    nominated: Sequence[tuple[Pod, str]],
+    tables: ClassTables,
+    overlay: Overlay,
+    classifier: PodClassifier,
+) -> list[tuple[Pod, str]]:
+    """Place pods on the started nodes that they are nominated to, and return those that fit."""
+    placed = []
+    for pod, node in nominated:
+        pod_class = classifier.classify(pod)
+        placement = tables.place(pod_class, overlay.ledger.rows[node])
+        if isinstance(placement, Placement):
+            overlay.hold(holding_of(pod.uid, pod_class, placement))
+            placed.append((pod, node))
+    return placed
+
+
+def plan_nominations(
+    plan: ScaleUpPlan,
+    starting: Mapping[str, Collection[str]],
+    previous: Mapping[str, str],
+    classifier: PodClassifier,
+) -> dict[str, str]:
+    """Return starting nodes by pod key. `starting` is by group. Pods keep their `previous` nodes."""
+    if not starting or not plan.steps:
+        return {}
+    smallest = min(
+        {classifier.classify(pod) for pod, _ in plan.placements}, key=_size, default=None
+    )
+    nominations = {}
+    for group, names in starting.items():
+        free = dict.fromkeys(sorted(names, reverse=True))
+        unmatched = []
+        for node in (
+            node for step in plan.steps if step.group.name == group for node in step.nodes
+        ):
+            keys = [
+                pod.key
+                for pod in node.pods
+                # The extender packs its own pods, and gang schedulers place theirs together.
+                if (pod_class := classifier.classify(pod)) != smallest
+                and not pod_class.device_requests
+                and not pod.gang_links
+            ]
+            if name := next((previous[key] for key in keys if previous.get(key) in free), ""):
+                del free[name]
+                nominations |= dict.fromkeys(keys, name)
+            elif keys:
+                unmatched.append(keys)
+        for keys in unmatched[: len(free)]:
+            nominations |= dict.fromkeys(keys, free.popitem()[0])
+    return nominations
+
+
+def _size(pod_class: PodClass) -> tuple[int, tuple[tuple[str, int], ...]]:
+    amounts = pod_class.amounts
+    return sum(amount for name, amount in amounts if "/" in name), amounts
