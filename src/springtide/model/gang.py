@@ -75,7 +75,8 @@ class Gang(msgspec.Struct, frozen=True, kw_only=True):
     """Pods of which at least `minimum` must run, including the minimum of every task.
 
     `scheduled_count` includes completed pods. `pending` holds the pods to plan, in queue order.
-    `blocked` counts pods that wait for something other than capacity.
+    `blocked` counts pods that wait for something other than capacity. A gang with an `error` must
+    not be planned for.
     """
 
     api: str
@@ -86,6 +87,7 @@ class Gang(msgspec.Struct, frozen=True, kw_only=True):
     scheduled_count: int = 0
     pending: tuple[GangMember, ...] = ()
     blocked: int = 0
+    error: str = ""
 
     @property
     def identity(self) -> tuple[str, str, str]:

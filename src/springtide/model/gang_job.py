@@ -104,6 +104,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     owner: str = ""
     group: PodGroup | None = None
     minimum: int = 1
+    is_minimum_known: bool = True
     role_minimums: tuple[tuple[str, int], ...] = ()
     queue: str = DEFAULT_QUEUE
     priority: int = 0

@@ -97,11 +97,13 @@ def assemble(
     over_quota = denied_by_device_quota(new_pods, families, quotas=ledger.quotas)
     new_pods = [pod for pod in new_pods if pod.uid not in over_quota]
     over_quota |= denied_by_quota(decoded.quotas, decoded.pods, new_pods, probes=probes)
+    members = [*pods, *(pod for pod, _ in denied)]  # A gang waits for its denied pods too.
     denied.extend(over_quota.values())
     pending = [pod for pod in pending if pod.uid not in over_quota]
     blocked = [entry for entry in blocked if entry[0].uid not in over_quota]
-    collected = collect_gangs(pods, decoded.pod_groups, placed=placed, pending=pending)
-    problems.extend(collected.problems)
+    collected = collect_gangs(members, decoded.pod_groups, placed=placed, pending=pending)
+    # `pod_checks` reports the blocking ones, for the pods on which a result depends.
+    problems.extend(problem for problem in collected.problems if not problem.is_blocking)
     node_slices = slices_by_node(decoded.device_objects.slices.values())
     template_inputs = TemplateInputs(
         devices=decoded.device_objects,

@@ -229,7 +229,9 @@ class ClusterCache:
         self._ledger.hami_nodes = selector.nodes.with_templates(groups)
         members = queue_order(self._gang_pods.values() if pending else (), ())
         placed, _, _ = partition_pods(members, self.nodes, objects.device_objects)
-        gangs = collect_gangs(members, objects.pod_groups, placed=placed, pending=pending)
+        gangs = collect_gangs(
+            members, objects.pod_groups, placed=placed, pending=pending, allows_missing_groups=False
+        )
         problems = list(gangs.problems)
         usable_profiles(objects.profiles if self.families else (), self.families, problems)
         return ClusterSnapshot(

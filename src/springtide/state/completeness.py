@@ -110,12 +110,13 @@ def headroom_problems(
 def plannable_state(decoded: DecodedInput, state: ClusterState) -> ClusterState:
     """Return the state without the pending pods for which no node must be promised.
 
-    These are the pods that a queue holds back, and those whose real request is unknown.
+    These are the pods that a queue holds back, and those whose real request or gang is unknown.
     """
     snapshot = without_held(
         with_quoted_denials(decoded, state.snapshot), queue_holds(decoded, state)
     )
     unknown = {pod.uid: pod for pod in snapshot.pending if has_hidden_request(pod)}
+    unknown |= {pod.uid: pod for gang in snapshot.gangs if gang.error for pod in gang.pods}
     if unknown:
         snapshot = replace(snapshot.without_pending(unknown), unevaluated=tuple(unknown.values()))
     return replace(state, snapshot=snapshot)

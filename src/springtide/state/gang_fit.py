@@ -3,7 +3,7 @@
 A pod that fits does not start while its gang is below its minimum.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from springtide.engine.gang_planning.shortfall import shortfall
@@ -12,7 +12,7 @@ from springtide.model.gang import HELD_REASONS, Gang
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
 from springtide.state.report import GangPlaces
-from springtide.wire.ascend.keys import names_policy
+from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, names_policy
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
@@ -25,8 +25,8 @@ def find_policy_jobs(decoded: DecodedInput, state: ClusterState) -> "PolicyJobs 
         decoded.config_maps
         or decoded.queues
         or any(pod.scheduled_reason in HELD_REASONS for pod in state.snapshot.pending)
-        or any(names_policy(group.annotations) for group in decoded.pod_groups)
-        or any(names_policy(pod.annotations) for pod in state.snapshot.pending)
+        or any(_needs_policy(group.annotations) for group in decoded.pod_groups)
+        or any(_needs_policy(pod.annotations) for pod in state.snapshot.pending)
     ):
         return None
     # Imported late to keep start-up fast.
@@ -82,7 +82,19 @@ def describe_gang(gang: GangPlaces) -> str:
     )
 
 
+def _needs_policy(annotations: Mapping[str, str]) -> bool:
+    return names_policy(annotations) or MINIMUM_ANNOTATION in annotations
+
+
 def _place_gang(gang: Gang, existing: ExistingNodes) -> GangPlaces:
+    if gang.error:
+        return GangPlaces(
+            name=gang.key,
+            minimum=gang.minimum,
+            running=gang.scheduled_count,
+            short_by=max(gang.minimum - gang.scheduled_count, 1),
+            constraint=gang.error.rstrip("."),
+        )
     tally = shortfall(gang, existing).tally
     return GangPlaces(
         name=gang.key, minimum=gang.minimum, running=tally.running, short_by=tally.missing

@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
@@ -14,28 +14,24 @@ from springtide.base.generations import GenerationCache
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
 from springtide.model.accelerators import accelerator_family
-from springtide.model.gang import GangApi, PodGroup
+from springtide.model.gang import PodGroup
 from springtide.model.gang_job import DEFAULT_QUEUE, NO_RANK, Job, Task
-from springtide.model.pod import GangLink, Pod, PodSpec
+from springtide.model.pod import Pod, PodSpec
 from springtide.model.workload import HASH_LABEL
-from springtide.wire.ascend.jobs import read_ranks, read_recovery, role_of
+from springtide.state.gangs import SUCCEEDED, GangDefinition, define_gangs, is_member
+from springtide.wire.ascend.jobs import read_ranks, read_recovery
 from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, RANK_ANNOTATION
 from springtide.wire.ascend.values import parse_integer
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.k8s.gang_links import (
-    GANG_SIZE_ANNOTATION,
-    QUEUE_ANNOTATION,
-    VOLCANO_SIZE_ANNOTATION,
-)
+from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION, role_of
 
 _NPU_RESOURCE: Final = re.compile(r"huawei\.com/(npu(-core)?|Ascend(910|310P?)(-[0-9]+c.*)?)")
 
 
 class _Members(msgspec.Struct):
-    """The pods of one job, and the link and pod group that tie them together."""
+    """The pods of one job, and their gang if they have one."""
 
-    link: GangLink | None
-    group: PodGroup | None
+    gang: GangDefinition | None = None
     pods: list[Pod] = []
     pending: set[str] = set()
     uses_hami: bool = False
@@ -52,7 +48,7 @@ def accelerator_request(spec: PodSpec) -> tuple[str, int]:
 
 
 def collect_jobs(
-    pods: Iterable[Pod],
+    pods: Sequence[Pod],
     groups: Iterable[PodGroup],
     *,
     priorities: Mapping[str, int],
@@ -61,20 +57,21 @@ def collect_jobs(
     cache: GenerationCache[Job],
 ) -> tuple[Job, ...]:
     """Return the jobs, oldest first. `schedulable` has the uids of pods that wait for a node."""
-    groups_by_key = {(group.api, group.namespace, group.name): group for group in groups}
     by_name: dict[tuple[str, str], _Members] = {}
-    resolved: dict[Hashable, _Members] = {}
+    for gang in define_gangs(pods, groups, allows_missing_groups=False):
+        api, namespace, name = gang.key
+        priority = priorities.get(gang.group.priority_class) if gang.group else None
+        by_name[f"{namespace}/{name}", api] = _Members(gang, list(gang.pods), priority=priority)
     for pod in pods:
-        origin = pod.namespace, pod.gang_links or pod.owner or pod.name
-        if (members := resolved.get(origin)) is None:
-            link, group = _resolve_link(pod, groups_by_key)
-            members = resolved[origin] = by_name.setdefault(_name(pod, link), _Members(link, group))
-            members.priority = priorities.get(group.priority_class) if group else None
-        members.pods.append(pod)
-        if pod.uid in schedulable:
-            members.pending.add(pod.uid)
-            # The device model depends on the nodes, so it can change for the same pods.
-            members.uses_hami |= bool(classifier.classify(pod).device_requests)
+        if not pod.gang_links:
+            key = _ungrouped_name(pod)
+            (by_name.get(key) or by_name.setdefault(key, _Members())).pods.append(pod)
+    for members in by_name.values():
+        for pod in members.pods:
+            if pod.uid in schedulable:
+                members.pending.add(pod.uid)
+                # The device model depends on the nodes, so it can change for the same pods.
+                members.uses_hami |= bool(classifier.classify(pod).device_requests)
     names = Counter(name for name, _ in by_name)
     cache.advance()
     jobs = [
@@ -90,36 +87,29 @@ def collect_jobs(
     return tuple(sorted(jobs, key=lambda job: (job.created, job.key)))
 
 
-def _name(pod: Pod, link: GangLink | None) -> tuple[str, str]:
+def _ungrouped_name(pod: Pod) -> tuple[str, str]:
     """Return the name of a pod's job, and what distinguishes it from other jobs of that name."""
-    if link is not None:
-        return f"{pod.namespace}/{link.name}/{link.replica}".rstrip("/"), link.api
     return (f"{pod.namespace}/{pod.owner.name}", pod.owner.uid) if pod.owner else (pod.key, "Pod")
 
 
-def _resolve_link(
-    pod: Pod, groups: Mapping[tuple[str, str, str], PodGroup]
-) -> tuple[GangLink | None, PodGroup | None]:
-    for link in pod.gang_links:
-        if group := groups.get((link.api, pod.namespace, link.name)):
-            return link, group
-    return max(pod.gang_links, key=lambda link: link.has_minimum, default=None), None
-
-
 def _build_job(key: str, members: _Members) -> Job:
-    group = members.group
+    gang = members.gang
+    group = gang.group if gang else None
     tasks = _tasks(members.pods)
     live = [task for task in tasks if not (task.pod.is_terminating or task.pod.is_finished)]
     workers = [task for task in live if task.count]
     first = (workers or [task for task in tasks if task.count] or tasks)[0].pod
     resource, _ = accelerator_request(first.spec)
-    succeeded_roles = [task.role for task in tasks if task.pod.phase == "Succeeded"]
-    ended = [task for task in tasks if task.pod.phase == "Failed" or task.pod.is_terminating]
+    succeeded_roles = [
+        task.role for task in tasks if task.pod.phase == SUCCEEDED and is_member(task.pod)
+    ]
+    ended = [task for task in tasks if not is_member(task.pod)]
     priority = max(task.pod.spec.priority for task in live or tasks)
     job = Job(
         key=key,
-        owner=_owner(key, first, members),
+        owner=_owner(key, first, gang),
         group=group,
+        minimum=(gang and gang.minimum) or 1,
         role_minimums=tuple(
             (role, max(count - succeeded_roles.count(role), 0))
             for role, count in (group.task_minimums if group else ())
@@ -139,12 +129,17 @@ def _build_job(key: str, members: _Members) -> Job:
         terminating=tuple([task for task in ended if task.pod.is_terminating]),
         failed=tuple([task for task in ended if not task.pod.is_terminating]),
         succeeded=len(succeeded_roles),
-        is_distributed=members.link is not None and len(workers) > 1,
+        is_distributed=gang is not None and len(workers) > 1,
     )
+    if gang and gang.error:
+        return replace(job, error=gang.error)
     try:
-        job = replace(job, minimum=_minimum(job, members))
+        job = replace(job, minimum=_mindcluster_minimum(job))
+    except MalformedObjectError as error:
+        return replace(job, error=str(error), is_minimum_known=False)
+    try:
         job = replace(job, recovery=read_recovery(job.labels, job.annotations))
-        _validate(job, members)
+        _validate(job)
     except MalformedObjectError as error:
         return replace(job, error=str(error))
     return job
@@ -160,40 +155,29 @@ def _tasks(pods: Sequence[Pod]) -> list[Task]:
     return sorted(tasks, key=lambda task: (task.rank, task.pod.name))
 
 
-def _owner(key: str, pod: Pod, members: _Members) -> str:
+def _owner(key: str, pod: Pod, gang: GangDefinition | None) -> str:
     """Return the key in the affinity cache, which must survive the recreation of the pod group."""
-    owner = (members.group and members.group.owner) or pod.owner
+    owner = (gang.group.owner if gang and gang.group else None) or pod.owner
     if owner is None:
-        return key if members.link else ""
+        return key if gang else ""
     if owner.kind == "ReplicaSet" and (revision := pod.labels.get(HASH_LABEL)):
         return f"{pod.namespace}/Deployment/{owner.name.removesuffix(f'-{revision}')}"
     return owner.uid
 
 
-def _minimum(job: Job, members: _Members) -> int:
-    group, link = members.group, members.link
-    minimum = 1
-    if group is not None:
-        minimum = group.minimum or sum(count for _, count in group.task_minimums) or 1
-    elif link is not None and link.minimum:
-        key = GANG_SIZE_ANNOTATION if link.api == GangApi.ANNOTATION else VOLCANO_SIZE_ANNOTATION
-        minimum = parse_integer(link.minimum, f'metadata.annotations["{key}"]', 1)
-    elif link is not None:
-        minimum = len(job.tasks) + job.succeeded
-    if minimum > 1 or not job.is_npu:
-        return minimum
+def _mindcluster_minimum(job: Job) -> int:
+    """Return the minimum of a job, which MindCluster raises for NPU jobs that have none."""
+    if job.minimum > 1 or not job.is_npu:
+        return job.minimum
     if (text := job.annotations.get(MINIMUM_ANNOTATION)) is not None:
         return parse_integer(text, f'metadata.annotations["{MINIMUM_ANNOTATION}"]', 1)
     # MindCluster runs the replicas of a Deployment as one distributed job.
-    is_deployment = group and group.owner and group.owner.kind == "ReplicaSet"
+    is_deployment = job.group and job.group.owner and job.group.owner.kind == "ReplicaSet"
     return len(job.tasks) if is_deployment else 1
 
 
-def _validate(job: Job, members: _Members) -> None:
-    group, link = members.group, members.link
-    if group is None and link is not None and not link.has_minimum:
-        reason = f"the PodGroup {job.key} of {link.api} was not found; add it."
-        raise MalformedObjectError("", reason)
+def _validate(job: Job) -> None:
+    group = job.group
     if group is not None and group.unevaluated_fields:
         reason = "the constraint is not supported; use the multilevel policy instead."
         raise MalformedObjectError(group.unevaluated_fields[0], reason)

@@ -1,11 +1,12 @@
-"""Groups pods into gangs by matching their references with the input's pod groups.
+"""The one definition of a gang: its members, its minimum and its problems.
 
-A pod whose group is missing falls back to its annotations, or is planned alone. Missing groups and
-unsupported group fields are reported.
+The planners' `Gang`, the gang scheduler's `Job` and the checks of single pods all derive from
+`define_gangs`.
 """
 
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+import reprlib
+from collections import Counter
+from collections.abc import Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -20,11 +21,8 @@ from springtide.model.gang import (
 )
 from springtide.model.pod import GangLink, Pod
 from springtide.model.problem import InputProblem
-from springtide.wire.k8s.gang_links import (
-    GANG_ANNOTATION,
-    GANG_SIZE_ANNOTATION,
-    VOLCANO_SIZE_ANNOTATION,
-)
+from springtide.state.text import join_words
+from springtide.wire.k8s.gang_links import GANG_SIZE_ANNOTATION, VOLCANO_SIZE_ANNOTATION, role_of
 
 SIZE_DIGITS_MAX: Final = 9
 FAILED: Final = "Failed"
@@ -32,7 +30,37 @@ SUCCEEDED: Final = "Succeeded"
 ANNOTATION_API: Final = GangApi.ANNOTATION
 
 Key = tuple[str, str, str]
-"""A group: API, namespace and name."""
+"""A gang or pod group: API, namespace and name."""
+
+
+class GangProblem(msgspec.Struct, frozen=True):
+    """Why a gang cannot be evaluated, and the kubectl resources that would help, if any.
+
+    A gang with a fatal problem is neither placed nor given nodes.
+    """
+
+    message: str
+    resources: tuple[str, ...] = ()
+    is_fatal: bool = False
+
+
+class GangDefinition(msgspec.Struct, frozen=True, kw_only=True):
+    """`pods` are all that refer to the gang, and `members` those that count towards `minimum`.
+
+    Without a `minimum` the pods start independently.
+    """
+
+    key: Key
+    group: PodGroup | None
+    pods: Sequence[Pod]
+    members: Sequence[Pod]
+    minimum: int | None
+    problems: tuple[GangProblem, ...]
+
+    @property
+    def error(self) -> str:
+        """Return the first fatal problem, or ''."""
+        return next((problem.message for problem in self.problems if problem.is_fatal), "")
 
 
 class CollectedGangs(msgspec.Struct, frozen=True):
@@ -42,183 +70,173 @@ class CollectedGangs(msgspec.Struct, frozen=True):
     problems: tuple[InputProblem, ...] = ()
 
 
+def define_gangs(
+    pods: Iterable[Pod], groups: Iterable[PodGroup], *, allows_missing_groups: bool
+) -> list[GangDefinition]:
+    """Return the gangs in the order of their first pods.
+
+    A missing pod group is fatal, unless `allows_missing_groups`: a dump may merely omit it.
+    """
+    groups_by_key = {(group.api, group.namespace, group.name): group for group in groups}
+    gangs: dict[Key, tuple[PodGroup | None, list[tuple[Pod, GangLink]]]] = {}
+    resolved: dict[Hashable, tuple[GangLink, list[tuple[Pod, GangLink]]]] = {}
+    for pod in pods:
+        if not pod.gang_links or pod.is_daemon:
+            continue
+        origin = pod.namespace, pod.gang_links
+        if origin not in resolved:
+            link, group = _resolve_link(pod, groups_by_key)
+            name = f"{link.name}/{link.replica}" if link.replica else link.name
+            resolved[origin] = (
+                link,
+                gangs.setdefault((link.api, pod.namespace, name), (group, []))[1],
+            )
+        link, linked = resolved[origin]
+        linked.append((pod, link))
+    return [
+        _define(key, group, linked, allows_missing_groups=allows_missing_groups)
+        for key, (group, linked) in gangs.items()
+    ]
+
+
+def is_member(pod: Pod) -> bool:
+    """Return whether a pod counts towards its gang's minimum, as a succeeded one does."""
+    return pod.phase != FAILED and not pod.is_terminating
+
+
 def collect_gangs(
     pods: Sequence[Pod],
     groups: Iterable[PodGroup],
     *,
     placed: Iterable[tuple[Pod, str]],
     pending: Iterable[Pod],
+    allows_missing_groups: bool = True,
 ) -> CollectedGangs:
-    """Return the gangs in the order of their first pods."""
-    linked = [pod for pod in pods if pod.gang_links]
-    if not linked:
+    """Return the gangs to plan for, in the order of their first pods."""
+    definitions = define_gangs(pods, groups, allows_missing_groups=allows_missing_groups)
+    if not definitions:
         return CollectedGangs()
-    collector = _GangCollector(
-        {(group.api, group.namespace, group.name): group for group in groups},
-        placed={pod.uid for pod, _ in placed},
-        pending={pod.uid for pod in pending},
-    )
-    for pod in linked:
-        # Failed and terminating pods do not count towards the minimum.
-        if pod.phase != FAILED and not pod.is_terminating:
-            collector.add_pod(pod)
-    return CollectedGangs(tuple(collector.gangs()), tuple(collector.problems))
+    placed_uids, pending_uids = {pod.uid for pod, _ in placed}, {pod.uid for pod in pending}
+    gangs, problems = [], list[InputProblem]()
+    for definition in definitions:
+        if members := [pod for pod in definition.members if pod.uid in pending_uids]:
+            problems += _input_problems(definition, members[0])
+            if definition.minimum or definition.error:
+                gangs.append(_to_gang(definition, members, placed_uids))
+    return CollectedGangs(tuple(gangs), tuple(problems))
 
 
-class _GangCollector:
-    """Accumulates pods by gang."""
-
-    def __init__(
-        self,
-        groups: Mapping[Key, PodGroup],
-        *,
-        placed: Collection[str],
-        pending: Collection[str],
-    ) -> None:
-        self._groups = groups
-        self._placed = placed
-        self._pending = pending
-        self._members: dict[Key, list[GangMember]] = defaultdict(list)
-        self._links: dict[Key, GangLink] = {}
-        self._minimums: dict[Key, int] = {}
-        self._missing_groups: dict[tuple[Key, bool], list[Pod]] = defaultdict(list)
-        self._reported: set[Key] = set()
-        self.problems: list[InputProblem] = []
-
-    def add_pod(self, pod: Pod) -> None:
-        """Add the pod to the gang of its first resolvable reference, if any."""
-        for link in pod.gang_links:
-            group = self._groups.get((link.api, pod.namespace, link.name))
-            if group is not None:
-                if group.minimum is not None or group.task_minimums:
-                    self._add(pod, link)
-                return
-        annotated = [link for link in pod.gang_links if link.has_minimum]
-        if annotated:
-            self._add(pod, annotated[0])
-            self._record_minimum(pod, annotated[0])
-        link = pod.gang_links[0]
-        if (
-            link.api != ANNOTATION_API
-            and not link.name.startswith(VOLCANO_GENERATED_PREFIX)
-            and not pod.is_finished
-        ):
-            key = (link.api, pod.namespace, link.name)
-            self._missing_groups[key, bool(annotated)].append(pod)
-
-    def gangs(self) -> Iterator[Gang]:
-        """Yield the gangs that have pending pods."""
-        for key, members in self._members.items():
-            group = self._groups.get((key[0], key[1], self._links[key].name))
-            gang = self._gang(key, members, group)
-            if not gang.pending:
-                continue
-            if group is not None and group.unevaluated_fields:
-                self.problems.append(_unsupported_fields(group))
-            yield gang
-        self.problems.extend(
-            _missing_group(key, pods, is_annotated=is_annotated)
-            for (key, is_annotated), pods in self._missing_groups.items()
-        )
-
-    def _add(self, pod: Pod, link: GangLink) -> None:
-        key = _key(pod, link)
-        self._links.setdefault(key, link)
-        self._members[key].append(GangMember(pod, link.task))
-
-    def _record_minimum(self, pod: Pod, link: GangLink) -> None:
-        """Record the gang size from a pod's annotation; the largest value wins."""
-        key, size = _key(pod, link), _size(link.minimum)
-        if size is not None:
-            self._minimums[key] = max(size, self._minimums.get(key, 0))
-        elif link.minimum and key not in self._reported:
-            self._reported.add(key)
-            self.problems.append(_malformed_size(pod, link))
-
-    def _gang(self, key: Key, members: Sequence[GangMember], group: PodGroup | None) -> Gang:
-        api, namespace, name = key
-        scheduled = [member for member in members if self._is_scheduled(member.pod)]
-        if group is not None:
-            minimum = group.minimum or sum(count for _, count in group.task_minimums)
-        else:
-            minimum = self._minimums.get(key, len(members))
-        pending = tuple(member for member in members if member.pod.uid in self._pending)
-        return Gang(
-            api=api,
-            namespace=namespace,
-            name=name,
-            minimum=minimum,
-            tasks=() if group is None else tuple(_tasks(group, scheduled)),
-            scheduled_count=len(scheduled),
-            pending=pending,
-            blocked=len(members) - len(scheduled) - len(pending),
-        )
-
-    def _is_scheduled(self, pod: Pod) -> bool:
-        """Return whether the pod is placed or has succeeded."""
-        return pod.phase == SUCCEEDED or pod.uid in self._placed
+def _resolve_link(pod: Pod, groups: Mapping[Key, PodGroup]) -> tuple[GangLink, PodGroup | None]:
+    """Return the first link that has a pod group, or else a minimum, or else the first."""
+    for link in pod.gang_links:
+        if group := groups.get((link.api, pod.namespace, link.name)):
+            return link, group
+    return max(pod.gang_links, key=lambda link: link.has_minimum), None
 
 
-def _key(pod: Pod, link: GangLink) -> Key:
-    name = f"{link.name}/{link.replica}" if link.replica else link.name
-    return link.api, pod.namespace, name
-
-
-def _tasks(group: PodGroup, scheduled: Sequence[GangMember]) -> Iterator[GangTask]:
-    for name, minimum in group.task_minimums:
-        count = sum(member.task == name for member in scheduled)
-        yield GangTask(name=name, minimum=minimum, scheduled_count=count)
-
-
-def _size(text: str) -> int | None:
-    is_number = text.isascii() and text.isdigit() and len(text) <= SIZE_DIGITS_MAX
-    return int(text) if is_number and int(text) > 0 else None
-
-
-def _malformed_size(pod: Pod, link: GangLink) -> InputProblem:
-    name = GANG_SIZE_ANNOTATION if link.api == GangApi.ANNOTATION else VOLCANO_SIZE_ANNOTATION
-    return InputProblem(
-        source="",
-        object=f"Pod/{pod.key}",
-        field=f'metadata.annotations["{name}"]',
-        message=f"expected a positive integer, got {link.minimum!r}. The minimum of "
-        f"{pod.namespace}/{link.name} is taken from its other pods, or else all of its pods "
-        "are required.",
+def _define(
+    key: Key,
+    group: PodGroup | None,
+    linked: Sequence[tuple[Pod, GangLink]],
+    *,
+    allows_missing_groups: bool,
+) -> GangDefinition:
+    pods = [pod for pod, _ in linked]
+    members = list(filter(is_member, pods))
+    problems = []
+    if group is not None:
+        minimum = group.minimum or sum(count for _, count in group.task_minimums)
+        if group.unevaluated_fields:
+            problems.append(_unevaluated_fields(group))
+    else:
+        # The pods that have ended may stem from an earlier template.
+        links = {link for pod, link in linked if is_member(pod) or not members}
+        sizes = {link.minimum: _size(link.minimum) for link in links if link.minimum}
+        minimum = max(sizes.values(), default=len(members) if key[0] == ANNOTATION_API else 0)
+        if invalid := [text for text, size in sizes.items() if not size]:
+            problems.append(_invalid_minimum(key, min(invalid)))
+        if not all(link.has_minimum for link in links):
+            problems += _missing_group(linked[0][1], key[1], is_fatal=not allows_missing_groups)
+    return GangDefinition(
+        key=key,
+        group=group,
+        pods=pods,
+        members=members,
+        minimum=minimum or None,
+        problems=tuple(problems),
     )
 
 
-def _missing_group(key: Key, pods: Sequence[Pod], *, is_annotated: bool) -> InputProblem:
+def _to_gang(definition: GangDefinition, pending: Sequence[Pod], placed: Container[str]) -> Gang:
+    api, namespace, name = definition.key
+    members, group = definition.members, definition.group
+    scheduled = Counter(
+        role_of(pod) for pod in members if pod.phase == SUCCEEDED or pod.uid in placed
+    )
+    return Gang(
+        api=api,
+        namespace=namespace,
+        name=name,
+        minimum=definition.minimum or len(members),
+        tasks=tuple(
+            GangTask(name=task, minimum=minimum, scheduled_count=scheduled[task])
+            for task, minimum in (group.task_minimums if group else ())
+        ),
+        scheduled_count=scheduled.total(),
+        pending=tuple(GangMember(pod, role_of(pod)) for pod in pending),
+        blocked=len(members) - scheduled.total() - len(pending),
+        error=definition.error,
+    )
+
+
+def _size(text: str) -> int:
+    """Return the value of a minimum's annotation, or 0 if it is unreadable."""
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= SIZE_DIGITS_MAX else 0
+
+
+def _input_problems(definition: GangDefinition, pod: Pod) -> Iterator[InputProblem]:
+    name, link = f"Pod/{pod.key}", pod.gang_links[0]
+    for problem in definition.problems:
+        yield InputProblem(source="", object=name, message=problem.message, is_blocking=True)
+    if not (definition.group or definition.problems) and _needs_group(link):
+        message = (
+            f"its {_group_kind(link)} {pod.namespace}/{link.name} of {link.api} is not in the "
+            "input, so it is planned according to its annotations. Add the object."
+        )
+        yield InputProblem(source="", object=name, message=message)
+
+
+def _needs_group(link: GangLink) -> bool:
+    """Return whether a link names an object that the user has to create."""
+    return link.api != ANNOTATION_API and not link.name.startswith(VOLCANO_GENERATED_PREFIX)
+
+
+def _group_kind(link: GangLink) -> str:
+    return "Workload" if "/" in link.name else "PodGroup"
+
+
+def _missing_group(link: GangLink, namespace: str, *, is_fatal: bool) -> Iterator[GangProblem]:
+    kind, name = _group_kind(link), f"{namespace}/{link.name}"
+    if is_fatal:
+        yield GangProblem(f"the {kind} {name} of {link.api} was not found; add it.", is_fatal=True)
+    elif _needs_group(link):
+        message = f"its {kind} {name} is not in the input, so it was evaluated without its gang."
+        yield GangProblem(message, (f"{kind.lower()}s.{link.api}",))
+
+
+def _invalid_minimum(key: Key, text: str) -> GangProblem:
     api, namespace, name = key
-    other_count = len(pods) - 1
-    others = (
-        ""
-        if not other_count
-        else " This also affects 1 other pod."
-        if other_count == 1
-        else f" This also affects {other_count} other pods."
-    )
-    mode = "according to its annotations" if is_annotated else "individually"
-    remedy = (
-        ""
-        if is_annotated
-        else f", or annotate the pods with {GANG_ANNOTATION} and {GANG_SIZE_ANNOTATION}"
-    )
-    kind = "Workload" if "/" in name else "PodGroup"
-    return InputProblem(
-        source="",
-        object=f"Pod/{pods[0].key}",
-        field="",
-        message=f"it belongs to the {kind} {namespace}/{name} of {api}, which is not in the input, "
-        f"so it is planned {mode}.{others} Add the object{remedy}.",
+    annotation = GANG_SIZE_ANNOTATION if api == ANNOTATION_API else VOLCANO_SIZE_ANNOTATION
+    return GangProblem(
+        f"the minimum of the gang {namespace}/{name} is unknown, because a pod sets {annotation} "
+        f"to {reprlib.repr(text)}; use a positive integer.",
+        is_fatal=True,
     )
 
 
-def _unsupported_fields(group: PodGroup) -> InputProblem:
-    fields = " and ".join(group.unevaluated_fields)
-    return InputProblem(
-        source="",
-        object=f"{group.kind}/{group.namespace}/{group.name}",
-        field=group.unevaluated_fields[0],
-        message=f"The plan does not evaluate {fields}, so it may place the pods farther apart than "
-        "allowed. Check their placement.",
+def _unevaluated_fields(group: PodGroup) -> GangProblem:
+    return GangProblem(
+        f"its {group.kind} {group.namespace}/{group.name} sets "
+        f"{join_words(group.unevaluated_fields)}, which is not evaluated, so the pods may not all "
+        "fit where they are allowed to."
     )

@@ -14,15 +14,15 @@ import msgspec
 
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
-from springtide.model.gang import VOLCANO_GENERATED_PREFIX, GangApi, PodGroup
+from springtide.model.gang import GangApi
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
 from springtide.state.extenders.classification import classify_extenders
+from springtide.state.gangs import GangDefinition, define_gangs
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queue_holds import KueueView
 from springtide.state.scheduler_activity import SchedulerActivity
-from springtide.state.text import join_words
 from springtide.state.volume_checks import VolumeChecks
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import kueue
@@ -88,9 +88,6 @@ class PodChecks:
         self._volumes = VolumeChecks(decoded, state)
         self._schedulers = SchedulerActivity(decoded, state)
         self._extenders = classify_extenders(decoded.scheduler, state.families)
-        self._groups = {
-            (group.api, group.namespace, group.name): group for group in decoded.pod_groups
-        }
         self._has_kueue = any(item.group == kueue.GROUP for item in decoded.custom_objects)
         self._cache: dict[Hashable, tuple[Gap, ...]] = {}
 
@@ -215,22 +212,10 @@ class PodChecks:
             )
 
     def _gang_gaps(self, pod: Pod) -> Iterator[Gap]:
-        group = self._group(pod)
-        if group is not None and group.unevaluated_fields:
-            yield Gap(
-                f"its {group.kind} {group.namespace}/{group.name} sets {join_words(group.unevaluated_fields)}, "
-                "which is not evaluated, so the pods may not all fit where they are allowed to."
-            )
-        links = pod.gang_links
-        if group is None and links and not any(link.has_minimum for link in links):
-            link = links[0]
-            kind = "Workload" if "/" in link.name else "PodGroup"
-            if not link.name.startswith(VOLCANO_GENERATED_PREFIX):
-                yield Gap(
-                    f"its {kind} {pod.namespace}/{link.name} is not in the input, so it was "
-                    "evaluated without its gang.",
-                    (f"{kind.lower()}s.{link.api}",),
-                )
+        gang = self._gang(pod)
+        for problem in gang.problems if gang else ():
+            yield Gap(problem.message, problem.resources)
+        group = gang.group if gang else None
         queue = (group and group.queue) or pod.annotations.get(QUEUE_ANNOTATION, "")
         if queue not in {"", "default"} and not self._decoded.queues and not pod.node_name:
             message = f"its Volcano queue {queue} is not in the input."
@@ -259,9 +244,20 @@ class PodChecks:
         ):
             yield Gap("its pod affinity selects namespaces by their labels.", ("namespaces",))
 
-    def _group(self, pod: Pod) -> PodGroup | None:
-        groups = (self._groups.get((link.api, pod.namespace, link.name)) for link in pod.gang_links)
-        return next(filter(None, groups), None)
+    def _gang(self, pod: Pod) -> GangDefinition | None:
+        if not pod.gang_links:
+            return None
+        if gang := self._gangs.get((pod.namespace, pod.gang_links)):
+            return gang
+        # The pod is hypothetical, such as a shape whose headroom is counted.
+        gangs = define_gangs([pod], self._decoded.pod_groups, allows_missing_groups=True)
+        return next(iter(gangs), None)
+
+    @cached_property
+    def _gangs(self) -> dict[Hashable, GangDefinition]:
+        pods = (*self._decoded.pods, *self._decoded.manifests)
+        gangs = define_gangs(pods, self._decoded.pod_groups, allows_missing_groups=True)
+        return {(pod.namespace, pod.gang_links): gang for gang in gangs for pod in gang.pods}
 
     @cached_property
     def _kueue(self) -> KueueView:

@@ -1,7 +1,7 @@
-"""Applies gang policies in `plan`, `why` and `headroom`.
+"""Applies gang policies in `plan`, `why`, `headroom` and the autoscaler.
 
-A policy applies to a job that names one, and to NPU jobs if the input has MindCluster's reports.
-Other pods are evaluated by the Kubernetes filters and device families alone.
+A policy applies to a job that names one, and to NPU jobs if the input has MindCluster's reports or
+the job sets MindCluster's minimum. Other pods are evaluated by filters and device families alone.
 """
 
 from collections.abc import Iterator, Sequence
@@ -29,7 +29,7 @@ from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_input import build_gang_input
 from springtide.state.gang_jobs import accelerator_request
 from springtide.state.report import GangPlaces
-from springtide.wire.ascend.keys import is_health_config_map, names_policy
+from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, is_health_config_map, names_policy
 from springtide.wire.documents import DecodedInput
 
 _NO_CHIPS: Final = Rejection(rule="NPU", reasons=("too few usable NPU chips",))
@@ -49,14 +49,21 @@ class PolicyJobs:
         selected = [
             job
             for job in gang_input.jobs
-            if (job.is_npu and has_reports) or (job.resource and names_policy(job.annotations))
+            if (job.is_npu and (has_reports or MINIMUM_ANNOTATION in job.annotations))
+            or (job.resource and names_policy(job.annotations))
         ]
         self.jobs = [
-            job for job in selected if not job.error and not missing_pods(job, job.pending)
+            job
+            for job in selected
+            if not job.is_minimum_known or not (job.error or missing_pods(job, job.pending))
         ]
         self.problems = (
             *gang_input.problems,
-            *(_not_applied(job, decoded) for job in selected if job.error and job.pending),
+            *(
+                _not_applied(job, decoded)
+                for job in selected
+                if job.error and job.pending and job.is_minimum_known
+            ),
         )
         self._tasks = {task.pod.uid: (job, task) for job in self.jobs for task in job.tasks}
         self._places: dict[str, GangPlaces] = {}
@@ -125,28 +132,26 @@ class PolicyJobs:
     @cached_property
     def _held(self) -> dict[str, GangPlaces]:
         """Return, by pod uid, the jobs that wait for their queue or for other pods to leave."""
-        jobs = [job for job in self.session.jobs.values() if job.pending]
-        queued = [job for job in self.session.jobs.values() if _is_queued(job)]
-        shares = QueueShares(self.session, (), queued) if self.session.input.queues else None
-        held: dict[str, GangPlaces] = {}
-        for job in jobs:
-            pod, constraint = job.pending[0].pod, ""
-            if pod.scheduled_reason in HELD_REASONS:
+        causes = {
+            job.key: cause
+            for job, held, cause, _ in _queue_limits(self.session)
+            if len(held) == len(job.pending)
+        }
+        places: dict[str, GangPlaces] = {}
+        for job in self.session.jobs.values():
+            constraint = causes.get(job.key, "")
+            if job.pending and (pod := job.pending[0].pod).scheduled_reason in HELD_REASONS:
                 constraint = pod.scheduled_message
-            elif shares and _is_queued(job) and not (constraint := shares.problem(job)):
-                admitted, limit = shares.admit(job)
-                if not admitted.pending or missing_pods(job, admitted.pending):
-                    constraint = limit
             if constraint:
-                places = GangPlaces(
+                result = GangPlaces(
                     name=job.key,
                     minimum=job.minimum,
                     running=len(job.running) + job.succeeded,
                     short_by=max(missing_pods(job, ()), 1),
                     constraint=constraint,
                 )
-                held |= {task.pod.uid: places for task in job.pending}
-        return held
+                places |= {task.pod.uid: result for task in job.pending}
+        return places
 
     def _place(self, job: Job) -> GangPlaces:
         result, short_by, constraint = allocate_job(self.session, job), 0, ""
@@ -166,13 +171,19 @@ class PolicyJobs:
 def volcano_holds(
     decoded: DecodedInput, state: ClusterState
 ) -> Iterator[tuple[str, tuple[str, str]]]:
-    """Yield the UID of each pending pod that its queue rejects, with the reason and the remedy.
+    """Yield the UID of each pending pod that its queue rejects, with the reason and the remedy."""
+    for _, held, cause, remedy in _queue_limits(_open_session(decoded, state)):
+        for task in held:
+            yield task.pod.uid, (f"waits for Volcano: {cause}", remedy)
 
-    Jobs draw on their queue in the order of priority. Guarantees are left out, because new nodes
-    raise the limits that derive from them.
+
+def _queue_limits(session: Session) -> Iterator[tuple[Job, Sequence[Task], str, str]]:
+    """Yield each job with the tasks that its queue rejects, the reason and the remedy.
+
+    Jobs draw on their queue in the order of priority.
     """
-    queues = tuple(replace(queue, guarantee={}) for queue in decoded.queues)
-    session = _open_session(replace(decoded, queues=queues), state)
+    if not session.input.queues:
+        return
     jobs = [job for job in session.jobs.values() if _is_queued(job)]
     shares = QueueShares(session, (), jobs)
     for job in sorted(jobs, key=lambda job: (-job.priority, not job.created)):
@@ -183,13 +194,15 @@ def volcano_holds(
             remedy = "Raise the queue's capability, or wait for its other jobs to end."
             admitted = () if cause and missing_pods(job, capped.pending) else capped.pending
             shares.charge(job, admitted)
-        for task in job.pending[len(admitted) :]:
-            yield task.pod.uid, (f"waits for Volcano: {cause}", remedy)
+        if held := job.pending[len(admitted) :]:
+            yield job, held, cause, remedy
 
 
 def _open_session(decoded: DecodedInput, state: ClusterState) -> Session:
+    # Guarantees are left out, because new nodes raise the limits that derive from them.
+    queues = tuple(replace(queue, guarantee={}) for queue in decoded.queues)
     return Session(
-        build_gang_input(decoded, state),
+        build_gang_input(replace(decoded, queues=queues), state),
         state.tables,
         state.classifier,
         policy_for=policy_for,

@@ -1,16 +1,23 @@
-"""`plan`, `why` and `headroom` apply gang policies."""
+"""`plan`, `why`, `headroom` and the autoscaler apply gang policies."""
 
 import pytest
 
+from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.settings import AutoscalerSettings
+from springtide.apps.autoscaler.simulation import SimulationInput, Simulator
 from springtide.apps.headroom.query_selection import HeadroomRequest
 from springtide.apps.headroom.run import run as run_headroom
 from springtide.apps.plan.run import PlanRequest
 from springtide.apps.plan.run import run as run_plan
 from springtide.apps.why.run import WhyRequest
 from springtide.apps.why.run import run as run_why
+from springtide.model.provider import ProviderGroup
+from springtide.state.informers import ClusterInformers, watched_resources
 from springtide.wire.documents import decode
+from springtide.wire.k8s.api_resources import MINDCLUSTER_SELECTORS
 from springtide.wire.source import InputSource
 from tests.support.fakes.clock import FirstRng, FixedClock
+from tests.support.harness.autoscaler import UNSCHEDULABLE
 from tests.support.harness.gang_cluster import GangCluster
 
 CONSTRAINT = "needs 8 nodes in one super pod; the best has 6"
@@ -121,3 +128,105 @@ def test_a_policy_that_cannot_be_applied_is_reported():
             "topology of default/j is not evaluated" in problem.message
             for problem in report.problems
         )
+
+
+@pytest.mark.parametrize("has_reports", [True, False])
+def test_unreadable_mindcluster_minimum_places_nothing(has_reports):
+    cluster = GangCluster("a")
+    if not has_reports:
+        cluster.others.clear()
+    cluster.add_job("j", annotations={"huawei.com/schedule_minAvailable": "two"})
+
+    plan, why, _ = reports(cluster)
+
+    assert (plan.is_satisfied, plan.fitting, plan.groups[0].size_after) == (False, (), 1)
+    assert not why.fits
+    assert "schedule_minAvailable" in why.pods[0].answer
+
+
+def autoscaler_increases(cluster):
+    """Return the nodes that one loop requests, and its events. `reports` has added the group."""
+    for pod in cluster.pods.values():
+        pod["status"]["conditions"] = [UNSCHEDULABLE]
+    decoded = decode([InputSource("dump", cluster.dump().encode())])
+    informers = ClusterInformers(None, decoded, log=print)
+    cache, clock = informers.cache, FixedClock()
+    for node in decoded.nodes:
+        cache.set_node(node.name, node)
+    for pod in decoded.pods:
+        cache.set_pod(pod.key, pod)
+    context = AutoscalerContext(
+        cluster=None,
+        informers=informers,
+        settings=AutoscalerSettings(),
+        clock=clock,
+        wall_clock=clock,
+        rng=FirstRng(),
+        log=lambda *_, **__: None,
+        offload=None,
+    )
+    (group,) = decoded.groups
+    inputs = SimulationInput(
+        cache_version=cache.version,
+        groups=cache.sized_groups([group], decoded.nodes),
+        provided={group.name: ProviderGroup(group=group, target=len(decoded.nodes), instances=())},
+        group_of=dict.fromkeys(cache.nodes, group.name),
+        starting=frozenset(),
+        deleted=frozenset(),
+        draining=frozenset(),
+    )
+    result = Simulator(context, is_companion=False).run(inputs, now_s=0)
+    return sum(item.count for item in result.increases), [text for _, text in result.unhelped]
+
+
+def test_autoscaler_buys_the_node_that_plan_predicts_for_broken_rings():
+    cluster = broken_rings()
+    cluster.add_job("j", 3, chips=4)
+
+    plan, _, _ = reports(cluster)
+
+    assert plan.groups[0].size_after == 3
+    assert autoscaler_increases(cluster) == (1, [])
+
+
+def test_autoscaler_buys_nothing_for_a_super_pod_job_as_plan_predicts():
+    cluster = super_pod_job(12, 12)
+
+    plan, _, _ = reports(cluster)
+    count, (event,) = autoscaler_increases(cluster)
+
+    assert (plan.groups[0].size_after, count) == (10, 0)
+    assert "needs 12 nodes in one super pod" in event
+
+
+def test_autoscaler_waits_for_the_report_of_a_new_node():
+    cluster = GangCluster("a", "b")
+    del cluster.others["mindx-dl-deviceinfo-b"]
+    cluster.add_job("j", 2)
+    reports(cluster)
+
+    assert autoscaler_increases(cluster)[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("annotations", "count"),
+    [
+        ({"springtide.io/gang": "g", "springtide.io/gang-min-size": "2"}, 1),
+        ({"springtide.io/gang": "g", "springtide.io/gang-min-size": "two"}, 0),
+        ({"scheduling.k8s.io/group-name": "missing"}, 0),
+    ],
+)
+def test_autoscaler_buys_nodes_only_for_a_known_minimum(annotations, count):
+    cluster = GangCluster("a")
+    for name in "pq":
+        cluster.add_pod(name, annotations=annotations)
+    reports(cluster)
+
+    assert autoscaler_increases(cluster)[0] == count
+
+
+def test_autoscaler_watches_the_objects_that_policies_read():
+    resources = watched_resources()
+
+    assert {"PodGroup", "Queue", "PriorityClass"} <= {resource.kind for resource in resources}
+    assert set(MINDCLUSTER_SELECTORS) <= {resource.selector for resource in resources}

@@ -159,6 +159,15 @@ GAPS = {
         "spec.networkTopology",
     ),
     "pod group": (VOLCANO_GROUP, [], "kubectl get podgroups.scheduling.volcano.sh"),
+    "gang minimum": (
+        {
+            "metadata": {
+                "annotations": {"springtide.io/gang": "g", "springtide.io/gang-min-size": "two"}
+            }
+        },
+        [],
+        "the minimum of the gang ml/g is unknown",
+    ),
     "namespace labels": (
         {
             "spec": {
@@ -226,7 +235,7 @@ def test_report_is_incomplete_if_it_depends_on_a_gap(cli, tmp_path, report, gap)
 
     code, result = cli(report, objects, *flags)
 
-    if (report, gap) == ("consolidate", "pod group"):
+    if report == "consolidate" and gap in {"pod group", "gang minimum"}:
         # A member of an unknown gang is never moved, whatever the gang is.
         assert (code, result["removable"], result["kept"][0]["blockingPod"]) == (0, [], "ml/train")
     else:

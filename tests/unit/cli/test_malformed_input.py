@@ -40,8 +40,7 @@ SPREAD = "spec.topologySpreadConstraints[0]"
 POD, CLAIM, VOLUME = "Pod/shop/p", "PersistentVolumeClaim/shop/data", "PersistentVolume/pv"
 SKIPPED = "The object is skipped."
 INCOMPLETE = re.compile(
-    "the input (has volume claims, but )?(has )?no .* object|because objects are missing|"
-    "evaluated without its gang"
+    "the input (has volume claims, but )?(has )?no .* object|because objects are missing"
 )
 NO_QUANTITY = "is not a quantity; use a value such as 500m or 16Gi"
 
@@ -403,20 +402,13 @@ GANGS: Mapping[str, tuple[Sequence[Json], str]] = {
         [pod_group("scheduling.k8s.io/v1beta1", {"schedulingPolicy": {}})],
         f"PodGroup/shop/train, spec.schedulingPolicy: set exactly one of basic and gang. {SKIPPED}",
     ),
-    "absent": (
-        [in_gang(labels={"scheduling.x-k8s.io/pod-group": "train"})],
-        f"{POD}: it belongs to the PodGroup shop/train of scheduling.x-k8s.io, which is not in",
-    ),
     "annotation": (
         [
             in_gang(
                 annotations={"springtide.io/gang": "train", "springtide.io/gang-min-size": "all"}
             )
         ],
-        (
-            f'{POD}, metadata.annotations["springtide.io/gang-min-size"]: expected a positive '
-            "integer, got 'all'. The minimum of "
-        ),
+        f"{POD}: the minimum of the gang shop/train is unknown, because a pod sets ",
     ),
 }
 

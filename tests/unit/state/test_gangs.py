@@ -48,7 +48,7 @@ def test_a_group_of_another_namespace_is_another_group() -> None:
     collected = collect(linked(2, LINK), elsewhere)
 
     assert collected.gangs == ()
-    assert "PodGroup default/train of scheduling.volcano.sh" in collected.problems[0].message
+    assert "PodGroup default/train is not in the input" in collected.problems[0].message
 
 
 def test_a_group_without_a_minimum_is_no_gang() -> None:
@@ -136,9 +136,9 @@ def test_malformed_minimum_is_reported_once(size: str) -> None:
 
     (problem,) = collected.problems
     assert problem.object == "Pod/default/p-0"
-    assert problem.field == 'metadata.annotations["springtide.io/gang-min-size"]'
-    assert "expected a positive integer" in problem.message
-    assert [gang.minimum for gang in collected.gangs] == [3]
+    assert "springtide.io/gang-min-size to '" in problem.message
+    assert problem.is_blocking
+    assert [gang.error for gang in collected.gangs] == [problem.message]
 
 
 def test_pod_group_takes_precedence_over_annotations() -> None:
@@ -154,10 +154,9 @@ def test_missing_pod_group_is_reported_and_annotations_apply() -> None:
     collected = collect(linked(4, LINK, replace(ANNOTATION_LINK, minimum="2")))
 
     assert [(gang.api, gang.minimum) for gang in collected.gangs] == [("springtide.io", 2)]
-    assert (
-        "is planned according to its annotations. This also affects 3 other pods."
-        in collected.problems[0].message
-    )
+    (problem,) = collected.problems
+    assert "is planned according to its annotations" in problem.message
+    assert not problem.is_blocking
 
 
 def test_unknown_minimum_is_reported_and_pods_are_planned_individually() -> None:
@@ -165,12 +164,16 @@ def test_unknown_minimum_is_reported_and_pods_are_planned_individually() -> None
 
     assert collected.gangs == ()
     assert [problem.message for problem in collected.problems] == [
-        (
-            "it belongs to the PodGroup default/train of scheduling.x-k8s.io, which is not in the "
-            "input, so it is planned individually. This also affects 1 other pod. Add the object, "
-            "or annotate the pods with springtide.io/gang and springtide.io/gang-min-size."
-        )
+        "its PodGroup default/train is not in the input, so it was evaluated without its gang."
     ]
+
+
+def test_missing_pod_group_is_an_error_unless_allowed() -> None:
+    pods = linked(2, LINK)
+
+    (gang,) = collect_gangs(pods, [], placed=[], pending=pods, allows_missing_groups=False).gangs
+
+    assert "PodGroup default/train of scheduling.volcano.sh was not found" in gang.error
 
 
 def test_pod_group_that_volcano_would_create_is_not_reported_missing() -> None:
@@ -187,4 +190,4 @@ def test_unevaluated_pod_group_fields_are_reported() -> None:
 
     (problem,) = collect(linked(3, LINK), group).problems
 
-    assert (problem.object, problem.field) == ("PodGroup/default/train", "spec.networkTopology")
+    assert "PodGroup default/train sets spec.networkTopology" in problem.message

@@ -4,8 +4,9 @@ Both run on the cache's ledger and leave it unchanged. The only I/O is calls of 
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from math import inf
 from typing import Final
 
@@ -35,10 +36,13 @@ from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
 from springtide.model.provider import ProviderGroup
 from springtide.policies.expanders.price import PriceModel
 from springtide.policies.expanders.registry import build_expanders
 from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_fit import find_policy_jobs
+from springtide.state.policy_planning import plan_with_policies
 from springtide.state.prediction import scoring_input
 from springtide.state.scale_down import catalog_gpu
 
@@ -107,6 +111,7 @@ class Simulator:
         self._is_companion = is_companion
         self._hints = HintTracker()
         self._warnings: set[str] = set()
+        self._policy_problems: Sequence[InputProblem] = ()
 
     def run(self, inputs: SimulationInput, now_s: float) -> Simulation:
         """Plan on the cache, which must not change meanwhile."""
@@ -153,8 +158,11 @@ class Simulator:
             return chosen, next_s
         uids = {pod.uid for pod in chosen}
         for gang in state.snapshot.gangs:
-            # A gang scheduler may mark only the first member that does not fit.
-            if not uids.isdisjoint(members := [pod.uid for pod in gang.pods]):
+            members = [pod.uid for pod in gang.pods]
+            if gang.error:
+                uids.difference_update(members)
+            elif not uids.isdisjoint(members):
+                # A gang scheduler may mark only the first member that does not fit.
                 uids.update(members)
         return [pod for pod in all_pending if pod.uid in uids], next_s
 
@@ -221,6 +229,7 @@ class Simulator:
         self, state: ClusterState, inputs: SimulationInput, pending: Sequence[Pod], overlay: Overlay
     ) -> ScaleUpPlan:
         settings, ledger = self._context.settings, overlay.ledger
+        self._policy_problems = ()
         if not pending and not settings.scale_up.raises_to_minimum:
             return _NO_PLAN
         uids = {pod.uid for pod in pending} if state.snapshot.gangs else set()
@@ -242,13 +251,23 @@ class Simulator:
                 overlay.release_all([pod.uid for pod in self._cache.pods_on(name)])
                 overlay.vacate(ledger.rows[name])
             chain = build_expanders(settings.expanders, prices=prices, rng=self._context.rng)
-            if settings.optimize_s is None:
-                return plan(plan_input, chain)
-            return self._plan_cheapest(plan_input, chain, settings.optimize_s)
+            return self._apply_policies(state, plan_input, partial(self._solve, chain))
 
-    def _plan_cheapest(
-        self, inputs: PlanInput, chain: Sequence[Expander], timeout_s: float
+    def _apply_policies(
+        self, state: ClusterState, inputs: PlanInput, solve: Callable[[PlanInput], ScaleUpPlan]
     ) -> ScaleUpPlan:
+        """Plan with the gang policies of the pods that hold no capacity yet."""
+        pending = tuple(pod for pod in inputs.pending if pod.uid not in inputs.reserved_uids)
+        state = replace(state, snapshot=replace(state.snapshot, pending=pending))
+        jobs = find_policy_jobs(self._cache.input(), state) if pending else None
+        if jobs is None:
+            return solve(inputs)
+        self._policy_problems = jobs.problems
+        return plan_with_policies(inputs, solve, jobs, counts_idle_nodes=True)
+
+    def _solve(self, chain: Sequence[Expander], inputs: PlanInput) -> ScaleUpPlan:
+        if (timeout_s := self._context.settings.optimize_s) is None:
+            return plan(inputs, chain)
         from springtide.engine.cost import planner, supply  # noqa: PLC0415 - HiGHS is slow to load
 
         context = self._context
@@ -321,7 +340,8 @@ class Simulator:
     def _report(self, state: ClusterState) -> None:
         """Count extender calls, and log each problem once while it lasts."""
         metrics = self._context.metrics
-        warnings = {f"{problem.object}: {problem.message}" for problem in state.problems}
+        problems = (*state.problems, *self._policy_problems)
+        warnings = {f"{problem.object}: {problem.message}" for problem in problems}
         warnings.update(_group_warnings(state.snapshot.groups, self._cache.objects.groups))
         for report in state.extenders.summarize().reports if self._cache.objects.scheduler else ():
             if report.treatment == "Called":
@@ -374,13 +394,18 @@ def _increases(result: ScaleUpPlan) -> list[GroupIncrease]:
 
 def _unhelped(result: ScaleUpPlan) -> list[tuple[Sequence[Pod], str]]:
     unhelped: list[tuple[Sequence[Pod], str]] = [
-        (stuck.pods, not_triggered_message(rejection for _, rejection in stuck.on_groups))
+        (
+            stuck.pods,
+            not_triggered_message(rejection for _, rejection in stuck.on_groups)
+            if stuck.on_nodes or stuck.on_groups
+            else f"pod didn't trigger scale-up: {stuck.message}",
+        )
         for stuck in result.unschedulable
     ]
     for outcome in result.gangs:
         if outcome.is_met:
             continue
-        message = "pod didn't trigger scale-up: too few pods exist"
+        message = f"pod didn't trigger scale-up: {outcome.constraint or 'too few pods exist'}"
         if outcome.obstacle is not None:
             message = not_triggered_message(
                 rejection for _, rejection in outcome.obstacle.on_groups

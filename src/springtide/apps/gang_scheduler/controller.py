@@ -144,7 +144,9 @@ class GangController(ABC):
     async def _cycle(self) -> float:
         """Plan and act, and return the time spent on planning for a changed cluster."""
         context, started_s = self.context, self.context.clock.monotonic_s()
+        # 1. Apply the buffered events first: the cache must not change while the thread reads it.
         cache, (version, planned_s) = context.informers.flush(), self._planned
+        # 2. Skip an idle, unchanged cluster, but write a status that was deferred or has failed.
         if (
             self.decisions.is_idle
             and version == cache.version
@@ -153,7 +155,9 @@ class GangController(ABC):
             self._publish()
             return 0
         self._planned = cache.version, started_s
+        # 3. Drop the binds that the cache shows as settled; the plan holds chips for all others.
         self._confirm_binds()
+        # 4. Plan in a thread, so that the lease, the probes and running writes go on.
         plan = partial(
             self.planner.plan, list(self.unconfirmed.values()), context.wall_clock.unix_s()
         )
@@ -165,15 +169,20 @@ class GangController(ABC):
         spent_s = context.clock.monotonic_s() - started_s
         context.metrics.cycle.observe(spent_s)
         result = self.decisions.result
+        # 5. Record the binds before any is sent, so that the next cycle cannot give their chips away.
         self.unconfirmed |= self.decisions.binds
         self._evicted &= {(e.task.pod.uid, e.is_forced) for e in result.evictions}
+        # 6. Mark the faulty pods that their own operator restarts. Both modes do this alike.
         for task, fault in result.external_faults:
             patch = MetadataPatch({FAULT_ANNOTATION: f"Unhealthy-{fault}"})
             if not patch.annotations.items() <= task.pod.annotations.items():
                 write = partial(context.cluster.patch, ref_of(task.pod), patch)
                 self.start("annotate", task.pod.uid, write)
+        # 7. Publish after the thread has ended, because it changes the affinity cache, and before
+        #    acting, which may wait for binds.
         self._store.invalidate()
         self._publish()
+        # 8. Evict, and bind the pods or offer their nodes to Volcano.
         await self.act()
         return spent_s if version != cache.version else 0
 

@@ -29,6 +29,7 @@ from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
 from springtide.state.completeness import is_complete
 from springtide.state.device_problems import NO_EXTENDER
+from springtide.state.pod_checks import has_hidden_request
 from springtide.state.report import (
     ApartPod,
     ExtenderReport,
@@ -68,7 +69,13 @@ def compose(
     ]
     stuck = _merge_equal(entries)
     unevaluated = [
-        (pod, "needs devices that could not be evaluated") for pod in snapshot.unevaluated
+        (
+            pod,
+            "needs devices that could not be evaluated"
+            if has_hidden_request(pod)
+            else "belongs to a gang whose minimum is unknown",
+        )
+        for pod in snapshot.unevaluated
     ]
     return PlanReport(
         summary=" ".join(

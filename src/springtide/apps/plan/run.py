@@ -89,7 +89,7 @@ def run(
         solver = PlanSolver(found, state, chain, request.optimize_s)
         if jobs := find_policy_jobs(found, state):
             # Imported late to keep start-up fast.
-            from springtide.apps.plan.gang_policies import plan_with_policies  # noqa: PLC0415
+            from springtide.state.policy_planning import plan_with_policies  # noqa: PLC0415
 
             result = plan_with_policies(inputs, solver.solve, jobs)
         else:

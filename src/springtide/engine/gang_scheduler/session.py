@@ -13,9 +13,9 @@ import numpy as np
 
 from springtide.engine.gang_scheduler.candidates import CandidateCache, Candidates
 from springtide.engine.gang_scheduler.columns import NO_FIT
+from springtide.engine.gang_scheduler.contention import RowContention
 from springtide.engine.gang_scheduler.history import History
 from springtide.engine.gang_scheduler.policy import ChipRule, Preference
-from springtide.engine.gang_scheduler.wanted import RowContention
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.tables import ClassTables

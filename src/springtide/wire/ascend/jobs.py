@@ -8,7 +8,7 @@ from springtide.model.gang_job import FaultMode, Recovery, RestartScope, Subheal
 from springtide.model.pod import Pod
 from springtide.wire.ascend.keys import RANK_ANNOTATION
 from springtide.wire.ascend.values import is_integer, parse_choice, parse_integer
-from springtide.wire.k8s.gang_links import VOLCANO_TASK
+from springtide.wire.k8s.gang_links import VOLCANO_TASK, role_of
 
 _INDEX_KEYS: Final = (
     "leaderworkerset.sigs.k8s.io/worker-index",
@@ -48,12 +48,6 @@ def _restart_scope(labels: Mapping[str, str], annotations: Mapping[str, str]) ->
     if labels.get("process-recover-enable") == "on":
         return RestartScope.PROCESS
     return RestartScope.ESCALATING if labels.get("pod-rescheduling") == "on" else RestartScope.JOB
-
-
-def role_of(pod: Pod) -> str:
-    """Return the name of the pod template within its job, or ''."""
-    task = next((link.task for link in pod.gang_links if link.task), "")
-    return task or pod.labels.get("training.kubeflow.org/replica-type", "")
 
 
 def read_ranks(pods: Sequence[Pod]) -> dict[str, int]:

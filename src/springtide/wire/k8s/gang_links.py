@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from springtide.model.gang import GangApi
-from springtide.model.pod import GangLink, Owner
+from springtide.model.pod import GangLink, Owner, Pod
 from springtide.wire.k8s import schema
 
 GANG_ANNOTATION: Final = "springtide.io/gang"
@@ -49,6 +49,12 @@ def gang_links(
         )
         if link.name
     )
+
+
+def role_of(pod: Pod) -> str:
+    """Return the name of the pod template within its job, or ''."""
+    task = next((link.task for link in pod.gang_links if link.task), "")
+    return task or pod.labels.get("training.kubeflow.org/replica-type", "")
 
 
 def inline_name(workload: str, group: str) -> str:

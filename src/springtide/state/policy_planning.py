@@ -27,12 +27,20 @@ _NO_SCALE_UP: Final = (
 
 
 def plan_with_policies(
-    inputs: PlanInput, solve: Callable[[PlanInput], ScaleUpPlan], policies: PolicyJobs
+    inputs: PlanInput,
+    solve: Callable[[PlanInput], ScaleUpPlan],
+    policies: PolicyJobs,
+    *,
+    counts_idle_nodes: bool = False,
 ) -> ScaleUpPlan:
-    """Compute a scale-up plan, leaving the ledger unchanged."""
+    """Compute a scale-up plan, leaving the ledger unchanged.
+
+    With `counts_idle_nodes`, an idle node without a reported fault is capacity even if a policy
+    rejects it. A controller would otherwise buy one such node after another.
+    """
     planner = _PolicyPlanner(inputs, policies)
     with policies.session.trial(), planner.overlay.trial():
-        planner.allocate()
+        planner.allocate(counts_idle_nodes=counts_idle_nodes)
         return planner.complete(solve(planner.remainder()))
 
 
@@ -53,7 +61,7 @@ class _PolicyPlanner:
         self._blocked: dict[str, str] = {}
         self._causes: dict[str, str] = {}
 
-    def allocate(self) -> None:
+    def allocate(self, *, counts_idle_nodes: bool) -> None:
         """Place whole jobs, then the parts of those that new nodes may complete."""
         session, policies = self._session, self._policies
         jobs = sorted(
@@ -79,6 +87,8 @@ class _PolicyPlanner:
                     self._causes |= dict.fromkeys(candidates_by_uid, f"{candidates.summary()}.")
         # The planner only counts resources, so it must not see the chips that policies rejected.
         for row, resource in unusable:
+            if counts_idle_nodes and self._is_idle_and_intact(row, resource):
+                continue
             amounts = ((resource, session.ledger.resources.free(row)[resource]),)
             self.overlay.hold(Holding(uid=f"unusable {resource} {row}", row=row, amounts=amounts))
 
@@ -123,6 +133,17 @@ class _PolicyPlanner:
         return replace(
             plan, on_existing=(*fitting, *plan.on_existing), unschedulable=tuple(stuck), gangs=gangs
         )
+
+    def _is_idle_and_intact(self, row: int, resource: str) -> bool:
+        npu, resources = self._session.npu[row], self._session.ledger.resources
+        has_fault = npu is not None and (
+            npu.is_unhealthy
+            or npu.is_preseparated
+            or npu.is_subhealthy
+            or npu.unavailable
+            or npu.network_unhealthy
+        )
+        return not (has_fault or resources.used[resources.index(resource), row])
 
     def _unassigned(self, job: Job) -> list[Task]:
         return [task for task in job.pending if task.pod.uid not in self._session.assignments]
