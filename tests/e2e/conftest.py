@@ -8,6 +8,7 @@ import pytest
 
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import MISSING, ControlPlane, all_programs, control_plane
+from tests.support.harness.ports import free_port
 
 PlaneFactory = Callable[[PlaneOptions], ControlPlane]
 
@@ -45,3 +46,8 @@ def pytest_runtest_makereport(
                 for name in plane.processes.names:
                     report.sections.append((f"log tail of {name}", plane.processes.tail(name)))
     return report
+
+
+@pytest.fixture(scope="module")
+def port() -> int:
+    return free_port()

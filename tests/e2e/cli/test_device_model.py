@@ -37,11 +37,6 @@ pytestmark = pytest.mark.timeout(180)
 
 
 @pytest.fixture(scope="module")
-def port():
-    return free_port()
-
-
-@pytest.fixture(scope="module")
 def plane(planes, port, tmp_path_factory):
     # Without kubelets and controllers, nothing would remove the not-ready taint of a new node.
     plane = planes(

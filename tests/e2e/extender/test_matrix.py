@@ -22,7 +22,6 @@ from tests.support.fakes.kubernetes.device_plugin import NVIDIA
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
 from tests.support.harness.deploy_extender import embedded_files
 from tests.support.harness.polling import eventually
-from tests.support.harness.ports import free_port
 
 pytestmark = pytest.mark.timeout(240)
 
@@ -55,11 +54,6 @@ PLUGINS = {
     "2.10": replace(NVIDIA, encode=lambda devices: json.dumps(as_json(devices))),
 }
 SHIPPED = {name: document.value for name, document in embedded_files()}
-
-
-@pytest.fixture(scope="module")
-def port():
-    return free_port()
 
 
 @pytest.fixture(scope="module")

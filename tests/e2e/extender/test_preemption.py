@@ -17,16 +17,10 @@ from tests.support.fakes.kubernetes.api_objects import FakeNode
 from tests.support.fakes.kubernetes.behavior import STOP_S, NodeBehavior
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
 from tests.support.harness.polling import consistently, eventually
-from tests.support.harness.ports import free_port
 
 BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 
 pytestmark = pytest.mark.timeout(180)
-
-
-@pytest.fixture(scope="module")
-def port() -> int:
-    return free_port()
 
 
 @pytest.fixture(scope="module")

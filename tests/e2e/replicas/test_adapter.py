@@ -34,7 +34,7 @@ from tests.e2e.support.replicas.autoscaling import (
     wait_for_replicas,
 )
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
-from tests.support.fakes.prometheus_api import FakePrometheus, PromReply, prometheus
+from tests.support.fakes.prometheus_api import FakePrometheus, PromReply
 from tests.support.harness.polling import eventually
 
 REPLICA_COUNTS: Final = (*range(1, 41), 39, 21, 20, 12, 11, 10, 9, 1)
@@ -44,12 +44,6 @@ DOWN: Final = PromReply(
 )
 
 pytestmark = pytest.mark.timeout(400)
-
-
-@pytest.fixture(scope="module")
-def api() -> Iterator[FakePrometheus]:
-    with prometheus() as server:
-        yield server
 
 
 @pytest.fixture(scope="module")

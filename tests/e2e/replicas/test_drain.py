@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
+from tests.e2e.support.replicas.backends import SharedBackends
 from tests.e2e.support.replicas.member_group import (
     LEASE_S,
     LOW_ROOMS,
@@ -23,13 +23,6 @@ pytestmark = pytest.mark.timeout(120)
 
 SLACK_S = 3.0
 """For machines that are busy with other tests."""
-
-
-@pytest.fixture(scope="module")
-def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
-    """One etcd and one Prometheus for all."""
-    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
-        yield running
 
 
 @pytest.fixture(scope="module")

@@ -2,7 +2,7 @@
 
 import json
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any, Final
 from urllib.error import HTTPError
 
@@ -26,7 +26,7 @@ from tests.e2e.support.replicas.autoscaling import (
     write_certificate,
 )
 from tests.e2e.support.replicas.guard_webhook import HOOKS, registration
-from tests.support.fakes.prometheus_api import FakePrometheus, PromReply, prometheus
+from tests.support.fakes.prometheus_api import FakePrometheus, PromReply
 from tests.support.harness.guard import MARK
 from tests.support.harness.polling import eventually
 from tools.kubectl import MISSING as KUBECTL_MISSING
@@ -46,12 +46,6 @@ INDICES: Final = list(range(1, 13))
 pytestmark = pytest.mark.timeout(180)
 
 Kubectl = Callable[..., "subprocess.CompletedProcess[str]"]
-
-
-@pytest.fixture(scope="module")
-def api() -> Iterator[FakePrometheus]:
-    with prometheus() as server:
-        yield server
 
 
 @pytest.fixture(scope="module")

@@ -62,7 +62,7 @@ from tests.support.fakes.kubernetes.statefulset import (
     running,
     step,
 )
-from tests.support.fakes.prometheus_api import FakePrometheus, prometheus
+from tests.support.fakes.prometheus_api import FakePrometheus
 from tests.support.fakes.scripted_server import scripted_server
 from tests.support.harness.polling import consistently, eventually
 
@@ -75,12 +75,6 @@ ROWS_S: Final = 90.0
 """The slowest row waits for two periods of 15 s and one of 30 s."""
 
 pytestmark = pytest.mark.timeout(400)
-
-
-@pytest.fixture(scope="module")
-def api() -> Iterator[FakePrometheus]:
-    with prometheus() as server:
-        yield server
 
 
 @pytest.fixture(scope="module")

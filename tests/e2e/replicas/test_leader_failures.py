@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 
-from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
+from tests.e2e.support.replicas.backends import SharedBackends
 from tests.e2e.support.replicas.member_group import (
     FAIL_OVER_S,
     LEASE_S,
@@ -23,13 +23,6 @@ from tests.support.fakes.tcp_proxy import ProxyMode
 from tests.support.harness.polling import consistently
 
 pytestmark = pytest.mark.timeout(120)
-
-
-@pytest.fixture(scope="module")
-def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
-    """One etcd and one Prometheus for all."""
-    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
-        yield running
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from statistics import median
 
 import pytest
 
-from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
+from tests.e2e.support.replicas.backends import SharedBackends
 from tests.e2e.support.replicas.member_group import (
     LOW_ROOMS,
     STEADY_ROOMS,
@@ -29,13 +29,6 @@ pytestmark = pytest.mark.timeout(120)
 
 SLOW = {"window": "6s"}
 """Longer than the maximum data age, as it should be."""
-
-
-@pytest.fixture(scope="module")
-def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
-    """One etcd and one Prometheus for all."""
-    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
-        yield running
 
 
 @pytest.fixture(scope="module")

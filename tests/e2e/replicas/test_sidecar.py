@@ -3,14 +3,13 @@
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import msgspec
 import pytest
 
-from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
+from tests.e2e.support.replicas.backends import SharedBackends
 from tests.e2e.support.replicas.member_group import STEADY_ROOMS, member_group
 from tests.e2e.support.replicas.member_process import SidecarProcess, document, merged
 from tests.support.fakes.prometheus_api import PromReply, prometheus
@@ -46,13 +45,6 @@ ERROR_REPLIES = (
     ),
 )
 """Responses that are no vector, and the resulting unknown reason."""
-
-
-@pytest.fixture(scope="module")
-def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
-    """One etcd and one Prometheus for all."""
-    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
-        yield running
 
 
 def vector(elements: str, *, extra: str = "") -> PromReply:

@@ -2,7 +2,7 @@
 
 import re
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from springtide.edge.kube.transport import ApiRequest
 from springtide.replicas.wire.config.adapter import read_adapter
@@ -10,9 +10,10 @@ from springtide.wire import yaml
 from springtide.wire.origin import Origin
 from tests.support.fakes.prometheus_api import FakePrometheus, prometheus
 from tests.support.harness.adapter import E, FakeAuthApi, S, running_adapter, value_path
+from tests.support.harness.deploy_folder import DeployFolder
 from tests.support.harness.extender import run
 
-DEPLOY: Final = Path(__file__).parents[3] / "deploy" / "replicas-adapter"
+DEPLOY: Final = DeployFolder("replicas-adapter")
 NAME: Final = "springtide-replicas-adapter"
 DELEGATED: Final = ("tokenreviews", "subjectaccessreviews", "extension-apiserver-authentication")
 """What the built-in roles allow, to which the service account is bound."""
@@ -20,23 +21,11 @@ DELEGATED: Final = ("tokenreviews", "subjectaccessreviews", "extension-apiserver
 Permission = tuple[str, str, str]
 
 
-def documents(name: str) -> list[Any]:
-    """Return the documents of an example."""
-    path = DEPLOY / name
-    return [document.value for document in yaml.load_documents(path.read_bytes(), str(path))]
-
-
-def of_kind(name: str, kind: str) -> Any:
-    """Return the only document of a kind."""
-    (match,) = (document for document in documents(name) if document["kind"] == kind)
-    return match
-
-
 def granted() -> set[Permission]:
     """Return what the adapter's own role allows."""
     return {
         (group, resource, verb)
-        for role in documents("rbac.yaml")
+        for role in DEPLOY.documents("rbac.yaml")
         if role["kind"] == "ClusterRole" and role["metadata"]["name"] == NAME
         for rule in role["rules"]
         for group in rule["apiGroups"]
@@ -80,7 +69,7 @@ def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
 def test_the_account_is_bound_to_what_delegation_needs() -> None:
     bound = {
         binding["roleRef"]["name"]
-        for binding in documents("rbac.yaml")
+        for binding in DEPLOY.documents("rbac.yaml")
         if "roleRef" in binding and binding["subjects"][0]["name"] == NAME
     }
 
@@ -88,7 +77,7 @@ def test_the_account_is_bound_to_what_delegation_needs() -> None:
 
 
 def test_configuration_is_valid() -> None:
-    (config_map,) = documents("configuration.yaml")
+    (config_map,) = DEPLOY.documents("configuration.yaml")
     (source,) = yaml.load_documents(config_map["data"]["adapter.yaml"].encode(), "adapter.yaml")
 
     document = read_adapter(source.value, origin=Origin(source="adapter.yaml", document=source))
@@ -97,10 +86,10 @@ def test_configuration_is_valid() -> None:
 
 
 def test_api_service_routes_to_the_adapter() -> None:
-    (registration,) = documents("apiservice.yaml")
-    service = of_kind("deployment.yaml", "Service")
-    deployment = of_kind("deployment.yaml", "Deployment")
-    (config_map,) = documents("configuration.yaml")
+    (registration,) = DEPLOY.documents("apiservice.yaml")
+    service = DEPLOY.of_kind("deployment.yaml", "Service")
+    deployment = DEPLOY.of_kind("deployment.yaml", "Deployment")
+    (config_map,) = DEPLOY.documents("configuration.yaml")
 
     template = deployment["spec"]["template"]
     (container,) = template["spec"]["containers"]

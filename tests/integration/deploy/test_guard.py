@@ -2,7 +2,7 @@
 
 import re
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from springtide.edge.kube.transport import ApiRequest
 from springtide.replicas.wire.config.guard import read_guard
@@ -11,25 +11,14 @@ from springtide.wire.origin import Origin
 from tests.support.builders.admission_reviews import scale_review
 from tests.support.fakes.prometheus_api import FakePrometheus, prometheus
 from tests.support.harness.adapter import FakeAuthApi, S
+from tests.support.harness.deploy_folder import DeployFolder
 from tests.support.harness.extender import run
 from tests.support.harness.guard import running_guard, workload
 
-DEPLOY: Final = Path(__file__).parents[3] / "deploy" / "replicas-guard"
+DEPLOY: Final = DeployFolder("replicas-guard")
 NAME: Final = "springtide-replicas-guard"
 
 Permission = tuple[str, str, str]
-
-
-def documents(name: str) -> list[Any]:
-    """Return the documents of an example."""
-    path = DEPLOY / name
-    return [document.value for document in yaml.load_documents(path.read_bytes(), str(path))]
-
-
-def of_kind(name: str, kind: str) -> Any:
-    """Return the only document of a kind."""
-    (match,) = (document for document in documents(name) if document["kind"] == kind)
-    return match
 
 
 def required_permission(request: ApiRequest) -> Permission:
@@ -56,7 +45,7 @@ def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
         run(work(api))
     granted = {
         (group, resource, verb)
-        for rule in of_kind("rbac.yaml", "ClusterRole")["rules"]
+        for rule in DEPLOY.of_kind("rbac.yaml", "ClusterRole")["rules"]
         for group in rule["apiGroups"]
         for resource in rule["resources"]
         for verb in rule["verbs"]
@@ -66,7 +55,7 @@ def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
 
 
 def test_configuration_is_valid() -> None:
-    (config_map,) = documents("configuration.yaml")
+    (config_map,) = DEPLOY.documents("configuration.yaml")
     (source,) = yaml.load_documents(config_map["data"]["guard.yaml"].encode(), "guard.yaml")
 
     document = read_guard(source.value, origin=Origin(source="guard.yaml", document=source))
@@ -75,10 +64,10 @@ def test_configuration_is_valid() -> None:
 
 
 def test_webhook_routes_to_the_guard() -> None:
-    (registration,) = documents("webhook.yaml")
-    service = of_kind("deployment.yaml", "Service")
-    deployment = of_kind("deployment.yaml", "Deployment")
-    (config_map,) = documents("configuration.yaml")
+    (registration,) = DEPLOY.documents("webhook.yaml")
+    service = DEPLOY.of_kind("deployment.yaml", "Service")
+    deployment = DEPLOY.of_kind("deployment.yaml", "Deployment")
+    (config_map,) = DEPLOY.documents("configuration.yaml")
 
     template = deployment["spec"]["template"]
     (container,) = template["spec"]["containers"]

@@ -2,7 +2,6 @@
 
 import asyncio
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
@@ -22,24 +21,19 @@ from springtide.wire.origin import Origin
 from tests.support.fakes.kube_api import ApiReply, KubeApi, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.fakes.object_store import ObjectStore
+from tests.support.harness.deploy_folder import DeployFolder
 from tests.support.harness.extender import run, until
 from tests.support.harness.simulation_server import settings_with, simulator
 
-DEPLOY = Path(__file__).parents[3] / "deploy" / "simulation"
+DEPLOY = DeployFolder("simulation")
 NAME = "springtide-simulation"
 USER = "system:serviceaccount:kube-system:cluster-autoscaler"
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 
 
-def documents(name: str) -> list[Any]:
-    """Return the documents of an example."""
-    path = DEPLOY / name
-    return [document.value for document in yaml.load_documents(path.read_bytes(), str(path))]
-
-
 def configured() -> ExtenderDocument:
     """Return the configuration in the ConfigMap."""
-    (config_map,) = documents("configuration.yaml")
+    (config_map,) = DEPLOY.documents("configuration.yaml")
     ((name, text),) = config_map["data"].items()
     (source,) = yaml.load_documents(text.encode(), name)
     return read_extender(source.value, origin=Origin(source=name, document=source))
@@ -56,7 +50,7 @@ def granted() -> set[tuple[str, str, str]]:
     """Return what the role allows."""
     return {
         (group, resource, verb)
-        for role in documents("rbac.yaml")
+        for role in DEPLOY.documents("rbac.yaml")
         if role["kind"] == "ClusterRole"
         for rule in role["rules"]
         for group in rule["apiGroups"]
@@ -119,8 +113,8 @@ def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
 
 
 def test_ports_names_and_files_are_those_of_the_configuration() -> None:
-    _, service, deployment = documents("deployment.yaml")
-    (policy,) = documents("networkpolicy.yaml")
+    _, service, deployment = DEPLOY.documents("deployment.yaml")
+    (policy,) = DEPLOY.documents("networkpolicy.yaml")
     pod = deployment["spec"]["template"]
     (container,) = pod["spec"]["containers"]
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}

@@ -114,3 +114,7 @@ def with_invalid_selector(kind: str, *, form: str = "exactly", **fields: object)
 def pod_with_claim_template() -> Json:
     """Return a pod that gets a claim by the template."""
     return pod("p", resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": "gpu"}])
+
+
+def fit(**args: Any) -> list[dict[str, Any]]:
+    return [{"name": "NodeResourcesFit", "args": args}]

@@ -245,3 +245,7 @@ def group(
         profile=profile,
         ignored_taints=tuple(ignored_taints),
     )
+
+
+def expr(key: str, operator: str, *values: str) -> NodeSelectorRequirement:
+    return NodeSelectorRequirement(key=key, operator=operator, values=values)

@@ -1,18 +1,13 @@
 """Loads the manifests in deploy/extender."""
 
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 from springtide.wire import yaml
+from tests.support.harness.deploy_folder import DeployFolder
 
-DEPLOY = Path(__file__).parents[3] / "deploy" / "extender"
-
-
-def documents(name: str) -> list[Any]:
-    """Return the documents of an example."""
-    path = DEPLOY / name
-    return [document.value for document in yaml.load_documents(path.read_bytes(), str(path))]
+_FOLDER = DeployFolder("extender")
+DEPLOY, documents = _FOLDER.path, _FOLDER.documents
 
 
 def embedded_files() -> Iterator[tuple[str, Any]]:

@@ -9,14 +9,11 @@ from springtide.base.selectors import (
     node_selector_error,
     term_matches,
 )
-
-
-def requirement(key: str, operator: str, *values: str) -> NodeSelectorRequirement:
-    return NodeSelectorRequirement(key=key, operator=operator, values=values)
+from tests.support.builders.records import expr
 
 
 def term(*expressions: NodeSelectorRequirement, name_in: tuple[str, ...] = ()) -> NodeSelectorTerm:
-    fields = (requirement("metadata.name", "In", *name_in),) if name_in else ()
+    fields = (expr("metadata.name", "In", *name_in),) if name_in else ()
     return NodeSelectorTerm(expressions=expressions, fields=fields)
 
 
@@ -24,34 +21,34 @@ FOO = {"foo": "bar"}
 GRID = {"GPU": "NVIDIA-GRID-K1"}
 
 MATCHING = {
-    "A5": (FOO, [term(requirement("foo", "In", "bar", "value2"))]),
-    "A6": ({"kernel": "0206"}, [term(requirement("kernel", "Gt", "0204"))]),
+    "A5": (FOO, [term(expr("foo", "In", "bar", "value2"))]),
+    "A6": ({"kernel": "0206"}, [term(expr("kernel", "Gt", "0204"))]),
     "A7": (
         {"mem": "large"},
-        [term(requirement("mem", "NotIn", "small"), requirement("absent", "NotIn", "x"))],
+        [term(expr("mem", "NotIn", "small"), expr("absent", "NotIn", "x"))],
     ),
-    "A8": (GRID, [term(requirement("GPU", "Exists"))]),
+    "A8": (GRID, [term(expr("GPU", "Exists"))]),
     "A13": (
         GRID,
-        [term(requirement("GPU", "Exists"), requirement("GPU", "NotIn", "AMD", "INTER"))],
+        [term(expr("GPU", "Exists"), expr("GPU", "NotIn", "AMD", "INTER"))],
     ),
-    "A15": (FOO, [term(requirement("foo", "In", "bar")), term(requirement("diffkey", "In", "x"))]),
+    "A15": (FOO, [term(expr("foo", "In", "bar")), term(expr("diffkey", "In", "x"))]),
     "A19": ({}, [term(name_in=("node1",))]),
-    "A21": (FOO, [term(name_in=("node9",)), term(requirement("foo", "In", "bar"))]),
-    "Lt": ({"n": "-4"}, [term(requirement("n", "Lt", "0"))]),
-    "DoesNotExist": (FOO, [term(requirement("absent", "DoesNotExist"))]),
+    "A21": (FOO, [term(name_in=("node9",)), term(expr("foo", "In", "bar"))]),
+    "Lt": ({"n": "-4"}, [term(expr("n", "Lt", "0"))]),
+    "DoesNotExist": (FOO, [term(expr("absent", "DoesNotExist"))]),
 }
 
 NOT_MATCHING = {
-    "A9": (FOO, [term(requirement("foo", "In", "value1"))]),
+    "A9": (FOO, [term(expr("foo", "In", "value1"))]),
     "A10": (FOO, []),
     "A11": (FOO, [term()]),
-    "A14": (GRID, [term(requirement("GPU", "Exists"), requirement("GPU", "In", "AMD", "INTER"))]),
-    "A18": (FOO, [term(requirement("foo", "NotIn", "invalid value: ___@#$%^"))]),
+    "A14": (GRID, [term(expr("GPU", "Exists"), expr("GPU", "In", "AMD", "INTER"))]),
+    "A18": (FOO, [term(expr("foo", "NotIn", "invalid value: ___@#$%^"))]),
     "A20": ({}, [term(name_in=("node2",))]),
-    "A24": ({"rank": "abc"}, [term(requirement("rank", "Gt", "3"))]),
+    "A24": ({"rank": "abc"}, [term(expr("rank", "Gt", "3"))]),
     "two names": ({}, [term(name_in=("node1", "node2"))]),
-    "unknown operator": (FOO, [term(requirement("foo", "in", "bar"))]),
+    "unknown operator": (FOO, [term(expr("foo", "in", "bar"))]),
 }
 
 
@@ -70,8 +67,8 @@ def test_a_node_that_meets_no_term_does_not_match(name: str) -> None:
 
 
 def test_a_malformed_term_does_not_stop_the_others() -> None:
-    broken = term(requirement("foo", "Bogus"))
-    valid = term(requirement("foo", "Exists"))
+    broken = term(expr("foo", "Bogus"))
+    valid = term(expr("foo", "Exists"))
 
     assert any_term_matches([broken, valid], FOO, name="node1")
     assert node_selector_error([broken, valid]) is not None
@@ -79,15 +76,15 @@ def test_a_malformed_term_does_not_stop_the_others() -> None:
 
 
 def test_match_fields_are_ignored_for_a_node_without_a_name() -> None:
-    named = term(requirement("foo", "Exists"), name_in=("node1",))
+    named = term(expr("foo", "Exists"), name_in=("node1",))
 
     assert term_matches(named, FOO, name="")
     assert not term_matches(named, FOO, name="node2")
 
 
 def test_another_field_than_the_name_is_simply_absent() -> None:
-    excluding = NodeSelectorTerm(fields=(requirement("metadata.uid", "NotIn", "node1"),))
-    including = NodeSelectorTerm(fields=(requirement("metadata.uid", "In", "node1"),))
+    excluding = NodeSelectorTerm(fields=(expr("metadata.uid", "NotIn", "node1"),))
+    including = NodeSelectorTerm(fields=(expr("metadata.uid", "In", "node1"),))
 
     assert term_matches(excluding, {}, name="node1")
     assert not term_matches(including, {}, name="node1")
@@ -96,8 +93,8 @@ def test_another_field_than_the_name_is_simply_absent() -> None:
 
 def test_strict_validation_lists_every_error_with_its_path() -> None:
     terms = [
-        term(requirement("foo", "Exists", "<x>")),
-        NodeSelectorTerm(fields=(requirement("metadata.name", "Gt", "1"),)),
+        term(expr("foo", "Exists", "<x>")),
+        NodeSelectorTerm(fields=(expr("metadata.name", "Gt", "1"),)),
     ]
 
     assert node_selector_error(terms) == (

@@ -9,7 +9,7 @@ from springtide.apps.plan import PlanReport, PlanRequest, run
 from springtide.wire.documents import decode
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.source import InputSource
-from tests.support.builders.manifests import SCHEDULER_HEADER
+from tests.support.builders.manifests import SCHEDULER_HEADER, fit
 from tests.support.fakes.clock import FirstRng, FixedClock
 
 GROUPS = {
@@ -45,10 +45,6 @@ def planned(*pods: dict[str, Any], **configuration: Any) -> PlanReport:
 
 def stuck(report: PlanReport) -> dict[str, str]:
     return {name: entry.groups[0].reason for entry in report.stuck for name in entry.pods}
-
-
-def fit(**args: Any) -> list[dict[str, Any]]:
-    return [{"name": "NodeResourcesFit", "args": args}]
 
 
 def test_identical_pods_are_evaluated_with_their_own_profiles() -> None:

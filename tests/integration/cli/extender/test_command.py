@@ -13,6 +13,7 @@ import pytest
 
 from springtide.cli.main import run
 from springtide.edge.serving import open_listener
+from tests.support.builders.extender_config import document, write_file
 from tests.support.fakes.kube_api import KubeApi, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.extender import NODE, FakeCluster
@@ -20,19 +21,6 @@ from tests.support.harness.loopback import call
 
 Captured = pytest.CaptureFixture[str]
 DEVICES = "nvidia: {resourceCountName: nvidia.com/gpu}\n"
-
-
-def write_file(folder: Path, text: str, *, name: str = "extender.yaml") -> str:
-    """Write a file and return its path."""
-    path = folder / name
-    path.write_text(text)
-    return str(path)
-
-
-def document(**fields: Any) -> str:
-    """Return a configuration."""
-    header = {"apiVersion": "springtide.io/v1alpha1", "kind": "ExtenderConfiguration"}
-    return msgspec.json.encode({**header, **fields}).decode()
 
 
 @pytest.mark.parametrize(

@@ -7,13 +7,13 @@ import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import Any
 
 import msgspec
 import pytest
 
 from springtide.cli.main import run
 from springtide.edge.serving import Listener, open_listener
+from tests.support.builders.extender_config import document, write_file
 from tests.support.fakes.kube_api import KubeApi, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.extender import FakeCluster
@@ -41,19 +41,6 @@ spec:
   nodeSelector: {matchLabels: {pool: cold}}
   devices: [{vendor: NVIDIA, count: 1, slots: 10, memoryMiB: 24576, type: NVIDIA-A10}]
 """
-
-
-def document(**fields: Any) -> str:
-    """Return a configuration."""
-    header = {"apiVersion": "springtide.io/v1alpha1", "kind": "ExtenderConfiguration"}
-    return msgspec.json.encode({**header, **fields}).decode()
-
-
-def write_file(folder: Path, text: str, *, name: str = "extender.yaml") -> str:
-    """Write a file and return its path."""
-    path = folder / name
-    path.write_text(text)
-    return str(path)
 
 
 @pytest.mark.parametrize(

@@ -16,19 +16,12 @@ from springtide.wire.config.profile_encoder import device_entries
 from springtide.wire.config.profiles import to_devices
 from springtide.wire.origin import Origin
 from springtide.wire.strict import read
-from tests.support.builders.records import card
+from tests.support.harness.profile_verifier import cards
 
 ORIGIN = Origin(source="p.yaml")
 SHAPE = MigProfile(
     name="1g.5gb", memory_mib=4864, cores=15, slices=1, placements=(MigPlacement(6, 1),)
 )
-
-
-def cards(count: int = 2, **fields: Any) -> tuple[Device, ...]:
-    return tuple(
-        replace(card(f"GPU-{index}"), index=index, **{"mode": "hami-core", **fields})
-        for index in range(count)
-    )
 
 
 def nvidia(devices: tuple[Device, ...]) -> FamilyDevices:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scaleup.batches import batch_pods
-from springtide.engine.scaleup.decision import ScaleUpDecision, decide
+from springtide.engine.scaleup.decision import GroupSize, ScaleUpDecision, decide
 from springtide.engine.scaleup.estimation_context import prepare_estimate
 from springtide.engine.scaleup.estimator import NodeEstimate, estimate
 from springtide.engine.scaleup.expander import Expander, ExpansionOption, OptionVerdict
@@ -163,3 +163,10 @@ def sized(
         named = replace(base.node, name=f"template-node-for-{name}")
         base = replace(base, group=group, node=named)
     return SizedGroup(group=group, size=size, template=base)
+
+
+def group_sizes(*sizes: tuple[int, int]) -> list[GroupSize]:
+    return [
+        GroupSize(name=f"ng{index}", size=size, max_size=maximum)
+        for index, (size, maximum) in enumerate(sizes, start=1)
+    ]

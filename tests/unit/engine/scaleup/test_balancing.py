@@ -1,13 +1,7 @@
 """Balancing across similar node groups, beyond the upstream cases."""
 
 from springtide.engine.scaleup.decision import GroupSize, balance
-
-
-def group_sizes(*sizes: tuple[int, int]) -> list[GroupSize]:
-    return [
-        GroupSize(name=f"ng{index}", size=size, max_size=maximum)
-        for index, (size, maximum) in enumerate(sizes, start=1)
-    ]
+from tests.unit.engine.scaleup.harness import group_sizes
 
 
 def after(groups: list[GroupSize], count: int) -> list[int]:

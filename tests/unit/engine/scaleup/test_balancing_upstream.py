@@ -10,15 +10,9 @@ from springtide.engine.scaleup.similarity import GroupSimilarity
 from springtide.engine.templates.builder import NodeTemplate
 from tests.support.builders.records import Amount, node, pod, resources
 from tests.support.harness.estimator import template
+from tests.unit.engine.scaleup.harness import group_sizes
 
 CUSTOM = "example.com/ready"
-
-
-def group_sizes(*sizes: tuple[int, int]) -> list[GroupSize]:
-    return [
-        GroupSize(name=f"ng{index}", size=size, max_size=maximum)
-        for index, (size, maximum) in enumerate(sizes, start=1)
-    ]
 
 
 FOUR = group_sizes((1, 10), (3, 10), (5, 10), (5, 10))

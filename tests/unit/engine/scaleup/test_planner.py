@@ -40,7 +40,7 @@ from tests.support.builders.records import (
     term,
 )
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, template
-from tests.unit.engine.scaleup.harness import sized
+from tests.unit.engine.scaleup.harness import names, sized
 
 
 def run_plan(
@@ -83,10 +83,6 @@ class RecordingProgress:
 
     def placed(self, done: int, total: int) -> None:
         self.counts.append((done, total))
-
-
-def names(pods: Sequence[Pod]) -> list[str]:
-    return [pod.name for pod in pods]
 
 
 SMALL, LARGE = template(node(cpu=4)), template(node(cpu=16))

@@ -21,6 +21,7 @@ from springtide.model.pod import Container, HostPort, PodSpec
 from springtide.model.pod_affinity import SpreadConstraint
 from springtide.model.scheduler_config import Extender, ExtenderTLSConfig, SchedulerConfiguration
 from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS, from_json
+from tests.support.builders.manifests import fit
 from tests.support.harness.filter_plugins import container, filter_nodes, large_node, pod
 
 FOLDER = Path(__file__).parents[3] / "recorded" / "kube"
@@ -47,10 +48,6 @@ def tls_error(missing: tuple[str, ...] = (), **tls: Any) -> str:
             missing_files=missing,
         )
     return caught.value.text.removeprefix("couldn't build extenders: ")
-
-
-def fit(**args: Any) -> list[dict[str, Any]]:
-    return [{"name": "NodeResourcesFit", "args": args}]
 
 
 def managing(*names: str) -> list[dict[str, Any]]:

@@ -1,12 +1,10 @@
 """PodDisruptionBudgets as model records."""
 
-import json
 from typing import Any
 
 from springtide.base.selectors import label_selector
 from springtide.model.disruption import DisruptionBudget
-from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.source import InputSource
+from tests.support.builders.decoded import read
 
 
 def budget(name: str, **fields: Any) -> dict[str, Any]:
@@ -16,11 +14,6 @@ def budget(name: str, **fields: Any) -> dict[str, Any]:
         "metadata": {"name": name, "namespace": "team"} if name else {},
         **fields,
     }
-
-
-def read(*items: dict[str, Any]) -> DecodedInput:
-    object_list = {"apiVersion": "v1", "kind": "List", "items": list(items)}
-    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def test_budget_is_decoded_with_its_allowed_disruptions() -> None:

@@ -1,6 +1,5 @@
 """Device objects as model records."""
 
-import json
 from typing import Any
 
 import pytest
@@ -30,8 +29,7 @@ from springtide.model.resource_slices import (
     TaintRule,
     VersionAttribute,
 )
-from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.source import InputSource
+from tests.support.builders.decoded import read
 from tests.support.builders.records import term
 
 
@@ -43,11 +41,6 @@ def dra_object(kind: str, version: str = "v1", name: str = "x", **fields: Any) -
         "metadata": metadata,
         **fields,
     }
-
-
-def read(*objects: dict[str, Any]) -> DecodedInput:
-    object_list = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def devices(*objects: dict[str, Any]) -> DraObjects:

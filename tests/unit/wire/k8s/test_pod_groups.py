@@ -7,15 +7,11 @@ import pytest
 
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.pod import GangLink
-from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
+from tests.support.builders.decoded import read
 
 Json = dict[str, Any]
-
-
-def read(*objects: Json) -> DecodedInput:
-    object_list = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def api_object(kind: str, version: str, spec: Json, *, name: str = "train") -> Json:

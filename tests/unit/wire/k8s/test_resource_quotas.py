@@ -1,11 +1,9 @@
 """ResourceQuotas as model records."""
 
-import json
 from typing import Any
 
 from springtide.model.quotas import NamespaceQuota
-from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.source import InputSource
+from tests.support.builders.decoded import read
 from tests.support.builders.records import resources
 
 
@@ -16,11 +14,6 @@ def quota(name: str) -> dict[str, Any]:
         "metadata": {"name": name, "namespace": "team"} if name else {},
         "spec": {"hard": {}},
     }
-
-
-def read(*items: dict[str, Any]) -> DecodedInput:
-    object_list = {"apiVersion": "v1", "kind": "List", "items": list(items)}
-    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def test_limits_of_extended_resources_are_read_as_they_are_written() -> None:

@@ -1,6 +1,5 @@
 """Storage objects as model records."""
 
-import json
 from typing import Any
 
 import pytest
@@ -18,8 +17,7 @@ from springtide.model.storage import (
     StorageObjects,
     VolumeClaim,
 )
-from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.source import InputSource
+from tests.support.builders.decoded import read
 from tests.support.builders.records import term
 
 VERSIONS = {"PersistentVolumeClaim": "v1", "PersistentVolume": "v1"}
@@ -29,11 +27,6 @@ def storage_object(kind: str, name: str = "x", **fields: Any) -> dict[str, Any]:
     metadata = {"name": name, **fields.pop("metadata", {})}
     version = VERSIONS.get(kind, "storage.k8s.io/v1")
     return {"apiVersion": version, "kind": kind, "metadata": metadata, **fields}
-
-
-def read(*objects: dict[str, Any]) -> DecodedInput:
-    object_list = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def storage(*objects: dict[str, Any]) -> StorageObjects:

@@ -1,6 +1,5 @@
 """Workloads expand to the pods missing from the input."""
 
-import json
 from typing import Any
 
 import pytest
@@ -10,16 +9,11 @@ from springtide.base.selectors import compile_selector
 from springtide.base.taints import Toleration
 from springtide.model.pod import HostPort, Owner
 from springtide.model.volumes import DiskVolume
-from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.source import InputSource
+from springtide.wire.documents import DecodedInput
+from tests.support.builders.decoded import read
 
 GPU = {"limits": {"nvidia.com/gpu": "1"}}
 ONE_GPU = (("nvidia.com/gpu", quantity.parse("1")),)
-
-
-def read(*objects: dict[str, Any]) -> DecodedInput:
-    object_list = {"kind": "List", "apiVersion": "v1", "items": list(objects)}
-    return decode([InputSource("in.json", json.dumps(object_list).encode())])
 
 
 def workload(kind: str, name: str = "w", **spec: Any) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from springtide.engine.scheduler.framework.pod_info import build_pod_info
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.pod import PodSpec
 from springtide.model.rejection import Rejection
+from tests.support.builders.records import expr
 from tests.support.harness.filter_plugins import (
     filter_node,
     filter_nodes,
@@ -26,10 +27,6 @@ CONFLICT = unresolvable(RULE, "pod affinity terms conflict")
 OUTSIDE = unresolvable("", "node(s) didn't satisfy plugin(s) [NodeAffinity]")
 
 Labels = Mapping[str, str]
-
-
-def expr(key: str, operator: str, *values: str) -> NodeSelectorRequirement:
-    return NodeSelectorRequirement(key=key, operator=operator, values=values)
 
 
 def term(*expressions: NodeSelectorRequirement) -> NodeSelectorTerm:
