@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from bench import clusters, world
+from bench import clusters, fixtures
 from bench.figure import Figure, cpu_s
 from springtide.base.quantity import parse
 from springtide.engine.placement.classes import PodClassifier
@@ -46,7 +46,7 @@ Timed = tuple[float, NodeEstimate]
 def _devices(*, pods: int, shape_count: int) -> tuple[Timed, NodeTemplate]:
     families = build_families(None, PlacementPolicies())
     dump = clusters.dump(nodes=1, placed=0, pending=pods, shape_count=shape_count, groups=1)
-    snapshot = assemble(world.read(dump, groups=1, max_size=100_000), families)
+    snapshot = assemble(fixtures.read(dump, groups=1, max_size=100_000), families)
     template = snapshot.groups[0].template
     assert isinstance(template, NodeTemplate)
     names = frozenset(name for family in families.values() for name in family.resource_names())
@@ -83,7 +83,7 @@ def _timed(
         context = prepare_estimate(
             template, tables, overlay, [batch.pod_class for batch in batches]
         )
-        limiter = EstimationLimiter([EstimationThreshold(nodes_max)], world.MonotonicClock())
+        limiter = EstimationLimiter([EstimationThreshold(nodes_max)], fixtures.MonotonicClock())
         with overlay.trial():
             results.append(estimate(batches, context, limiter))
 

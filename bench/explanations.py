@@ -9,7 +9,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from bench import clusters, world
+from bench import clusters, fixtures
 from bench.figure import Figure, wall_s
 from springtide.base.quantity import from_int
 from springtide.engine.devices.reducible_requests import edit_containers, with_quantity
@@ -26,8 +26,8 @@ def measure() -> Iterator[Figure]:
     dump = clusters.dump(
         nodes=NODES, placed=PLACED, pending=1, shape_count=40, groups=GROUPS, placed_share=0.8
     )
-    decoded = world.read(dump, groups=GROUPS)
-    clock = world.MonotonicClock()
+    decoded = fixtures.read(dump, groups=GROUPS)
+    clock = fixtures.MonotonicClock()
     slowest: dict[str, float] = {}
     with open_cluster_state(
         decoded, policies=PlacementPolicies(), calls=None, clock=clock

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from bench import clusters, world
+from bench import clusters, fixtures
 from bench.figure import Figure, cpu_s
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
@@ -22,7 +22,7 @@ NODES = 5_000
 def measure() -> Iterator[Figure]:
     dump = clusters.dump(nodes=NODES, placed=20_000, pending=40, shape_count=40, groups=20)
     families = build_families(None, PlacementPolicies())
-    snapshot = assemble(world.read(dump, groups=20), families)
+    snapshot = assemble(fixtures.read(dump, groups=20), families)
     ledger = snapshot.ledger
     names = frozenset(name for family in families.values() for name in family.resource_names())
     framework = Framework(FrameworkConfig(ignored_resources=names))

@@ -6,7 +6,7 @@ up for part of the demand.
 
 from collections.abc import Iterator, Sequence
 
-from bench import clusters, world
+from bench import clusters, fixtures
 from bench.figure import Figure, cpu_s
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.tables import ClassTables
@@ -51,7 +51,7 @@ def _snapshot(share: float, max_size: int) -> ClusterSnapshot:
         placed_share=share or 0.05,
     )
     return assemble(
-        world.read(dump, groups=GROUPS, max_size=max_size),
+        fixtures.read(dump, groups=GROUPS, max_size=max_size),
         build_families(None, PlacementPolicies()),
     )
 
@@ -80,6 +80,6 @@ def _plan(snapshot: ClusterSnapshot, gangs: Sequence[Gang]) -> ScaleUpPlan:
         pending=snapshot.pending,
         gangs=gangs,
         groups=snapshot.groups,
-        clock=world.MonotonicClock(),
+        clock=fixtures.MonotonicClock(),
     )
     return plan(inputs, (LeastWasteExpander(),))

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
-from bench import clusters, world
+from bench import clusters, fixtures
 from bench.figure import Figure, cpu_s
 from springtide.engine.headroom import compute_headroom
 from springtide.engine.headroom.exact import ExactHeadroom
@@ -32,7 +32,7 @@ BASELINE_PODS = 300
 def measure() -> Iterator[Figure]:
     dump = clusters.dump(nodes=NODES, placed=20_000, pending=0, shape_count=40, groups=20)
     families = build_families(None, PlacementPolicies())
-    decoded = world.read(dump, groups=20)
+    decoded = fixtures.read(dump, groups=20)
     snapshot = assemble(decoded, families)
     snapshot.ledger.hold_all([_random_usage(row) for row in range(NODES)])
     names = frozenset(name for family in families.values() for name in family.resource_names())

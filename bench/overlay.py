@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from bench import clusters, world
+from bench import clusters, fixtures
 from bench.figure import Figure, cpu_s
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
@@ -21,7 +21,7 @@ def measure() -> Iterator[Figure]:
 def _round_s(nodes: int) -> float:
     dump = clusters.dump(nodes=nodes, placed=0, pending=0, shape_count=1, groups=20)
     families = build_families(None, PlacementPolicies())
-    snapshot = assemble(world.read(dump, groups=20), families)
+    snapshot = assemble(fixtures.read(dump, groups=20), families)
     overlay = Overlay(snapshot.ledger)
     node = snapshot.ledger.nodes[0]
     inventory = snapshot.ledger.devices["NVIDIA"].inventory_at(0)

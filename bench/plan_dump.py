@@ -6,7 +6,7 @@ pending pods in 40 shapes.
 
 from collections.abc import Iterator
 
-from bench import clusters, world
+from bench import clusters, fixtures
 from bench.figure import Figure, cpu_s
 from springtide.apps.plan import PlanReport, PlanRequest, run
 from springtide.state.assemble import assemble
@@ -30,14 +30,14 @@ def measure() -> Iterator[Figure]:
 
 
 def _measure(name: str, dump: bytes) -> Iterator[Figure]:
-    sources = world.sources(dump, groups=GROUPS)
+    sources = fixtures.sources(dump, groups=GROUPS)
     families = build_families(None, PlacementPolicies())
     load_s = cpu_s(lambda: assemble(decode(sources), families), repeat=3)
     decoded = decode(sources)
     reports: list[PlanReport] = []
     whole_s = cpu_s(
         lambda: reports.append(
-            run(decoded, PlanRequest(), clock=world.MonotonicClock(), rng=world.SeededRng())
+            run(decoded, PlanRequest(), clock=fixtures.MonotonicClock(), rng=fixtures.SeededRng())
         ),
         repeat=2,
     )

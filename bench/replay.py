@@ -6,7 +6,7 @@ fragmentation.
 
 from collections.abc import Iterator
 
-from bench import clusters, world
+from bench import clusters, fixtures
 from bench.figure import Figure, cpu_s
 from springtide.apps.replay import ReplayReport, ReplayRequest, run
 
@@ -24,8 +24,8 @@ def _measure(name: str, *, nodes: int, placed: int) -> Figure:
     dump = clusters.dump(
         nodes=nodes, placed=placed, pending=PODS - placed, shape_count=SHAPES, groups=20
     )
-    decoded = world.read(dump, groups=20)
+    decoded = fixtures.read(dump, groups=20)
     reports: list[ReplayReport] = []
-    took_s = cpu_s(lambda: reports.append(run(decoded, REQUEST, clock=world.MonotonicClock())))
+    took_s = cpu_s(lambda: reports.append(run(decoded, REQUEST, clock=fixtures.MonotonicClock())))
     rejected = reports[-1].runs[0].refused
     return Figure(name, took_s, "s", f"{nodes} nodes x 8, {PODS} pods, {rejected} rejected")

@@ -73,22 +73,22 @@ def required_permission(request: ReceivedRequest) -> Permission:
     return group, resource, verb
 
 
-def conditions(world: FakeCluster) -> list[str]:
-    status = world.store.read(PROFILES, "", "a10").get("status", {})
+def conditions(cluster: FakeCluster) -> list[str]:
+    status = cluster.store.read(PROFILES, "", "a10").get("status", {})
     return [condition["type"] for condition in status.get("conditions", [])]
 
 
-def is_tainted(world: FakeCluster) -> bool:
-    taints = world.store.read(NODES, "", "a")["spec"].get("taints") or []
+def is_tainted(cluster: FakeCluster) -> bool:
+    taints = cluster.store.read(NODES, "", "a")["spec"].get("taints") or []
     return any(taint["key"] == MISMATCH_TAINT for taint in taints)
 
 
-async def reconcile_profiles(extender: RunningExtender, world: FakeCluster) -> None:
+async def reconcile_profiles(extender: RunningExtender, cluster: FakeCluster) -> None:
     """Run the profile controller until its writes are done."""
     profiles = extender.server.profiles
     assert profiles is not None
     for _ in range(10_000):
-        if conditions(world) and is_tainted(world):
+        if conditions(cluster) and is_tainted(cluster):
             return
         await profiles.reconcile()
         await asyncio.sleep(0)
@@ -96,22 +96,22 @@ async def reconcile_profiles(extender: RunningExtender, world: FakeCluster) -> N
 
 
 def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    world.store.merge(NODES, "", "a", {"metadata": {"labels": POOL}})
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    cluster.store.merge(NODES, "", "a", {"metadata": {"labels": POOL}})
     labels = {"app.kubernetes.io/component": "hami-scheduler"}
     replica = {"metadata": {"name": HOST, "namespace": NAMESPACE, "labels": labels}, "spec": {}}
-    world.store.create(PODS, NAMESPACE, replica)
+    cluster.store.create(PODS, NAMESPACE, replica)
     lease = Lease(namespace=NAMESPACE, name="hami-scheduler", holder=f"{HOST}_1", duration_s=3600)
     renewed_lease = msgspec.structs.replace(lease, renewed="2026-01-01T00:00:00.000000Z")
-    world.store.create(LEASE_RESOURCE, NAMESPACE, lease_object(renewed_lease))
+    cluster.store.create(LEASE_RESOURCE, NAMESPACE, lease_object(renewed_lease))
     settings = ExtenderSettings(
         pod_name=HOST,
         pod_namespace=NAMESPACE,
         keeps_profiles=True,
         deadlines=ExtenderDeadlines(drain_s=1.0),
     )
-    api = KubeApi(world.store)
+    api = KubeApi(cluster.store)
 
     async def work(folder: Path) -> None:
         timing = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
@@ -129,16 +129,16 @@ def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
                 ) as extender,
             ):
                 await until(lambda: extender.server.driver.is_leading)
-                pod = world.add_pod("train", gpu=1)
+                pod = cluster.add_pod("train", gpu=1)
                 assert (await extender.filter(pod, "a"))["NodeNames"] == ["a"]
                 assert await extender.bind(pod, "a") == ""
                 urgent = pod_object("urgent", gpu=2)
                 urgent["spec"]["priority"] = 1
-                await extender.filter(world.store.create(PODS, "team", urgent), "a")
+                await extender.filter(cluster.store.create(PODS, "team", urgent), "a")
                 await until(lambda: extender.scheduler.preemption.evicted)
                 await extender.wait_idle()
-                world.store.create(PROFILES, "", document(devices=[{**CARDS, "count": 3}]))
-                await reconcile_profiles(extender, world)
+                cluster.store.create(PROFILES, "", document(devices=[{**CARDS, "count": 3}]))
+                await reconcile_profiles(extender, cluster)
 
     run(work(tmp_path))
     used = {required_permission(request) for request in api.requests}

@@ -70,7 +70,7 @@ class MemoryKubeletClient:
             raise error_type(error.message) from error
 
 
-class World:
+class FleetCluster:
     """An object store with a node fleet and test accessors."""
 
     def __init__(self, *nodes: FakeNode) -> None:
@@ -112,14 +112,14 @@ class World:
         self.store.create(PODS, "t", {**body, "status": status})
 
 
-def run_scenario(scenario: Callable[[World], Awaitable[None]], *nodes: FakeNode) -> None:
+def run_scenario(scenario: Callable[[FleetCluster], Awaitable[None]], *nodes: FakeNode) -> None:
     """Run a scenario against a fleet."""
 
     async def main() -> None:
-        world = World(*nodes)
-        fleet = asyncio.create_task(world.fleet.run())
+        cluster = FleetCluster(*nodes)
+        fleet = asyncio.create_task(cluster.fleet.run())
         await asyncio.sleep(1)
-        await scenario(world)
+        await scenario(cluster)
         assert not fleet.done(), fleet.exception()
         fleet.cancel()
         await asyncio.gather(fleet, return_exceptions=True)
@@ -133,10 +133,10 @@ def gpu_node(*families: Family) -> FakeNode:
 
 
 def test_nodes_keep_their_leases() -> None:
-    async def scenario(world: World) -> None:
-        first = world.store.read(LEASE_RESOURCE, NAMESPACE, "n")["spec"]["renewTime"]
+    async def scenario(cluster: FleetCluster) -> None:
+        first = cluster.store.read(LEASE_RESOURCE, NAMESPACE, "n")["spec"]["renewTime"]
         await asyncio.sleep(25)
-        later = world.store.read(LEASE_RESOURCE, NAMESPACE, "n")["spec"]["renewTime"]
+        later = cluster.store.read(LEASE_RESOURCE, NAMESPACE, "n")["spec"]["renewTime"]
 
         assert first == "2026-11-30T20:00:00.000000Z"
         assert later == "2026-11-30T20:00:20.000000Z"
@@ -145,41 +145,41 @@ def test_nodes_keep_their_leases() -> None:
 
 
 def test_a_silent_node_renews_nothing_and_reports_ready_afterwards() -> None:
-    async def scenario(world: World) -> None:
-        await world.fleet.set_behavior("n", NodeBehavior(is_silent=True))
+    async def scenario(cluster: FleetCluster) -> None:
+        await cluster.fleet.set_behavior("n", NodeBehavior(is_silent=True))
         await asyncio.sleep(60)
-        silent = world.store.read(LEASE_RESOURCE, NAMESPACE, "n")["spec"]["renewTime"]
+        silent = cluster.store.read(LEASE_RESOURCE, NAMESPACE, "n")["spec"]["renewTime"]
         unknown = {"conditions": [{"type": "Ready", "status": "Unknown"}]}
-        world.store.merge(NODES, "", "n", {"status": unknown})
-        await world.fleet.set_behavior("n", HEALTHY)
+        cluster.store.merge(NODES, "", "n", {"status": unknown})
+        await cluster.fleet.set_behavior("n", HEALTHY)
         await asyncio.sleep(1)
 
         assert silent == "2026-11-30T20:00:00.000000Z"
-        assert world.node("n")["status"]["conditions"][0]["status"] == "True"
+        assert cluster.node("n")["status"]["conditions"][0]["status"] == "True"
 
     run_scenario(scenario, FakeNode(name="n"))
 
 
 def test_a_deleted_node_comes_back_when_it_joins() -> None:
-    async def scenario(world: World) -> None:
-        world.store.delete(NODES, "", "n", {})
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.store.delete(NODES, "", "n", {})
         await asyncio.sleep(60)
-        after_delete = world.store.list_objects(NODES)
-        await world.fleet.join("n")
+        after_delete = cluster.store.list_objects(NODES)
+        await cluster.fleet.join("n")
 
         assert after_delete == []
-        assert world.node("n")["status"]["conditions"][0]["status"] == "True"
+        assert cluster.node("n")["status"]["conditions"][0]["status"] == "True"
 
     run_scenario(scenario, FakeNode(name="n"))
 
 
 def test_pods_start_run_and_end() -> None:
-    async def scenario(world: World) -> None:
-        world.create("p", **{START_S: "5", RUN_S: "10"})
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.create("p", **{START_S: "5", RUN_S: "10"})
         phases = []
         for _ in range(4):
             await asyncio.sleep(4)
-            phases.append(world.phase("p"))
+            phases.append(cluster.phase("p"))
 
         assert phases == ["Pending", "Running", "Running", "Succeeded"]
 
@@ -187,34 +187,34 @@ def test_pods_start_run_and_end() -> None:
 
 
 def test_pods_of_other_nodes_are_ignored() -> None:
-    async def scenario(world: World) -> None:
-        world.create("p", node="elsewhere")
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.create("p", node="elsewhere")
         await asyncio.sleep(10)
 
-        assert world.phase("p") == "Pending"
+        assert cluster.phase("p") == "Pending"
 
     run_scenario(scenario, FakeNode(name="n"))
 
 
 def test_status_write_is_retried_until_it_succeeds() -> None:
-    async def scenario(world: World) -> None:
-        world.client.failures = 5
-        world.create("p")
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.client.failures = 5
+        cluster.create("p")
         await asyncio.sleep(10)
 
-        assert world.phase("p") == "Running"
+        assert cluster.phase("p") == "Running"
 
     run_scenario(scenario, FakeNode(name="n"))
 
 
 def test_devices_are_registered_and_a_handshake_is_answered() -> None:
-    async def scenario(world: World) -> None:
-        register = world.node_annotations("n")[ASCEND.register]
-        world.annotate("n", **{ASCEND.handshake: "Requesting_2026-11-30 20:00:02"})
+    async def scenario(cluster: FleetCluster) -> None:
+        register = cluster.node_annotations("n")[ASCEND.register]
+        cluster.annotate("n", **{ASCEND.handshake: "Requesting_2026-11-30 20:00:02"})
         await asyncio.sleep(31)
 
         assert "GPU-a" in register
-        assert world.node_annotations("n")[ASCEND.handshake].startswith(
+        assert cluster.node_annotations("n")[ASCEND.handshake].startswith(
             "Reported_2026-11-30T20:00:3"
         )
 
@@ -222,22 +222,22 @@ def test_devices_are_registered_and_a_handshake_is_answered() -> None:
 
 
 def test_the_plugin_of_nvidia_answers_no_handshake() -> None:
-    async def scenario(world: World) -> None:
-        world.annotate("n", **{"hami.io/node-handshake": "Requesting_2026-11-30 20:00:02"})
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.annotate("n", **{"hami.io/node-handshake": "Requesting_2026-11-30 20:00:02"})
         await asyncio.sleep(100)
 
-        assert world.node_annotations("n")["hami.io/node-handshake"].startswith("Requesting")
+        assert cluster.node_annotations("n")["hami.io/node-handshake"].startswith("Requesting")
 
     run_scenario(scenario, gpu_node())
 
 
 def test_a_plugin_that_reports_nothing_leaves_the_handshake_open() -> None:
-    async def scenario(world: World) -> None:
-        await world.fleet.set_behavior("n", NodeBehavior(is_reporting=False))
-        world.annotate("n", **{ASCEND.handshake: "Requesting_2026-11-30 20:00:02"})
+    async def scenario(cluster: FleetCluster) -> None:
+        await cluster.fleet.set_behavior("n", NodeBehavior(is_reporting=False))
+        cluster.annotate("n", **{ASCEND.handshake: "Requesting_2026-11-30 20:00:02"})
         await asyncio.sleep(100)
 
-        assert world.node_annotations("n")[ASCEND.handshake].startswith("Requesting")
+        assert cluster.node_annotations("n")[ASCEND.handshake].startswith("Requesting")
 
     run_scenario(scenario, gpu_node(ASCEND))
 
@@ -254,42 +254,42 @@ def bind_annotations(to_allocate: str) -> dict[str, str]:
 
 @pytest.mark.parametrize("is_locked", [True, False])
 def test_devices_are_allocated_with_or_without_the_node_lock(*, is_locked: bool) -> None:
-    async def scenario(world: World) -> None:
+    async def scenario(cluster: FleetCluster) -> None:
         if is_locked:
-            world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, 0, 1, **bind_annotations("GPU-a,NVIDIA,10,1:;;GPU-b,NVIDIA,10,1:;"))
+            cluster.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
+        cluster.create("p", 1, 0, 1, **bind_annotations("GPU-a,NVIDIA,10,1:;;GPU-b,NVIDIA,10,1:;"))
         await asyncio.sleep(1)
 
-        annotations = world.pod("p")["metadata"]["annotations"]
-        assert world.phase("p") == "Running"
+        annotations = cluster.pod("p")["metadata"]["annotations"]
+        assert cluster.phase("p") == "Running"
         assert (annotations[PHASE], annotations[NVIDIA.to_allocate]) == ("success", ";;;")
-        assert LOCK not in world.node_annotations("n")
+        assert LOCK not in cluster.node_annotations("n")
 
     run_scenario(scenario, gpu_node())
 
 
 def test_lock_owner_gets_the_devices_whichever_pod_is_admitted() -> None:
-    async def scenario(world: World) -> None:
-        world.create("owner", 1, node="", **bind_annotations("GPU-b,NVIDIA,10,1:;"))
-        world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,owner"})
-        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.create("owner", 1, node="", **bind_annotations("GPU-b,NVIDIA,10,1:;"))
+        cluster.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,owner"})
+        cluster.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
         await asyncio.sleep(1)
 
-        assert world.pod("owner")["metadata"]["annotations"][PHASE] == "success"
-        assert world.pod("p")["metadata"]["annotations"][PHASE] == "allocating"
+        assert cluster.pod("owner")["metadata"]["annotations"][PHASE] == "success"
+        assert cluster.pod("p")["metadata"]["annotations"][PHASE] == "allocating"
 
     run_scenario(scenario, gpu_node())
 
 
 def test_a_lock_that_has_changed_meanwhile_is_looked_up_again() -> None:
-    async def scenario(world: World) -> None:
-        world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
+        cluster.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
         await asyncio.sleep(0)
-        world.annotate("n", other="told")
+        cluster.annotate("n", other="told")
         await asyncio.sleep(1)
 
-        assert LOCK not in world.node_annotations("n")
+        assert LOCK not in cluster.node_annotations("n")
 
     run_scenario(scenario, gpu_node())
 
@@ -305,79 +305,79 @@ def test_a_lock_that_has_changed_meanwhile_is_looked_up_again() -> None:
 def test_invalid_allocation_fails_the_pod_and_releases_the_lock(
     to_allocate: str, message: str
 ) -> None:
-    async def scenario(world: World) -> None:
-        world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, **bind_annotations(to_allocate))
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
+        cluster.create("p", 1, **bind_annotations(to_allocate))
         await asyncio.sleep(1)
 
-        assert message in world.pod("p")["status"]["message"]
-        assert world.phase("p") == "Failed"
-        assert world.pod("p")["metadata"]["annotations"][PHASE] == "failed"
-        assert LOCK not in world.node_annotations("n")
+        assert message in cluster.pod("p")["status"]["message"]
+        assert cluster.phase("p") == "Failed"
+        assert cluster.pod("p")["metadata"]["annotations"][PHASE] == "failed"
+        assert LOCK not in cluster.node_annotations("n")
 
     run_scenario(scenario, gpu_node())
 
 
 def test_pod_without_bind_annotations_fails() -> None:
-    async def scenario(world: World) -> None:
-        world.create("p", 1)
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.create("p", 1)
         await asyncio.sleep(1)
 
-        assert world.pod("p")["status"]["message"] == "no binding pod found on node n"
+        assert cluster.pod("p")["status"]["message"] == "no binding pod found on node n"
 
     run_scenario(scenario, gpu_node())
 
 
 def test_silent_plugin_holds_the_lock_until_it_recovers() -> None:
-    async def scenario(world: World) -> None:
-        await world.fleet.set_behavior("n", NodeBehavior(allocates=PluginBehavior.SILENT))
-        world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
+    async def scenario(cluster: FleetCluster) -> None:
+        await cluster.fleet.set_behavior("n", NodeBehavior(allocates=PluginBehavior.SILENT))
+        cluster.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
+        cluster.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
         await asyncio.sleep(500)
-        while_silent = (world.phase("p"), LOCK in world.node_annotations("n"))
-        await world.fleet.set_behavior("n", HEALTHY)
+        while_silent = (cluster.phase("p"), LOCK in cluster.node_annotations("n"))
+        await cluster.fleet.set_behavior("n", HEALTHY)
         await asyncio.sleep(1)
 
         assert while_silent == ("Pending", True)
-        assert (world.phase("p"), LOCK in world.node_annotations("n")) == ("Running", False)
+        assert (cluster.phase("p"), LOCK in cluster.node_annotations("n")) == ("Running", False)
 
     run_scenario(scenario, gpu_node())
 
 
 def test_a_slow_plugin_answers_late() -> None:
-    async def scenario(world: World) -> None:
-        await world.fleet.set_behavior("n", NodeBehavior(allocate_s=20))
-        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
+    async def scenario(cluster: FleetCluster) -> None:
+        await cluster.fleet.set_behavior("n", NodeBehavior(allocate_s=20))
+        cluster.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"))
         await asyncio.sleep(19)
-        early = world.phase("p")
+        early = cluster.phase("p")
         await asyncio.sleep(2)
 
-        assert (early, world.phase("p")) == ("Pending", "Running")
+        assert (early, cluster.phase("p")) == ("Pending", "Running")
 
     run_scenario(scenario, gpu_node())
 
 
 def test_a_failing_plugin_marks_the_pod_and_frees_the_lock() -> None:
-    async def scenario(world: World) -> None:
-        world.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
-        world.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"), **{ALLOCATES: "fails"})
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.annotate("n", **{LOCK: "2026-11-30T20:00:01Z,t,p"})
+        cluster.create("p", 1, **bind_annotations("GPU-a,NVIDIA,10,1:;"), **{ALLOCATES: "fails"})
         await asyncio.sleep(1)
 
-        assert world.phase("p") == "Failed"
-        assert world.pod("p")["metadata"]["annotations"][PHASE] == "failed"
-        assert LOCK not in world.node_annotations("n")
+        assert cluster.phase("p") == "Failed"
+        assert cluster.pod("p")["metadata"]["annotations"][PHASE] == "failed"
+        assert LOCK not in cluster.node_annotations("n")
 
     run_scenario(scenario, gpu_node())
 
 
 def test_terminating_pod_is_removed() -> None:
-    async def scenario(world: World) -> None:
-        world.create("p")
+    async def scenario(cluster: FleetCluster) -> None:
+        cluster.create("p")
         await asyncio.sleep(1)
         deletion = {"metadata": {"deletionTimestamp": "2026-11-30T20:00:02Z"}}
-        world.store.merge(PODS, "t", "p", deletion)
+        cluster.store.merge(PODS, "t", "p", deletion)
         await asyncio.sleep(1)
 
-        assert world.store.list_objects(PODS) == []
+        assert cluster.store.list_objects(PODS) == []
 
     run_scenario(scenario, FakeNode(name="n"))

@@ -33,10 +33,10 @@ async def poll(condition: Callable[[], object]) -> None:
 
 @pytest.mark.real_time
 async def test_all_watches_restart_only_if_the_lease_was_renewed_unseen(tmp_path: Path) -> None:
-    world, log = FakeCluster(), CapturedLog()
+    cluster, log = FakeCluster(), CapturedLog()
     lease = Lease(namespace="ns", name="lease", holder="host_1", duration_s=1)
-    world.store.create(LEASE_RESOURCE, "ns", lease_object(lease))
-    api = KubeApi(world.store)
+    cluster.store.create(LEASE_RESOURCE, "ns", lease_object(lease))
+    api = KubeApi(cluster.store)
     timing = InformerTiming(clock=MachineClock(), rng=FirstRng())
 
     async with serve_api(api) as url, tcp_proxy(int(url.rpartition(":")[2])) as relay:
@@ -53,15 +53,15 @@ async def test_all_watches_restart_only_if_the_lease_was_renewed_unseen(tmp_path
             assert not log.of("reconnecting")
 
             relay.freeze()
-            world.add_node("a")
-            world.store.merge(
+            cluster.add_node("a")
+            cluster.store.merge(
                 LEASE_RESOURCE, "ns", "lease", {"spec": {"leaseDurationSeconds": 3600}}
             )
             await poll(
                 lambda: extender.server.driver.is_leading and "a" in extender.scheduler.nodes
             )
 
-            pod = world.add_pod("train", gpu=1)
+            pod = cluster.add_pod("train", gpu=1)
             assert (await extender.filter(pod, "a"))["NodeNames"] == ["a"]
             assert await extender.bind(pod, "a") == ""
             assert log.of("reconnecting")

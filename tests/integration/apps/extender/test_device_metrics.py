@@ -47,13 +47,13 @@ def samples(text: str) -> Samples:
 
 def load_dump(moment: str) -> FakeCluster:
     """Return the cluster of a dump, with fresh device plugin handshakes."""
-    world = FakeCluster()
+    cluster = FakeCluster()
     for item in json.loads(gzip.decompress((DUMP / f"{moment}.json.gz").read_bytes()))["items"]:
         metadata = item["metadata"]
         if HANDSHAKE in metadata.get("annotations", {}):
             metadata["annotations"][HANDSHAKE] = "Reported"
-        world.store.create(PLACES[item["kind"]], metadata.get("namespace", ""), item)
-    return world
+        cluster.store.create(PLACES[item["kind"]], metadata.get("namespace", ""), item)
+    return cluster
 
 
 @pytest.mark.parametrize("moment", ["before", "after"])
@@ -92,8 +92,8 @@ def allocation(position: int, **fields: object) -> dict[str, object]:
 
 
 def test_mig_instances_are_reported_once_the_plugin_has_created_them() -> None:
-    world = FakeCluster()
-    world.add_node("gpu-1", mig_card())
+    cluster = FakeCluster()
+    cluster.add_node("gpu-1", mig_card())
     instance = {"migUUID": "MIG-a", "gpuInstanceID": 7, "computeInstanceID": 0}
     text = "GPU-0,NVIDIA,4864,15:GPU-0,NVIDIA,4864,15:;"
     annotations = {
@@ -104,10 +104,10 @@ def test_mig_instances_are_reported_once_the_plugin_has_created_them() -> None:
     running_pod = pod_object("train", gpu=2, gpumem=4000)
     running_pod["metadata"]["annotations"] = annotations
     running_pod["spec"]["nodeName"] = "gpu-1"
-    world.store.create(PODS, "team", running_pod)
+    cluster.store.create(PODS, "team", running_pod)
 
     async def work() -> str:
-        async with running_extender(MemoryCluster(world.store)) as extender:
+        async with running_extender(MemoryCluster(cluster.store)) as extender:
             return (await extender.get("/metrics")).body.decode()
 
     exposition = run(work())

@@ -30,9 +30,9 @@ MALFORMED_FILTERS: list[bytes | dict[str, Any]] = [
 
 def one_node() -> FakeCluster:
     """Return a cluster of one node with one card."""
-    world = FakeCluster()
-    world.add_node("n1")
-    return world
+    cluster = FakeCluster()
+    cluster.add_node("n1")
+    return cluster
 
 
 def assert_nothing_reserved(extender: RunningExtender) -> None:
@@ -45,12 +45,12 @@ def assert_nothing_reserved(extender: RunningExtender) -> None:
 async def test_fc_025_malformed_filter_call_returns_an_error_and_changes_nothing(
     body: bytes | dict[str, Any],
 ) -> None:
-    world = one_node()
+    cluster = one_node()
 
-    async with running_extender(FailingCluster(world.store)) as extender:
+    async with running_extender(FailingCluster(cluster.store)) as extender:
         response = await extender.post("/filter", body)
         assert_nothing_reserved(extender)
-        after = await extender.filter(world.add_pod("p", gpu=1), "n1")
+        after = await extender.filter(cluster.add_pod("p", gpu=1), "n1")
 
         assert response["Error"]
         assert (response["Nodes"], response["NodeNames"]) == (None, None)
@@ -58,13 +58,13 @@ async def test_fc_025_malformed_filter_call_returns_an_error_and_changes_nothing
 
 
 async def test_fc_025_malformed_bind_call_returns_an_error_and_changes_nothing() -> None:
-    world = one_node()
+    cluster = one_node()
 
-    async with running_extender(FailingCluster(world.store)) as extender:
+    async with running_extender(FailingCluster(cluster.store)) as extender:
         response = await extender.post("/bind", {})
 
         assert response["Error"] == "extender binding args missing PodName"
-        assert world.lock("n1") is None
+        assert cluster.lock("n1") is None
         assert_nothing_reserved(extender)
 
 
@@ -78,16 +78,16 @@ def test_fc_040_accepts_both_key_cases_and_responds_with_go_field_names(
     amount: str | int,
 ) -> None:
     async def filter_and_bind(*, is_lower: bool) -> dict[str, Any]:
-        world = one_node()
-        pod = world.add_pod("p", gpu=1)
+        cluster = one_node()
+        pod = cluster.add_pod("p", gpu=1)
         pod["spec"]["containers"][0]["resources"]["limits"]["nvidia.com/gpumem"] = amount
         body = {"Pod": pod, "Nodes": None, "NodeNames": ["n1"]}
-        async with running_extender(FailingCluster(world.store)) as extender:
+        async with running_extender(FailingCluster(cluster.store)) as extender:
             response: dict[str, Any] = await extender.post(
                 "/filter", lower_camel_keys(body) if is_lower else body
             )
             assert await extender.bind(pod, "n1") == ""
-            memory = world.annotations("p")["hami.io/vgpu-devices-allocated"].split(",")[2]
+            memory = cluster.annotations("p")["hami.io/vgpu-devices-allocated"].split(",")[2]
             assert memory == "1000"
             return response
 
@@ -104,11 +104,11 @@ def test_fc_040_accepts_both_key_cases_and_responds_with_go_field_names(
 
 
 async def test_fc_043_rejects_a_filter_call_with_both_nodes_and_node_names() -> None:
-    world = one_node()
-    pod = world.add_pod("p", gpu=1)
+    cluster = one_node()
+    pod = cluster.add_pod("p", gpu=1)
     both = {"Pod": pod, "NodeNames": ["n1"], "Nodes": {"items": [{"metadata": {"name": "n1"}}]}}
 
-    async with running_extender(FailingCluster(world.store)) as extender:
+    async with running_extender(FailingCluster(cluster.store)) as extender:
         response = await extender.post("/filter", both)
 
         assert "Nodes and NodeNames are mutually exclusive" in response["Error"]
@@ -116,11 +116,11 @@ async def test_fc_043_rejects_a_filter_call_with_both_nodes_and_node_names() -> 
 
 
 async def test_fc_043_filter_call_needs_a_leader_with_synced_caches() -> None:
-    world = one_node()
-    pod = world.add_pod("p", gpu=1)
+    cluster = one_node()
+    pod = cluster.add_pod("p", gpu=1)
     settings = ExtenderSettings(deadlines=ExtenderDeadlines(ready_s=0.01, drain_s=1.0))
 
-    async with running_extender(FailingCluster(world.store), settings=settings) as extender:
+    async with running_extender(FailingCluster(cluster.store), settings=settings) as extender:
         extender.server.driver.set_leading(is_leading=False)
         follower = await extender.filter(pod, "n1")
         extender.server.driver.set_leading(is_leading=True)

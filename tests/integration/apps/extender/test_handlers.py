@@ -43,13 +43,13 @@ GARBAGE = [
 
 @pytest.mark.parametrize("body", GARBAGE)
 async def test_malformed_filter_or_bind_call_returns_an_error(body: bytes) -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    cluster = FakeCluster()
+    cluster.add_node("a")
 
-    async with running_extender(FailingCluster(world.store)) as extender:
+    async with running_extender(FailingCluster(cluster.store)) as extender:
         filtered = await extender.post("/filter", body)
         bound = await extender.post("/bind", body)
-        after = await extender.filter(world.add_pod("train", gpu=1), "a")
+        after = await extender.filter(cluster.add_pod("train", gpu=1), "a")
 
         assert filtered["Error"]
         assert filtered["NodeNames"] is None
@@ -197,12 +197,12 @@ async def test_probes_report_health_readiness_and_shutdown() -> None:
 
 
 async def test_metrics_report_devices_and_decisions() -> None:
-    world = FakeCluster()
-    world.add_node("a", card('GPU-"odd"'))
+    cluster = FakeCluster()
+    cluster.add_node("a", card('GPU-"odd"'))
 
-    async with running_extender(FailingCluster(world.store)) as extender:
-        await extender.filter(world.add_pod("train", gpu=1, gpumem=1024, gpucores=50), "a")
-        await extender.filter(world.add_pod("huge", gpu=1, gpumem=90000), "a")
+    async with running_extender(FailingCluster(cluster.store)) as extender:
+        await extender.filter(cluster.add_pod("train", gpu=1, gpumem=1024, gpucores=50), "a")
+        await extender.filter(cluster.add_pod("huge", gpu=1, gpumem=90000), "a")
         await extender.wait_idle()
         response = await extender.get("/metrics")
         text = response.body.decode()
@@ -258,12 +258,12 @@ async def test_client_ca_requires_a_certificate_for_calls_but_not_for_probes(
 
 
 async def test_shutdown_completes_in_flight_requests() -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("a")
 
-    cluster = FailingCluster(world.store)
+    cluster = FailingCluster(fake_cluster.store)
     async with running_extender(cluster) as extender:
-        pod = world.add_pod("train", gpu=1)
+        pod = fake_cluster.add_pod("train", gpu=1)
         cluster.unblocked.clear()
         in_flight = asyncio.create_task(extender.filter(pod, "a"))
         await until(lambda: extender.scheduler.pods.reservations)

@@ -56,34 +56,34 @@ def settings(name: str) -> ExtenderSettings:
     )
 
 
-def role(world: FakeCluster, name: str) -> str | None:
+def role(cluster: FakeCluster, name: str) -> str | None:
     """Return how a replica is labelled."""
-    label: str | None = world.store.read(PODS, NAMESPACE, name)["metadata"]["labels"].get(ROLE)
+    label: str | None = cluster.store.read(PODS, NAMESPACE, name)["metadata"]["labels"].get(ROLE)
     return label
 
 
 async def test_only_the_leader_filters_and_the_follower_takes_over() -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    world.store.create(LEASE_RESOURCE, NAMESPACE, held_by("one_1234"))
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("a")
+    fake_cluster.store.create(LEASE_RESOURCE, NAMESPACE, held_by("one_1234"))
     for name in ("one", "two"):
-        world.store.create(PODS, NAMESPACE, replica(name))
+        fake_cluster.store.create(PODS, NAMESPACE, replica(name))
 
-    cluster = FailingCluster(world.store)
+    cluster = FailingCluster(fake_cluster.store)
     async with (
         running_extender(cluster, settings=settings("one"), election=colocated("one")) as one,
         running_extender(cluster, settings=settings("two"), election=colocated("two")) as two,
     ):
-        await until(lambda: role(world, "one") == "leader")
-        await until(lambda: role(world, "two") == "follower")
-        first = await one.filter(world.add_pod("p1", gpu=1), "a")
-        follower = await two.filter(world.add_pod("p2", gpu=1), "a")
+        await until(lambda: role(fake_cluster, "one") == "leader")
+        await until(lambda: role(fake_cluster, "two") == "follower")
+        first = await one.filter(fake_cluster.add_pod("p1", gpu=1), "a")
+        follower = await two.filter(fake_cluster.add_pod("p2", gpu=1), "a")
         reviewed = await two.post("/webhook", b"{}")
-        world.store.merge(LEASE_RESOURCE, NAMESPACE, LEASE.name, held_by("two_5678"))
-        await until(lambda: role(world, "two") == "leader")
-        await until(lambda: role(world, "one") == "follower")
-        second = await two.filter(world.pod("p2"), "a")
-        former = await one.filter(world.pod("p1"), "a")
+        fake_cluster.store.merge(LEASE_RESOURCE, NAMESPACE, LEASE.name, held_by("two_5678"))
+        await until(lambda: role(fake_cluster, "two") == "leader")
+        await until(lambda: role(fake_cluster, "one") == "follower")
+        second = await two.filter(fake_cluster.pod("p2"), "a")
+        former = await one.filter(fake_cluster.pod("p1"), "a")
 
         assert first["NodeNames"] == ["a"]
         assert "is not the leader" in follower["Error"]
@@ -95,41 +95,43 @@ async def test_only_the_leader_filters_and_the_follower_takes_over() -> None:
 
 
 async def test_does_not_lead_with_a_deleted_lease_or_a_holder_with_a_longer_name() -> None:
-    world = FakeCluster()
-    world.store.create(LEASE_RESOURCE, NAMESPACE, held_by("one-0_1234"))
+    cluster = FakeCluster()
+    cluster.store.create(LEASE_RESOURCE, NAMESPACE, held_by("one-0_1234"))
 
-    async with running_extender(FailingCluster(world.store), election=colocated("one")) as extender:
+    async with running_extender(
+        FailingCluster(cluster.store), election=colocated("one")
+    ) as extender:
         driver = extender.server.driver
         before = driver.is_leading
-        world.store.merge(LEASE_RESOURCE, NAMESPACE, LEASE.name, held_by("one_1"))
+        cluster.store.merge(LEASE_RESOURCE, NAMESPACE, LEASE.name, held_by("one_1"))
         await until(lambda: driver.is_leading)
-        world.store.delete(LEASE_RESOURCE, NAMESPACE, LEASE.name, {})
+        cluster.store.delete(LEASE_RESOURCE, NAMESPACE, LEASE.name, {})
         await until(lambda: not driver.is_leading)
 
         assert not before
 
 
 async def test_elected_leader_releases_the_lease_at_shutdown() -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("a")
 
-    cluster = FailingCluster(world.store)
+    cluster = FailingCluster(fake_cluster.store)
     async with AsyncExitStack() as former:
         one = await former.enter_async_context(
             running_extender(cluster, election=standalone("one_1"))
         )
         await until(lambda: one.server.driver.is_leading)
         async with running_extender(cluster, election=standalone("two_2")) as two:
-            first = await one.filter(world.add_pod("p1", gpu=1), "a")
-            follower = await two.filter(world.add_pod("p2", gpu=1), "a")
+            first = await one.filter(fake_cluster.add_pod("p1", gpu=1), "a")
+            follower = await two.filter(fake_cluster.add_pod("p2", gpu=1), "a")
             await former.aclose()
             await until(lambda: two.server.driver.is_leading)
-            second = await two.filter(world.pod("p2"), "a")
+            second = await two.filter(fake_cluster.pod("p2"), "a")
 
             assert first["NodeNames"] == ["a"]
             assert "is not the leader" in follower["Error"]
             assert second["NodeNames"] == ["a"]
             assert len(list(two.scheduler.allocations.all())) == 2
-    lease = world.store.read(LEASE_RESOURCE, NAMESPACE, "own")
+    lease = fake_cluster.store.read(LEASE_RESOURCE, NAMESPACE, "own")
 
     assert not lease["spec"].get("holderIdentity")

@@ -58,13 +58,13 @@ def error_text(path: str, response: RawResponse) -> str:
 @asynccontextmanager
 async def attacked() -> AsyncIterator[RunningExtender]:
     """Run a one-node extender; on exit, check that it leaked nothing and still serves."""
-    world = FakeCluster()
-    world.add_node("a")
-    async with running_extender(FailingCluster(world.store), settings=SETTINGS) as extender:
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    async with running_extender(FailingCluster(cluster.store), settings=SETTINGS) as extender:
         yield extender
         assert not extender.scheduler.pods.reservations
         extender.scheduler.ledger.check()
-        assert (await extender.filter(world.add_pod("good", gpu=1), "a"))["NodeNames"] == ["a"]
+        assert (await extender.filter(cluster.add_pod("good", gpu=1), "a"))["NodeNames"] == ["a"]
 
 
 @pytest.mark.parametrize("path", PATHS)

@@ -13,21 +13,21 @@ from tests.support.harness.extender import NODES, FakeCluster, running_extender,
 
 @pytest.mark.real_time
 async def test_unusable_registrations_are_logged_when_first_seen() -> None:
-    world = FakeCluster()
-    world.add_node("n1")
-    world.add_node("n2")
+    cluster = FakeCluster()
+    cluster.add_node("n1")
+    cluster.add_node("n2")
 
     def annotate(node: str, key: str, value: str) -> None:
-        world.store.merge(NODES, "", node, {"metadata": {"annotations": {key: value}}})
+        cluster.store.merge(NODES, "", node, {"metadata": {"annotations": {key: value}}})
 
     annotate("n1", REGISTRATION, "[{nonsense, a/b")
 
-    async with running_extender(MemoryCluster(world.store)) as extender:
+    async with running_extender(MemoryCluster(cluster.store)) as extender:
         log = extender.log
         annotate("n1", "unrelated", "change")
         annotate("n2", REGISTRATION, "[{")
         await until(lambda: len(log.of("registration_unreadable")) > 1)
-        await extender.filter(world.add_pod("p", gpu=1), "n1")
+        await extender.filter(cluster.add_pod("p", gpu=1), "n1")
 
     assert [record["node"] for record in log.of("registration_unreadable")] == ["n1", "n2"]
     assert str(log.of("registration_unreadable")[0]["message"]).count(REGISTRATION) == 1

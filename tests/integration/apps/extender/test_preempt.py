@@ -14,12 +14,12 @@ from tests.support.harness.loopback import call
 )
 @pytest.mark.real_time
 async def test_both_forms_of_victims_are_returned_as_uids(field: str, victim: object) -> None:
-    world = FakeCluster()
-    world.add_node("n1")
-    pod, victims = world.add_pod("p", gpu=1), {"Pods": [victim], "NumPDBViolations": 1}
+    cluster = FakeCluster()
+    cluster.add_node("n1")
+    pod, victims = cluster.add_pod("p", gpu=1), {"Pods": [victim], "NumPDBViolations": 1}
     malformed = msgspec.json.encode({"Pod": pod, field: {"n1": {"Pods": [{}]}}})
 
-    async with running_extender(MemoryCluster(world.store)) as extender:
+    async with running_extender(MemoryCluster(cluster.store)) as extender:
         result = await extender.post(
             "/preempt", {"Pod": pod, field: {"n1": victims, "cpu": victims}}
         )

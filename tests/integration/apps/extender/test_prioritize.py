@@ -29,25 +29,25 @@ A100 = "NVIDIA A100-SXM4-80GB"
 
 def two_nodes() -> FakeCluster:
     """Return the nodes of the recordings."""
-    world = FakeCluster()
+    cluster = FakeCluster()
     for name in ("gpu-1", "gpu-2"):
         cards = (card(f"GPU-{name}-{index}", model=A100, memory=81920) for index in range(2))
-        world.add_node(name, *cards)
-    return world
+        cluster.add_node(name, *cards)
+    return cluster
 
 
 # The second pod gets its device count only at admission.
 @pytest.mark.parametrize(("form", "best"), [("names", 10), ("nodes", 0)])
 async def test_recorded_calls_return_the_nodes_and_their_scores(form: str, best: int) -> None:
-    world = two_nodes()
+    cluster = two_nodes()
     filter_call, priority_call = (
         (CALLS / f"{form}-{verb}.json").read_bytes() for verb in ("filter", "prioritize")
     )
 
     async with running_extender(
-        FailingCluster(world.store), scheduler=new_scheduler(OFFERS)
+        FailingCluster(cluster.store), scheduler=new_scheduler(OFFERS)
     ) as extender:
-        busy = world.add_pod("busy", gpu=1, gpumem=5000)
+        busy = cluster.add_pod("busy", gpu=1, gpumem=5000)
         await extender.filter(busy, "gpu-1")
         assert await extender.bind(busy, "gpu-1") == ""
 
@@ -62,38 +62,38 @@ async def test_recorded_calls_return_the_nodes_and_their_scores(form: str, best:
 
 
 async def test_the_node_that_the_scheduler_chose_is_reserved_by_the_bind() -> None:
-    world = two_nodes()
-    train = world.add_pod("train", gpu=1, gpumem=5000)
+    cluster = two_nodes()
+    train = cluster.add_pod("train", gpu=1, gpumem=5000)
 
     async with running_extender(
-        FailingCluster(world.store), scheduler=new_scheduler(OFFERS)
+        FailingCluster(cluster.store), scheduler=new_scheduler(OFFERS)
     ) as extender:
         filtered = await extender.filter(train, "gpu-1", "gpu-2")
-        before = dict(world.annotations("train"))
+        before = dict(cluster.annotations("train"))
         error = await extender.bind(train, "gpu-2")
         await extender.wait_idle()
 
         assert filtered["NodeNames"] == ["gpu-1", "gpu-2"]
         assert before == {}
         assert error == ""
-        assert world.annotations("train")[NODE] == "gpu-2"
-        assert world.pod("train")["spec"]["nodeName"] == "gpu-2"
+        assert cluster.annotations("train")[NODE] == "gpu-2"
+        assert cluster.pod("train")["spec"]["nodeName"] == "gpu-2"
         (record,) = [entry for entry in extender.log.of("filter") if entry["pod"] == "team/train"]
         assert record["verdict"] == "offered"
 
 
 async def test_errors_use_http_status_because_the_response_has_no_error_field() -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    cluster = FakeCluster()
+    cluster.add_node("a")
     settings = ExtenderSettings(
         deadlines=ExtenderDeadlines(drain_s=1.0), sizes=ExtenderLimits(body_bytes=1000)
     )
 
-    async with running_extender(FailingCluster(world.store), settings=settings) as extender:
+    async with running_extender(FailingCluster(cluster.store), settings=settings) as extender:
         broken = await call(extender.calls, "POST", "/prioritize", b"{")
         large = await call(extender.calls, "POST", "/prioritize", b" " * 1001)
         extender.server.driver.set_leading(is_leading=False)
-        body = json.dumps({"Pod": world.add_pod("p", gpu=1), "NodeNames": ["a"]}).encode()
+        body = json.dumps({"Pod": cluster.add_pod("p", gpu=1), "NodeNames": ["a"]}).encode()
         following = await call(extender.calls, "POST", "/prioritize", body)
 
         assert (broken.status, large.status, following.status) == (400, 413, 503)

@@ -30,8 +30,8 @@ CASES = Path(__file__).parents[3] / "cases"
 class FailingBindings(MemoryCluster):
     """A cluster that responds to the first binding requests with errors."""
 
-    def __init__(self, world: FakeCluster, *errors: ClusterError) -> None:
-        super().__init__(world.store)
+    def __init__(self, cluster: FakeCluster, *errors: ClusterError) -> None:
+        super().__init__(cluster.store)
         self.errors = list(errors)
 
     async def bind(self, pod: ObjectRef, node: str) -> None:
@@ -41,20 +41,20 @@ class FailingBindings(MemoryCluster):
 
 
 def load_case(name: str) -> FakeCluster:
-    world = FakeCluster()
+    cluster = FakeCluster()
     for document in yaml.load_documents((CASES / name / "cluster.yaml").read_bytes(), name):
         body: Object = msgspec.to_builtins(document.value)
         kind = NODES if body["kind"] == "Node" else PODS
-        world.store.create(kind, body["metadata"].get("namespace", ""), body)
-    return world
+        cluster.store.create(kind, body["metadata"].get("namespace", ""), body)
+    return cluster
 
 
 async def test_a_pod_that_is_filtered_again_during_its_bind_can_be_bound() -> None:
-    world = FakeCluster()
-    world.add_node("n1")
-    first, second = world.add_pod("a", gpu=1), world.add_pod("b", gpu=1)
+    cluster = FakeCluster()
+    cluster.add_node("n1")
+    first, second = cluster.add_pod("a", gpu=1), cluster.add_pod("b", gpu=1)
 
-    async with running_extender(MemoryCluster(world.store)) as extender:
+    async with running_extender(MemoryCluster(cluster.store)) as extender:
         await extender.filter(first, "n1")
         await extender.bind(first, "n1")
         await extender.filter(second, "n1")
@@ -65,18 +65,18 @@ async def test_a_pod_that_is_filtered_again_during_its_bind_can_be_bound() -> No
 
         assert extender.server.driver.binds == 0
         assert "cancelled" in await abandoned
-        world.allocate("n1")
+        cluster.allocate("n1")
         assert await extender.bind(second, "n1") == ""
 
 
 @pytest.mark.parametrize("writes_at_bind", [True, False])
 async def test_a_failed_bind_releases_its_cards(*, writes_at_bind: bool) -> None:
-    world = load_case("failed-bind-keeps-cards")
-    first, other = (world.store.read(PODS, "ml", name) for name in ("first", "other"))
+    cluster = load_case("failed-bind-keeps-cards")
+    first, other = (cluster.store.read(PODS, "ml", name) for name in ("first", "other"))
     live = new_scheduler(DeviceSchedulerSettings(writes_at_bind=writes_at_bind))
 
     async with running_extender(
-        FailingBindings(world, ApiServerError("500")), scheduler=live
+        FailingBindings(cluster, ApiServerError("500")), scheduler=live
     ) as extender:
         await extender.filter(first, "gpu-1")
 
@@ -85,17 +85,17 @@ async def test_a_failed_bind_releases_its_cards(*, writes_at_bind: bool) -> None
 
 
 async def test_a_lock_does_not_expire_during_allocation() -> None:
-    world = load_case("lock-expires-during-allocation")
+    cluster = load_case("lock-expires-during-allocation")
     old = node_lock.encode(MachineWallClock().unix_s() - 7 * 60, ("ml", "slow"))
-    world.store.merge(NODES, "", "gpu-1", {"metadata": {"annotations": {LOCK: old}}})
-    pod = world.store.read(PODS, "ml", "next")
+    cluster.store.merge(NODES, "", "gpu-1", {"metadata": {"annotations": {LOCK: old}}})
+    pod = cluster.store.read(PODS, "ml", "next")
     live = new_scheduler(DeviceSchedulerSettings(single_wait_s=0))
 
-    async with running_extender(MemoryCluster(world.store), scheduler=live) as extender:
+    async with running_extender(MemoryCluster(cluster.store), scheduler=live) as extender:
         await extender.filter(pod, "gpu-1")
 
         assert (await extender.bind(pod, "gpu-1")).endswith("node lock contention")
-        assert world.lock("gpu-1") == old
+        assert cluster.lock("gpu-1") == old
 
 
 @pytest.mark.parametrize(
@@ -104,10 +104,10 @@ async def test_a_lock_does_not_expire_during_allocation() -> None:
 async def test_a_throttled_binding_is_retried_within_limits(
     count: int, retry_after_s: float, error: str
 ) -> None:
-    world = FakeCluster()
-    world.add_node("n1")
-    pod = world.add_pod("p", gpu=1)
-    cluster = FailingBindings(world, *[ThrottledError("429", retry_after_s)] * count)
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("n1")
+    pod = fake_cluster.add_pod("p", gpu=1)
+    cluster = FailingBindings(fake_cluster, *[ThrottledError("429", retry_after_s)] * count)
 
     async with running_extender(cluster) as extender:
         await extender.filter(pod, "n1")
@@ -117,13 +117,13 @@ async def test_a_throttled_binding_is_retried_within_limits(
 
 @pytest.mark.parametrize("name", ["p", "missing"])
 async def test_a_reservation_for_an_unknown_uid_is_released(name: str) -> None:
-    world = FakeCluster()
-    world.add_node("n1")
+    cluster = FakeCluster()
+    cluster.add_node("n1")
     metadata = {"name": name, "namespace": "team", "uid": "unknown"}
-    pod = {**world.add_pod("p", gpu=1), "metadata": metadata}
+    pod = {**cluster.add_pod("p", gpu=1), "metadata": metadata}
     live = new_scheduler(DeviceSchedulerSettings(writes_at_bind=True))
 
-    async with running_extender(MemoryCluster(world.store), scheduler=live) as extender:
+    async with running_extender(MemoryCluster(cluster.store), scheduler=live) as extender:
         driver = extender.server.driver
         assert (await extender.filter(pod, "n1"))["NodeNames"] == ["n1"]
 

@@ -24,20 +24,20 @@ pytestmark = pytest.mark.real_time
 
 def two_nodes() -> FakeCluster:
     """Return two nodes with two cards each."""
-    world = FakeCluster()
-    world.add_node("a")
-    world.add_node("b")
-    return world
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    cluster.add_node("b")
+    return cluster
 
 
 async def test_a_pod_gets_a_node_and_is_bound_to_it() -> None:
-    world = two_nodes()
+    cluster = two_nodes()
 
-    async with running_extender(FailingCluster(world.store)) as extender:
-        pod = world.add_pod("train", gpu=1, gpumem=3000, gpucores=30)
+    async with running_extender(FailingCluster(cluster.store)) as extender:
+        pod = cluster.add_pod("train", gpu=1, gpumem=3000, gpucores=30)
         result = await extender.filter(pod, "a", "b")
         node = result["NodeNames"][0]
-        written = world.annotations("train")
+        written = cluster.annotations("train")
         error = await extender.bind(pod, node)
         await extender.wait_idle()
 
@@ -49,45 +49,45 @@ async def test_a_pod_gets_a_node_and_is_bound_to_it() -> None:
             "Error": "",
         }
         assert written[NODE] == node
-        assert world.pod("train")["metadata"]["labels"][NODE] == node
+        assert cluster.pod("train")["metadata"]["labels"][NODE] == node
         assert error == ""
-        assert world.pod("train")["spec"]["nodeName"] == node
-        assert world.annotations("train")[PHASE] == "allocating"
-        assert (world.lock(node) or "").endswith(",team,train")
-        assert [event["count"] for event in world.events("FilteringSucceed")] == [1]
-        assert [event["count"] for event in world.events("BindingSucceed")] == [1]
+        assert cluster.pod("train")["spec"]["nodeName"] == node
+        assert cluster.annotations("train")[PHASE] == "allocating"
+        assert (cluster.lock(node) or "").endswith(",team,train")
+        assert [event["count"] for event in cluster.events("FilteringSucceed")] == [1]
+        assert [event["count"] for event in cluster.events("BindingSucceed")] == [1]
         assert [record["pod"] for record in extender.log.of("filter")] == ["team/train"]
 
 
 async def test_writes_at_bind_defers_all_writes_to_the_bind() -> None:
-    world = two_nodes()
+    cluster = two_nodes()
     settings = DeviceSchedulerSettings(scheduler_name=SCHEDULER, writes_at_bind=True)
 
     async with running_extender(
-        FailingCluster(world.store), scheduler=new_scheduler(settings)
+        FailingCluster(cluster.store), scheduler=new_scheduler(settings)
     ) as extender:
-        pod = world.add_pod("train", gpu=1, gpumem=3000, gpucores=30)
+        pod = cluster.add_pod("train", gpu=1, gpumem=3000, gpucores=30)
         result = await extender.filter(pod, "a")
-        written = world.annotations("train")
+        written = cluster.annotations("train")
         error = await extender.bind(pod, "a")
         await extender.wait_idle()
 
         assert result["NodeNames"] == ["a"]
         assert written == {}
         assert error == ""
-        assert world.annotations("train")[NODE] == "a"
-        assert world.annotations("train")[PHASE] == "allocating"
-        assert world.pod("train")["metadata"]["labels"][NODE] == "a"
-        assert world.pod("train")["spec"]["nodeName"] == "a"
+        assert cluster.annotations("train")[NODE] == "a"
+        assert cluster.annotations("train")[PHASE] == "allocating"
+        assert cluster.pod("train")["metadata"]["labels"][NODE] == "a"
+        assert cluster.pod("train")["spec"]["nodeName"] == "a"
 
 
 async def test_unwritten_reservation_is_not_bound_after_the_lease_expires() -> None:
-    world = two_nodes()
-    cluster = FailingCluster(world.store)
+    fake_cluster = two_nodes()
+    cluster = FailingCluster(fake_cluster.store)
     settings = DeviceSchedulerSettings(scheduler_name=SCHEDULER, writes_at_bind=True)
 
     async with running_extender(cluster, scheduler=new_scheduler(settings)) as extender:
-        pod = world.add_pod("train", gpu=1)
+        pod = fake_cluster.add_pod("train", gpu=1)
         await extender.filter(pod, "a")
         await extender.wait_idle()
         cluster.unblocked.clear()
@@ -98,45 +98,45 @@ async def test_unwritten_reservation_is_not_bound_after_the_lease_expires() -> N
         error = await binding
 
         assert error == "this replica is no longer the leader; the pod will be rescheduled"
-        assert world.lock("a") is None
-        assert world.annotations("train") == {}
-        assert "nodeName" not in world.pod("train")["spec"]
+        assert fake_cluster.lock("a") is None
+        assert fake_cluster.annotations("train") == {}
+        assert "nodeName" not in fake_cluster.pod("train")["spec"]
 
 
 async def test_full_node_objects_are_returned_unchanged() -> None:
-    world = two_nodes()
+    cluster = two_nodes()
 
-    async with running_extender(FailingCluster(world.store)) as extender:
-        pod = world.add_pod("train", gpu=1)
+    async with running_extender(FailingCluster(cluster.store)) as extender:
+        pod = cluster.add_pod("train", gpu=1)
         items = [{"metadata": {"name": name}, "x": {"y": [name]}} for name in ("a", "b")]
         body = {"Pod": pod, "Nodes": {"metadata": {}, "items": items}, "NodeNames": None}
         result = await extender.post("/filter", body)
 
-        node = world.annotations("train")[NODE]
+        node = cluster.annotations("train")[NODE]
         assert result["NodeNames"] is None
         assert result["Nodes"]["items"] == [item for item in items if item["x"] == {"y": [node]}]
 
 
 async def test_a_pod_without_devices_keeps_all_of_its_nodes() -> None:
-    world = two_nodes()
+    cluster = two_nodes()
 
-    async with running_extender(FailingCluster(world.store)) as extender:
-        pod = world.add_pod("web")
+    async with running_extender(FailingCluster(cluster.store)) as extender:
+        pod = cluster.add_pod("web")
         result = await extender.filter(pod, "b", "nowhere", "a")
         error = await extender.bind(pod, "b")
 
         assert result["NodeNames"] == ["b", "nowhere", "a"]
         assert error == ""
-        assert world.pod("web")["spec"]["nodeName"] == "b"
-        assert NODE not in world.annotations("web")
+        assert cluster.pod("web")["spec"]["nodeName"] == "b"
+        assert NODE not in cluster.annotations("web")
 
 
 async def test_a_pod_that_fits_nowhere_gets_a_reason_for_each_node() -> None:
-    world = two_nodes()
+    cluster = two_nodes()
 
-    async with running_extender(FailingCluster(world.store)) as extender:
+    async with running_extender(FailingCluster(cluster.store)) as extender:
         result = await extender.filter(
-            world.add_pod("huge", gpu=1, gpumem=90000), "a", "b", "nowhere"
+            cluster.add_pod("huge", gpu=1, gpumem=90000), "a", "b", "nowhere"
         )
         await extender.wait_idle()
 
@@ -146,7 +146,7 @@ async def test_a_pod_that_fits_nowhere_gets_a_reason_for_each_node() -> None:
             "b": "2/2 CardInsufficientMemory",
             "nowhere": "node unregistered",
         }
-        assert world.events("FilteringFailed")
+        assert cluster.events("FilteringFailed")
         assert extender.log.of("filter")[0]["reasons"] == {
             "CardInsufficientMemory": 2,
             "node unregistered": 1,
@@ -154,25 +154,25 @@ async def test_a_pod_that_fits_nowhere_gets_a_reason_for_each_node() -> None:
 
 
 async def test_a_call_without_any_nodes_is_an_error() -> None:
-    world = two_nodes()
+    cluster = two_nodes()
 
-    async with running_extender(FailingCluster(world.store)) as extender:
-        result = await extender.post("/filter", {"Pod": world.add_pod("train", gpu=1)})
+    async with running_extender(FailingCluster(cluster.store)) as extender:
+        result = await extender.post("/filter", {"Pod": cluster.add_pod("train", gpu=1)})
 
         assert "missing both" in result["Error"]
 
 
 async def test_reservation_is_released_when_its_write_fails() -> None:
-    world = FakeCluster()
-    world.add_node("a", card("only"))
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("a", card("only"))
 
-    cluster = FailingCluster(world.store)
+    cluster = FailingCluster(fake_cluster.store)
     async with running_extender(cluster) as extender:
         cluster.errors = [ConflictError("somebody was faster"), ApiServerError("it is on fire")]
-        pod = world.add_pod("train", gpu=1)
+        pod = fake_cluster.add_pod("train", gpu=1)
         first, second = await extender.filter(pod, "a"), await extender.filter(pod, "a")
         allocations = list(extender.scheduler.allocations.all())
-        other = await extender.filter(world.add_pod("other", gpu=1), "a")
+        other = await extender.filter(fake_cluster.add_pod("other", gpu=1), "a")
 
         assert "somebody was faster" in first["Error"]
         assert "it is on fire" in second["Error"]
@@ -181,28 +181,28 @@ async def test_reservation_is_released_when_its_write_fails() -> None:
 
 
 async def test_failed_refilter_removes_the_earlier_annotations() -> None:
-    world = FakeCluster()
-    world.add_node("a", card("only"))
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("a", card("only"))
 
-    cluster = FailingCluster(world.store)
+    cluster = FailingCluster(fake_cluster.store)
     async with running_extender(cluster) as extender:
-        pod = world.add_pod("train", gpu=1)
+        pod = fake_cluster.add_pod("train", gpu=1)
         await extender.filter(pod, "a")
-        await until(lambda: NODE in world.annotations("train"))
+        await until(lambda: NODE in fake_cluster.annotations("train"))
         cluster.errors = [ApiServerError("it is on fire")]
-        again = await extender.filter(world.pod("train"), "a")
+        again = await extender.filter(fake_cluster.pod("train"), "a")
 
         assert "it is on fire" in again["Error"]
-        await until(lambda: not world.annotations("train").get(NODE))
+        await until(lambda: not fake_cluster.annotations("train").get(NODE))
         assert list(extender.scheduler.allocations.all()) == []
 
 
 async def test_concurrent_filters_of_one_pod_reserve_its_devices_once() -> None:
-    world = two_nodes()
+    fake_cluster = two_nodes()
 
-    cluster = FailingCluster(world.store)
+    cluster = FailingCluster(fake_cluster.store)
     async with running_extender(cluster) as extender:
-        pod = world.add_pod("train", gpu=1)
+        pod = fake_cluster.add_pod("train", gpu=1)
         cluster.unblocked.clear()
         calls = [asyncio.create_task(extender.filter(pod, "a", "b")) for _ in range(3)]
         await until(lambda: extender.scheduler.pods.reservations)
@@ -215,29 +215,29 @@ async def test_concurrent_filters_of_one_pod_reserve_its_devices_once() -> None:
 
 
 async def test_binds_to_one_node_wait_for_it_in_order() -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    cluster = FakeCluster()
+    cluster.add_node("a")
 
-    async with running_extender(FailingCluster(world.store)) as extender:
-        pods = [world.add_pod(f"p{index}", gpu=1, gpumem=100, gpucores=1) for index in range(4)]
+    async with running_extender(FailingCluster(cluster.store)) as extender:
+        pods = [cluster.add_pod(f"p{index}", gpu=1, gpumem=100, gpucores=1) for index in range(4)]
         for pod in pods:
             assert (await extender.filter(pod, "a"))["NodeNames"] == ["a"]
         binds = [asyncio.create_task(extender.bind(pod, "a")) for pod in pods]
         lock_holders = []
         for bind in binds:
             assert await bind == ""
-            lock_holders.append((world.lock("a") or "").rpartition(",")[2])
-            world.allocate("a")
+            lock_holders.append((cluster.lock("a") or "").rpartition(",")[2])
+            cluster.allocate("a")
 
         assert sorted(lock_holders) == ["p0", "p1", "p2", "p3"]
         assert not extender.scheduler.pods.reservations
 
 
 async def test_bind_of_an_unknown_pod_node_or_reservation_returns_an_error() -> None:
-    world = two_nodes()
+    cluster = two_nodes()
 
-    async with running_extender(FailingCluster(world.store)) as extender:
-        pod = world.add_pod("train", gpu=1)
+    async with running_extender(FailingCluster(cluster.store)) as extender:
+        pod = cluster.add_pod("train", gpu=1)
         unknown = {"metadata": {"name": "x", "namespace": "team", "uid": "y"}}
 
         assert "not found" in await extender.bind(unknown, "a")
@@ -246,21 +246,21 @@ async def test_bind_of_an_unknown_pod_node_or_reservation_returns_an_error() -> 
 
 
 async def test_reservation_survives_a_restart_between_filter_and_bind() -> None:
-    world = FakeCluster()
-    world.add_node("a", card("only"))
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("a", card("only"))
 
-    cluster = FailingCluster(world.store)
-    pod = world.add_pod("train", gpu=1)
+    cluster = FailingCluster(fake_cluster.store)
+    pod = fake_cluster.add_pod("train", gpu=1)
     async with running_extender(cluster) as before:
         await before.filter(pod, "a")
     async with running_extender(cluster) as after:
-        rejected = await after.filter(world.add_pod("late", gpu=1), "a")
+        rejected = await after.filter(fake_cluster.add_pod("late", gpu=1), "a")
         uids = [allocation.uid for allocation in after.scheduler.allocations.all()]
-        error = await after.bind(world.pod("train"), "a")
-        world.allocate("a")
-        world.store.delete(("", "pods"), "team", "train", {})
+        error = await after.bind(fake_cluster.pod("train"), "a")
+        fake_cluster.allocate("a")
+        fake_cluster.store.delete(("", "pods"), "team", "train", {})
         await until(lambda: not list(after.scheduler.allocations.all()))
-        placed = await after.filter(world.pod("late"), "a")
+        placed = await after.filter(fake_cluster.pod("late"), "a")
 
         assert rejected["FailedNodes"]
         assert uids == [pod["metadata"]["uid"]]
@@ -270,11 +270,13 @@ async def test_reservation_survives_a_restart_between_filter_and_bind() -> None:
 
 
 async def test_filter_waits_for_the_caches_to_sync() -> None:
-    world = two_nodes()
-    world.store.create(QUOTAS, "team", {"metadata": {"name": "q", "namespace": "team"}, "spec": {}})
+    cluster = two_nodes()
+    cluster.store.create(
+        QUOTAS, "team", {"metadata": {"name": "q", "namespace": "team"}, "spec": {}}
+    )
 
-    async with running_extender(FailingCluster(world.store), wait_ready=False) as extender:
-        pod = world.add_pod("train", gpu=1)
+    async with running_extender(FailingCluster(cluster.store), wait_ready=False) as extender:
+        pod = cluster.add_pod("train", gpu=1)
         result = await extender.filter(pod, "a", "b")
 
         assert result["NodeNames"]
@@ -282,18 +284,18 @@ async def test_filter_waits_for_the_caches_to_sync() -> None:
 
 
 async def test_recreated_node_keeps_the_allocations_of_its_pods() -> None:
-    world = FakeCluster()
-    world.add_node("a", card("only"))
+    cluster = FakeCluster()
+    cluster.add_node("a", card("only"))
 
-    async with running_extender(FailingCluster(world.store)) as extender:
-        pod = world.add_pod("train", gpu=1)
+    async with running_extender(FailingCluster(cluster.store)) as extender:
+        pod = cluster.add_pod("train", gpu=1)
         await extender.filter(pod, "a")
         await extender.bind(pod, "a")
-        world.allocate("a")
-        world.store.delete(("", "nodes"), "", "a", {})
-        deleted = await extender.filter(world.add_pod("other", gpu=1), "a")
-        world.add_node("a", card("only"))
-        recreated = await extender.filter(world.pod("other"), "a")
+        cluster.allocate("a")
+        cluster.store.delete(("", "nodes"), "", "a", {})
+        deleted = await extender.filter(cluster.add_pod("other", gpu=1), "a")
+        cluster.add_node("a", card("only"))
+        recreated = await extender.filter(cluster.pod("other"), "a")
 
         assert deleted["FailedNodes"] == {"a": "node unregistered"}
         assert "a" in recreated["FailedNodes"]

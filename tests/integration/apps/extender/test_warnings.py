@@ -30,11 +30,11 @@ def test_startup_warnings(host: str, fields: dict[str, Any], expected: list[str]
 
 @pytest.mark.real_time
 async def test_a_template_node_sent_to_filter_is_logged_once() -> None:
-    world = FakeCluster()
-    world.add_node("real")
-    pod = world.add_pod("train", gpu=1)
+    cluster = FakeCluster()
+    cluster.add_node("real")
+    pod = cluster.add_pod("train", gpu=1)
 
-    async with running_extender(MemoryCluster(world.store)) as extender:
+    async with running_extender(MemoryCluster(cluster.store)) as extender:
         for name in ("real", "template-1", "template-2"):
             nodes = {"items": [node_object(name, [card("a")])]}
             await extender.post("/filter", {"Pod": pod, "Nodes": nodes})

@@ -56,11 +56,11 @@ async def why(extender: RunningExtender, query: str) -> Any:
     ["pod=team/big", "pod=pod/big&namespace=team", "pod=big&namespace=team", "pod=pod/team/big"],
 )
 async def test_unschedulable_pod_gets_reasons_and_suggested_changes(query: str) -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    world.add_pod("big", gpu=1, gpumem=90000)
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    cluster.add_pod("big", gpu=1, gpumem=90000)
 
-    async with running_extender(FailingCluster(world.store)) as extender:
+    async with running_extender(FailingCluster(cluster.store)) as extender:
         pod = await why(extender, query)
 
         assert pod.pods == ("team/big",)
@@ -70,11 +70,11 @@ async def test_unschedulable_pod_gets_reasons_and_suggested_changes(query: str) 
 
 
 async def test_unwritten_reservations_count_as_allocated() -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    cluster = FailingCluster(world.store)
-    first = world.add_pod("first", gpu=2, gpumem=20000)
-    world.add_pod("next", gpu=1, gpumem=20000)
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("a")
+    cluster = FailingCluster(fake_cluster.store)
+    first = fake_cluster.add_pod("first", gpu=2, gpumem=20000)
+    fake_cluster.add_pod("next", gpu=1, gpumem=20000)
 
     async with running_extender(cluster) as extender:
         cluster.unblocked.clear()
@@ -93,18 +93,18 @@ async def test_unwritten_reservations_count_as_allocated() -> None:
 
 
 async def test_unregistered_devices_are_not_counted() -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    world.add_pod("train", gpu=1, gpumem=1000)
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    cluster.add_pod("train", gpu=1, gpumem=1000)
 
-    async with running_extender(FailingCluster(world.store)) as extender:
-        node = world.store.read(NODES, "", "a")
+    async with running_extender(FailingCluster(cluster.store)) as extender:
+        node = cluster.store.read(NODES, "", "a")
         registered = node["metadata"]["annotations"][REGISTER]
         no_devices = {"status": {"allocatable": {"nvidia.com/gpu": "0"}}}
         stale_handshake = {
             "metadata": {"annotations": {HANDSHAKE: "Requesting_2020-01-01 00:00:00"}}
         }
-        world.store.merge(NODES, "", "a", {**no_devices, **stale_handshake})
+        cluster.store.merge(NODES, "", "a", {**no_devices, **stale_handshake})
         await until(lambda: extender.scheduler.ledger.view(0, "NVIDIA") is None)
 
         pod = await why(extender, "pod=team/train")
@@ -115,12 +115,12 @@ async def test_unregistered_devices_are_not_counted() -> None:
 
 
 async def test_all_nodes_returns_one_verdict_per_node() -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    world.add_node("b")
-    world.add_pod("big", gpu=1, gpumem=90000)
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    cluster.add_node("b")
+    cluster.add_pod("big", gpu=1, gpumem=90000)
 
-    async with running_extender(FailingCluster(world.store)) as extender:
+    async with running_extender(FailingCluster(cluster.store)) as extender:
         pod = await why(extender, "pod=team/big&allNodes=true")
 
         assert [verdict.nodes for verdict in pod.verdicts] == [("a",), ("b",)]
@@ -130,12 +130,12 @@ async def test_all_nodes_returns_one_verdict_per_node() -> None:
 async def test_uses_the_configured_policies_and_resource_names() -> None:
     config = {"nvidia": {"resourceCountName": "example.com/gpu"}}
     placement = PlacementSettings(policies=PlacementPolicies(node="spread"), device_config=config)
-    world = FakeCluster()
-    world.add_node("a")
-    world.add_pod("train", gpu=1, gpumem=1000)
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    cluster.add_pod("train", gpu=1, gpumem=1000)
 
     async with running_extender(
-        FailingCluster(world.store), settings=ExtenderSettings(choosing=placement)
+        FailingCluster(cluster.store), settings=ExtenderSettings(choosing=placement)
     ) as extender:
         pod = await why(extender, "pod=team/train")
 
@@ -159,11 +159,11 @@ async def test_uses_the_configured_policies_and_resource_names() -> None:
 async def test_invalid_queries_return_an_error_message(
     query: str, status: int, sentence: str
 ) -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    world.add_pod("train", gpu=1)
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    cluster.add_pod("train", gpu=1)
 
-    async with running_extender(FailingCluster(world.store)) as extender:
+    async with running_extender(FailingCluster(cluster.store)) as extender:
         response = await get_why(extender, query)
 
         assert response.status == status
@@ -180,13 +180,13 @@ async def test_returns_503_before_the_caches_sync() -> None:
 
 @pytest.mark.e2e
 async def test_excess_concurrent_queries_return_503() -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    world.add_pod("train", gpu=1)
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    cluster.add_pod("train", gpu=1)
 
-    async with running_extender(FailingCluster(world.store)) as extender:
+    async with running_extender(FailingCluster(cluster.store)) as extender:
         responses = await asyncio.gather(*(get_why(extender, "pod=team/train") for _ in range(14)))
-        after = await extender.filter(world.add_pod("next", gpu=1), "a")
+        after = await extender.filter(cluster.add_pod("next", gpu=1), "a")
 
         statuses = [response.status for response in responses]
         assert statuses.count(503) == 14 - 9

@@ -24,11 +24,11 @@ ALLOCATED = "hami.io/vgpu-devices-allocated"
 LARGE = pod(gpu=1, gpumem=20_000)
 
 
-def occupy(world: FakeCluster, name: str, allocation: str = "GPU-a,NVIDIA,20000,0:;") -> Json:
-    world.add_node(name, A10)
+def occupy(cluster: FakeCluster, name: str, allocation: str = "GPU-a,NVIDIA,20000,0:;") -> Json:
+    cluster.add_node(name, A10)
     holder = pod(name, annotations={NODE: name, ALLOCATED: allocation}, gpu=1, gpumem=20_000)
     holder["spec"]["nodeName"] = name
-    return world.store.create(PODS, "team", holder)
+    return cluster.store.create(PODS, "team", holder)
 
 
 async def evaluate(server: RunningSimulator, requested: Json, *names: str) -> Json:
@@ -38,14 +38,14 @@ async def evaluate(server: RunningSimulator, requested: Json, *names: str) -> Js
 
 @pytest.mark.real_time
 async def test_existing_nodes_have_their_usage_and_templates_are_empty(tmp_path: Path) -> None:
-    world = FakeCluster()
-    holder = occupy(world, "full")
-    occupy(world, "garbled", "GPU-a,NVIDIA,much,0:;")
-    world.add_node("free", A10)
-    world.add_node("sick", replace(A10, is_healthy=False))
+    cluster = FakeCluster()
+    holder = occupy(cluster, "full")
+    occupy(cluster, "garbled", "GPU-a,NVIDIA,much,0:;")
+    cluster.add_node("free", A10)
+    cluster.add_node("sick", replace(A10, is_healthy=False))
     names = ("full", "garbled", "free", "sick", "template")
 
-    async with simulator(tmp_path, cluster=MemoryCluster(world.store)) as server:
+    async with simulator(tmp_path, cluster=MemoryCluster(cluster.store)) as server:
         first = await evaluate(server, LARGE, *names)
         assert fitting_nodes(first) == ["free", "template"]
         assert first["FailedNodes"]["full"] == "1/1 CardInsufficientMemory"
@@ -59,8 +59,8 @@ async def test_existing_nodes_have_their_usage_and_templates_are_empty(tmp_path:
         ]
         assert await evaluate(server, LARGE, *names) == first
 
-        world.store.delete(PODS, "team", "full", {})
-        world.store.delete(NODES, "", "sick", {})
+        cluster.store.delete(PODS, "team", "full", {})
+        cluster.store.delete(NODES, "", "sick", {})
         assert list(reasons(await evaluate(server, LARGE, *names))) == ["garbled"]
 
 

@@ -144,13 +144,13 @@ HAMI_FLAGS = (
 def test_process_started_with_the_flags_of_the_hami_chart_schedules_a_pod(
     tmp_path: Path, written_at: str
 ) -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    cluster = FakeCluster()
+    cluster.add_node("a")
     devices = write_file(tmp_path, DEVICES, name="devices.yaml")
     fields = {"shutdownDelay": "0s", "reservationWrittenAt": written_at}
 
     async def work() -> None:
-        async with serve_api(KubeApi(world.store)) as url:
+        async with serve_api(KubeApi(cluster.store)) as url:
             arguments = (
                 "--http_bind=127.0.0.1:0",
                 "--metrics-bind-address=127.0.0.1:0",
@@ -165,10 +165,10 @@ def test_process_started_with_the_flags_of_the_hami_chart_schedules_a_pod(
                 listener = open_listener("127.0.0.1:0")
                 listener.socket.close()
                 target = msgspec.structs.replace(listener, port=serving["port"])
-                pod = world.add_pod("train", gpu=1)
+                pod = cluster.add_pod("train", gpu=1)
                 filter_args = {"Pod": pod, "NodeNames": ["a"]}
                 filtered = await call(target, "POST", "/filter", msgspec.json.encode(filter_args))
-                is_written_at_once = NODE in world.annotations("train")
+                is_written_at_once = NODE in cluster.annotations("train")
                 binding = {
                     "PodName": "train",
                     "PodNamespace": "team",
@@ -182,8 +182,8 @@ def test_process_started_with_the_flags_of_the_hami_chart_schedules_a_pod(
                 assert msgspec.json.decode(filtered.body)["NodeNames"] == ["a"]
                 assert msgspec.json.decode(bound.body) == {"Error": ""}
                 assert is_written_at_once is (written_at == "filter")
-                assert world.annotations("train")[NODE] == "a"
-                assert world.pod("train")["spec"]["nodeName"] == "a"
+                assert cluster.annotations("train")[NODE] == "a"
+                assert cluster.pod("train")["spec"]["nodeName"] == "a"
                 assert await running.process.wait() == 0
 
     asyncio.run(asyncio.wait_for(work(), 50))
@@ -204,15 +204,15 @@ def test_missing_kubeconfig_exits_with_2(tmp_path: Path, capsys: Captured) -> No
 
 
 def test_options_for_access_ascend_and_legacy_metrics_take_effect(tmp_path: Path) -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    ascend = world.add_pod("npu")
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    ascend = cluster.add_pod("npu")
     ascend["spec"]["containers"][0]["resources"] = {"limits": {"huawei.com/Ascend310P": "1"}}
     request = msgspec.json.encode({"Pod": ascend, "NodeNames": ["a"]})
 
     async def work() -> None:
         async with (
-            serve_api(KubeApi(world.store)) as url,
+            serve_api(KubeApi(cluster.store)) as url,
             started(
                 "--http_bind=127.0.0.1:0",
                 "--metrics-bind-address=",

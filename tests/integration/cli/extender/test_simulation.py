@@ -172,12 +172,12 @@ def test_simulation_only_uses_profile_files_and_needs_no_cluster(tmp_path: Path)
 def test_simulation_subprocess_is_restarted_and_exits_with_the_extender(
     tmp_path: Path,
 ) -> None:
-    pki, world = SimulationPki(tmp_path), FakeCluster()
-    world.add_node("a")
+    pki, cluster = SimulationPki(tmp_path), FakeCluster()
+    cluster.add_node("a")
     config = write_file(tmp_path, document(shutdownDelay="0s", deviceConfig=DEVICES))
 
     async def work() -> None:
-        async with serve_api(KubeApi(world.store)) as url:
+        async with serve_api(KubeApi(cluster.store)) as url:
             arguments = (
                 "--http_bind=127.0.0.1:0",
                 "--metrics-bind-address=",

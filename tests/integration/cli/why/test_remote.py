@@ -181,12 +181,12 @@ def test_policy_and_scope_options_bypass_the_extender(
 
 
 def test_server_option_queries_the_extender_directly(capsys: Captured) -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    world.add_pod("big", gpu=1, gpumem=90000)
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    cluster.add_pod("big", gpu=1, gpumem=90000)
 
     async def work() -> int:
-        async with running_extender(FailingCluster(world.store)) as extender:
+        async with running_extender(FailingCluster(cluster.store)) as extender:
             url = f"http://{extender.calls.host}:{extender.calls.port}/"
             arguments = ["why", "pod/big", "-n", "team", "--server", url, "-o", "json"]
             return await asyncio.to_thread(run, arguments)

@@ -64,12 +64,12 @@ def patch(value: str, *, version: str = "", bind: str = "b") -> PatchNode:
 
 
 async def test_reports_the_result_of_each_command() -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    pod = world.add_pod("train", gpu=1)
+    cluster = FakeCluster()
+    cluster.add_node("a")
+    pod = cluster.add_pod("train", gpu=1)
     uid = pod["metadata"]["uid"]
 
-    async with api_writer(MemoryCluster(world.store)) as writer:
+    async with api_writer(MemoryCluster(cluster.store)) as writer:
         recorder = Recorder(writer)
         for command in (
             patch("1"),
@@ -105,24 +105,24 @@ async def test_reports_the_result_of_each_command() -> None:
 
 
 async def test_commands_for_one_node_keep_their_order() -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    cluster = FakeCluster()
+    cluster.add_node("a")
 
-    async with api_writer(MemoryCluster(world.store)) as writer:
+    async with api_writer(MemoryCluster(cluster.store)) as writer:
         writer.submit(tuple(patch(str(index), bind="") for index in range(50)))
         await writer.wait_idle()
 
-    node = world.store.read(NODES, "", "a")
+    node = cluster.store.read(NODES, "", "a")
     assert node["metadata"]["annotations"]["k"] == "49"
     assert writer.pending == 0
 
 
 async def test_commands_for_one_pod_keep_their_order_with_or_without_a_bind() -> None:
-    world = FakeCluster()
-    pod = world.add_pod("train", gpu=1)
+    cluster = FakeCluster()
+    pod = cluster.add_pod("train", gpu=1)
     uid = pod["metadata"]["uid"]
 
-    async with api_writer(MemoryCluster(world.store)) as writer:
+    async with api_writer(MemoryCluster(cluster.store)) as writer:
         Recorder(writer)
         for index in range(50):
             annotations = {"k": str(index)}
@@ -140,15 +140,15 @@ async def test_commands_for_one_pod_keep_their_order_with_or_without_a_bind() ->
             )
         await writer.wait_idle()
 
-    assert world.annotations("train")["k"] == "49"
+    assert cluster.annotations("train")["k"] == "49"
 
 
 async def test_requests_to_a_hanging_api_server_time_out() -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    cluster = FakeCluster()
+    cluster.add_node("a")
     limits = WriterLimits(request_s=0.01, requests_max=1, commands_max=100)
 
-    async with api_writer(HangingCluster(world.store), limits=limits) as writer:
+    async with api_writer(HangingCluster(cluster.store), limits=limits) as writer:
         recorder = Recorder(writer)
         writer.submit((patch("1"), patch("2", bind="c")))
         await writer.wait_idle()
@@ -161,11 +161,11 @@ async def test_requests_to_a_hanging_api_server_time_out() -> None:
 
 
 async def test_commands_beyond_the_queue_limit_are_dropped_immediately() -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    cluster = FakeCluster()
+    cluster.add_node("a")
     limits = WriterLimits(request_s=5.0, requests_max=1, commands_max=1)
 
-    async with api_writer(HangingCluster(world.store), limits=limits) as writer:
+    async with api_writer(HangingCluster(cluster.store), limits=limits) as writer:
         recorder = Recorder(writer)
         writer.submit((patch("1", bind=""), patch("2", bind="c"), patch("3", bind="")))
 
@@ -198,9 +198,9 @@ def event(message: str = "m") -> RecordEvent:
 
 
 def test_events_are_written_after_pending_commands() -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    cluster = SlowCluster(world.store)
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("a")
+    cluster = SlowCluster(fake_cluster.store)
 
     async def work() -> None:
         async with api_writer(cluster) as writer:
@@ -214,9 +214,9 @@ def test_events_are_written_after_pending_commands() -> None:
 
 
 def test_event_delay_is_bounded() -> None:
-    world = FakeCluster()
-    world.add_node("a")
-    cluster = SlowCluster(world.store)
+    fake_cluster = FakeCluster()
+    fake_cluster.add_node("a")
+    cluster = SlowCluster(fake_cluster.store)
 
     async def work() -> None:
         async with api_writer(cluster) as writer:
@@ -230,11 +230,11 @@ def test_event_delay_is_bounded() -> None:
 
 
 def test_events_beyond_the_backlog_limit_are_dropped() -> None:
-    world = FakeCluster()
-    world.add_node("a")
+    cluster = FakeCluster()
+    cluster.add_node("a")
 
     async def work() -> int:
-        async with api_writer(SlowCluster(world.store), limits=LARGE_QUEUE) as writer:
+        async with api_writer(SlowCluster(cluster.store), limits=LARGE_QUEUE) as writer:
             Recorder(writer)
             writer.submit((patch("1"), *(event(str(index)) for index in range(BACKLOG_MAX + 3))))
             return writer.dropped

@@ -20,23 +20,23 @@ T4 = "GPU-a,10,16000,100,NVIDIA-Tesla T4,0,true,0,hami-core:"
 
 def bind_and_filter(registration, first, second):
     """Bind one pod and restart; return its allocation, the metrics and the next pod's rejections."""
-    world = FakeCluster()
-    world.add_node("n1")
-    world.store.merge(NODES, "", "n1", {"metadata": {"annotations": {REGISTER: registration}}})
-    first, second = (world.store.create(PODS, "team", manifest) for manifest in (first, second))
+    cluster = FakeCluster()
+    cluster.add_node("n1")
+    cluster.store.merge(NODES, "", "n1", {"metadata": {"annotations": {REGISTER: registration}}})
+    first, second = (cluster.store.create(PODS, "team", manifest) for manifest in (first, second))
 
     def start_extender():
         live = DeviceScheduler(
             build_families(MIG_CONFIG, PlacementPolicies()),
             DeviceSchedulerSettings(scheduler_name=SCHEDULER),
         )
-        return running_extender(MemoryCluster(world.store), scheduler=live)
+        return running_extender(MemoryCluster(cluster.store), scheduler=live)
 
     async def scenario():
         async with start_extender() as extender:
             assert (await extender.filter(first, "n1"))["NodeNames"] == ["n1"]
             assert await extender.bind(first, "n1") == ""
-        world.allocate("n1")
+        cluster.allocate("n1")
         async with start_extender() as extender:
             metrics = (await extender.get("/metrics")).body.decode().splitlines()
             used = next(line for line in metrics if line.startswith("hami_gpu_memory_allocated"))
@@ -45,7 +45,7 @@ def bind_and_filter(registration, first, second):
             ]
 
     used_mib, failed = run(scenario())
-    return world.annotations("a")[TO_ALLOCATE], used_mib, failed
+    return cluster.annotations("a")[TO_ALLOCATE], used_mib, failed
 
 
 def test_a_text_registration_is_scheduled_on():
