@@ -23,13 +23,11 @@ from springtide.edge.cluster import (
     ForbiddenError,
     InformerEvent,
     Interrupted,
-    NotServedError,
-    Resumed,
-    Synced,
     TypedResource,
     UnauthorizedError,
     Updated,
     WatchScope,
+    WatchStatus,
 )
 from springtide.edge.json_log import Log
 from springtide.model.config_map import ConfigMap
@@ -111,7 +109,10 @@ class ClusterInformers:
         self._files = files
         self._log = log
         self._resources = tuple(watched_resources() if resources is None else resources)
-        self._stale = dict.fromkeys(self._resources, "not listed yet")
+        self._statuses = {
+            resource: WatchStatus(resource.name, is_optional=not resource.is_essential)
+            for resource in self._resources
+        }
         self._unreadable: dict[str, str] = {}
         self._unreadable_nodes: dict[str, str] = {}
         self.unreadable_pods: Mapping[str, str] = {}
@@ -126,12 +127,13 @@ class ClusterInformers:
     @property
     def is_stale(self) -> bool:
         """Return whether a watch is interrupted or has not caught up."""
-        return bool(self._stale)
+        return not all(status.is_current for status in self._statuses.values())
 
     @property
     def stale_reason(self) -> str:
         """Return which watch is stale and why, or an empty string."""
-        return next((f"{resource.name}: {reason}" for resource, reason in self._stale.items()), "")
+        stale = (status for status in self._statuses.values() if not status.is_current)
+        return next((f"{status.name}: {_stale_reason(status)}" for status in stale), "")
 
     @property
     def unreadable(self) -> Mapping[str, str]:
@@ -259,22 +261,25 @@ class ClusterInformers:
                 self.on_pod(entry[0])
 
     def _track(self, resource: ApiResource, event: InformerEvent[Any]) -> None:
-        match event:
-            case Interrupted(fault=NotServedError()) if not resource.is_essential:
-                self._stale.pop(resource, None)
-            case Interrupted(fault=error):
-                reason = str(error)
-                if isinstance(error, ForbiddenError) and not isinstance(error, UnauthorizedError):
-                    reason += f" Grant list and watch on {resource.name} to continue."
-                if self._stale.get(resource) != reason:
-                    self._log("interrupted", level="error", kind=resource.name, message=reason)
-                self._stale[resource] = reason
-            case Synced() | Resumed():
-                self._stale.pop(resource, None)
-            case _:
-                pass
-        if not self._stale:
+        status = self._statuses[resource]
+        previous = _stale_reason(status)
+        status.update(event)
+        if isinstance(event, Interrupted) and (reason := _stale_reason(status)) not in {
+            "",
+            previous,
+        }:
+            self._log("interrupted", level="error", kind=resource.name, message=reason)
+        if not self.is_stale:
             self.synced.set()
+
+
+def _stale_reason(status: WatchStatus) -> str:
+    if status.is_current:
+        return ""
+    error = status.error
+    if isinstance(error, ForbiddenError) and not isinstance(error, UnauthorizedError):
+        return f"{error} Grant list and watch on {status.name} to continue."
+    return str(error or "not listed yet")
 
 
 def _section(resource: ApiResource) -> str:

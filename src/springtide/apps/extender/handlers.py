@@ -118,7 +118,7 @@ class ExtenderHandlers:
 
     def _sync_checks(self) -> Iterator[HealthCheck]:
         for informer in self._informers.statuses.values():
-            reason = informer.error or "the initial list has not finished"
+            reason = str(informer.error or "the initial list has not finished")
             yield HealthCheck(
                 name=f"{informer.name}-synced", why="" if informer.is_synced else reason
             )

@@ -22,12 +22,12 @@ from springtide.edge.cluster import (
     Deleted,
     InformerEvent,
     Interrupted,
-    NotServedError,
     Resumed,
     Skipped,
     Synced,
     TypedResource,
     Updated,
+    WatchStatus,
 )
 from springtide.edge.json_log import Log, log_exception
 from springtide.engine.devices.standard import StandardFamily
@@ -95,17 +95,6 @@ class NodeListener(Protocol):
         ...
 
 
-class InformerStatus:
-    """The sync state and the current error of one informer."""
-
-    def __init__(self, name: str) -> None:
-        self.name = name
-        self.is_synced = False
-        self.skipped = 0
-        self.last_event_s: float | None = None
-        self.error = ""
-
-
 class ExtenderInformers:
     """The informers of one scheduler. `pods` caches all pods by UID.
 
@@ -119,9 +108,11 @@ class ExtenderInformers:
         self._driver = driver
         self._clock = clock
         self._log = log
-        self.statuses = {name: InformerStatus(name) for name in ("nodes", "pods", "quotas")}
+        kinds = ["nodes", "pods", "quotas"]
         if driver.scheduler.settings.evicts:
-            self.statuses["budgets"] = InformerStatus("budgets")
+            kinds.append("budgets")
+        self.statuses = {name: WatchStatus(name, is_optional=True) for name in kinds}
+        self.last_event_s: dict[str, float] = {}
         self.pods: dict[str, Pod] = {}
         self.node_listeners: list[NodeListener] = [NodeWarnings(driver.scheduler, log)]
 
@@ -210,32 +201,25 @@ class ExtenderInformers:
 
         await self._cluster.follow(kind, deliver)
 
-    def _update_status(self, status: InformerStatus, event: InformerEvent[T]) -> None:
+    def _update_status(self, status: WatchStatus, event: InformerEvent[T]) -> None:
         match event:
-            case Interrupted(fault=error, failures=failures):
-                if not status.error:
-                    self._log(
-                        "interrupted",
-                        is_fault=True,
-                        kind=status.name,
-                        failures=failures,
-                        message=str(error),
-                    )
-                status.error = str(error)
-                # A kind that the cluster does not serve counts as empty.
-                status.is_synced |= isinstance(error, NotServedError)
+            case Interrupted(fault=error, failures=failures) if status.error is None:
+                self._log(
+                    "interrupted",
+                    is_fault=True,
+                    kind=status.name,
+                    failures=failures,
+                    message=str(error),
+                )
             case Skipped(key=key, why=message):
-                status.skipped += 1
                 self._log("skipped", is_fault=True, kind=status.name, object=key, message=message)
-            case Synced():
-                status.is_synced, status.error = True, ""
             case Resumed():
                 self._log("resumed", kind=status.name)
-                status.error = ""
             case _:
                 pass
+        status.update(event)
         if not isinstance(event, Interrupted):
-            status.last_event_s = self._clock.monotonic_s()
+            self.last_event_s[status.name] = self._clock.monotonic_s()
         if not self._driver.ready.is_set() and all(s.is_synced for s in self.statuses.values()):
             self._log("rebuilt", skipped={name: s.skipped for name, s in self.statuses.items()})
             self._driver.ready.set()

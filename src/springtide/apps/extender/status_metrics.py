@@ -76,9 +76,8 @@ class ExtenderStatusCollector(Collector):
             "Time since the last watch event, by kind.",
             labels=["kind"],
         )
-        for name, status in self._informers.statuses.items():
-            if status.last_event_s is not None:
-                ages.add_metric([name], now_s - status.last_event_s)
+        for name, last_event_s in self._informers.last_event_s.items():
+            ages.add_metric([name], now_s - last_event_s)
         return ages
 
     def _skipped(self) -> Metric:

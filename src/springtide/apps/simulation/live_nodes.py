@@ -22,6 +22,7 @@ from springtide.edge.cluster import (
     Synced,
     TypedResource,
     Updated,
+    WatchStatus,
 )
 from springtide.edge.cluster.port import EventHandler
 from springtide.edge.json_log import Log, log_exception
@@ -60,13 +61,16 @@ class LiveNodeCache:
         self._now_s = wall_clock.unix_s
         self._log = log
         self._lock = threading.Lock()
-        self._unsynced = dict.fromkeys((NODES.plural, PODS.plural), "the list is not complete yet")
+        self._statuses = {kind: WatchStatus(kind) for kind in (NODES.plural, PODS.plural)}
         self.synced = asyncio.Event()
 
     def checks(self) -> tuple[HealthCheck, ...]:
-        kinds = (NODES.plural, PODS.plural)
         return tuple(
-            HealthCheck(name=f"{kind}-synced", why=self._unsynced.get(kind, "")) for kind in kinds
+            HealthCheck(
+                name=f"{kind}-synced",
+                why="" if status.is_synced else str(status.error or "the list is not complete yet"),
+            )
+            for kind, status in self._statuses.items()
         )
 
     def usage(self, pod: Pod, names: Iterable[str]) -> dict[str, NodeDeviceState]:
@@ -138,15 +142,12 @@ class LiveNodeCache:
         await self._watcher.follow(kind, on_event)
 
     def _track_status(self, kind: str, change: InformerEvent[T]) -> None:
+        self._statuses[kind].update(change)
         match change:
-            case Synced():
-                self._unsynced.pop(kind, None)
-                if not self._unsynced:
-                    self.synced.set()
+            case Synced() if all(status.is_synced for status in self._statuses.values()):
+                self.synced.set()
             case Interrupted(fault=error):
                 self._log("interrupted", is_fault=True, kind=kind, message=str(error))
-                if kind in self._unsynced:
-                    self._unsynced[kind] = str(error)
             case Resumed():
                 self._log("resumed", kind=kind)
             case Skipped(key=key, why=why):

@@ -57,6 +57,7 @@ from springtide.edge.cluster.kinds import (
     raw,
 )
 from springtide.edge.cluster.port import NO_GRACE, Cluster, EventHandler, MetadataPatch
+from springtide.edge.cluster.watch_status import WatchStatus
 
 __all__ = [
     "ALL_OBJECTS",
@@ -106,6 +107,7 @@ __all__ = [
     "Updated",
     "WatchScope",
     "WatchStalledError",
+    "WatchStatus",
     "node_ref",
     "pod_ref",
     "raw",

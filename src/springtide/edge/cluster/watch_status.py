@@ -1,0 +1,45 @@
+"""The health of one watch, as its events report it."""
+
+from typing import TypeVar
+
+from springtide.edge.cluster.changes import InformerEvent, Interrupted, Resumed, Skipped, Synced
+from springtide.edge.cluster.errors import ClusterError, NotServedError
+
+T = TypeVar("T")
+
+
+class WatchStatus:
+    """`is_synced` stays set after the first complete list, and `error` until the watch recovers.
+
+    An optional kind that the cluster does not serve counts as synced and empty.
+    """
+
+    def __init__(self, name: str, *, is_optional: bool = False) -> None:
+        self.name = name
+        self.is_synced = False
+        self.error: ClusterError | None = None
+        self.skipped = 0
+        self._is_optional = is_optional
+
+    @property
+    def is_current(self) -> bool:
+        """Return whether the kind is synced and its watch is not interrupted."""
+        return self.is_synced and (self.error is None or self._counts_as_empty(self.error))
+
+    def update(self, event: InformerEvent[T]) -> None:
+        """Record an event of the watch."""
+        match event:
+            case Interrupted(fault=error):
+                self.error = error
+                self.is_synced |= self._counts_as_empty(error)
+            case Synced():
+                self.is_synced, self.error = True, None
+            case Resumed():
+                self.error = None
+            case Skipped():
+                self.skipped += 1
+            case _:
+                pass
+
+    def _counts_as_empty(self, error: ClusterError) -> bool:
+        return self._is_optional and isinstance(error, NotServedError)
