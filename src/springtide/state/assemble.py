@@ -52,6 +52,8 @@ def assemble(
     selector = selector or DeviceModelSelector(decoded, families)
     families = selector.nodes.families
     problems: list[InputProblem] = []
+    # 1. Add the nodes. Stale registrations are closed before any pod is held, because that replaces
+    # the devices of a row.
     ledger = Ledger()
     ledger.namespaces = decoded.namespaces
     ledger.quotas = quotas_of(decoded.quotas, families, problems=problems)
@@ -60,21 +62,25 @@ def assemble(
     for group in decoded.groups:
         if group.template is not None:
             registered[group.template.name] = registered_on(group.template, families)
+    # 2. Admit the manifests and sort the unbound pods. Quota admission and placement serve pods in
+    # this order, so it must not depend on the order of the input.
     pods, denied = collect_pods(decoded, families, problems, selector)
     new_pods = pods[len(decoded.pods) :]
     new_pods = queue_order(new_pods, new_pods)
     unbound = queue_order((pod for pod in pods if not pod.node_name), new_pods)
     pods = [*unbound, *(pod for pod in pods if pod.node_name)]
     placed, pending, blocked = partition_pods(pods, ledger.rows, decoded.device_objects)
+    # 3. Find the label keys that constraints read. The next step indexes only those.
     defaults = (
         DefaultSelectors(decoded.pod_selectors, default_spread_schedulers)
         if default_spread_schedulers
         else None
     )
     label_keys = _label_keys(decoded, pods, pending, defaults)
+    # 4. Hold the resources and quota of the placed pods, in one pass: the pods of a large cluster
+    # do not fit in the CPU's cache.
     holdings, without_shares = [], []
     pods_by_node: dict[str, list[Pod]] = defaultdict(list)
-    # One pass: the pods of a large cluster do not fit in the CPU's cache.
     for pod, node_name in placed:
         if pod.is_daemon or pod.is_mirror:
             pods_by_node[node_name].append(pod)
@@ -94,6 +100,7 @@ def assemble(
     ledger.hold_all(holdings)
     unrecorded = unrecorded_pods(without_shares, ledger, selector)
     problems.extend(unrecorded)
+    # 5. Deny the new pods that exceed a quota, whose device usage is known only after step 4.
     over_quota = denied_by_device_quota(new_pods, families, quotas=ledger.quotas)
     new_pods = [pod for pod in new_pods if pod.uid not in over_quota]
     over_quota |= denied_by_quota(decoded.quotas, decoded.pods, new_pods, probes=probes)
@@ -101,9 +108,12 @@ def assemble(
     denied.extend(over_quota.values())
     pending = [pod for pod in pending if pod.uid not in over_quota]
     blocked = [entry for entry in blocked if entry[0].uid not in over_quota]
+    # 6. Collect the gangs after the denials, so that a denied pod is not a pending member.
     collected = collect_gangs(members, decoded.pod_groups, placed=placed, pending=pending)
     # `pod_checks` reports the blocking ones, for the pods on which a result depends.
     problems.extend(problem for problem in collected.problems if not problem.is_blocking)
+    # 7. Build the templates last: one copied from a node needs its registered devices (step 1) and
+    # its DaemonSet and mirror pods (step 4).
     node_slices = slices_by_node(decoded.device_objects.slices.values())
     template_inputs = TemplateInputs(
         devices=decoded.device_objects,

@@ -256,6 +256,8 @@ class DeviceScheduler:
 
     def bind(self, *, uid: str, namespace: str, name: str, node: str, now_s: float) -> Commands:
         """Start a bind. Its `AnswerBind` is among these commands or later ones."""
+        # 1. Respond to repeated calls first. The failures below release the pod's reservation,
+        # which a bind in progress still needs.
         pod = self.pods.pending.get(uid)
         if pod is None or (uid in self.allocations and uid not in self.pods.reservations):
             return self._respond_not_pending(uid, name, node)
@@ -264,6 +266,7 @@ class DeviceScheduler:
         if node not in self.nodes:
             event = events.binding_failed(pod, f"failed to get node {node}")
             return self._fail_bind(pod, f'node "{node}" not found', event)
+        # 2. Check or make the reservation first, so that a pod without devices to use takes no lock.
         has_devices, locks = self._requests_devices(pod), self._locks_of(pod)
         error = self._prepare_bind(pod, node, has_devices=has_devices, now_s=now_s)
         if has_devices and not locks:
@@ -271,6 +274,7 @@ class DeviceScheduler:
             error = error or self._checks.check_still_valid(uid)
         if error:
             return self._fail_bind(pod, error, events.binding_failed(pod, error))
+        # 3. Pin the reservation, so that it does not expire while the bind waits for a lock.
         writes = self.pods.begin_binding(uid) if has_devices else None
         wait_s = self.settings.lock_wait_s if pod.gang_links else self.settings.single_wait_s
         bind = BindState(
@@ -284,6 +288,8 @@ class DeviceScheduler:
             annotations={} if writes is None else writes.annotations,
             labels={} if writes is None else writes.labels,
         )
+        # 4. Start the bind, or queue it behind those that need the same node lock. `outcome`
+        # continues it.
         return self._advance_binds(self._queues.begin(bind, now_s=now_s))
 
     def outcome(self, bind: str, outcome: CommandResult, *, now_s: float) -> Commands:

@@ -142,12 +142,17 @@ class _Planner:
     def place(self, pods: Sequence[Pod], domain: TopologyDomain | None = None) -> tuple[Pod, ...]:
         """Fill the current nodes, then scale up in rounds; return the unplaced pods."""
         classifier = self.inputs.classifier
+        # 1. Drop the cached estimates, whose keys are unique only within one call, and the pods
+        # whose capacity is already reserved.
         self.evaluator.clear_estimates()
         if self.reserved_uids:
             pods = [pod for pod in pods if pod.uid not in self.reserved_uids]
+        # 2. Fill the current nodes first, so that no node is added for a pod that fits without one.
         unplaced = self._fill(pods, domain)
         if domain is not None and not domain.groups:
             return unplaced
+        # 3. Evaluate the remaining pods on each template. Count the rejections once, before a round
+        # places any of these pods.
         batches = batch_pods(unplaced, classifier)
         self.evaluator.evaluate(batch.first for batch in batches)
         if self.group_rejections is None:
@@ -158,12 +163,14 @@ class _Planner:
         for round_number in range(ROUNDS_MAX):
             self.progress.begin(f"Planning: step {round_number + 1}")
             self.progress.placed(len(pods) - len(unplaced), len(pods))
+            # 4. Revisit what the last round may have changed: its pods can satisfy or break the
+            # affinity and topology spread constraints of the others, and use up their quota.
             if round_number and self.has_cross_node_effects:
-                # The last round may have satisfied the affinity or topology spread constraints of
-                # the remaining pods.
                 unplaced = self._fill(unplaced, domain)
             if round_number and (self.has_cross_node_effects or self.evaluator.is_quota_limited):
                 self.evaluator.evaluate(unplaced)
+            # 5. Apply one scale-up. It changes the pods and limits that are left for the other
+            # groups, so they are estimated again in the next round.
             done = self._scale_up(
                 batch_pods(unplaced, classifier) if round_number else batches, domain
             )
