@@ -1,10 +1,11 @@
 """`ClusterState`: everything needed to evaluate pods against one cluster."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.base.clock import Clock
 from springtide.engine.devices.family import DeviceFamily
@@ -24,7 +25,6 @@ from springtide.state.extenders.clients import (
     open_extenders,
 )
 from springtide.state.inputs import families_of
-from springtide.state.namespace_filter import downgrade_other_namespaces, restrict_to_namespace
 from springtide.state.registry import POLICIES, PlacementPolicies, policy_table
 from springtide.state.reporter import NULL_REPORTER, Reporter, describe_input
 from springtide.state.schedulers import ClaimObjects, SchedulerFrameworks, build_schedulers
@@ -40,6 +40,10 @@ ConnectExtenders = Callable[
 """Returns the extender clients for a snapshot. Its provider closes them."""
 
 _DEFAULT_POLICIES: Final = PlacementPolicies()
+# Namespaced kinds that affect the capacity available to other namespaces.
+_SHARED_KINDS: Final = frozenset(
+    {"Pod", "DaemonSet", "ResourceClaim", "ConfigMap", "MachineDeployment", "MachinePool"}
+)
 
 
 class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
@@ -214,3 +218,44 @@ def _policy_names(snapshot: ClusterSnapshot, policies: PlacementPolicies) -> Ite
 def _running_pods(snapshot: ClusterSnapshot) -> Iterator[Pod]:
     for row in range(snapshot.ledger.count):
         yield from snapshot.evictable.residents.on(row)
+
+
+def restrict_to_namespace(
+    snapshot: ClusterSnapshot, namespace: str
+) -> tuple[ClusterSnapshot, tuple[str, ...]]:
+    """Drop the pending pods of other namespaces; return the snapshot and notes.
+
+    Running pods of all namespaces keep their resources.
+    """
+    restricted = replace(
+        snapshot,
+        pending=tuple(pod for pod in snapshot.pending if pod.namespace == namespace),
+        gangs=tuple(gang for gang in snapshot.gangs if gang.namespace == namespace),
+        blocked=_in_namespace(snapshot.blocked, namespace),
+        denied=_in_namespace(snapshot.denied, namespace),
+    )
+    omitted = len(snapshot.pending) - len(restricted.pending)
+    return restricted, (_omitted_note(omitted, namespace),) if omitted else ()
+
+
+def downgrade_other_namespaces(
+    problems: Iterable[InputProblem], namespace: str
+) -> Iterable[InputProblem]:
+    """Yield the problems; those about the workloads of other namespaces become warnings."""
+    for problem in problems:
+        match problem.object.split("/"):
+            case [kind, object_namespace, _] if (
+                namespace not in {"", object_namespace} and kind not in _SHARED_KINDS
+            ):
+                yield replace(problem, is_blocking=False)
+            case _:
+                yield problem
+
+
+def _in_namespace(pods: Iterable[tuple[Pod, str]], namespace: str) -> tuple[tuple[Pod, str], ...]:
+    return tuple((pod, reason) for pod, reason in pods if pod.namespace == namespace)
+
+
+def _omitted_note(count: int, namespace: str) -> str:
+    pods = "1 pending pod" if count == 1 else f"{count} pending pods"
+    return f"{pods} outside namespace {namespace} {'is' if count == 1 else 'are'} ignored."

@@ -1,7 +1,9 @@
 """Runs one benchmark job, from file contents to its report, in any process."""
 
+import gc
 import platform
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final
 
 import msgspec
@@ -10,10 +12,16 @@ import numpy as np
 from springtide.apps.bench.curves import REPORTED, ArrivalCurve, arrival_curve
 from springtide.apps.bench.invariants import UNLIMITED, first_violation
 from springtide.apps.bench.jobs import ArrivalOrder, BenchJob, BenchJobResult
-from springtide.apps.bench.policies import LIVE, PODS_PER_GPU, POLICIES
+from springtide.apps.bench.policies import (
+    LIVE,
+    PODS_PER_GPU,
+    POLICIES,
+    ReplayFactory,
+    RunningReplay,
+)
 from springtide.apps.bench.report import Decisions, RunReport
 from springtide.apps.bench.run_details import arrival_steps, placement_cells
-from springtide.apps.bench.timing import TimedRun, time_replay
+from springtide.base.clock import Rng
 from springtide.edge.machine import MachineClock, cores
 from springtide.edge.peak_memory import peak_mib, reset_peak
 from springtide.engine.trace import (
@@ -41,6 +49,16 @@ class SetupTimes(msgspec.Struct, frozen=True, kw_only=True):
 
     load_s: float
     prepare_s: float
+
+
+class TimedRun(msgspec.Struct, frozen=True, kw_only=True):
+    """A run with its start-up time, total time and per-decision times."""
+
+    run: TraceRun
+    start_s: float
+    schedule_s: float
+    cpu_s: float
+    decisions_s: Float64
 
 
 def run_report(
@@ -171,3 +189,43 @@ def _fastest(repetitions: Sequence[TimedRun]) -> TimedRun:
     for other in repetitions[1:]:
         assert other.run.devices == first.devices, "two runs of one job differ"
     return min(repetitions, key=lambda timed: timed.schedule_s)
+
+
+def time_replay(start: ReplayFactory, workload: TraceWorkload, rng: Rng) -> TimedRun:
+    """Measure decision latency outside the engine, with garbage collection disabled."""
+    clock = MachineClock()
+    with _gc_disabled():
+        before_s = clock.monotonic_s()
+        replay = start(workload, rng)
+        cpu_s = clock.processor_s()
+        marks_s = _place_all(replay, len(workload.arrivals), clock)
+        cpu_s = clock.processor_s() - cpu_s
+    return TimedRun(
+        run=replay.run(),
+        start_s=float(marks_s[0]) - before_s,
+        schedule_s=float(marks_s[-1] - marks_s[0]),
+        cpu_s=cpu_s,
+        decisions_s=np.diff(marks_s),
+    )
+
+
+def _place_all(replay: RunningReplay, count: int, clock: MachineClock) -> Float64:
+    """Place all pods; return the time before the first, and after each."""
+    place, now_s = replay.place, clock.monotonic_s
+    marks_s = [now_s()]
+    for _ in range(count):
+        place()
+        marks_s.append(now_s())
+    return np.array(marks_s)
+
+
+@contextmanager
+def _gc_disabled() -> Iterator[None]:
+    gc.collect()
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()

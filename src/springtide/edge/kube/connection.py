@@ -11,6 +11,7 @@ import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, suppress
 from copy import copy
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
@@ -32,7 +33,6 @@ from springtide.edge.cluster.errors import (
 from springtide.edge.kube.exec_plugin import ExecPluginError, fetch_credentials
 from springtide.edge.kube.kubeconfig import Kubeconfig, load_kubeconfig
 from springtide.edge.kube.pool import new_pool
-from springtide.edge.kube.proxies import proxy_from_environment
 from springtide.edge.kube.transport import JSON, ApiRequest, ApiResponse, Query
 from springtide.edge.kube.write_pool import ConnectError
 from springtide.edge.timeouts import SharedTimeout
@@ -63,6 +63,7 @@ _CONFIG_ERRORS: Final = (config.ConfigException, ValueError, TypeError, KeyError
 
 Renew = Callable[[], Awaitable[bool]]
 """Reloads credentials and returns whether they changed. Raises `KubeconfigError`."""
+_LOOPBACK: Final = ("127.0.0.0/8", "::1")
 
 
 class ConnectionOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -389,3 +390,32 @@ def _unusable_message(kubeconfig: Kubeconfig, reason: object) -> str:
         f'The context "{kubeconfig.context}" of the kubeconfig cannot be used: {text}. '
         "Log in again, correct it, or use another --context."
     )
+
+
+def proxy_from_environment(server: str, environ: Mapping[str, str]) -> str | None:
+    """Return the proxy that Go's HTTP client would use, or None for a direct connection."""
+    url = urlsplit(server)
+    host, port = url.hostname or "", url.port or (443 if url.scheme == "https" else 80)
+    proxy = _proxy_variable(environ, f"{url.scheme}_proxy")
+    exempt = (*_LOOPBACK, *_proxy_variable(environ, "no_proxy").lower().split(","))
+    if (
+        not proxy
+        or host == "localhost"
+        or any(_is_exempt(entry.strip(), host, port) for entry in exempt)
+    ):
+        return None
+    return proxy if "://" in proxy else f"http://{proxy}"
+
+
+def _proxy_variable(environ: Mapping[str, str], name: str) -> str:
+    return environ.get(name.upper()) or environ.get(name, "")
+
+
+def _is_exempt(entry: str, host: str, port: int) -> bool:
+    """Return whether a NO_PROXY entry (`*`, a CIDR, or an address or domain with optional port) applies."""
+    if entry == "*":
+        return True
+    name = entry.removesuffix(f":{port}").strip("[]").removeprefix("*")
+    with suppress(ValueError):
+        return ip_address(host) in ip_network(name, strict=False)
+    return bool(name) and (host == name or host.endswith(f".{name.removeprefix('.')}"))

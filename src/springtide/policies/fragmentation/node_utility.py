@@ -9,6 +9,8 @@ reason.
 All products are exact in double precision, so sums do not depend on the order or number of rows.
 """
 
+from bisect import bisect_right
+from functools import lru_cache, partial
 from typing import Final
 
 import numpy as np
@@ -16,14 +18,12 @@ import numpy as np
 from springtide.base.resource_names import CPU
 from springtide.engine.devices.family import PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
-from springtide.model.columns import Float64, Int32, Int64, Rows, grow_array, sorted_unique
+from springtide.model.columns import Float32, Float64, Int32, Int64, Rows, grow_array, sorted_unique
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.ledger import Ledger
 from springtide.policies.fragmentation.device_states import NO_DEVICE
-from springtide.policies.fragmentation.device_utility import DeviceUtility, Float32
-from springtide.policies.fragmentation.node_states import NodeDevices, NodeStateCache
+from springtide.policies.fragmentation.device_utility import MILLI, DeviceUtility
 from springtide.policies.fragmentation.shapes import RequestShape
-from springtide.policies.fragmentation.weights import shape_weights
 
 CPU_INDEX: Final = 1
 """The fixed index of CPU in a ledger's resource columns."""
@@ -35,6 +35,80 @@ a cluster with churn rejects several times as much demand.
 """
 GROUPED_ROWS_MIN: Final = 24
 """From this many rows on, array operations are cheaper than scoring each row by itself."""
+SHARE_MIN_MILLI: Final = 100
+"""Smaller shares count as this one, so that a few tiny pods do not outweigh all others."""
+DEVICE_COUNT_EXPONENT: Final = 0.25
+"""A higher value keeps more nodes empty for multi-device pods, but packs a full cluster worse."""
+SCARCITY_EXPONENT: Final = 1.5
+SCARCITY_MAX: Final = 256
+RESOLUTION: Final = 256
+"""Weights are multiples of 1/RESOLUTION, so that floating-point sums are exact."""
+CACHE_ENTRIES: Final = 4_096
+"""Entries per cache. The largest take about 1 KiB."""
+_NO_CPU: Final = 0.5
+"""Less than any request, but positive, so that it can be divided by."""
+
+NodeDevices = tuple[int, tuple[int, ...]]
+"""A node's mix, and the state code of each device."""
+
+
+class NodeStateCache:
+    """The utility of single nodes, cached by their state, for fixed shapes and weights.
+
+    A placement usually leaves one or two feasible rows to rescore, for which the overhead of array
+    operations far exceeds the arithmetic. Results equal those of `NodeUtility.gains`.
+    """
+
+    def __init__(self, utility: DeviceUtility, shape_cpu: Float32, weights: Float64) -> None:
+        cached = lru_cache(CACHE_ENTRIES)
+        usable = cached(partial(_usable, utility))
+        needs = cached(partial(_needs, utility))
+        # Shapes whose CPU request exceeds the free CPU get no weight.
+        levels = sorted(set(shape_cpu.tolist()))
+        column_cpu = np.concatenate([shape_cpu, shape_cpu, [_NO_CPU]], dtype=np.float32)
+        by_level = [weights * (column_cpu <= level) for level in (_NO_CPU, *levels)]
+
+        def value(devices: NodeDevices, cpu_milli: int) -> float:
+            mix, codes = devices
+            amounts = max(cpu_milli, _NO_CPU) / column_cpu
+            amounts *= needs(mix)
+            np.floor(amounts, amounts)
+            np.minimum(amounts, usable(mix, *sorted(codes)), out=amounts)
+            return float(amounts.dot(by_level[bisect_right(levels, cpu_milli)]))
+
+        self.value = cached(value)
+        """Returns the weighted utility of a node's devices, given its free CPU."""
+        self.allocated = cached(partial(_allocated, utility))
+        """Returns a node's devices after allocating a request."""
+
+
+def _allocated(
+    utility: DeviceUtility, devices: NodeDevices, request: PodDeviceRequest
+) -> NodeDevices:
+    mix, codes = devices
+    ranks, transitions = utility.moves(codes, request)
+    after = list(codes)
+    for cell in sorted(range(len(codes)), key=ranks.__getitem__)[
+        : utility.states.counts(request)[mix]
+    ]:
+        after[cell] = transitions[codes[cell]]
+    return mix, tuple(after)
+
+
+def _usable(utility: DeviceUtility, mix: int, *codes: int) -> Float32:
+    """Return the amount for each weight, given unlimited CPU."""
+    utility.refresh()
+    amounts: Float32 = np.add.reduce(utility.amounts.take(codes, axis=0))
+    fitting, usable = amounts[: utility.width], amounts[utility.width : -1]
+    usable *= fitting >= utility.bounds_of(mix)[0]
+    fitting[:] = usable
+    return amounts
+
+
+def _needs(utility: DeviceUtility, mix: int) -> Float32:
+    """Return the amount that one pod reaches, for each weight. CPU limits only the first block."""
+    unlimited = np.full(utility.width + 1, np.inf, np.float32)
+    return np.concatenate([utility.bounds_of(mix)[1], unlimited])
 
 
 class NodeUtility:
@@ -227,3 +301,25 @@ def free_cpu_before_after(ledger: Ledger, rows: Rows, deltas: Int64) -> Float32:
 def cpu_deltas(pod_class: PodClass) -> Int64:
     """Return the CPU to subtract before (0) and after placing a pod."""
     return np.array([[0], [dict(pod_class.amounts).get(CPU, 0)]], np.int64)
+
+
+def shape_weights(utility: DeviceUtility, supply: Int64) -> tuple[Float64, Float64]:
+    """Return each shape's weight and scarcity factor, given the device count per kind.
+
+    A shape's pod count is adjusted for its size, and for the scarcity of the devices that it can
+    use. The exponents were tuned on the public trace, with other seeds than the reported results.
+
+    The weights add up to about the pod count. Scarcity is 1 for a shape that fits all useful
+    devices. It is a power of two, so that adding a node rarely invalidates cached scores.
+    """
+    fits, counts, needs = utility.on_idle_devices(len(supply))
+    fits &= supply[:, None] > 0
+    eligible = supply @ fits
+    count = (counts * fits).max(axis=0, initial=1).astype(np.float64)
+    share = np.where(eligible, (needs * fits).max(axis=0) / count, MILLI)
+    # The same free capacity serves more pods of a smaller share.
+    weights = utility.weights * count**DEVICE_COUNT_EXPONENT / np.maximum(share, SHARE_MIN_MILLI)
+    weights = np.rint(weights / weights.sum() * utility.weight * RESOLUTION) / RESOLUTION
+    ratio = np.where(eligible, supply @ fits.any(axis=1) / np.maximum(eligible, 1), 1)
+    scarcity = np.exp2(np.rint(SCARCITY_EXPONENT * np.log2(ratio)))
+    return weights, np.minimum(scarcity, SCARCITY_MAX)

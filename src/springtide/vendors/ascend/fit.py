@@ -1,6 +1,7 @@
 """What Ascend adds to the standard fit: the soft split, templates, modules of two and networks."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from typing import Final
 
 import numpy as np
@@ -21,15 +22,17 @@ from springtide.engine.devices.order import SPREAD
 from springtide.engine.devices.standard_checks import StandardTrial
 from springtide.engine.devices.standard_fit import StandardFit, candidate_positions
 from springtide.engine.devices.standard_request import ChipRequest, StandardPodRequest
+from springtide.engine.devices.trial import INVENTORIES_MAX
 from springtide.model.columns import Bool, Float32, Int32, Rows, sorted_unique
-from springtide.model.device import DeviceGrant, DeviceView, Inventory
+from springtide.model.device import Device, DeviceGrant, DeviceView, Inventory
 from springtide.model.device_columns import DeviceColumns
 from springtide.model.rejection import Rejection
-from springtide.vendors.ascend import topology
 from springtide.vendors.ascend.config import FAMILY_NAME, SOFT, ascend_chip
 from springtide.vendors.ascend.request import AscendPodRequest, needs_pairs
 
 _BONUS_SCALE: Final = 10.0
+_MODULE_SIZE: Final = 2
+"""Modules follow the registered index: chips 0 and 1, 2 and 3, and so on."""
 
 
 class AscendFit(StandardFit):
@@ -49,7 +52,7 @@ class AscendFit(StandardFit):
             return super().search(request, trial, order)
         rejected: dict[int, int] = {}
         passing = list(self.passing(request, trial, order, rejected))
-        picked = topology.whole_modules(trial.devices, passing, request.count)
+        picked = whole_modules(trial.devices, passing, request.count)
         if len(picked) == request.count:
             return picked
         # HAMi counts pairs out of the requested chips, not out of the candidates.
@@ -137,7 +140,7 @@ def _in_pairs(
     partner: Int32 = np.tile(np.arange(cells.columns.width, dtype=np.int32), (len(present), 1))
     is_unambiguous = np.ones(len(present), np.bool_)
     for index, code in enumerate(present.tolist()):
-        positions = topology.partners(cells.columns.inventories.values[code]) if code >= 0 else ()
+        positions = partners(cells.columns.inventories.values[code]) if code >= 0 else ()
         if positions is None:
             is_unambiguous[index] = False
         else:
@@ -150,3 +153,33 @@ def _in_pairs(
     enough = np.where(unambiguous, count_per_row(paired), count_per_row(accepts)) >= request.count
     fits: Bool = np.logical_and(enough, request.count % 2 == 0)
     return DeviceResults(fits=fits, is_exact=fits & unambiguous, codes=codes)
+
+
+def whole_modules(devices: Sequence[Device], passing: Sequence[int], count: int) -> list[int]:
+    """Take complete modules in index order, until there are `count` chips or none is left."""
+    modules: dict[int, list[int]] = {}
+    for position in passing:
+        modules.setdefault(devices[position].index // _MODULE_SIZE, []).append(position)
+    picked: list[int] = []
+    for _, module in sorted(modules.items()):
+        if len(picked) < count and len(module) == _MODULE_SIZE:
+            picked += module
+    return picked
+
+
+@lru_cache(maxsize=INVENTORIES_MAX)
+def partners(inventory: Inventory) -> tuple[int, ...] | None:
+    """Return each chip's module partner by position, or its own position without one.
+
+    Returns None if a module has more than two chips, since pairing then depends on usage.
+    """
+    modules: dict[int, list[int]] = {}
+    for position, device in enumerate(inventory.devices):
+        modules.setdefault(device.index // _MODULE_SIZE, []).append(position)
+    if any(len(module) > _MODULE_SIZE for module in modules.values()):
+        return None
+    positions = list(range(len(inventory.devices)))
+    for module in modules.values():
+        if len(module) == _MODULE_SIZE:
+            positions[module[0]], positions[module[1]] = module[1], module[0]
+    return tuple(positions)

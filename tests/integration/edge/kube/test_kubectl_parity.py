@@ -17,7 +17,7 @@ from springtide.edge.kube import (
     KubeconfigError,
     connect,
 )
-from springtide.edge.kube.proxies import proxy_from_environment
+from springtide.edge.kube.connection import proxy_from_environment
 from tests.support.fakes.list_server import api_server, kubeconfig
 from tests.support.fakes.tcp_proxy import tcp_proxy
 from tests.support.harness.simulation_server import SimulationPki

@@ -2,7 +2,7 @@
 
 from springtide.engine.devices.networks import closeness, nearest
 from springtide.model.device import Inventory
-from springtide.vendors.ascend.topology import partners, whole_modules
+from springtide.vendors.ascend.fit import partners, whole_modules
 from tests.support.builders.ascend import chip, chips
 
 

@@ -1,26 +1,140 @@
 """The executor server. Shutting it down stops no members."""
 
 import asyncio
+from typing import Final
 
 import msgspec
-from prometheus_client import CollectorRegistry
+from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry
 
 from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.edge.json_log import Log
-from springtide.edge.serving import Listener
+from springtide.edge.serving import HealthCheck, HttpRequest, HttpResponse, Listener, Route
 from springtide.replicas.apps.executor.driver import (
+    ActionRecord,
     ActionRunner,
     DesiredStateSource,
     DriverIntervals,
     ExecutorDriver,
 )
 from springtide.replicas.apps.executor.generation_file import GenerationFile
-from springtide.replicas.apps.executor.handlers import ExecutorHandlers
 from springtide.replicas.apps.executor.metrics import ExecutorMetrics
 from springtide.replicas.engine.executor import ExecutionRules
 from springtide.replicas.executors import Executor
+from springtide.replicas.model.execution import MemberInstance
+from springtide.runtime.health import ReadinessChecks, metrics_route, probe_routes
 from springtide.runtime.service import Listeners, Service, serve
+from springtide.wire.openapi import TEXT, Content, Endpoint, Parameter
+
+
+class DesiredStateResponse(msgspec.Struct, frozen=True, kw_only=True):
+    """The desired state. Unknown fields are null, and `why` gives the reason."""
+
+    generation: int | None
+    expect: int | None
+    floor: int | None
+    ready: list[int] | None
+    spoken: int | None
+    why: str
+
+
+class ExecutorStatusResponse(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The executor's state and the explanation of its last decision."""
+
+    workload: str
+    executor: str
+    phase: str
+    why: str
+    desired: int | None
+    observed: int | None
+    generation: int
+    wish: DesiredStateResponse
+    members: list[MemberInstance]
+    orders: list[ActionRecord]
+
+
+_PROBE: Final = {
+    200: Content(media_type=TEXT),
+    503: Content(media_type=TEXT, description="The failed check and its reason."),
+}
+_VERBOSE: Final = (
+    Parameter(name="verbose", description="List the individual checks.", is_flag=True),
+)
+
+
+def _public_endpoint(path: str, summary: str, content: Content) -> Endpoint:
+    return Endpoint(
+        method="GET", path=path, summary=summary, responses={200: content}, is_public=True
+    )
+
+
+def _probe(path: str, summary: str) -> Endpoint:
+    return Endpoint(
+        method="GET",
+        path=path,
+        summary=summary,
+        responses=_PROBE,
+        parameters=_VERBOSE,
+        is_public=True,
+    )
+
+
+HEALTHZ: Final = _probe("/healthz", "Check liveness")
+READYZ: Final = _probe("/readyz", "Check that members can be observed")
+METRICS: Final = _public_endpoint(
+    "/metrics", "Get Prometheus metrics", Content(media_type=CONTENT_TYPE_LATEST)
+)
+STATUS: Final = _public_endpoint(
+    "/v1/status", "Explain the last decision", Content(body_type=ExecutorStatusResponse)
+)
+
+
+class ExecutorHandlers:
+    def __init__(
+        self, driver: ExecutorDriver, *, workload: str, executor: str, registry: CollectorRegistry
+    ) -> None:
+        self._driver = driver
+        self._workload = workload
+        self._executor = executor
+        self._registry = registry
+        self.readiness = ReadinessChecks(
+            lambda: [HealthCheck(name="members", why=driver.observation_error)]
+        )
+
+    def routes(self) -> tuple[Route, ...]:
+        return (
+            *probe_routes(self.readiness, (HEALTHZ, READYZ)),
+            metrics_route(self._registry, METRICS),
+            Route(endpoint=STATUS, answer=self._get_status),
+        )
+
+    def status(self) -> ExecutorStatusResponse:
+        """Return the body of `/v1/status`."""
+        state = self._driver.state
+        desired = state.wish
+        nodes = None if self._driver.observation_error else state.nodes
+        return ExecutorStatusResponse(
+            workload=self._workload,
+            executor=self._executor,
+            phase=state.phase,
+            why=state.why,
+            desired=state.desired,
+            observed=None if nodes is None else len(nodes),
+            generation=state.generation,
+            wish=DesiredStateResponse(
+                generation=desired.generation,
+                expect=desired.expect,
+                floor=desired.floor,
+                ready=None if desired.ready is None else sorted(desired.ready),
+                spoken=desired.spoken,
+                why=desired.why,
+            ),
+            members=list(nodes or ()),
+            orders=list(self._driver.history),
+        )
+
+    async def _get_status(self, _request: HttpRequest) -> HttpResponse:
+        return HttpResponse(body=msgspec.json.encode(self.status()))
 
 
 class ExecutorSettings(msgspec.Struct, frozen=True, kw_only=True):

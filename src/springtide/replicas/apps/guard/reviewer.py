@@ -5,14 +5,16 @@ Increases are allowed without any lookup, so a guard without data never blocks a
 
 import asyncio
 from enum import StrEnum
+from typing import Final
+from urllib.parse import quote
 
 import msgspec
 
-from springtide.edge.cluster.errors import ClusterError
+from springtide.edge.cluster.errors import ClusterError, MalformedApiResponseError
 from springtide.edge.json_log import Log
-from springtide.edge.kube.transport import ApiTransport
+from springtide.edge.kube.status_errors import object_error
+from springtide.edge.kube.transport import ApiRequest, ApiTransport
 from springtide.replicas.apps.adapter.provider import MetricProvider
-from springtide.replicas.apps.guard import workloads
 from springtide.replicas.apps.guard.settings import GuardSettings
 from springtide.replicas.engine.guard import (
     GuardReason,
@@ -23,6 +25,51 @@ from springtide.replicas.engine.guard import (
 )
 from springtide.replicas.engine.metrics import MetricRejection, parse_metric_request
 from springtide.replicas.wire.scale_review import ScaledWorkloadRef, ScaleReview
+
+TRUE: Final = "true"
+_OK: Final = 200
+_NOT_FOUND: Final = 404
+
+
+class _Metadata(msgspec.Struct, frozen=True):
+    labels: dict[str, str] | None = None
+    annotations: dict[str, str] | None = None
+
+
+class _Spec(msgspec.Struct, frozen=True):
+    replicas: int = 1
+
+
+class GuardedWorkload(msgspec.Struct, frozen=True):
+    metadata: _Metadata = _Metadata()
+    spec: _Spec = _Spec()
+
+    def has_mark(self, mark: str) -> bool:
+        """Return whether the label or annotation `mark` is "true"."""
+        metadata = self.metadata
+        values = ((metadata.labels or {}).get(mark), (metadata.annotations or {}).get(mark))
+        return bool(mark) and TRUE in values
+
+
+_DECODER: Final = msgspec.json.Decoder(GuardedWorkload)
+
+
+async def read_workload(api: ApiTransport, workload: ScaledWorkloadRef) -> GuardedWorkload | None:
+    """Return the workload, or None if it does not exist; raises `ClusterError`.
+
+    There is no cache: a new mark must apply immediately, and scale-downs are rare.
+    """
+    namespace, name = quote(workload.namespace, safe=""), quote(workload.name, safe="")
+    path = f"/apis/apps/v1/namespaces/{namespace}/{workload.resource}/{name}"
+    response = await api.send(ApiRequest(method="GET", path=path))
+    if response.status == _NOT_FOUND:
+        return None
+    if response.status != _OK:
+        raise object_error(response, f"{workload.resource} {workload.name}")
+    try:
+        return _DECODER.decode(response.body)
+    except msgspec.DecodeError as error:
+        raise MalformedApiResponseError(f"{workload.name} cannot be read: {error}.") from error
 
 
 class FloorReader:
@@ -106,7 +153,7 @@ class ScaleReviewer:
         )
 
     def _is_guarded(
-        self, workload: ScaledWorkloadRef, current: workloads.GuardedWorkload | UnknownFloor
+        self, workload: ScaledWorkloadRef, current: GuardedWorkload | UnknownFloor
     ) -> bool:
         """An unreadable workload is treated as guarded."""
         if workload in self._settings.listed or isinstance(current, UnknownFloor):
@@ -117,20 +164,18 @@ class ScaleReviewer:
         self,
         change: ReplicaChange,
         workload: ScaledWorkloadRef,
-        current: workloads.GuardedWorkload | UnknownFloor,
+        current: GuardedWorkload | UnknownFloor,
     ) -> ScaleDownRejection | None:
         is_listed = workload in self._settings.listed
         if isinstance(current, UnknownFloor) and not is_listed:
             return check_scale_down(change, current)
         return check_scale_down(change, await self._floor(workload))
 
-    async def _read_workload(
-        self, workload: ScaledWorkloadRef
-    ) -> workloads.GuardedWorkload | UnknownFloor:
+    async def _read_workload(self, workload: ScaledWorkloadRef) -> GuardedWorkload | UnknownFloor:
         """Read the workload; a missing one is returned with default values."""
         try:
             async with asyncio.timeout(self._settings.deadlines.request_s):
-                return await workloads.read(self._api, workload) or workloads.GuardedWorkload()
+                return await read_workload(self._api, workload) or GuardedWorkload()
         except (ClusterError, TimeoutError) as error:
             self._log("workload_unread", is_fault=True, workload=workload.name, message=str(error))
             reason = "The guard cannot read the workload; check the guard's log."
@@ -148,7 +193,7 @@ class ScaleReviewer:
 def _change(
     request: ScaleReview,
     workload: ScaledWorkloadRef,
-    current: workloads.GuardedWorkload | UnknownFloor,
+    current: GuardedWorkload | UnknownFloor,
 ) -> ReplicaChange:
     """Build the change. A new HPA is compared with the workload's current replicas."""
     before = request.before
