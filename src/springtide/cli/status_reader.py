@@ -15,7 +15,7 @@ from springtide.edge.cluster import (
     KubeconfigError,
     NotFoundError,
 )
-from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
+from springtide.edge.machine import MachineWallClock
 from springtide.model.config_map import ConfigMap
 
 STALE_S: Final = 300.0
@@ -28,9 +28,7 @@ def read_config_map(
 
     async def read() -> ConfigMap:
         options = kube.ConnectionOptions(kubeconfig=kubeconfig, context=context, timeout_s=30.0)
-        async with await kube.connect(options) as connection:
-            timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(0))
-            cluster = kube.KubeCluster(connection, waiting=timing)
+        async with kube.open_cluster(options) as cluster:
             for name in names:
                 with suppress(NotFoundError):
                     return await cluster.read(CONFIG_MAP, name, namespace=namespace)

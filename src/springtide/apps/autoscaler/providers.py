@@ -36,7 +36,6 @@ from springtide.edge.cluster import (
 from springtide.edge.files import read_one_document
 from springtide.edge.json_log import Log
 from springtide.edge.kube import KubeCluster
-from springtide.edge.machine import MachineClock, SeededRng, random_seed
 from springtide.edge.providers.cluster_api import ClusterApiProvider, DiscoverySpec
 from springtide.edge.providers.companion import CompanionGroup
 from springtide.edge.providers.karpenter import KarpenterProvider
@@ -167,12 +166,8 @@ def _configure_cluster_api(settings: ProviderSettings, _files: DecodedInput) -> 
     async def start(session: _Session) -> NodeGroupProvider:
         cluster = session.cluster
         if settings.cloud_config:
-            connection = await kube.connect(
-                kube.ConnectionOptions(kubeconfig=settings.cloud_config)
-            )
-            await session.stack.enter_async_context(connection)
-            timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(random_seed()))
-            cluster = KubeCluster(connection, waiting=timing)
+            options = kube.ConnectionOptions(kubeconfig=settings.cloud_config)
+            cluster = await session.stack.enter_async_context(kube.open_cluster(options))
         return ClusterApiProvider(cluster, specs or [DiscoverySpec()], session.warn)
 
     return start

@@ -87,9 +87,7 @@ async def _serve(
             is_beside=False,
         )
     with open_listeners(flags.address) as listeners:
-        async with await kube.connect(options) as connection:
-            timing = kube.InformerTiming(clock=clock, rng=rng)
-            cluster = kube.KubeCluster(connection, waiting=timing)
+        async with kube.open_cluster(options) as cluster:
             context = AutoscalerContext(
                 cluster=cluster,
                 informers=ClusterInformers(

@@ -24,9 +24,7 @@ from springtide.edge.json_log import Log
 from springtide.edge.machine import (
     MachineClock,
     MachineWallClock,
-    SeededRng,
     random_bytes,
-    random_seed,
     utc_offset_s,
 )
 from springtide.edge.serving import ServerCertificates
@@ -96,7 +94,7 @@ async def _serve(
 ) -> None:
     wall_clock = MachineWallClock()
     clock = MachineClock()
-    timing = kube.InformerTiming(clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep)
+    timing = kube.machine_timing()
     with open_listeners(
         document.bind_address, document.metrics_bind_address, _certificates(document.tls)
     ) as listeners:

@@ -25,9 +25,7 @@ from springtide.edge.json_log import Log
 from springtide.edge.machine import (
     MachineClock,
     MachineWallClock,
-    SeededRng,
     random_bytes,
-    random_seed,
     utc_offset_s,
 )
 from springtide.edge.serving import ServerCertificates
@@ -167,10 +165,7 @@ async def _serve(prepared: SimulationSetup, parent: int | None, log: Log) -> Non
             connection = await stack.enter_async_context(
                 await kube.connect(prepared.connection_options)
             )
-            timing = kube.InformerTiming(
-                clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep
-            )
-            watcher = kube.ReadOnlyWatcher(connection, waiting=timing)
+            watcher = kube.ReadOnlyWatcher(connection, waiting=kube.machine_timing())
             watch = watcher.follow if _watches_profiles(prepared.entry) else None
             if prepared.scheduler is not None:
                 live_nodes = simulation.LiveNodeCache(

@@ -18,9 +18,7 @@ from springtide.edge.kube.connection import REQUEST_TIMEOUT_S
 from springtide.edge.machine import (
     MachineClock,
     MachineWallClock,
-    SeededRng,
     random_bytes,
-    random_seed,
 )
 from springtide.model.gang_job import GangConfig
 from springtide.runtime.leader_election import LeaderElectionConfig
@@ -111,18 +109,16 @@ async def _serve(
     log: Log,
     metrics_address: str = "",
 ) -> None:
-    timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(random_seed()))
     options = kube.ConnectionOptions(
         kubeconfig=flags.kubeconfig, context=flags.context, timeout_s=REQUEST_TIMEOUT_S
     )
     with open_listeners(flags.address, metrics_address) as listeners:
-        async with await kube.connect(options) as connection:
-            cluster = kube.KubeCluster(connection, waiting=timing)
+        async with kube.open_cluster(options) as cluster:
             context = GangContext(
                 cluster=cluster,
                 informers=ClusterInformers(cluster, log=log, with_preferences=True),
                 settings=settings,
-                clock=timing.clock,
+                clock=MachineClock(),
                 wall_clock=MachineWallClock(),
                 log=log,
             )

@@ -14,7 +14,7 @@ from springtide.cli.output.progress import open_reporter
 from springtide.cli.serving import run_server
 from springtide.edge import kube
 from springtide.edge.json_log import Log
-from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng, random_seed
+from springtide.edge.machine import MachineWallClock
 from springtide.state.informers import ClusterInformers, watched_resources
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.api_resources import REPORT_RESOURCES, ApiResource, planning_resources
@@ -38,15 +38,14 @@ def serve_cluster(
         probe = replace(cluster_input.read(cluster, _resources(), reporter=reporter), sources=())
     files = replace(files, notes=(*files.notes, *cluster_input.notes(probe), _WORKLOADS_NOTE))
     status = PageStatus(source=probe.name, read_s=MachineWallClock().unix_s(), is_live=True)
-    timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(random_seed()))
     options = kube.ConnectionOptions(
         kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
     )
 
     async def main(log: Log) -> None:
-        async with await kube.connect(options) as connection:
+        async with kube.open_cluster(options) as client:
             informers = ClusterInformers(
-                kube.KubeCluster(connection, waiting=timing),
+                client,
                 files,
                 log=log,
                 policies=builder.policies,
