@@ -2,11 +2,13 @@
 
 import asyncio
 
+import pytest
+
 from springtide.edge.cluster import NODES
 from springtide.runtime.leader_election import LeaderElectionConfig
 from tests.support.fakes.cloud import Pool
 from tests.support.fakes.memory_cluster import MemoryCluster
-from tests.support.harness.autoscaler import AutoscaledCluster, in_virtual_time
+from tests.support.harness.autoscaler import AutoscaledCluster
 
 
 class LaggingCluster(MemoryCluster):
@@ -34,7 +36,7 @@ def election(identity):
     return LeaderElectionConfig(namespace="n", name="l", identity=identity, is_beside=False)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_new_leader_does_not_plan_on_a_node_that_its_predecessor_deleted():
     cluster = AutoscaledCluster(a=Pool(target=1))
     await cluster.run(130)

@@ -6,7 +6,6 @@ from contextlib import nullcontext
 import pytest
 
 from springtide.runtime.controller import TAKEOVER_S, ControllerRunner
-from tests.support.harness.autoscaler import in_virtual_time
 
 
 class FakeInformers:
@@ -71,7 +70,7 @@ class Process:
 
 
 @pytest.mark.parametrize(("stop", "end"), [(None, "cancelled"), (FakeController.stop, "finished")])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_leadership_that_is_lost_and_regained_at_once_gets_a_new_controller(stop, end):
     process = Process(stop)
     await process.set_leading(is_leading=True)
@@ -84,7 +83,7 @@ async def test_leadership_that_is_lost_and_regained_at_once_gets_a_new_controlle
     assert process.runner.controller not in {first, None}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_no_controller_starts_if_leadership_is_lost_during_the_takeover():
     process = Process()
 
@@ -94,7 +93,7 @@ async def test_no_controller_starts_if_leadership_is_lost_during_the_takeover():
     assert process.events == []
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_shutdown_releases_the_lease_after_the_controller_has_finished():
     process = Process(FakeController.stop)
     await process.set_leading(is_leading=True)
