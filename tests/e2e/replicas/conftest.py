@@ -15,7 +15,7 @@ def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackend
         yield running
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def api() -> Iterator[FakePrometheus]:
     with prometheus() as server:
         yield server

@@ -9,7 +9,7 @@ import pytest
 
 from tests.e2e.support.replicas.executor_process import LIMIT_S, ExecutorProcess, publish_metrics
 from tests.support.fakes.member_processes import MemberProcesses, ReplicaCountFile, members
-from tests.support.fakes.prometheus_api import FakePrometheus, PromReply
+from tests.support.fakes.prometheus_api import FakePrometheus, PromReply, prometheus
 from tests.support.fakes.scripted_server import Body, ScriptedReply, ScriptedServer, scripted_server
 from tests.support.harness.polling import eventually
 
@@ -17,6 +17,12 @@ ALL = {1, 2, 3, 4}
 DOWN = PromReply(status=503, body=b'{"status":"error","errorType":"unavailable","error":"down"}')
 
 pytestmark = pytest.mark.timeout(120)
+
+
+@pytest.fixture
+def api() -> Iterator[FakePrometheus]:
+    with prometheus() as server:
+        yield server
 
 
 @pytest.fixture

@@ -1,5 +1,6 @@
 """The executor scaling a StatefulSet through a real API server."""
 
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -9,7 +10,7 @@ from tests.e2e.conftest import PlaneFactory
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.replicas.executor_process import ExecutorProcess, publish_metrics
-from tests.support.fakes.prometheus_api import FakePrometheus
+from tests.support.fakes.prometheus_api import FakePrometheus, prometheus
 from tests.support.harness.polling import eventually
 
 SETS: Final = "/apis/apps/v1/namespaces/default/statefulsets"
@@ -21,6 +22,12 @@ pytestmark = pytest.mark.timeout(240)
 def plane(planes: PlaneFactory) -> ControlPlane:
     """A control plane whose pods run nowhere."""
     return planes(PlaneOptions(has_controllers=True))
+
+
+@pytest.fixture
+def api() -> Iterator[FakePrometheus]:
+    with prometheus() as server:
+        yield server
 
 
 def stateful_set(name: str) -> dict[str, object]:

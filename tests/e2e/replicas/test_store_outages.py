@@ -1,10 +1,11 @@
 """Members keep serving through etcd outages, data loss and corruption."""
 
 from collections import Counter
+from collections.abc import Iterator
 
 import pytest
 
-from tests.e2e.support.replicas.backends import SharedBackends
+from tests.e2e.support.replicas.backends import SharedBackends, shared_backends
 from tests.e2e.support.replicas.member_group import (
     STATUS_AGE_S,
     MemberGroup,
@@ -18,6 +19,13 @@ from tests.support.fakes.tcp_proxy import ProxyMode
 from tests.support.harness.polling import consistently, eventually
 
 pytestmark = pytest.mark.timeout(120)
+
+
+@pytest.fixture
+def backends(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedBackends]:
+    """An etcd that a test may stop, and a Prometheus."""
+    with shared_backends(tmp_path_factory.mktemp("meeting")) as running:
+        yield running
 
 
 def all_serve(group: MemberGroup) -> bool:
