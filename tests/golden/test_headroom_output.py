@@ -4,12 +4,15 @@ from pathlib import Path
 from typing import Final
 
 import click
+import msgspec
 import pytest
 
-from springtide.cli.headroom import chart as headroom_chart
-from springtide.cli.headroom.run import HeadroomArgs, build_report
-from springtide.cli.headroom.table import HeadroomStyle, HeadroomTimings, render
+from springtide.apps.headroom import HeadroomReport
+from springtide.cli.headroom import chart
+from springtide.cli.headroom.table import render
 from springtide.cli.main import run
+from springtide.cli.output.layout import TableStyle
+from springtide.cli.output.progress import CommandTimings
 from tests.golden.expected import ROOT, assert_golden, without_timings
 
 EXAMPLES: Final = ROOT / "examples"
@@ -43,19 +46,13 @@ def test_other_examples_match_golden(example: str, capsys: pytest.CaptureFixture
 
 
 @pytest.mark.parametrize("width", [80, 160])
-def test_table_with_chart_matches_golden(width: int) -> None:
-    args = HeadroomArgs(
-        paths=(str(EXAMPLES / "warm-group"),),
-        shapes_max=10,
-        node_policy="binpack",
-        device_policy="spread",
-    )
+def test_table_with_chart_matches_golden(width: int, capsys: pytest.CaptureFixture[str]) -> None:
+    run(["headroom", str(EXAMPLES / "warm-group"), "-o", "json"])
 
-    report, _ = build_report(args)
-
-    chart = headroom_chart.render(report, width=width)
-    times = HeadroomTimings(reading_s=0.0, evaluating_s=0.0)
-    text = click.unstyle(render(report, times, HeadroomStyle(width=width), chart=chart))
+    report = msgspec.json.decode(capsys.readouterr().out, type=HeadroomReport)
+    bars = chart.render(report, width=width)
+    times = CommandTimings(reading_s=0.0, computing_s=0.0)
+    text = click.unstyle(render(report, times, TableStyle(width=width), chart=bars))
     assert_golden(GOLDEN / f"warm-group.{width}.txt", f"{text}\n")
     assert max(map(len, text.splitlines())) <= width
 

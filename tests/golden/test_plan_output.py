@@ -9,6 +9,8 @@ import pytest
 from springtide.apps.plan import PlanRequest
 from springtide.apps.plan import run as plan
 from springtide.cli.main import run
+from springtide.cli.output.layout import TableStyle
+from springtide.cli.output.progress import CommandTimings
 from springtide.cli.plan import table
 from springtide.edge.files import read
 from springtide.edge.machine import SeededRng
@@ -17,7 +19,7 @@ from tests.golden.expected import FOLDERS, assert_golden, without_timings
 from tests.support.fakes.clock import FixedClock
 
 GOLDEN = Path(__file__).resolve().parent / "plan"
-TIMES = table.CommandTimings(reading_s=0, planning_s=0)
+TIMES = CommandTimings(reading_s=0, computing_s=0)
 # Examples with unsatisfied pods exit with 1, all others with 0.
 UNSATISFIED = {
     "warm-group",
@@ -63,5 +65,5 @@ def test_table_at_fixed_width_matches_golden(example: str, width: int) -> None:
     decoded = decode(read((str(FOLDERS[example]),), BytesIO()))
     report = plan(decoded, PlanRequest(), clock=FixedClock(), rng=SeededRng(0))
 
-    printed = click.unstyle(table.render(report, TIMES, table.TableStyle(width=width)))
+    printed = click.unstyle(table.render(report, TIMES, TableStyle(width=width)))
     assert_golden(GOLDEN / f"{example}.{width}.txt", f"{printed}\n")

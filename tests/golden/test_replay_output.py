@@ -4,11 +4,14 @@ from pathlib import Path
 from typing import Final
 
 import click
+import msgspec
 import pytest
 
+from springtide.apps.replay import ReplayReport
 from springtide.cli.main import run
-from springtide.cli.replay.run import ReplayArgs, build_report
-from springtide.cli.replay.table import ReplayStyle, ReplayTimings, render
+from springtide.cli.output.layout import TableStyle
+from springtide.cli.output.progress import CommandTimings
+from springtide.cli.replay.table import render
 from tests.golden.expected import ROOT, assert_golden, without_timings
 
 EXAMPLES: Final = ROOT / "examples"
@@ -51,13 +54,12 @@ def test_other_examples_match_golden(example: str, capsys: pytest.CaptureFixture
     ],
 )
 def test_table_at_fixed_width_matches_golden(
-    example: str, policy: str, against: str, width: int
+    example: str, policy: str, against: str, width: int, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    args = ReplayArgs(paths=(str(EXAMPLES / example),), policy=policy, against=against)
+    run(["replay", str(EXAMPLES / example), "--policy", policy, "--against", against, "-o", "json"])
 
-    report, _ = build_report(args)
-
-    times = ReplayTimings(reading_s=0.0, replaying_s=0.0)
-    text = click.unstyle(render(report, times, ReplayStyle(width=width)))
+    report = msgspec.json.decode(capsys.readouterr().out, type=ReplayReport)
+    times = CommandTimings(reading_s=0.0, computing_s=0.0)
+    text = click.unstyle(render(report, times, TableStyle(width=width)))
     assert_golden(GOLDEN / f"{example}.{width}.txt", f"{text}\n")
     assert max(map(len, text.splitlines())) <= width

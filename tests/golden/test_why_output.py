@@ -8,7 +8,8 @@ import pytest
 from springtide.apps.why import WhyRequest, run
 from springtide.apps.why.pod_selection import PodSelection
 from springtide.cli import main
-from springtide.cli.plan.table import CommandTimings, TableStyle
+from springtide.cli.output.layout import TableStyle
+from springtide.cli.output.progress import CommandTimings
 from springtide.cli.why import table as why_table
 from springtide.edge.files import read
 from springtide.wire.documents import decode
@@ -17,7 +18,7 @@ from tests.support.fakes.clock import FixedClock
 
 GOLDEN = ROOT / "tests" / "golden" / "why"
 WARM = FOLDERS["warm-group"]
-TIMES = CommandTimings(reading_s=0, planning_s=0)
+TIMES = CommandTimings(reading_s=0, computing_s=0)
 
 
 def table(

@@ -1,16 +1,22 @@
 """Typed records of a command's options, with one record for each group that commands share."""
 
 from collections.abc import Mapping
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
 import msgspec
 
 from springtide.model.device_model import DeviceModelOption
-from springtide.state.registry import PlacementPolicies
+
+if TYPE_CHECKING:
+    from springtide.state.registry import PlacementPolicies
 
 
 class Flags(msgspec.Struct, frozen=True):
-    """Fields named after click parameters. A field that is itself `Flags` groups several."""
+    """Fields named after click parameters.
+
+    A field that is itself `Flags` groups several. Give a default to an option that only some of a
+    group's commands have.
+    """
 
     @classmethod
     def from_options(cls, options: Mapping[str, Any]) -> Self:
@@ -24,8 +30,10 @@ class Flags(msgspec.Struct, frozen=True):
     def _take(cls, options: dict[str, Any]) -> Self:
         values = {}
         for field in msgspec.structs.fields(cls):
-            is_group = isinstance(field.type, type) and issubclass(field.type, Flags)
-            values[field.name] = field.type._take(options) if is_group else options.pop(field.name)  # noqa: SLF001
+            if isinstance(field.type, type) and issubclass(field.type, Flags):
+                values[field.name] = field.type._take(options)  # noqa: SLF001
+            elif field.name in options:
+                values[field.name] = options.pop(field.name)
         return cls(**values)
 
 
@@ -37,7 +45,9 @@ class PolicyFlags(Flags, frozen=True):
     strict_hami: bool
     device_model: DeviceModelOption
 
-    def to_policies(self) -> PlacementPolicies:
+    def to_policies(self) -> "PlacementPolicies":
+        from springtide.state.registry import PlacementPolicies  # noqa: PLC0415 - slow to import
+
         return PlacementPolicies(
             node=self.node_policy,
             device=self.device_policy,

@@ -5,20 +5,37 @@ from operator import attrgetter
 
 from msgspec.structs import replace
 
-from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel
-from springtide.cli.options import ClusterOptions
+from springtide.cli.flags import Flags
+from springtide.cli.options import ClusterOptions, resolve_inputs
 from springtide.cli.output.progress import READING, reading_message
 from springtide.edge.files import read
+from springtide.edge.machine import MachineClock
 from springtide.state.reporter import Reporter
 from springtide.wire.documents import DecodedInput, admit, decode
+
+
+class InputFlags(Flags, frozen=True):
+    """What a command reads. `paths` is None for a command that takes files only with `-f`."""
+
+    cluster: ClusterOptions
+    paths: tuple[str, ...] | None = None
+    filenames: tuple[str, ...] = ()
+    groups: tuple[str, ...] = ()
+    group_by_label: str = ""
+
+    def resolve(self) -> tuple[tuple[str, ...], ClusterOptions | None]:
+        """Return the paths to read, and the cluster if it is selected."""
+        hint = "pass a file or directory" + (" with -f" if self.paths is None else "")
+        files = (*(self.paths or ()), *self.filenames)
+        paths, cluster = resolve_inputs(files, self.cluster, hint=hint)
+        return (*paths, *self.groups), cluster
 
 
 def read_input(
     paths: tuple[str, ...],
     cluster: ClusterOptions | None,
     *,
-    clock: Clock,
     reporter: Reporter,
     keeps_raws: bool = False,
     keeps_order: bool = False,
@@ -28,6 +45,7 @@ def read_input(
 
     Nodes and pods are sorted as kubectl lists them, so that file order breaks no ties.
     """
+    clock = MachineClock()
     started_s = clock.monotonic_s()
     decoded = _read(
         paths, cluster, reporter=reporter, keeps_raws=keeps_raws, with_preferences=with_preferences

@@ -54,8 +54,13 @@ _COMMAND_MODULES: Final = {
     "cluster or server unreachable, 4 access denied, 70 internal error, 130 interrupted.",
 )
 @click.version_option(__version__, message="springtide %(version)s")
-def springtide() -> None:
+@click.pass_context
+def springtide(ctx: click.Context) -> None:
     """Elastic scheduling for GPU and NPU clusters on Kubernetes."""
+    # BLAS is unused, and its thread pool is slow to start. `replicas` runs the user's programs,
+    # which must not inherit the setting.
+    if ctx.invoked_subcommand != "replicas":
+        os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 
 @springtide.command("version")
@@ -71,18 +76,18 @@ def main() -> NoReturn:
 
 def complete() -> NoReturn:
     """Handle a completion request from kubectl and exit."""
-    from springtide.cli.completion import run as completer  # noqa: PLC0415 - only completion needs it
+    from springtide.cli.completion.run import candidates  # noqa: PLC0415 - only completion needs it
 
-    click.echo(completer.candidates(springtide, sys.argv[1:]), nl=False)
+    click.echo(candidates(springtide, sys.argv[1:]), nl=False)
     sys.exit(0)
 
 
 def _dispatch(path: str, arguments: Sequence[str]) -> int:
     instruction = os.environ.get(_COMPLETE)
     if instruction is not None:
-        from springtide.cli.completion import run as completer  # noqa: PLC0415 - only completion needs it
+        from springtide.cli.completion.run import print_completions  # noqa: PLC0415 - seldom needed
 
-        return completer.print_completions(springtide, instruction)
+        return print_completions(springtide, instruction)
     try:
         return run(arguments, prog_name=program_name(path))
     except Exception as error:  # noqa: BLE001 - Python's own exit code, 1, would mean "does not fit"

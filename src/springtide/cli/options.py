@@ -57,31 +57,20 @@ class ClusterOptions(NamedTuple):
 
 
 def resolve_inputs(
-    ctx: click.Context,
-    paths: tuple[str, ...],
-    cluster: ClusterOptions,
-    *,
-    hint: str = "pass a file or directory",
+    paths: tuple[str, ...], cluster: ClusterOptions, *, hint: str
 ) -> tuple[tuple[str, ...], ClusterOptions | None]:
-    """Return the paths to read, and the cluster if it is selected.
+    """Return the paths to read, by default standard input, and the cluster if it is selected.
 
     `hint` is the advice on passing a path, for the error message.
     """
     if cluster.is_selected(has_paths=bool(paths)):
         return paths, cluster
-    return _sources(ctx, paths, hint=hint), None
-
-
-def _sources(ctx: click.Context, paths: tuple[str, ...], *, hint: str) -> tuple[str, ...]:
-    """Return the given paths, or standard input if it is not a terminal."""
-    if paths:
-        return paths
-    if sys.stdin is None or sys.stdin.isatty():
-        ctx.fail(
+    if not paths and (sys.stdin is None or sys.stdin.isatty()):
+        raise click.UsageError(
             f"No input: {hint}, pipe in 'kubectl get nodes,pods,daemonsets -A -o json', or read the "
             "live cluster with -A."
         )
-    return (STDIN,)
+    return paths or (STDIN,), None
 
 
 def is_piped() -> bool:
@@ -315,13 +304,25 @@ def _unknown(value: str, choices: Sequence[str]) -> str:
     return f"{value!r} is not one of {', '.join(choices)}.{did_you_mean(value, choices)}"
 
 
-output_option: Final = click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(("table", "json", "yaml")),
-    default="table",
-    show_default=True,
-    help="Output format.",
+def format_option(
+    formats: Sequence[str], text: str = "Output format."
+) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
+    """Add `--output`, whose default is the first of `formats`."""
+    choice = SuggestingChoice(formats)
+    return click.option(
+        "-o", "--output", type=choice, default=formats[0], show_default=True, help=text
+    )
+
+
+output_option: Final = format_option(("table", "json", "yaml"))
+paths_argument: Final = click.argument(
+    "paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]..."
+)
+previous_option: Final = click.option(
+    "--previous",
+    multiple=True,
+    type=click.Path(),
+    help="Earlier dump of pods and pod groups that shows where ranks ran. May be repeated.",
 )
 filename_option: Final = click.option(
     "-f",

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from springtide.cli.main import main, run
-from springtide.cli.plan import run as planning
 
 CASES = Path(__file__).parents[2] / "cases"
 
@@ -60,7 +59,7 @@ def test_headroom_reports_a_dropped_workload_passed_as_a_manifest(capsys):
 
 @pytest.mark.parametrize("traceback", ["", "1"])
 def test_an_internal_error_has_its_own_exit_code(traceback, monkeypatch, capsys):
-    monkeypatch.setattr(planning, "execute", lambda *_: 1 / 0)
+    monkeypatch.setattr("springtide.cli.plan.run.execute", lambda *_: 1 / 0)
     monkeypatch.setattr(sys, "argv", ["springtide", "demo"])
     monkeypatch.setenv("SPRINGTIDE_TRACEBACK", traceback)
 

@@ -1,7 +1,6 @@
 """Options of `springtide autoscaler`. They have Cluster Autoscaler's names and defaults."""
 
 import math
-import os
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -239,7 +238,6 @@ def autoscaler(ctx: click.Context, /, **options: Any) -> None:
     for name, value in options.items():
         if isinstance(value, float) and not math.isfinite(value):
             raise CommandError(f"--{name.replace('_', '-')} must be a finite number.", USAGE)
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from springtide.cli.autoscaler import flags, run  # noqa: PLC0415 - keeps --help fast
 
     run.execute(flags.AutoscalerFlags.from_options(options))

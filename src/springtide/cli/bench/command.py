@@ -1,7 +1,6 @@
 """Options of `springtide bench`."""
 
-import os
-from typing import Final, Literal
+from typing import Any, Final
 
 import click
 
@@ -13,7 +12,10 @@ from springtide.cli.bench.options import (
     SubsetParam,
 )
 from springtide.cli.help_format import SectionedCommand
-from springtide.cli.options import SuggestingChoice, SuggestingGroup
+from springtide.cli.options import (
+    SuggestingChoice,
+    SuggestingGroup,
+)
 from springtide.cli.output.verbosity import verbose_option
 
 FORMATS: Final = ("table", "json")
@@ -41,8 +43,6 @@ The trace ships with the source checkout. With an installed package, pass --node
 Exit codes: 0 success, 1 a check failed, 2 invalid usage or input, 3 a worker died or is unreachable,
 130 interrupted.
 """
-
-Output = Literal["table", "json"]
 
 
 @click.group(
@@ -124,7 +124,6 @@ def bench() -> None:
 )
 @click.option(
     "--check",
-    "is_checked",
     is_flag=True,
     help="Verify invariants, and compare with published means and recorded placements.",
 )
@@ -173,63 +172,32 @@ def bench() -> None:
 @click.pass_context
 def openb(
     ctx: click.Context,
+    /,
     *,
-    policies: tuple[str, ...],
     traces: tuple[str, ...] | None,
-    pods: tuple[str, ...],
-    nodes: str | None,
     tune: float | None,
     seeds: range | None,
-    replay: str | None,
-    repeat: int,
-    is_checked: bool,
-    output: Output,
-    json_file: str | None,
-    curve: str | None,
-    placements: str | None,
-    plots: tuple[str, ...],
-    workers: int | None,
-    dask: str | None,
-    verbosity: int,
+    **options: Any,
 ) -> int:
+    from springtide.cli.bench import run  # noqa: PLC0415 - keeps --help fast
+
+    options.update(
+        traces=traces or DEFAULT_TRACES,
+        tune=TUNE if tune is None else tune,
+        seeds=SEEDS if seeds is None else seeds,
+    )
+    flags = run.BenchFlags.from_options(options)
+    is_replay = flags.replay is not None
     exclusive = (
-        (bool(traces), "--trace", bool(pods), "--pods"),
-        (seeds is not None, "--seeds", replay is not None, "--replay"),
-        (tune is not None, "--tune", replay is not None, "--replay"),
-        (workers is not None, "--workers", dask is not None, "--dask"),
+        (bool(traces), "--trace", bool(flags.pods), "--pods"),
+        (seeds is not None, "--seeds", is_replay, "--replay"),
+        (tune is not None, "--tune", is_replay, "--replay"),
+        (flags.workers is not None, "--workers", flags.dask is not None, "--dask"),
     )
     for has_first, first, has_second, second in exclusive:
         if has_first and has_second:
             ctx.fail(f"{first} and {second} are mutually exclusive.")
-    orders = SEEDS if seeds is None else seeds
-    is_single = replay is not None or len(orders) == 1
-    if placements and not (is_single and len(pods or traces or DEFAULT_TRACES) == 1):
+    is_single = is_replay or len(flags.seeds) == 1
+    if flags.files.placements and not (is_single and len(flags.pods or flags.traces) == 1):
         ctx.fail("--placements requires a single trace and arrival order, for example --seeds 42.")
-    # BLAS is unused, and its thread pool is slow to start.
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported late to keep --help fast.
-    from springtide.cli.bench import run  # noqa: PLC0415
-
-    return run.execute(
-        run.BenchArgs(
-            policies=policies,
-            traces=traces or DEFAULT_TRACES,
-            pods=pods,
-            nodes=nodes,
-            tune=TUNE if tune is None else tune,
-            seeds=orders,
-            replay=replay,
-            repeat=repeat,
-            is_checked=is_checked,
-            workers=workers,
-            dask=dask,
-        ),
-        run.BenchOutput(
-            is_json=output == "json",
-            json_file=json_file,
-            curve=curve,
-            placements=placements,
-            plots=plots,
-            verbosity=verbosity,
-        ),
-    )
+    return run.execute(flags)

@@ -8,16 +8,15 @@ from springtide.cli.autoscaler.command import autoscaler
 from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
-    ClusterOptions,
-    SuggestingChoice,
     allow_incomplete_option,
     display_options,
     filename_option,
+    format_option,
     group_by_label_option,
     groups_option,
     optimize_options,
+    paths_argument,
     policy_options,
-    resolve_inputs,
     whole_cluster_options,
 )
 from springtide.cli.output.verbosity import verbose_option
@@ -59,17 +58,13 @@ _AUTOSCALER_FLAGS: Final = (
     help=HELP,
     short_help="Find the nodes that can be removed.",
 )
-@click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
+@paths_argument
 @filename_option
 @group_by_label_option
 @groups_option
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(("table", "wide", "json", "yaml", "name")),
-    default="table",
-    show_default=True,
-    help="Output format; 'name' prints only the removable nodes.",
+@format_option(
+    ("table", "wide", "json", "yaml", "name"),
+    "Output format; 'name' prints only the removable nodes.",
 )
 @optimize_options("Also replace nodes with cheaper ones.")
 @allow_incomplete_option
@@ -78,21 +73,12 @@ _AUTOSCALER_FLAGS: Final = (
 @display_options
 @verbose_option
 @click.pass_context
-def consolidate(
-    ctx: click.Context,
-    /,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    groups: tuple[str, ...],
-    cluster: ClusterOptions,
-    **flags: Any,
-) -> None:
-    if flags["optimize_s"] and flags["output"] == "name":
-        ctx.fail("-o name would hide the nodes that --optimize adds first; use -o json.")
+def consolidate(ctx: click.Context, /, **options: Any) -> None:
     from springtide.cli.consolidate import run  # noqa: PLC0415 - keeps --help fast
 
-    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
-    report = run.execute((*to_read, *groups), live, run.ConsolidateFlags(**flags))
-    if not flags["allow_incomplete"] and any(problem.is_blocking for problem in report.problems):
+    flags = run.ConsolidateFlags.from_options(options)
+    if flags.optimize_s and flags.display.output == "name":
+        ctx.fail("-o name would hide the nodes that --optimize adds first; use -o json.")
+    report = run.execute(flags)
+    if not flags.allow_incomplete and any(problem.is_blocking for problem in report.problems):
         ctx.exit(INCOMPLETE)

@@ -3,8 +3,9 @@
 import click
 
 from springtide.apps.consolidate.report import ConsolidationReport, NodeOutcome
-from springtide.cli.output.layout import paragraph
-from springtide.cli.plan.table import CommandTimings, TableStyle, footer, remarks, rows_table
+from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.progress import CommandTimings
+from springtide.cli.plan.table import footer, remarks
 from springtide.state.text import format_price
 
 

@@ -1,11 +1,16 @@
 """Options of `springtide doctor`."""
 
 import re
+from typing import Any
 
 import click
 
 from springtide.cli.exit_codes import INCOMPLETE
-from springtide.cli.options import REQUEST_TIMEOUT, ClusterOptions, DurationParam, SuggestingChoice
+from springtide.cli.options import (
+    REQUEST_TIMEOUT,
+    DurationParam,
+    format_option,
+)
 
 
 @click.command(short_help="Check a cluster before or after installation.")
@@ -26,24 +31,9 @@ from springtide.cli.options import REQUEST_TIMEOUT, ClusterOptions, DurationPara
     show_default=True,
     help="Timeout of each API server request; 0 disables it.",
 )
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(("text", "json", "yaml")),
-    default="text",
-    show_default=True,
-    help="Output format.",
-)
+@format_option(("text", "json", "yaml"))
 @click.pass_context
-def doctor(
-    ctx: click.Context,
-    *,
-    kubeconfig: str,
-    context: str,
-    namespace: str,
-    request_timeout: float,
-    output: str,
-) -> None:
+def doctor(ctx: click.Context, /, **options: Any) -> None:
     """Check a cluster before or after installation, and print a remedy for each finding.
 
     Checks versions, device registrations, webhooks, certificates, permissions, node locks, overcommitted
@@ -52,10 +42,10 @@ def doctor(
     Exit codes: 0 no findings, 1 findings, 2 invalid usage, 3 cluster unreachable, 4 access to nodes
     or pods denied.
     """
-    if not re.fullmatch(r"[-a-z0-9]{1,63}", namespace):
-        ctx.fail("--namespace must be up to 63 lowercase letters, digits and '-'.")
     from springtide.cli.doctor import run  # noqa: PLC0415 - keeps --help fast
 
-    cluster = ClusterOptions(kubeconfig, context, namespace, timeout_s=request_timeout)
-    if run.print_report(cluster, output).findings:
+    flags = run.DoctorFlags.from_options(options)
+    if not re.fullmatch(r"[-a-z0-9]{1,63}", flags.namespace):
+        ctx.fail("--namespace must be up to 63 lowercase letters, digits and '-'.")
+    if run.execute(flags).findings:
         ctx.exit(INCOMPLETE)

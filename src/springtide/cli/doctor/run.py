@@ -9,10 +9,9 @@ from springtide.apps.doctor.probes import ClusterProbes
 from springtide.apps.doctor.report import DoctorReport
 from springtide.apps.doctor.run import diagnose
 from springtide.cli.cluster_input import translate_errors
-from springtide.cli.options import ClusterOptions
-from springtide.cli.output.formats import as_json, as_yaml
+from springtide.cli.flags import Flags
+from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.layout import paragraph
-from springtide.cli.output.terminal import standard_output
 from springtide.edge import kube
 from springtide.edge.machine import MachineWallClock, SeededRng, random_seed
 from springtide.state.text import pluralize
@@ -20,25 +19,30 @@ from springtide.state.text import pluralize
 SHOWN_PER_CHECK: Final = 10
 
 
-def print_report(cluster: ClusterOptions, output: str) -> DoctorReport:
+class DoctorFlags(Flags, frozen=True):
+    display: DisplayFlags
+    kubeconfig: str
+    context: str
+    namespace: str
+    request_timeout: float
+
+
+def execute(flags: DoctorFlags) -> DoctorReport:
+    """Print and return the report."""
     with translate_errors():
-        report = asyncio.run(_diagnose(cluster))
-    terminal = standard_output()
-    if output == "text":
-        terminal.write("\n".join(_lines(report, terminal.width)))
-    else:
-        terminal.write(as_json(report) if output == "json" else as_yaml(report))
+        report = asyncio.run(_diagnose(flags))
+    print_report(report, flags.display, table=lambda style: "\n".join(_lines(report, style.width)))
     return report
 
 
-async def _diagnose(cluster: ClusterOptions) -> DoctorReport:
+async def _diagnose(flags: DoctorFlags) -> DoctorReport:
     options = kube.ConnectionOptions(
-        kubeconfig=cluster.kubeconfig, context=cluster.context, timeout_s=cluster.timeout_s
+        kubeconfig=flags.kubeconfig, context=flags.context, timeout_s=flags.request_timeout
     )
     async with await kube.connect(options) as connection:
         probes = ClusterProbes(connection, kube.ApiBackoff(rng=SeededRng(random_seed())))
         now_s = MachineWallClock().unix_s()
-        return await diagnose(probes, namespace=cluster.namespace, now_s=now_s)
+        return await diagnose(probes, namespace=flags.namespace, now_s=now_s)
 
 
 def _lines(report: DoctorReport, width: int | None) -> Iterator[str]:

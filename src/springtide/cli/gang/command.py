@@ -1,35 +1,28 @@
 """The `springtide gang` group, and the options of its offline commands."""
 
 import math
-import os
-from typing import Final, Literal
+from typing import Any
 
 import click
 
 from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.gang import live_commands
 from springtide.cli.options import (
-    ClusterOptions,
     DurationParam,
     SuggestingGroup,
     allow_incomplete_option,
     filename_option,
     output_option,
+    paths_argument,
     policy_options,
-    resolve_inputs,
+    previous_option,
     whole_cluster_options,
-)
-
-_PATHS: Final = click.argument(
-    "paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]..."
 )
 
 
 @click.group(cls=SuggestingGroup)
 def gang() -> None:
     """Schedule gangs by topology and return them to their nodes."""
-    # BLAS is unused, and its thread pool is slow to start.
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 
 gang.add_command(live_commands.run)
@@ -38,33 +31,15 @@ gang.add_command(live_commands.status)
 
 
 @gang.command(short_help="Show the node and chips of each pending rank.")
-@_PATHS
+@paths_argument
 @filename_option
-@click.option(
-    "--previous",
-    multiple=True,
-    type=click.Path(),
-    help="Earlier dump of pods and pod groups that shows where ranks ran. May be repeated.",
-)
+@previous_option
 @output_option
 @policy_options
 @allow_incomplete_option
 @whole_cluster_options
 @click.pass_context
-def plan(
-    ctx: click.Context,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    previous: tuple[str, ...],
-    output: str,
-    node_policy: str,
-    device_policy: str,
-    strict_hami: bool,
-    device_model: Literal["auto", "hami", "plain"],
-    allow_incomplete: bool,
-    cluster: ClusterOptions,
-) -> None:
+def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> None:
     """Show what one cycle of the gang scheduler would decide. Read-only.
 
     Prints the node and chips of each pending rank, why a rank does not return to its previous node,
@@ -77,22 +52,16 @@ def plan(
     Exit codes: 0 every pending pod has a place, 1 some do not or the result is incomplete, 2 invalid
     usage or input, 3 cluster unreachable, 4 access denied.
     """
-    # Imported late to keep --help fast.
-    from springtide.cli.gang import run  # noqa: PLC0415
-    from springtide.state.registry import PlacementPolicies  # noqa: PLC0415
+    from springtide.cli.gang import run  # noqa: PLC0415 - keeps --help fast
 
-    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
-    policies = PlacementPolicies(
-        node=node_policy, device=device_policy, is_strict=strict_hami, device_model=device_model
-    )
-    report = run.print_plan(to_read, live, previous=previous, policies=policies, output=output)
+    report = run.print_plan(run.GangPlanFlags.from_options(options))
     is_placed = all(len(job.ranks) == job.pending for job in report.jobs)
     if not (is_placed if allow_incomplete else report.fits):
         ctx.exit(INCOMPLETE)
 
 
 @gang.command(short_help="Measure what returning to previous nodes saves.")
-@_PATHS
+@paths_argument
 @filename_option
 @click.option(
     "--churn",
@@ -124,20 +93,7 @@ def plan(
 @click.option("--svg", type=click.Path(dir_okay=False), help="Plot the timeline to this SVG file.")
 @whole_cluster_options
 @click.pass_context
-def simulate(
-    ctx: click.Context,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    churn: float,
-    seed: int,
-    days: int,
-    cached_images: int,
-    pull_time: float,
-    output: str,
-    svg: str | None,
-    cluster: ClusterOptions,
-) -> None:
+def simulate(ctx: click.Context, /, **options: Any) -> None:
     """Simulate daily inference peaks against training jobs. Read-only.
 
     Runs the gang scheduler with and without the preference for previous nodes, and compares hit
@@ -151,18 +107,13 @@ def simulate(
     Exit codes: 0 success, 1 a job never started or the result is incomplete, 2 invalid usage or
     input, 3 cluster unreachable, 4 access denied.
     """
-    if math.isnan(churn):
-        ctx.fail("--churn must be a number from 0 to 1.")
-    if pull_time > 24 * 3600:
-        ctx.fail("--pull-time must be at most 24h.")
-    # Imported late to keep --help fast.
-    from springtide.apps.gang.simulation import SimulationOptions  # noqa: PLC0415
-    from springtide.cli.gang import run  # noqa: PLC0415
+    from springtide.cli.gang import run  # noqa: PLC0415 - keeps --help fast
 
-    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
-    options = SimulationOptions(
-        days=days, churn=churn, seed=seed, cached_images=cached_images, pull_s=pull_time
-    )
-    report = run.print_simulation(to_read, live, options, output=output, svg=svg)
+    flags = run.SimulateFlags.from_options(options)
+    if math.isnan(flags.churn):
+        ctx.fail("--churn must be a number from 0 to 1.")
+    if flags.pull_time > 24 * 3600:
+        ctx.fail("--pull-time must be at most 24h.")
+    report = run.print_simulation(flags)
     if any(problem.is_blocking for problem in report.problems):
         ctx.exit(INCOMPLETE)

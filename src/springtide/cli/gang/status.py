@@ -1,14 +1,15 @@
 """`springtide gang status`: reads the status ConfigMap and prints it."""
 
 from collections.abc import Iterator, Mapping
+from functools import partial
 from typing import Final
 
 import msgspec
 
 from springtide.base.resource_names import CPU
 from springtide.cli.exit_codes import INCOMPLETE, CommandError
-from springtide.cli.output import formats, layout
-from springtide.cli.output.terminal import standard_output
+from springtide.cli.output import layout
+from springtide.cli.output.formats import DisplayFlags, Output, print_report
 from springtide.cli.status_reader import is_stale, read_config_map
 from springtide.wire.gang_state import STATUS_KEY, GangStatus, QueueStatus, config_map_name
 
@@ -16,7 +17,7 @@ _QUEUE_HEADERS: Final = ("QUEUE", "RESOURCE", "USED", "DEMAND", "FAIR SHARE", "L
 
 
 def show_status(
-    *, kubeconfig: str, context: str, namespace: str, scheduler_name: str, output: str
+    *, kubeconfig: str, context: str, namespace: str, scheduler_name: str, output: Output
 ) -> bool:
     """Print the status, and return whether it is recent."""
     name = config_map_name(scheduler_name, STATUS_KEY)
@@ -27,15 +28,15 @@ def show_status(
     except (msgspec.DecodeError, RecursionError) as error:
         message = f"ConfigMap {namespace}/{name} holds no valid status ({error}). {remedy}"
         raise CommandError(message, INCOMPLETE) from error
-    terminal = standard_output()
-    if output == "table":
-        width, rows = terminal.width, list(map(_queue_row, status.queues))
-        table = [*layout.table(_QUEUE_HEADERS, rows, width=width), ""] if rows else []
-        notes = [line for note in _notes(status) for line in layout.paragraph(note, width=width)]
-        terminal.write("\n".join(table + notes))
-    else:
-        terminal.write((formats.as_json if output == "json" else formats.as_yaml)(status))
+    print_report(status, DisplayFlags(output), table=partial(_render, status))
     return not is_stale(status.time)
+
+
+def _render(status: GangStatus, style: layout.TableStyle) -> str:
+    width, rows = style.width, list(map(_queue_row, status.queues))
+    table = [*layout.table(_QUEUE_HEADERS, rows, width=width), ""] if rows else []
+    notes = [line for note in _notes(status) for line in layout.paragraph(note, width=width)]
+    return "\n".join(table + notes)
 
 
 def _queue_row(queue: QueueStatus) -> list[str]:

@@ -1,15 +1,14 @@
 """`springtide groups`: prints the discovered node groups as a `NodeGroups` document."""
 
-from typing import Final, Literal
+from typing import Any, Final
 
 import click
 
 from springtide.cli.options import (
-    ClusterOptions,
-    SuggestingChoice,
     filename_option,
+    format_option,
     group_by_label_option,
-    resolve_inputs,
+    paths_argument,
     whole_cluster_options,
 )
 from springtide.cli.output.verbosity import verbose_option
@@ -30,31 +29,16 @@ unreachable, 4 access to nodes or pods is denied.
 
 
 @click.command("groups", help=HELP, short_help="Print the discovered node groups for editing.")
-@click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
+@paths_argument
 @filename_option
 @group_by_label_option
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(("yaml", "json")),
-    default="yaml",
-    show_default=True,
-    help="Output format. Assumptions are YAML comments, or go to standard error with JSON.",
+@format_option(
+    ("yaml", "json"),
+    "Output format. Assumptions are YAML comments, or go to standard error with JSON.",
 )
 @whole_cluster_options
 @verbose_option
-@click.pass_context
-def groups(
-    ctx: click.Context,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    group_by_label: str,
-    output: Literal["yaml", "json"],
-    cluster: ClusterOptions,
-    verbosity: int,
-) -> None:
-    from springtide.cli.groups.run import print_groups  # noqa: PLC0415 - not needed for help
+def groups(**options: Any) -> None:
+    from springtide.cli.groups import run  # noqa: PLC0415 - keeps --help fast
 
-    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
-    print_groups(to_read, live, label=group_by_label, output=output, verbosity=verbosity)
+    run.print_groups(run.GroupsFlags.from_options(options))

@@ -8,31 +8,29 @@ from msgspec.structs import replace
 from springtide.apps.groups.discovery import discover
 from springtide.base.escaping import escape_controls
 from springtide.cli.exit_codes import USAGE, CommandError
-from springtide.cli.input import read_input
-from springtide.cli.options import ClusterOptions
+from springtide.cli.flags import Flags
+from springtide.cli.input import InputFlags, read_input
 from springtide.cli.output import formats
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
 from springtide.cli.output.warning import warn
-from springtide.edge.machine import MachineClock
 from springtide.state.report import problem_reports
 
 _COMMENT_WIDTH: Final = 98
 
 
-def print_groups(
-    paths: tuple[str, ...],
-    cluster: ClusterOptions | None,
-    *,
-    label: str,
-    output: Literal["yaml", "json"],
-    verbosity: int,
-) -> None:
+class GroupsFlags(Flags, frozen=True):
+    input: InputFlags
+    output: Literal["yaml", "json"]
+    verbosity: int
+
+
+def print_groups(flags: GroupsFlags) -> None:
     """Print the document. Raises `CommandError` without groups or for an invalid pool."""
-    with open_reporter(verbosity) as reporter:
-        decoded = read_input(paths, cluster, clock=MachineClock(), reporter=reporter)
-        discovery = discover(decoded, label=label)
+    with open_reporter(flags.verbosity) as reporter:
+        decoded = read_input(*flags.input.resolve(), reporter=reporter)
+        discovery = discover(decoded, label=flags.input.group_by_label)
     warn(problem_reports((*decoded.problems, *discovery.problems)))
     if discovery.problems:
         raise CommandError(
@@ -43,10 +41,10 @@ def print_groups(
     if not terminal.is_utf8:
         # YAML is Unicode, even in its comments.
         terminal = replace(terminal, encoding="ascii")
-    write_comment = write_error if output == "json" or not has_groups else terminal.write
+    write_comment = write_error if flags.output == "json" or not has_groups else terminal.write
     for note in (*decoded.notes, *discovery.notes):
         for line in textwrap.wrap(escape_controls(note), _COMMENT_WIDTH, break_on_hyphens=False):
             write_comment(f"# {line}")
     if not has_groups:
         raise CommandError("No node group was found. Name the pool label with --group-by-label.", 1)
-    terminal.write(formats.as_documents([discovery.document], output))
+    terminal.write(formats.as_documents([discovery.document], flags.output))

@@ -1,7 +1,6 @@
 """Options of `springtide headroom`."""
 
-import os
-from typing import Final, Literal, cast
+from typing import Any, Final
 
 import click
 
@@ -9,14 +8,13 @@ from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     ChoiceListParam,
-    ClusterOptions,
-    SuggestingChoice,
     allow_incomplete_option,
     display_options,
     filename_option,
+    format_option,
     group_by_label_option,
+    paths_argument,
     policy_options,
-    resolve_inputs,
     whole_cluster_options,
 )
 from springtide.cli.output.verbosity import verbose_option
@@ -40,8 +38,6 @@ Exit codes: 0 success, 1 incomplete result, 2 invalid usage or input, 3 cluster 
 4 access to nodes or pods denied.
 """
 
-Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
-
 
 @click.command(
     "headroom",
@@ -50,7 +46,7 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
     help=HELP,
     short_help="Show how many more pods of each shape fit now.",
 )
-@click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
+@paths_argument
 @filename_option
 @group_by_label_option
 @click.option(
@@ -61,7 +57,7 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
 )
 @click.option(
     "--ask",
-    "asks",
+    "requests",
     multiple=True,
     metavar="NAME=AMOUNT,...",
     help="Evaluate a pod with these resource requests. Names may omit their domain, and type=WORD "
@@ -83,6 +79,7 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
 )
 @click.option(
     "--max-asks",
+    "max_shapes",
     type=click.IntRange(min=0),
     default=10,
     show_default=True,
@@ -96,14 +93,7 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
     help="Group nodes into pools by this label, by node group ('group') or by device type "
     "('devices').",
 )
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(FORMATS),
-    default="table",
-    show_default=True,
-    help="Output format; 'name' prints only the shapes that fit.",
-)
+@format_option(FORMATS, "Output format; 'name' prints only the shapes that fit.")
 @click.option("--chart", is_flag=True, help="Show each pool's device usage as a bar chart.")
 @click.option(
     "--svg", type=click.Path(dir_okay=False), help="Write the device usage chart to this SVG file."
@@ -114,62 +104,12 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
 @display_options
 @verbose_option
 @click.pass_context
-def headroom(
-    ctx: click.Context,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    groups: tuple[str, ...],
-    group_by_label: str,
-    asks: tuple[str, ...],
-    manifests: tuple[str, ...],
-    about: tuple[str, ...] | None,
-    max_asks: int,
-    by: str,
-    output: Output,
-    chart: bool,
-    svg: str | None,
-    node_policy: str,
-    device_policy: str,
-    strict_hami: bool,
-    device_model: Literal["auto", "hami", "plain"],
-    allow_incomplete: bool,
-    cluster: ClusterOptions,
-    warnings: bool,
-    no_headers: bool,
-    verbosity: int,
-) -> None:
-    if chart and output not in TABLE_FORMATS:
-        ctx.fail(f"--chart cannot be combined with -o {output}; use --svg FILE.")
-    # BLAS is unused, and its thread pool is slow to start.
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported late to keep --help fast.
-    from springtide.cli.headroom import run  # noqa: PLC0415
+def headroom(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> None:
+    from springtide.cli.headroom import run  # noqa: PLC0415 - keeps --help fast
 
-    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
-    report = run.execute(
-        run.HeadroomArgs(
-            paths=(*to_read, *groups),
-            cluster=live,
-            group_by_label=group_by_label,
-            requests=asks,
-            manifests=manifests,
-            about=cast("tuple[run.QueryKind, ...]", about or ()),
-            shapes_max=max_asks,
-            by=by,
-            node_policy=node_policy,
-            device_policy=device_policy,
-            is_strict=strict_hami,
-            device_model=device_model,
-        ),
-        run.HeadroomOutput(
-            output=output,
-            has_headers=not no_headers,
-            has_warnings=warnings,
-            has_chart=chart,
-            svg=svg,
-            verbosity=verbosity,
-        ),
-    )
+    flags = run.HeadroomFlags.from_options(options)
+    if flags.chart and flags.display.output not in TABLE_FORMATS:
+        ctx.fail(f"--chart cannot be combined with -o {flags.display.output}; use --svg FILE.")
+    report = run.execute(flags)
     if not allow_incomplete and any(problem.is_blocking for problem in report.problems):
         ctx.exit(INCOMPLETE)

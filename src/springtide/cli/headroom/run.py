@@ -1,108 +1,90 @@
 """Runs `springtide headroom` and prints its report."""
 
 import sys
-from typing import Literal, assert_never
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
 
 import msgspec
 
 from springtide.apps.groups import resolve_groups
 from springtide.apps.headroom import HeadroomReport, HeadroomRequest, QueryKind, run
-from springtide.cli.headroom import chart as headroom_chart
-from springtide.cli.headroom import rows, svg, table
-from springtide.cli.input import admit_to, read_input
-from springtide.cli.options import ClusterOptions
-from springtide.cli.output import formats
-from springtide.cli.output.progress import open_reporter
-from springtide.cli.output.terminal import Terminal, standard_output
+from springtide.apps.headroom.report import AskReport, LimitReport
+from springtide.base.escaping import escape_controls
+from springtide.cli.flags import Flags, PolicyFlags
+from springtide.cli.headroom import chart, svg
+from springtide.cli.headroom.table import render
+from springtide.cli.input import InputFlags, admit_to, read_input
+from springtide.cli.output.formats import DisplayFlags, format_csv, print_report
+from springtide.cli.output.layout import TableStyle
+from springtide.cli.output.progress import CommandTimings, Stopwatch, open_reporter
 from springtide.cli.output.warning import print_problems
 from springtide.edge.files import read, write
-from springtide.edge.machine import MachineClock
-from springtide.model.device_model import DeviceModelOption
 from springtide.model.pod import Pod
-from springtide.state.registry import PlacementPolicies
-from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.state.reporter import Reporter
 from springtide.wire.documents import DecodedInput, decode
 
-__all__ = ["HeadroomArgs", "HeadroomOutput", "QueryKind", "build_report", "execute"]
+ALL: Final = "(all)"
+COLUMNS: Final = (
+    "name", "source", "ask", "running", "waiting", "pool",
+    "more", "on_one_node", "nodes", "limit", "limit_nodes", "limit_devices",
+)  # fmt: skip
 
 
-class HeadroomArgs(msgspec.Struct, frozen=True, kw_only=True):
-    paths: tuple[str, ...]
-    requests: tuple[str, ...] = ()
-    manifests: tuple[str, ...] = ()
-    about: tuple[QueryKind, ...] = ()
-    shapes_max: int
-    by: str = ""
-    node_policy: str
-    device_policy: str
-    is_strict: bool = False
-    device_model: DeviceModelOption = "auto"
-    cluster: ClusterOptions | None = None
-    group_by_label: str = ""
+class HeadroomFlags(Flags, frozen=True):
+    input: InputFlags
+    display: DisplayFlags
+    policy: PolicyFlags
+    requests: tuple[str, ...]
+    manifests: tuple[str, ...]
+    about: tuple[QueryKind, ...] | None
+    max_shapes: int
+    by: str
+    chart: bool
+    svg: str | None
 
 
-class HeadroomOutput(msgspec.Struct, frozen=True, kw_only=True):
-    output: Literal["table", "wide", "json", "yaml", "csv", "name"]
-    has_headers: bool
-    has_warnings: bool
-    has_chart: bool = False
-    svg: str | None = None
-    verbosity: int = 0
-
-
-def execute(args: HeadroomArgs, options: HeadroomOutput) -> HeadroomReport:
+def execute(flags: HeadroomFlags) -> HeadroomReport:
     """Print and return the report."""
-    with open_reporter(options.verbosity) as reporter:
-        report, timings = build_report(args, reporter)
-    print_problems(report.problems, output=options.output, has_warnings=options.has_warnings)
-    if options.svg is not None:
-        write(options.svg, svg.render(report).encode())
-    terminal = standard_output()
-    text = _render(report, timings, options, terminal)
-    if text:
-        terminal.write(text)
+    with open_reporter(flags.display.verbosity) as reporter:
+        report, timings = build_report(flags, reporter)
+    print_problems(report.problems, flags.display)
+    if flags.svg is not None:
+        write(flags.svg, svg.render(report).encode())
+
+    def table(style: TableStyle) -> str:
+        bars = chart.render(report, width=style.width) if flags.chart else ()
+        return render(report, timings, style, chart=bars)
+
+    csv = partial(as_csv, report, has_headers=not flags.display.no_headers)
+    print_report(report, flags.display, table=table, names=partial(as_names, report), csv=csv)
     return report
 
 
-def build_report(
-    args: HeadroomArgs, reporter: Reporter = NULL_REPORTER
-) -> tuple[HeadroomReport, table.HeadroomTimings]:
+def build_report(flags: HeadroomFlags, reporter: Reporter) -> tuple[HeadroomReport, CommandTimings]:
     """Return the report and its timings."""
-    clock = MachineClock()
-    started_s = clock.monotonic_s()
-    probes = decode(read(args.manifests, sys.stdin.buffer))
-    decoded = read_input(args.paths, args.cluster, clock=clock, reporter=reporter)
-    if args.manifests:
-        probes = admit_to(probes, decoded, args.cluster, reporter=reporter)
+    stopwatch = Stopwatch()
+    paths, cluster = flags.input.resolve()
+    probes = decode(read(flags.manifests, sys.stdin.buffer))
+    decoded = read_input(paths, cluster, reporter=reporter)
+    if flags.manifests:
+        probes = admit_to(probes, decoded, cluster, reporter=reporter)
         decoded = _with_admission(decoded, probes)
     # Headroom counts existing nodes only, so assumptions about new ones do not apply.
     decoded = msgspec.structs.replace(
-        resolve_groups(decoded, label=args.group_by_label), notes=decoded.notes
+        resolve_groups(decoded, label=flags.input.group_by_label), notes=decoded.notes
     )
-    read_s = clock.monotonic_s()
+    stopwatch.end_reading()
     request = HeadroomRequest(
-        asks=args.requests,
-        about=args.about,
-        asks_max=args.shapes_max,
-        by=args.by,
-        policies=PlacementPolicies(
-            node=args.node_policy,
-            device=args.device_policy,
-            is_strict=args.is_strict,
-            device_model=args.device_model,
-        ),
+        asks=flags.requests,
+        about=flags.about or (),
+        asks_max=flags.max_shapes,
+        by=flags.by,
+        policies=flags.policy.to_policies(),
     )
-    report = run(
-        decoded,
-        request,
-        clock=clock,
-        manifests=(*_distinct(probes), *probes.pods),
-        onlooker=reporter,
-    )
-    timings = table.HeadroomTimings(
-        reading_s=read_s - started_s, evaluating_s=clock.monotonic_s() - read_s
-    )
-    return report, timings
+    manifests = (*_distinct(probes), *probes.pods)
+    report = run(decoded, request, clock=stopwatch.clock, manifests=manifests, onlooker=reporter)
+    return report, stopwatch.stop()
 
 
 def _with_admission(cluster: DecodedInput, probes: DecodedInput) -> DecodedInput:
@@ -138,29 +120,26 @@ def _distinct(probes: DecodedInput) -> list[Pod]:
     return pods
 
 
-def _render(
-    report: HeadroomReport,
-    timings: table.HeadroomTimings,
-    options: HeadroomOutput,
-    terminal: Terminal,
-) -> str:
-    match options.output:
-        case "json":
-            return formats.as_json(report)
-        case "yaml":
-            return formats.as_yaml(report)
-        case "csv":
-            return rows.as_csv(report, has_headers=options.has_headers)
-        case "name":
-            return rows.as_names(report)
-        case "table" | "wide":
-            style = table.HeadroomStyle(
-                is_wide=options.output == "wide",
-                has_headers=options.has_headers,
-                has_warnings=options.has_warnings,
-                width=terminal.width,
-            )
-            chart = headroom_chart.render(report, width=terminal.width) if options.has_chart else ()
-            return table.render(report, timings, style, chart=chart)
-        case _:
-            assert_never(options.output)
+def as_csv(report: HeadroomReport, *, has_headers: bool) -> str:
+    """Return a total row and a row per pool for each query, with its main limit."""
+    rows = (row for query in report.asks for row in _rows(query))
+    return format_csv(COLUMNS, rows, has_headers=has_headers)
+
+
+def as_names(report: HeadroomReport) -> str:
+    """Return the queries with headroom as resource names, one per line."""
+    return "\n".join(
+        f"ask.springtide.io/{escape_controls(query.name)}" for query in report.asks if query.more
+    )
+
+
+def _rows(query: AskReport) -> Iterator[tuple[str | int, ...]]:
+    common = (query.name, query.source, query.text, query.running, query.waiting)
+    yield (*common, ALL, query.more, query.on_one_node, query.nodes, *_first(query.limits))
+    for pool in query.pools:
+        yield (*common, pool.pool, pool.more, pool.on_one_node, pool.nodes, *_first(pool.limits))
+
+
+def _first(limits: tuple[LimitReport, ...]) -> tuple[str, int, int]:
+    first = next(iter(limits), LimitReport(reason="", nodes=0))
+    return first.reason, first.nodes, first.devices

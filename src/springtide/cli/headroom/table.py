@@ -1,10 +1,9 @@
 """Text output of `springtide headroom`. Long lists are truncated unless `-o wide`."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import click
-import msgspec
 
 from springtide.apps.headroom.report import (
     AskReport,
@@ -14,43 +13,19 @@ from springtide.apps.headroom.report import (
     PoolReport,
     Source,
 )
-from springtide.cli.output.layout import paragraph, table
-from springtide.cli.plan import table as plan_table
+from springtide.cli.output.layout import TableStyle, paragraph, rows_table
+from springtide.cli.output.progress import CommandTimings
+from springtide.cli.plan.table import footer
 
-ROWS_MAX: Final = 20
 POOLS_MAX: Final = 3
 LIMITS_MAX: Final = 2
-NARROW_WIDTH: Final = 100
 MIB_PER_GIB: Final = 1024
-
-
-class HeadroomTimings(msgspec.Struct, frozen=True, kw_only=True):
-    reading_s: float
-    evaluating_s: float
-
-
-class HeadroomStyle(msgspec.Struct, frozen=True, kw_only=True):
-    """Layout options; a `width` of None disables wrapping."""
-
-    is_wide: bool = False
-    has_headers: bool = True
-    has_warnings: bool = False
-    width: int | None = None
-
-    @property
-    def is_narrow(self) -> bool:
-        """Return whether optional columns should be dropped."""
-        return self.width is not None and self.width < NARROW_WIDTH
-
-    def max_items(self, count: int) -> int | None:
-        """Return the item limit of a list, or None for no limit."""
-        return None if self.is_wide else count
 
 
 def render(
     report: HeadroomReport,
-    timings: HeadroomTimings,
-    style: HeadroomStyle,
+    timings: CommandTimings,
+    style: TableStyle,
     *,
     chart: Sequence[str] = (),
 ) -> str:
@@ -65,13 +40,13 @@ def render(
         _gangs(report, style),
         _ladder(report, style),
         [line for note in report.input.notes for line in paragraph(note, width=style.width)],
-        _footer(report, timings, style),
+        footer(report.input.objects, report.problems, timings, style, verb="Evaluated"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
-def _gangs(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
-    shown = report.gangs[: style.max_items(ROWS_MAX)]
+def _gangs(report: HeadroomReport, style: TableStyle) -> list[str]:
+    shown = report.gangs[: style.rows_max]
     rows = [
         (
             gang.name,
@@ -85,16 +60,16 @@ def _gangs(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
     if not rows:
         return []
     headers = ["PENDING GANG", "MINIMUM", "FIT NOW", "STATUS"]
-    lines = _table(headers, rows, style, colour="cyan")
+    lines = rows_table(headers, rows, style, colour="cyan")
     return [*lines, f"{more} more gangs; -o wide lists them."] if more else lines
 
 
-def _pools(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
+def _pools(report: HeadroomReport, style: TableStyle) -> list[str]:
     rows = [row for pool in report.pools for row in _pool_rows(pool)]
     headers = ["POOL", "NODES", "DEVICES", "UNUSED", "MEMORY IN USE", "CORES IN USE"]
     if not any(pool.devices for pool in report.pools):
         headers, rows = headers[:2], [row[:2] for row in rows]
-    return _table(headers, rows, style, colour="green")
+    return rows_table(headers, rows, style, colour="green")
 
 
 def _pool_rows(pool: PoolReport) -> list[tuple[str, ...]]:
@@ -139,7 +114,7 @@ def _percentage(used: int, total: int, capacity: str) -> str:
 _TITLES: Final = {"Given": "REQUESTS", "Pods": "WORKLOAD", "Ladder": "POD SIZE"}
 
 
-def _queries(report: HeadroomReport, source: Source, style: HeadroomStyle) -> list[str]:
+def _queries(report: HeadroomReport, source: Source, style: TableStyle) -> list[str]:
     queries = [query for query in report.asks if query.source == source]
     is_workloads, has_pools = source == "Pods", len(report.pools) > 1
     shows_pod_counts = is_workloads and not style.is_narrow
@@ -154,7 +129,7 @@ def _queries(report: HeadroomReport, source: Source, style: HeadroomStyle) -> li
     ]
     headers = [header for header, _ in columns]
     rows = list(zip(*(cells for _, cells in columns), strict=True))
-    return _table(headers, rows, style, colour="green")
+    return rows_table(headers, rows, style, colour="green")
 
 
 def _title(query: AskReport) -> str:
@@ -173,11 +148,11 @@ def _more(query: AskReport) -> str:
     return f"{query.more} or more" if query.is_at_least else str(query.more)
 
 
-def _on_one_node(query: AskReport, style: HeadroomStyle) -> str:
+def _on_one_node(query: AskReport, style: TableStyle) -> str:
     return f"{query.on_one_node} {query.node}".rstrip() if style.is_wide else str(query.on_one_node)
 
 
-def _pool_counts(query: AskReport, style: HeadroomStyle) -> str:
+def _pool_counts(query: AskReport, style: TableStyle) -> str:
     pools = sorted((pool for pool in query.pools if pool.more), key=lambda pool: -pool.more)
     shown = pools[: style.max_items(POOLS_MAX)]
     parts = [f"{pool.pool} {pool.more}" for pool in shown]
@@ -185,7 +160,7 @@ def _pool_counts(query: AskReport, style: HeadroomStyle) -> str:
     return ", ".join([*parts, f"and {omitted} more"] if omitted else parts)
 
 
-def _limits(query: AskReport, style: HeadroomStyle) -> str:
+def _limits(query: AskReport, style: TableStyle) -> str:
     if query.denied:
         return f"denied: {query.denied}"
     # Nodes that could never fit the pod are shown only if there is no other limit.
@@ -201,7 +176,7 @@ def _limit(limit: LimitReport) -> str:
     return f"{limit.reason} on {limit.nodes} {'node' if limit.nodes == 1 else 'nodes'}"
 
 
-def _ladder(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
+def _ladder(report: HeadroomReport, style: TableStyle) -> list[str]:
     """Return a matrix of device types by size; `-o wide` gives each size a row."""
     steps = [query for query in report.asks if query.source == "Ladder"]
     if style.is_wide or not all(query.device for query in steps):
@@ -218,10 +193,10 @@ def _ladder(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
     ]
     whole = "1"
     headers = [f"{whole} WHOLE" if header == whole else header for header in headers]
-    return _table(headers, rows, style, colour="green")
+    return rows_table(headers, rows, style, colour="green")
 
 
-def _omitted(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
+def _omitted(report: HeadroomReport, style: TableStyle) -> list[str]:
     if not report.asks_left_out:
         return []
     shown = sum(query.source == "Pods" for query in report.asks)
@@ -230,28 +205,3 @@ def _omitted(report: HeadroomReport, style: HeadroomStyle) -> list[str]:
         f"{shown + report.asks_left_out} shows them."
     )
     return paragraph(text, width=style.width)
-
-
-def _footer(report: HeadroomReport, timings: HeadroomTimings, style: HeadroomStyle) -> list[str]:
-    plan_timings = plan_table.CommandTimings(
-        reading_s=timings.reading_s, planning_s=timings.evaluating_s
-    )
-    plan_style = plan_table.TableStyle(has_warnings=style.has_warnings, width=style.width)
-    return plan_table.footer(
-        report.input.objects, report.problems, plan_timings, plan_style, verb="Evaluated"
-    )
-
-
-def _table(
-    headers: Sequence[str], rows: Iterable[Sequence[str]], style: HeadroomStyle, *, colour: str
-) -> list[str]:
-    """Render a table, or nothing if it has no rows."""
-    all_rows = list(rows)
-    if not all_rows:
-        return []
-    shown = all_rows[: style.max_items(ROWS_MAX)]
-    lines = table(
-        headers, shown, width=style.width, first_colour=colour, has_headers=style.has_headers
-    )
-    omitted = len(all_rows) - len(shown)
-    return [*lines, f"... and {omitted} more; -o wide lists them."] if omitted else lines

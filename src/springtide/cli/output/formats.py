@@ -1,18 +1,76 @@
-"""Machine-readable output: JSON, YAML and resource names."""
+"""Prints a report in the format that `--output` selects."""
 
+import io
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, Literal
 
 import msgspec
 
-from springtide.apps.plan.report import PlanReport
-from springtide.base.escaping import escape_controls, replace_surrogates
+from springtide.base.escaping import escape_csv_row, replace_surrogates
+from springtide.cli.flags import Flags
+from springtide.cli.output.layout import TableStyle
 from springtide.cli.output.terminal import standard_output
 
 INDENT: Final = 2
 LINE_MAX: Final = 1_000_000
 """Disables line folding in YAML; libyaml does not accept infinity."""
+
+
+Output = Literal["table", "wide", "text", "json", "yaml", "csv", "name"]
+
+
+class DisplayFlags(Flags, frozen=True):
+    """The values of `format_option`, `display_options` and `verbose_option`."""
+
+    output: Output
+    warnings: bool = False
+    no_headers: bool = False
+    verbosity: int = 0
+
+
+def print_report(
+    report: msgspec.Struct,
+    display: DisplayFlags,
+    *,
+    table: Callable[[TableStyle], str],
+    names: Callable[[], str] = str,
+    csv: Callable[[], str] = str,
+) -> None:
+    """Print a report. `names` and `csv` are needed by the commands that offer these formats."""
+    terminal = standard_output()
+    match display.output:
+        case "json":
+            text = as_json(report)
+        case "yaml":
+            text = as_yaml(report)
+        case "name":
+            text = names()
+        case "csv":
+            text = csv()
+        case "table" | "wide" | "text":
+            style = TableStyle(
+                is_wide=display.output == "wide",
+                has_headers=not display.no_headers,
+                has_warnings=display.warnings,
+                width=terminal.width,
+            )
+            text = table(style)
+    if text:
+        terminal.write(text)
+
+
+def format_csv(
+    columns: Sequence[str], rows: Iterable[Sequence[str | int]], *, has_headers: bool
+) -> str:
+    import csv  # noqa: PLC0415 - not needed at start-up
+
+    buffer = io.StringIO()
+    writer = csv.writer(buffer, lineterminator="\n")
+    if has_headers:
+        writer.writerow(columns)
+    writer.writerows(map(escape_csv_row, rows))
+    return buffer.getvalue().rstrip("\n")
 
 
 def as_json(report: msgspec.Struct) -> str:
@@ -71,12 +129,3 @@ def as_documents(
         else {"apiVersion": "v1", "kind": "List", "items": documents}
     )
     return format_json(msgspec.json.encode(payload))
-
-
-def as_names(report: PlanReport) -> str:
-    """Return the groups to scale up as resource names, one per line."""
-    return "\n".join(
-        f"nodegroup.springtide.io/{escape_controls(group.name)}"
-        for group in report.groups
-        if group.size_after > group.size_before
-    )

@@ -5,16 +5,62 @@ given text are escaped, so apply colour afterwards.
 """
 
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import click
+import msgspec
 
 from springtide.base.escaping import escape_controls
 
 GAP: Final = "  "
 WORD_MIN: Final = 16
 """Words up to this length are never broken."""
+ROWS_MAX: Final = 20
+NARROW_WIDTH: Final = 100
+
+
+class TableStyle(msgspec.Struct, frozen=True, kw_only=True):
+    """Layout options; a `width` of None disables wrapping, and `limit` overrides the row limit."""
+
+    is_wide: bool = False
+    has_headers: bool = True
+    has_warnings: bool = False
+    width: int | None = None
+    limit: int | None = None
+
+    @property
+    def is_narrow(self) -> bool:
+        """Return whether optional columns should be dropped."""
+        return self.width is not None and self.width < NARROW_WIDTH
+
+    @property
+    def rows_max(self) -> int | None:
+        """Return the row limit of a section, or None for no limit."""
+        return self.max_items(ROWS_MAX) if self.limit is None else self.limit
+
+    def max_items(self, count: int) -> int | None:
+        """Return the item limit of a list, or None for no limit."""
+        return None if self.is_wide else count
+
+
+def rows_table(
+    headers: Sequence[str],
+    rows: Iterable[Sequence[str]],
+    style: TableStyle,
+    *,
+    colour: str | None = None,
+) -> list[str]:
+    """Render a table truncated to the style's limit, or nothing if it has no rows."""
+    all_rows = list(rows)
+    if not all_rows:
+        return []
+    shown = all_rows[: style.rows_max]
+    lines = table(
+        headers, shown, width=style.width, first_colour=colour, has_headers=style.has_headers
+    )
+    omitted = len(all_rows) - len(shown)
+    return [*lines, f"... and {omitted} more; -o wide lists them."] if omitted else lines
 
 
 def table(

@@ -1,7 +1,7 @@
-"""A transient progress line on standard error.
+"""A transient progress line on standard error, and the timings of a command.
 
-It appears after one second, and only on a terminal. A background thread polls the state, so the
-line updates during long steps and the work never blocks on the terminal.
+The line appears after one second, and only on a terminal. A background thread polls the state, so
+it updates during long steps and the work never blocks on the terminal.
 """
 
 import os
@@ -10,10 +10,11 @@ import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from types import TracebackType
-from typing import Final, Self, TextIO
+from typing import Final, NamedTuple, Self, TextIO
 
 from springtide.base.escaping import escape_controls
 from springtide.cli.output.verbosity import verbose_logger
+from springtide.edge.machine import MachineClock
 from springtide.state.reporter import Reporter
 from springtide.wire.source import InputSource
 
@@ -25,6 +26,27 @@ WIDTH_UNKNOWN: Final = 80
 ERASE: Final = "\r\x1b[K"
 READING: Final = "Reading the input"
 _MEGA: Final = 1_000_000
+
+
+class CommandTimings(NamedTuple):
+    reading_s: float
+    computing_s: float
+
+
+class Stopwatch:
+    """Times the two phases of a command: reading its input, then computing its report."""
+
+    def __init__(self) -> None:
+        self.clock = MachineClock()
+        self._started_s = self._read_s = self.clock.monotonic_s()
+
+    def end_reading(self) -> None:
+        self._read_s = self.clock.monotonic_s()
+
+    def stop(self) -> CommandTimings:
+        return CommandTimings(
+            self._read_s - self._started_s, self.clock.monotonic_s() - self._read_s
+        )
 
 
 class ProgressState:

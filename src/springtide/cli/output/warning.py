@@ -6,6 +6,7 @@ from typing import Final
 import click
 
 from springtide.base.escaping import escape_controls
+from springtide.cli.output.formats import DisplayFlags
 from springtide.cli.output.layout import paragraph
 from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
@@ -14,12 +15,12 @@ from springtide.state.report import ProblemReport
 _BLOCKING_SHOWN_MAX: Final = 10
 
 
-def print_problems(problems: Sequence[ProblemReport], *, output: str, has_warnings: bool) -> None:
+def print_problems(problems: Sequence[ProblemReport], display: DisplayFlags) -> None:
     """Print blocking problems ahead of the result, and all problems with `--warnings`.
 
     Blocking problems are part of a table. With machine-readable output they go to standard error.
     """
-    if has_warnings:
+    if display.warnings:
         warn(problems)
     texts = [f"Incomplete: {problem_text(problem)}" for problem in problems if problem.is_blocking]
     if not texts:
@@ -28,11 +29,11 @@ def print_problems(problems: Sequence[ProblemReport], *, output: str, has_warnin
     texts.sort(key=lambda text: "`kubectl get" not in text)
     if hidden := texts[_BLOCKING_SHOWN_MAX:]:
         texts[_BLOCKING_SHOWN_MAX:] = [f"... and {len(hidden)} more; --warnings lists them."]
-    if output in {"table", "wide"}:
+    if display.output in {"table", "wide"}:
         terminal = standard_output()
         lines = (line for text in texts for line in paragraph(text, width=terminal.width))
         terminal.write("".join(f"{click.style(line, fg='yellow')}\n" for line in lines))
-    elif not has_warnings:
+    elif not display.warnings:
         for text in texts:
             write_error(escape_controls(text))
 

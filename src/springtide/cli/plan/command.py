@@ -1,7 +1,6 @@
 """Options and exit codes of `springtide plan`."""
 
-import os
-from typing import Final, Literal
+from typing import Any, Final
 
 import click
 from click.core import ParameterSource
@@ -9,18 +8,17 @@ from click.core import ParameterSource
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     ChoiceListParam,
-    ClusterOptions,
     LimitParam,
-    SuggestingChoice,
     allow_incomplete_option,
     cluster_options,
     display_options,
     filename_option,
+    format_option,
     group_by_label_option,
     groups_option,
     optimize_options,
+    paths_argument,
     policy_options,
-    resolve_inputs,
 )
 from springtide.cli.output.verbosity import verbose_option
 
@@ -48,8 +46,6 @@ Exit codes: 0 every pending pod can run after the plan, 1 some cannot or the res
 pods denied.
 """
 
-Output = Literal["table", "wide", "json", "yaml", "name"]
-
 
 @click.command(
     "plan",
@@ -62,18 +58,11 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
     help=HELP,
     short_help="Plan the scale-up that pending pods need.",
 )
-@click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
+@paths_argument
 @filename_option
 @group_by_label_option
 @groups_option
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(FORMATS),
-    default="table",
-    show_default=True,
-    help="Output format; 'name' prints only the groups to scale up.",
-)
+@format_option(FORMATS, "Output format; 'name' prints only the groups to scale up.")
 @click.option(
     "--expander",
     type=ChoiceListParam(EXPANDERS),
@@ -119,14 +108,12 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
 )
 @click.option(
     "--max-devices-total",
-    "devices_total",
     type=LimitParam("NAME:N", "NVIDIA:16"),
     multiple=True,
     help="Maximum number of devices of a family (NVIDIA) or type in the cluster. May be repeated.",
 )
 @click.option(
     "--max-resource-total",
-    "resources_total",
     type=LimitParam("NAME:QUANTITY", "ephemeral-storage:20Ti"),
     multiple=True,
     help="Maximum total node capacity of a resource. May be repeated.",
@@ -143,7 +130,6 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
 )
 @click.option(
     "--balancing-ignore-label",
-    "balancing_ignored_labels",
     multiple=True,
     metavar="LABEL",
     help="Label to ignore when comparing node groups for balancing. May be repeated.",
@@ -181,84 +167,17 @@ Output = Literal["table", "wide", "json", "yaml", "name"]
 @display_options
 @verbose_option
 @click.pass_context
-def plan(
-    ctx: click.Context,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    groups: tuple[str, ...],
-    group_by_label: str,
-    output: Output,
-    expander: tuple[str, ...],
-    seed: int,
-    optimize_s: float | None,
-    max_nodes_total: int,
-    max_nodes_per_step: int,
-    max_cores_total: int,
-    max_memory_total: int,
-    devices_total: tuple[tuple[str, int], ...],
-    resources_total: tuple[tuple[str, int], ...],
-    enforce_node_group_min_size: bool,
-    balance_similar_groups: bool,
-    balancing_ignored_labels: tuple[str, ...],
-    node_policy: str,
-    device_policy: str,
-    strict_hami: bool,
-    device_model: Literal["auto", "hami", "plain"],
-    call_extenders: bool,
-    extender_budget: float,
-    extender_max_calls: int,
-    extender_strict_tls: bool,
-    warnings: bool,
-    no_headers: bool,
-    verbosity: int,
-    allow_incomplete: bool,
-    cluster: ClusterOptions,
-) -> None:
-    if not call_extenders:
-        _require_call_extenders(ctx, "extender_budget", "extender_max_calls", "extender_strict_tls")
-    # BLAS is unused, and its thread pool is slow to start.
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> None:
     # Imported late to keep --help fast. numpy loads faster here than inside a deep chain of
     # imports, where CPython maps and unmaps a chunk of its frame stack hundreds of times.
     import numpy as np  # noqa: F401, PLC0415
 
     from springtide.cli.plan import run  # noqa: PLC0415
 
-    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
-    report = run.execute(
-        run.PlanArgs(
-            paths=(*to_read, *groups),
-            cluster=live,
-            group_by_label=group_by_label,
-            namespace=cluster.namespace,
-            expanders=expander,
-            seed=seed,
-            optimize_s=optimize_s,
-            nodes_total_max=max_nodes_total,
-            nodes_per_step_max=max_nodes_per_step,
-            cores_total_max=max_cores_total,
-            memory_total_max_gib=max_memory_total,
-            others_total_max=(*devices_total, *resources_total),
-            raises_to_minimum=enforce_node_group_min_size,
-            balances=balance_similar_groups,
-            ignored_labels=balancing_ignored_labels,
-            node_policy=node_policy,
-            device_policy=device_policy,
-            is_strict=strict_hami,
-            device_model=device_model,
-            calls_extenders=call_extenders,
-            extender_budget_s=extender_budget,
-            extender_calls_max=extender_max_calls,
-            is_strict_tls=extender_strict_tls,
-        ),
-        run.OutputOptions(
-            output=output,
-            has_headers=not no_headers,
-            has_warnings=warnings,
-            verbosity=verbosity,
-        ),
-    )
+    flags = run.PlanFlags.from_options(options)
+    if not flags.call_extenders:
+        _require_call_extenders(ctx, "extender_budget", "extender_max_calls", "extender_strict_tls")
+    report = run.execute(flags)
     if any(extender.is_missing for extender in report.extenders):
         ctx.exit(EXTENDER_FAILED)
     is_blocked = (

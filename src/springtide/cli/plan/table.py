@@ -1,6 +1,6 @@
 """Text output of `springtide plan`. Long lists are truncated unless `-o wide`."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Final
 
@@ -9,34 +9,16 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.plan.report import NodeReport, PlanReport, StuckReport
-from springtide.cli.output.layout import paragraph, table
+from springtide.base.escaping import escape_controls
+from springtide.cli.output.layout import TableStyle, paragraph, rows_table
 from springtide.cli.output.names import abbreviate, workloads
+from springtide.cli.output.progress import CommandTimings
 from springtide.state.report import NotEvaluated, ProblemReport
 from springtide.state.text import format_price, pluralize
 
-ROWS_MAX: Final = 20
 INDENT: Final = "  "
 CLAIMS: Final = "volumes.persistentVolumeClaim"
 """Evaluated unless the input lacks the storage objects."""
-
-
-class CommandTimings(msgspec.Struct, frozen=True, kw_only=True):
-    reading_s: float
-    planning_s: float
-
-
-class TableStyle(msgspec.Struct, frozen=True, kw_only=True):
-    """Layout options; a `width` of None disables wrapping."""
-
-    is_wide: bool = False
-    has_headers: bool = True
-    has_warnings: bool = False
-    width: int | None = None
-
-    @property
-    def rows_max(self) -> int | None:
-        """Return the row limit of a section, or None for no limit."""
-        return None if self.is_wide else ROWS_MAX
 
 
 def render(report: PlanReport, timings: CommandTimings, style: TableStyle) -> str:
@@ -257,7 +239,7 @@ def _remarks(report: PlanReport, style: TableStyle) -> list[str]:
 
 
 def _not_evaluated(item: NotEvaluated) -> str:
-    pods = "1 pod" if item.pods == 1 else f"{item.pods} pods"
+    pods = pluralize(item.pods, "pod")
     effect = (
         "the scheduler may reject a node that this result relies on"
         if item.is_required
@@ -287,8 +269,8 @@ def footer(
     verb: str,
 ) -> list[str]:
     """Return the object count, problem count and timings."""
-    read = f"Read {objects} {'object' if objects == 1 else 'objects'} in {timings.reading_s:.2f} s"
-    text = f"{read}{_problem_count(problems, style)}. {verb} in {timings.planning_s:.2f} s."
+    read = f"Read {pluralize(objects, 'object')} in {timings.reading_s:.2f} s"
+    text = f"{read}{_problem_count(problems, style)}. {verb} in {timings.computing_s:.2f} s."
     return paragraph(text, width=style.width)
 
 
@@ -304,20 +286,10 @@ def _pods(names: Sequence[str], style: TableStyle) -> str:
     return " ".join(names) if style.is_wide else abbreviate(names)
 
 
-def rows_table(
-    headers: Sequence[str],
-    rows: Iterable[Sequence[str]],
-    style: TableStyle,
-    *,
-    colour: str | None = None,
-) -> list[str]:
-    """Render a table truncated to the style's limit, or nothing if it has no rows."""
-    all_rows = list(rows)
-    if not all_rows:
-        return []
-    shown = all_rows[: style.rows_max]
-    lines = table(
-        headers, shown, width=style.width, first_colour=colour, has_headers=style.has_headers
+def as_names(report: PlanReport) -> str:
+    """Return the groups to scale up as resource names, one per line."""
+    return "\n".join(
+        f"nodegroup.springtide.io/{escape_controls(group.name)}"
+        for group in report.groups
+        if group.size_after > group.size_before
     )
-    omitted = len(all_rows) - len(shown)
-    return [*lines, f"... and {omitted} more; -o wide lists them."] if omitted else lines

@@ -1,20 +1,19 @@
 """Options and exit codes of `springtide profile`."""
 
-import os
 from collections.abc import Callable
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
-    ClusterOptions,
     SuggestingChoice,
     SuggestingGroup,
     display_options,
     filename_option,
+    format_option,
     groups_option,
-    resolve_inputs,
+    paths_argument,
     whole_cluster_options,
 )
 from springtide.cli.output.verbosity import verbose_option
@@ -66,8 +65,6 @@ Accepts the same input as 'springtide plan', including a live cluster with --kub
 Exit codes: 0 success, 2 invalid usage or input, 3 cluster unreachable, 4 access to nodes denied.
 """
 
-Output = Literal["table", "wide", "json", "yaml", "name"]
-
 
 @click.group("profile", cls=SuggestingGroup, short_help="Capture, check and list device profiles.")
 def profile() -> None:
@@ -75,19 +72,7 @@ def profile() -> None:
 
 
 def _input_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
-    paths = click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
-    return paths(filename_option(groups_option(command)))
-
-
-def _output_option(subject: str) -> Callable[..., Any]:
-    return click.option(
-        "-o",
-        "--output",
-        type=SuggestingChoice(FORMATS),
-        default="table",
-        show_default=True,
-        help=f"Output format; 'name' prints only the {subject}.",
-    )
+    return paths_argument(filename_option(groups_option(command)))
 
 
 @profile.command(
@@ -127,35 +112,14 @@ def _output_option(subject: str) -> Callable[..., Any]:
     show_default=True,
     help="Action for a node that registers less than its profile.",
 )
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(DOCUMENT_FORMATS),
-    default="yaml",
-    show_default=True,
-    help="Output format.",
-)
+@format_option(DOCUMENT_FORMATS)
 @whole_cluster_options
 @verbose_option
 @click.pass_context
-def capture(
-    ctx: click.Context,
-    /,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    groups: tuple[str, ...],
-    cluster: ClusterOptions,
-    output: Literal["yaml", "json"],
-    verbosity: int,
-    **flags: str,
-) -> None:
-    to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
-    # Imported late to keep --help fast.
-    from springtide.cli.profile import run  # noqa: PLC0415
+def capture(ctx: click.Context, /, **options: Any) -> None:
+    from springtide.cli.profile import run  # noqa: PLC0415 - keeps --help fast
 
-    source = run.ProfileInput(paths=to_read, cluster=live)
-    is_complete = run.capture(source, flags, output=output, verbosity=verbosity)
+    is_complete = run.capture(run.CaptureFlags.from_options(options))
     ctx.exit(MATCHES if is_complete else DIFFERS)
 
 
@@ -166,27 +130,15 @@ def capture(
     short_help="Compare device profiles with their nodes.",
 )
 @_input_options
-@_output_option("failing profiles")
+@format_option(FORMATS, "Output format; 'name' prints only the failing profiles.")
 @whole_cluster_options
 @display_options
 @verbose_option
 @click.pass_context
-def check(
-    ctx: click.Context,
-    /,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    groups: tuple[str, ...],
-    cluster: ClusterOptions,
-    **flags: Any,
-) -> None:
-    to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
-    # Imported late to keep --help fast.
-    from springtide.cli.profile import run  # noqa: PLC0415
+def check(ctx: click.Context, /, **options: Any) -> None:
+    from springtide.cli.profile import run  # noqa: PLC0415 - keeps --help fast
 
-    source = run.ProfileInput(paths=to_read, cluster=live)
-    report = run.check(source, run.ProfileOutput(**flags))
+    report = run.check(run.ProfileFlags.from_options(options))
     ctx.exit(MATCHES if report.agrees else DIFFERS)
 
 
@@ -194,34 +146,11 @@ def check(
     "list", cls=SectionedCommand, help=LIST, short_help="List device profiles and their status."
 )
 @_input_options
-@_output_option("names")
+@format_option(FORMATS, "Output format; 'name' prints only the names.")
 @whole_cluster_options
 @display_options
 @verbose_option
-@click.pass_context
-def list_profiles(
-    ctx: click.Context,
-    /,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    groups: tuple[str, ...],
-    cluster: ClusterOptions,
-    **flags: Any,
-) -> None:
-    to_read, live = _read(ctx, (*paths, *filenames), groups, cluster)
-    # Imported late to keep --help fast.
-    from springtide.cli.profile import run  # noqa: PLC0415
+def list_profiles(**options: Any) -> None:
+    from springtide.cli.profile import run  # noqa: PLC0415 - keeps --help fast
 
-    source = run.ProfileInput(paths=to_read, cluster=live)
-    run.list_all(source, run.ProfileOutput(**flags))
-
-
-def _read(
-    ctx: click.Context, paths: tuple[str, ...], groups: tuple[str, ...], cluster: ClusterOptions
-) -> tuple[tuple[str, ...], ClusterOptions | None]:
-    """Return the paths to read, and the cluster if it is selected."""
-    # BLAS is unused, and its thread pool is slow to start.
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    to_read, live = resolve_inputs(ctx, paths, cluster)
-    return (*to_read, *groups), live
+    run.list_all(run.ProfileFlags.from_options(options))

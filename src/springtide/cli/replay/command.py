@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import os
-from typing import TYPE_CHECKING, Final, Literal
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -11,12 +10,11 @@ from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     DEVICE_POLICIES,
     NODE_POLICIES,
-    ClusterOptions,
-    SuggestingChoice,
     did_you_mean,
     display_options,
     filename_option,
-    resolve_inputs,
+    format_option,
+    paths_argument,
     whole_cluster_options,
 )
 from springtide.cli.output.verbosity import verbose_option
@@ -83,9 +81,6 @@ class PolicyPairParam(click.ParamType[str]):
         return [CompletionItem(name) for name in POLICIES if name.startswith(incomplete)]
 
 
-Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
-
-
 @click.command(
     "replay",
     cls=SectionedCommand,
@@ -93,7 +88,7 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
     help=HELP,
     short_help="Compare pod placements under two policies.",
 )
-@click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
+@paths_argument
 @filename_option
 @click.option(
     "--trace",
@@ -134,77 +129,22 @@ Output = Literal["table", "wide", "json", "yaml", "csv", "name"]
     show_default="20, or all with -o wide",
     help="Maximum number of differing pods to list.",
 )
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(FORMATS),
-    default="table",
-    show_default=True,
-    help="Output format; 'csv' and 'name' print only the pods that differ.",
-)
+@format_option(FORMATS, "Output format; 'csv' and 'name' print only the pods that differ.")
 @whole_cluster_options
 @display_options
 @verbose_option
 @click.pass_context
-def replay(
-    ctx: click.Context,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    trace: str | None,
-    pods: str | None,
-    with_departures: bool,
-    policy: str,
-    against: str | None,
-    devices_only: bool,
-    limit: int | None,
-    output: Output,
-    cluster: ClusterOptions,
-    warnings: bool,
-    no_headers: bool,
-    verbosity: int,
-) -> int:
-    all_paths = (*paths, *filenames)
-    is_live = bool(cluster.kubeconfig or cluster.context or cluster.has_all_namespaces)
-    files = _trace(ctx, trace, pods, has_other_input=bool(all_paths) or is_live)
-    if with_departures and files is None:
-        ctx.fail("--with-departures requires --trace: only a trace has deletion times.")
-    # BLAS is unused, and its thread pool is slow to start.
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported late to keep --help fast.
-    from springtide.cli.replay import run  # noqa: PLC0415
+def replay(ctx: click.Context, /, **options: Any) -> int:
+    from springtide.cli.replay import run  # noqa: PLC0415 - keeps --help fast
 
-    to_read, live = (all_paths, None) if files else resolve_inputs(ctx, all_paths, cluster)
-    report = run.execute(
-        run.ReplayArgs(
-            paths=to_read,
-            cluster=live,
-            trace=files,
-            has_departures=with_departures,
-            policy=policy,
-            against=against or (SPREAD if files else RECORDED),
-            is_devices_only=devices_only,
-        ),
-        run.ReplayOutput(
-            output=output,
-            limit=limit,
-            has_headers=not no_headers,
-            has_warnings=warnings,
-            verbosity=verbosity,
-        ),
-    )
-    return SAME if report.is_same else DIFFERS
-
-
-def _trace(
-    ctx: click.Context, nodes: str | None, pods: str | None, *, has_other_input: bool
-) -> tuple[str, str] | None:
-    """Validate `--trace` and `--pods`; return both paths, or None if neither is set."""
-    if nodes is None and pods is None:
-        return None
-    if nodes is None or pods is None:
-        present, missing = ("--trace", "--pods") if pods is None else ("--pods", "--trace")
+    flags = run.ReplayFlags.from_options(options)
+    if (flags.trace is None) != (flags.pods is None):
+        present, missing = ("--trace", "--pods") if flags.pods is None else ("--pods", "--trace")
         ctx.fail(f"{present} requires {missing}: a trace has one file for nodes and one for pods.")
-    if has_other_input:
+    cluster = flags.input.cluster
+    is_live = cluster.kubeconfig or cluster.context or cluster.has_all_namespaces
+    if flags.trace is not None and (flags.input.paths or flags.input.filenames or is_live):
         ctx.fail("--trace and other input are mutually exclusive.")
-    return nodes, pods
+    if flags.with_departures and flags.trace is None:
+        ctx.fail("--with-departures requires --trace: only a trace has deletion times.")
+    return SAME if run.execute(flags).is_same else DIFFERS

@@ -1,25 +1,19 @@
 """CSV and name output of `springtide replay`."""
 
-import csv
-import io
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 from springtide.apps.replay.report import DevicesOn, DifferenceReport, ReplayReport
-from springtide.base.escaping import escape_controls, escape_csv_row
+from springtide.base.escaping import escape_controls
+from springtide.cli.output.formats import format_csv
 
 COLUMNS: Final = ("order", "pod", "created", "change", "policy", "node", "devices", "reason")
 
 
 def as_csv(report: ReplayReport, *, has_headers: bool) -> str:
     """Return one row per differing pod and policy."""
-    buffer = io.StringIO()
-    writer = csv.writer(buffer, lineterminator="\n")
-    if has_headers:
-        writer.writerow(COLUMNS)
-    for difference in report.differences:
-        writer.writerows(map(escape_csv_row, _rows(difference)))
-    return buffer.getvalue().rstrip("\n")
+    rows = (row for difference in report.differences for row in _rows(difference))
+    return format_csv(COLUMNS, rows, has_headers=has_headers)
 
 
 def as_names(report: ReplayReport) -> str:

@@ -4,7 +4,6 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 import click
-import msgspec
 
 from springtide.apps.headroom.report import LimitReport
 from springtide.apps.replay.report import (
@@ -14,51 +13,23 @@ from springtide.apps.replay.report import (
     ReplayReport,
     RunReport,
 )
+from springtide.base.formatting import pluralize
 from springtide.cli.headroom.table import gib
-from springtide.cli.output.layout import paragraph, table
-from springtide.cli.plan.table import CommandTimings, TableStyle, footer, remarks
+from springtide.cli.output.layout import TableStyle, paragraph, table
+from springtide.cli.output.progress import CommandTimings
+from springtide.cli.plan.table import footer, remarks
 from springtide.cli.replay.rows import devices
 
-LIMIT: Final = 20
 REASONS_MAX: Final = 5
 NODES_MAX: Final = 5
 REJECTIONS_MAX: Final = 1
-NARROW_WIDTH: Final = 100
 NAME_MAX: Final = 16
 """On narrow terminals, longer policy names wrap at the slash."""
 
 Row = tuple[str, ...]
 
 
-class ReplayTimings(msgspec.Struct, frozen=True, kw_only=True):
-    reading_s: float
-    replaying_s: float
-
-
-class ReplayStyle(msgspec.Struct, frozen=True, kw_only=True):
-    """Layout options; a `width` of None disables wrapping."""
-
-    is_wide: bool = False
-    limit: int | None = None
-    has_headers: bool = True
-    has_warnings: bool = False
-    width: int | None = None
-
-    def max_items(self, count: int) -> int | None:
-        """Return the item limit of a list, or None for no limit."""
-        return None if self.is_wide else count
-
-    @property
-    def is_narrow(self) -> bool:
-        return self.width is not None and self.width < NARROW_WIDTH
-
-    @property
-    def rows_max(self) -> int | None:
-        """Return how many pods to list, None for all."""
-        return self.max_items(LIMIT) if self.limit is None else self.limit
-
-
-def render(report: ReplayReport, timings: ReplayTimings, style: ReplayStyle) -> str:
+def render(report: ReplayReport, timings: CommandTimings, style: TableStyle) -> str:
     sections: tuple[Sequence[str], ...] = (
         [click.style(line, bold=True) for line in paragraph(report.summary, width=style.width)],
         _runs(report, style),
@@ -66,12 +37,12 @@ def render(report: ReplayReport, timings: ReplayTimings, style: ReplayStyle) -> 
         _differences(report, style),
         _skipped(report, style),
         _remarks(report, style),
-        _footer(report, timings, style),
+        footer(report.input.objects, report.problems, timings, style, verb="Replayed"),
     )
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
-def _runs(report: ReplayReport, style: ReplayStyle) -> list[str]:
+def _runs(report: ReplayReport, style: TableStyle) -> list[str]:
     if not report.pods:
         return []
     runs = report.runs
@@ -90,7 +61,7 @@ def _runs(report: ReplayReport, style: ReplayStyle) -> list[str]:
     )
 
 
-def _headers(runs: Sequence[RunReport], style: ReplayStyle) -> list[str]:
+def _headers(runs: Sequence[RunReport], style: TableStyle) -> list[str]:
     names = [run.policy.upper() for run in runs]
     if not style.is_narrow:
         return names
@@ -101,7 +72,7 @@ def _row(title: str, runs: Sequence[RunReport], cell: Callable[[RunReport], str]
     return (title, *map(cell, runs))
 
 
-def _reasons(runs: Sequence[RunReport], style: ReplayStyle) -> list[Row]:
+def _reasons(runs: Sequence[RunReport], style: TableStyle) -> list[Row]:
     """Return one row per rejection reason, the most frequent first."""
     counts = [{entry.reason: entry.pods for entry in run.reasons} for run in runs]
     reasons = sorted(
@@ -153,7 +124,7 @@ def _percentage(part: int, whole: int, suffix: str) -> str:
     return f"{part * 100 / whole:.1f}%{suffix}" if whole else "none"
 
 
-def _emptied(report: ReplayReport, style: ReplayStyle) -> list[str]:
+def _emptied(report: ReplayReport, style: TableStyle) -> list[str]:
     rows = [(run.policy, _nodes(run.emptied, style)) for run in report.runs if run.emptied]
     headers = ("POLICY", "NODES LEFT EMPTY")
     if not rows:
@@ -163,13 +134,13 @@ def _emptied(report: ReplayReport, style: ReplayStyle) -> list[str]:
     )
 
 
-def _nodes(names: Sequence[str], style: ReplayStyle) -> str:
+def _nodes(names: Sequence[str], style: TableStyle) -> str:
     shown = names[: style.max_items(NODES_MAX)]
     omitted = len(names) - len(shown)
     return " ".join([*shown, f"and {omitted} more"] if omitted else shown)
 
 
-def _differences(report: ReplayReport, style: ReplayStyle) -> list[str]:
+def _differences(report: ReplayReport, style: TableStyle) -> list[str]:
     shown = report.differences[: style.rows_max]
     omitted = len(report.differences) - len(shown)
     runs = report.runs if style.is_wide else report.runs[:2]
@@ -187,14 +158,14 @@ def _differences(report: ReplayReport, style: ReplayStyle) -> list[str]:
     return lines
 
 
-def _difference(difference: DifferenceReport, runs: int, style: ReplayStyle) -> Row:
+def _difference(difference: DifferenceReport, runs: int, style: TableStyle) -> Row:
     return (
         difference.pod,
         *(_decision(decision, style) for decision in difference.decisions[:runs]),
     )
 
 
-def _decision(decision: DecisionReport, style: ReplayStyle) -> str:
+def _decision(decision: DecisionReport, style: TableStyle) -> str:
     if decision.node:
         positions = devices(decision.devices)
         return f"{decision.node} [{positions}]" if positions else decision.node
@@ -205,10 +176,10 @@ def _decision(decision: DecisionReport, style: ReplayStyle) -> str:
 
 
 def _rejection(limit: LimitReport) -> str:
-    return f"{limit.reason} on {limit.nodes} {'node' if limit.nodes == 1 else 'nodes'}"
+    return f"{limit.reason} on {pluralize(limit.nodes, 'node')}"
 
 
-def _skipped(report: ReplayReport, style: ReplayStyle) -> list[str]:
+def _skipped(report: ReplayReport, style: TableStyle) -> list[str]:
     reasons: dict[str, list[str]] = {}
     for item in report.apart:
         reasons.setdefault(item.reason, []).append(item.pod)
@@ -221,23 +192,6 @@ def _skipped(report: ReplayReport, style: ReplayStyle) -> list[str]:
     )
 
 
-def _remarks(report: ReplayReport, style: ReplayStyle) -> list[str]:
-    sentences = remarks(report.not_evaluated, report.input.notes, _table_style(style))
+def _remarks(report: ReplayReport, style: TableStyle) -> list[str]:
+    sentences = remarks(report.not_evaluated, report.input.notes, style)
     return [line for text in sentences for line in paragraph(text, width=style.width)]
-
-
-def _footer(report: ReplayReport, timings: ReplayTimings, style: ReplayStyle) -> list[str]:
-    plan_timings = CommandTimings(reading_s=timings.reading_s, planning_s=timings.replaying_s)
-    return footer(
-        report.input.objects, report.problems, plan_timings, _table_style(style), verb="Replayed"
-    )
-
-
-def _table_style(style: ReplayStyle) -> TableStyle:
-    """Convert the style for the sections shared with `plan`."""
-    return TableStyle(
-        is_wide=style.is_wide,
-        has_headers=style.has_headers,
-        has_warnings=style.has_warnings,
-        width=style.width,
-    )

@@ -65,9 +65,9 @@ def replicas() -> None:
 )
 @click.option("--context", default="", metavar="NAME", help="Kubeconfig context to use.")
 def adapter(*, config: str, kubeconfig: str, context: str) -> None:
-    from springtide.cli.replicas import adapter as adapter_server  # noqa: PLC0415
+    from springtide.cli.replicas.adapter import serve  # noqa: PLC0415
 
-    adapter_server.serve(config, kubeconfig=kubeconfig, context=context)
+    serve(config, kubeconfig=kubeconfig, context=context)
 
 
 replicas.add_command(manifest)
@@ -95,6 +95,6 @@ def execute(*, config: str) -> None:
 )
 @click.option("--context", default="", metavar="NAME", help="Kubeconfig context to use.")
 def guard(*, config: str, kubeconfig: str, context: str) -> None:
-    from springtide.cli.replicas import guard as guard_server  # noqa: PLC0415
+    from springtide.cli.replicas.guard import serve  # noqa: PLC0415
 
-    guard_server.serve(config, kubeconfig=kubeconfig, context=context)
+    serve(config, kubeconfig=kubeconfig, context=context)

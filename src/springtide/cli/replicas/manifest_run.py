@@ -29,7 +29,7 @@ from springtide.replicas.apps.manifests import (
 )
 from springtide.replicas.apps.manifests.options import Document, KubernetesVersion
 from springtide.replicas.model.settings import ReplicaSettings
-from springtide.replicas.wire.config import lint as replica_lint
+from springtide.replicas.wire.config import lint as config_lint
 from springtide.replicas.wire.config.durations import parse_ms
 from springtide.replicas.wire.config.entries import ReplicasDocument
 from springtide.replicas.wire.config.replicas import read_document, read_replicas
@@ -48,7 +48,7 @@ class ManifestInput(msgspec.Struct, frozen=True, kw_only=True):
     settings: ReplicaSettings
     origin: Origin
     grace_s_min: int
-    warnings: tuple[replica_lint.ConfigLintWarning, ...]
+    warnings: tuple[config_lint.ConfigLintWarning, ...]
 
 
 def run(flags: Mapping[str, Any]) -> None:
@@ -84,7 +84,7 @@ def _configuration(path: str) -> ManifestInput:
         settings=settings,
         origin=origin,
         grace_s_min=-(-grace_ms // 1000),
-        warnings=replica_lint.lint(document, origin=origin),
+        warnings=config_lint.lint(document, origin=origin),
     )
 
 

@@ -1,14 +1,13 @@
 """Options of `springtide snapshot`."""
 
-from typing import Final
+from typing import Any, Final
 
 import click
 
 from springtide.cli.options import (
     STDIN,
-    ClusterOptions,
     filename_option,
-    resolve_inputs,
+    paths_argument,
     whole_cluster_options,
 )
 from springtide.cli.output.verbosity import verbose_option
@@ -29,7 +28,7 @@ Exit codes: 0 success, 2 invalid usage or input, 3 cluster unreachable, 4 access
 
 
 @click.command("snapshot", help=HELP, short_help="Save a cluster to a file, optionally anonymised.")
-@click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
+@paths_argument
 @filename_option
 @click.option(
     "-o",
@@ -54,30 +53,10 @@ Exit codes: 0 success, 2 invalid usage or input, 3 cluster unreachable, 4 access
 @whole_cluster_options
 @verbose_option
 @click.pass_context
-def snapshot(
-    ctx: click.Context,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    output: str,
-    anonymise: bool,
-    keep_arguments: bool,
-    cluster: ClusterOptions,
-    verbosity: int,
-) -> None:
-    if anonymise and keep_arguments:
-        raise click.UsageError("--anonymise and --keep-arguments are mutually exclusive.")
-    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
-    # Imported late to keep --help fast.
-    from springtide.cli.snapshot import run  # noqa: PLC0415
+def snapshot(ctx: click.Context, /, **options: Any) -> None:
+    from springtide.cli.snapshot import run  # noqa: PLC0415 - keeps --help fast
 
-    run.save(
-        run.SnapshotArgs(
-            paths=to_read,
-            cluster=live,
-            output=output,
-            is_anonymised=anonymise,
-            keeps_arguments=keep_arguments,
-            verbosity=verbosity,
-        )
-    )
+    flags = run.SnapshotFlags.from_options(options)
+    if flags.anonymise and flags.keep_arguments:
+        ctx.fail("--anonymise and --keep-arguments are mutually exclusive.")
+    run.save(flags)

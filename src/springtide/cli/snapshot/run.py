@@ -6,11 +6,12 @@ import sys
 from collections.abc import Mapping
 from typing import Final
 
-import msgspec
-
 from springtide.apps.snapshot import SnapshotOptions, SnapshotResult, run
 from springtide.base.escaping import escape_lines
-from springtide.cli.options import STDIN, ClusterOptions
+from springtide.base.formatting import pluralize
+from springtide.cli.flags import Flags
+from springtide.cli.input import InputFlags
+from springtide.cli.options import STDIN
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.stderr import write_error
 from springtide.edge.files import read, write
@@ -24,51 +25,51 @@ KEY_VARIABLE: Final = "SPRINGTIDE_ANONYMISE_KEY"
 KEY_BYTES: Final = 32
 
 
-class SnapshotArgs(msgspec.Struct, frozen=True, kw_only=True):
-    paths: tuple[str, ...]
-    cluster: ClusterOptions | None
+class SnapshotFlags(Flags, frozen=True):
+    input: InputFlags
     output: str
-    is_anonymised: bool
-    keeps_arguments: bool
-    verbosity: int = 0
+    anonymise: bool
+    keep_arguments: bool
+    verbosity: int
 
 
-def save(args: SnapshotArgs) -> None:
+def save(flags: SnapshotFlags) -> None:
     """Write the snapshot, and print a summary to standard error."""
-    sources, is_partial = _sources(args)
+    sources, is_partial = _sources(flags)
     snapshot = run(
         sources,
         SnapshotOptions(
-            keeps_arguments=args.keeps_arguments,
-            key=_key() if args.is_anonymised else None,
+            keeps_arguments=flags.keep_arguments,
+            key=_key() if flags.anonymise else None,
             # A fixed key promises the same names in later snapshots, which ranks would break.
             keeps_order=not os.environ.get(KEY_VARIABLE),
             is_partial=is_partial,
         ),
     )
-    if args.output == STDIN:
+    if flags.output == STDIN:
         sys.stdout.buffer.write(escape_lines(snapshot.data.decode()).encode())
     else:
-        is_compressed = args.output.endswith(".gz")
+        is_compressed = flags.output.endswith(".gz")
         # Omit the timestamp, so that the output is reproducible.
         write(
-            args.output, gzip.compress(snapshot.data, mtime=0) if is_compressed else snapshot.data
+            flags.output, gzip.compress(snapshot.data, mtime=0) if is_compressed else snapshot.data
         )
     for note in snapshot.notes:
         write_error(note)
-    write_error(_summary(snapshot, args.output))
+    write_error(_summary(snapshot, flags.output))
 
 
-def _sources(args: SnapshotArgs) -> tuple[list[InputSource], bool]:
+def _sources(flags: SnapshotFlags) -> tuple[list[InputSource], bool]:
     """Return the sources, and whether objects that could not be listed may be pending."""
-    files = read(args.paths, sys.stdin.buffer)
-    if args.cluster is None:
+    paths, cluster = flags.input.resolve()
+    files = read(paths, sys.stdin.buffer)
+    if cluster is None:
         return files, False
     # Imported late: the Kubernetes client is slow to load.
     from springtide.cli import cluster_input  # noqa: PLC0415
 
-    with open_reporter(args.verbosity) as reporter:
-        dump = cluster_input.read(args.cluster, RESOURCES, reporter=reporter)
+    with open_reporter(flags.verbosity) as reporter:
+        dump = cluster_input.read(cluster, RESOURCES, reporter=reporter)
     for note in cluster_input.notes(dump):
         write_error(f"Warning: {note}")
     return [*files, *dump.sources], any(cluster_input.problems(dump))
@@ -81,14 +82,10 @@ def _key() -> bytes:
 
 def _summary(snapshot: SnapshotResult, output: str) -> str:
     destination = "" if output == STDIN else f" to {output}"
-    saved = f"Saved {_pluralize(snapshot.objects, 'object')}{destination}."
+    saved = f"Saved {pluralize(snapshot.objects, 'object')}{destination}."
     if not snapshot.left_out:
         return saved
     return f"{saved} Omitted as irrelevant to scheduling: {_kinds(snapshot.left_out)}."
-
-
-def _pluralize(count: int, noun: str) -> str:
-    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def _kinds(counts: Mapping[str, int]) -> str:

@@ -6,12 +6,12 @@ import click
 
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
-    ClusterOptions,
     filename_option,
     group_by_label_option,
     groups_option,
+    paths_argument,
     policy_options,
-    resolve_inputs,
+    previous_option,
     whole_cluster_options,
 )
 
@@ -36,7 +36,7 @@ denied.
     help=HELP,
     short_help="View the cluster in a browser.",
 )
-@click.argument("paths", nargs=-1, type=click.Path(allow_dash=True), metavar="[PATH]...")
+@paths_argument
 @filename_option
 @group_by_label_option
 @groups_option
@@ -52,28 +52,14 @@ denied.
     type=click.Path(dir_okay=False),
     help="Write the page to one self-contained HTML file and exit.",
 )
-@click.option(
-    "--previous",
-    multiple=True,
-    type=click.Path(),
-    help="Earlier dump of pods and pod groups that shows where ranks ran. May be repeated.",
-)
+@previous_option
 @policy_options
 @whole_cluster_options
 @click.pass_context
-def ui(
-    ctx: click.Context,
-    /,
-    *,
-    paths: tuple[str, ...],
-    filenames: tuple[str, ...],
-    groups: tuple[str, ...],
-    cluster: ClusterOptions,
-    **flags: Any,
-) -> None:
-    if flags["export"] is not None and flags["port"]:
-        ctx.fail("--export starts no server; remove --port.")
+def ui(ctx: click.Context, /, **options: Any) -> None:
     from springtide.cli.ui import run  # noqa: PLC0415 - keeps --help fast
 
-    to_read, live = resolve_inputs(ctx, (*paths, *filenames), cluster)
-    run.execute((*to_read, *groups), live, run.UiFlags(**flags))
+    flags = run.UiFlags.from_options(options)
+    if flags.export is not None and flags.port:
+        ctx.fail("--export starts no server; remove --port.")
+    run.execute(flags)

@@ -5,47 +5,38 @@ from functools import partial
 from pathlib import Path
 
 import click
-import msgspec
 
 from springtide.apps.ui.feed import ReportFeed
 from springtide.apps.ui.page import render_page
 from springtide.apps.ui.reports import PageStatus, ReportBuilder, Sections, encode_sections
 from springtide.apps.ui.server import LOOPBACK, serve
-from springtide.cli.input import read_input
+from springtide.cli.flags import Flags, PolicyFlags
+from springtide.cli.input import InputFlags, read_input
 from springtide.cli.options import ClusterOptions
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.stderr import write_error
 from springtide.cli.serving import run_server
 from springtide.edge.files import write
-from springtide.edge.machine import MachineClock, MachineWallClock
+from springtide.edge.machine import MachineWallClock
 from springtide.edge.serving import Listener, open_listener
-from springtide.model.device_model import DeviceModelOption
 from springtide.runtime.service import shutdown_event
-from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
 
 
-class UiFlags(msgspec.Struct, frozen=True, kw_only=True):
+class UiFlags(Flags, frozen=True):
+    input: InputFlags
+    policy: PolicyFlags
     port: int
     export: str | None
     previous: tuple[str, ...]
-    group_by_label: str
-    node_policy: str
-    device_policy: str
-    strict_hami: bool
-    device_model: DeviceModelOption
 
 
-def execute(paths: tuple[str, ...], cluster: ClusterOptions | None, flags: UiFlags) -> None:
+def execute(flags: UiFlags) -> None:
     """Export or serve the page."""
+    paths, cluster = flags.input.resolve()
     builder = ReportBuilder(
-        PlacementPolicies(
-            node=flags.node_policy,
-            device=flags.device_policy,
-            is_strict=flags.strict_hami,
-            device_model=flags.device_model,
-        ),
-        group_by_label=flags.group_by_label,
+        flags.policy.to_policies(),
+        group_by_label=flags.input.group_by_label,
         previous=_read(flags.previous),
     )
     status = PageStatus(source=_source(paths, cluster), read_s=MachineWallClock().unix_s())
@@ -66,9 +57,7 @@ def execute(paths: tuple[str, ...], cluster: ClusterOptions | None, flags: UiFla
 
 def _read(paths: tuple[str, ...], cluster: ClusterOptions | None = None) -> DecodedInput:
     with open_reporter(0) as reporter:
-        return read_input(
-            paths, cluster, clock=MachineClock(), reporter=reporter, with_preferences=True
-        )
+        return read_input(paths, cluster, reporter=reporter, with_preferences=True)
 
 
 def _build(builder: ReportBuilder, decoded: DecodedInput) -> Sections:

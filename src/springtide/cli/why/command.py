@@ -1,27 +1,23 @@
 """Options and exit codes of `springtide why`."""
 
-import os
-from typing import Final, Literal
+from typing import Any, Final
 
 import click
 from click.core import ParameterSource
 
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
-    ClusterOptions,
-    SuggestingChoice,
     allow_incomplete_option,
     cluster_options,
     display_options,
     filename_option,
+    format_option,
     group_by_label_option,
     groups_option,
-    is_piped,
     policy_options,
-    resolve_inputs,
 )
 from springtide.cli.output.verbosity import verbose_option
-from springtide.cli.plan.command import FORMATS, Output
+from springtide.cli.plan.command import FORMATS
 
 FITS: Final = 0
 DOES_NOT_FIT: Final = 1
@@ -74,14 +70,7 @@ Exit codes: 0 every selected pod fits or has started, 1 some do not or the resul
     help="Label selector of the pods to explain, as in kubectl.",
 )
 @click.option("--all-nodes", is_flag=True, help="Show every node and device separately.")
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(FORMATS),
-    default="table",
-    show_default=True,
-    help="Output format; 'name' prints only the pods that do not fit.",
-)
+@format_option(FORMATS, "Output format; 'name' prints only the pods that do not fit.")
 @policy_options
 @click.option(
     "--server",
@@ -99,83 +88,23 @@ Exit codes: 0 every selected pod fits or has started, 1 some do not or the resul
 @display_options
 @verbose_option
 @click.pass_context
-def why(
-    ctx: click.Context,
-    *,
-    pods: tuple[str, ...],
-    filenames: tuple[str, ...],
-    groups: tuple[str, ...],
-    group_by_label: str,
-    selector: str,
-    all_nodes: bool,
-    output: Output,
-    node_policy: str,
-    device_policy: str,
-    strict_hami: bool,
-    device_model: Literal["auto", "hami", "plain"],
-    server: str,
-    insecure_skip_tls_verify: bool,
-    allow_incomplete: bool,
-    cluster: ClusterOptions,
-    warnings: bool,
-    no_headers: bool,
-    verbosity: int,
-) -> None:
-    if pods and selector:
+def why(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> None:
+    from springtide.cli.why import run  # noqa: PLC0415 - keeps --help fast
+
+    flags = run.WhyFlags.from_options(options)
+    if flags.pods and flags.selector:
         ctx.fail("Pod names and -l are mutually exclusive.")
-    # BLAS is unused, and its thread pool is slow to start.
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    # Imported late to keep --help fast.
-    from springtide.cli.why import run  # noqa: PLC0415
-
-    has_no_files = not filenames and not groups
-    if server:
-        _check_server_options(ctx, has_no_files=has_no_files, has_pods=bool(pods))
-    # A pod name without other input refers to the current cluster.
-    if server or (pods and has_no_files and not is_piped()):
-        to_read: tuple[str, ...] = filenames
-        live: ClusterOptions | None = cluster
-    else:
-        to_read, live = resolve_inputs(
-            ctx, filenames, cluster, hint="pass a file or directory with -f"
-        )
-    report = run.execute(
-        run.WhyArgs(
-            paths=(*to_read, *groups),
-            cluster=live,
-            group_by_label=group_by_label,
-            server=server,
-            skips_verification=insecure_skip_tls_verify,
-            queries_extender=bool(pods) and has_no_files and not _has_local_options(ctx),
-            pods=pods,
-            namespace=cluster.namespace,
-            selector=selector,
-            shows_all_nodes=all_nodes,
-            node_policy=node_policy,
-            device_policy=device_policy,
-            is_strict=strict_hami,
-            device_model=device_model,
-        ),
-        run.OutputOptions(
-            output=output,
-            has_headers=not no_headers,
-            has_warnings=warnings,
-            verbosity=verbosity,
-        ),
-    )
-    fits = all(pod.fits for pod in report.pods) if allow_incomplete else report.fits
-    ctx.exit(FITS if fits else DOES_NOT_FIT)
-
-
-def _check_server_options(ctx: click.Context, *, has_no_files: bool, has_pods: bool) -> None:
-    """Reject options that cannot be combined with `--server`."""
-    if not has_pods:
+    is_local = bool(flags.input.filenames or flags.input.groups) or _has_local_options(ctx)
+    if flags.server and not flags.pods:
         ctx.fail("--server requires at least one pod name.")
-    if not has_no_files or _has_local_options(ctx):
+    if flags.server and is_local:
         ctx.fail(
             "--server uses the extender's own cache and settings, so it cannot be combined with "
             "-f, --groups, -A or policy options."
         )
+    report = run.execute(flags, queries_extender=bool(flags.pods) and not is_local)
+    fits = all(pod.fits for pod in report.pods) if allow_incomplete else report.fits
+    ctx.exit(FITS if fits else DOES_NOT_FIT)
 
 
 def _has_local_options(ctx: click.Context) -> bool:

@@ -8,15 +8,13 @@ from msgspec.structs import replace
 
 from springtide.apps.why.compose import NO_CHANGE
 from springtide.apps.why.report import ChangeReport, NodeDevices, NodesVerdict, PodWhy, WhyReport
-from springtide.cli.output.layout import paragraph
+from springtide.cli.output.layout import TableStyle, paragraph, rows_table
 from springtide.cli.output.names import abbreviate
+from springtide.cli.output.progress import CommandTimings
 from springtide.cli.plan.table import (
     INDENT,
-    CommandTimings,
-    TableStyle,
     footer,
     remarks,
-    rows_table,
 )
 from springtide.engine.explain import ChangeKind
 

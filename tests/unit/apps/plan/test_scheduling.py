@@ -7,7 +7,9 @@ from msgspec import UNSET
 
 from springtide.apps.plan import PlanReport, PlanRequest, run
 from springtide.apps.plan.report import SchedulingReport
-from springtide.cli.plan.table import CommandTimings, TableStyle, render
+from springtide.cli.output.layout import TableStyle
+from springtide.cli.output.progress import CommandTimings
+from springtide.cli.plan.table import render
 from springtide.engine.placement.prediction import SchedulerPredictor
 from springtide.engine.scaleup import verification
 from springtide.engine.scaleup.inputs import ScaleUpLimits
@@ -45,7 +47,7 @@ def scheduling(report: PlanReport) -> SchedulingReport:
 
 
 def text(report: PlanReport) -> str:
-    return render(report, CommandTimings(reading_s=0, planning_s=0), TableStyle())
+    return render(report, CommandTimings(reading_s=0, computing_s=0), TableStyle())
 
 
 @REQUESTS

@@ -17,14 +17,15 @@ from springtide.apps.headroom.report import (
     PoolReport,
     PoolRoom,
 )
-from springtide.cli.headroom import chart as headroom_chart
-from springtide.cli.headroom import svg
-from springtide.cli.headroom.table import ROWS_MAX, HeadroomStyle, HeadroomTimings, render
+from springtide.cli.headroom import chart, svg
+from springtide.cli.headroom.table import render
 from springtide.cli.main import run
+from springtide.cli.output.layout import ROWS_MAX, TableStyle
+from springtide.cli.output.progress import CommandTimings
 from springtide.state.report import InputReport, ProblemReport
 
 EXAMPLE = str(Path(__file__).resolve().parents[4] / "examples" / "warm-group")
-TIMES = HeadroomTimings(reading_s=0.084, evaluating_s=0.021)
+TIMES = CommandTimings(reading_s=0.084, computing_s=0.021)
 
 Captured = pytest.CaptureFixture[str]
 
@@ -64,9 +65,9 @@ def request_report(name: str = "t/web", **fields: object) -> AskReport:
     return AskReport(name=name, **{**defaults, **fields})  # type: ignore[arg-type]  # any fields
 
 
-def lines(result: HeadroomReport, style: HeadroomStyle | None = None) -> list[str]:
+def lines(result: HeadroomReport, style: TableStyle | None = None) -> list[str]:
     """Return the lines of the text without colour."""
-    return click.unstyle(render(result, TIMES, style or HeadroomStyle())).splitlines()
+    return click.unstyle(render(result, TIMES, style or TableStyle())).splitlines()
 
 
 # Text
@@ -86,7 +87,7 @@ def test_permanent_limits_are_shown_only_in_wide_output() -> None:
     )
 
     short = "\n".join(lines(report(request_report(limits=limits))))
-    wide = "\n".join(lines(report(request_report(limits=limits)), HeadroomStyle(is_wide=True)))
+    wide = "\n".join(lines(report(request_report(limits=limits)), TableStyle(is_wide=True)))
 
     assert "Insufficient cpu on 2 nodes" in short
     assert "unregistered" not in short
@@ -108,7 +109,7 @@ def test_pools_are_sorted_by_headroom_and_truncated() -> None:
 
     short = "\n".join(lines(report(request_report(pools=headrooms), pools=pools)))
     wide = "\n".join(
-        lines(report(request_report(pools=headrooms), pools=pools), HeadroomStyle(is_wide=True))
+        lines(report(request_report(pools=headrooms), pools=pools), TableStyle(is_wide=True))
     )
 
     assert "e 4, d 3, c 2, and 1 more" in short
@@ -155,11 +156,9 @@ def test_problems_are_counted() -> None:
 def test_no_line_is_wider_than_the_terminal(width: int) -> None:
     limits = tuple(LimitReport(reason=f"Reason{n}", nodes=n) for n in range(9))
     result = report(request_report("team-with-a-name/training", text="gpu=1 " * 9, limits=limits))
-    chart = headroom_chart.render(result, width=width)
+    bars = chart.render(result, width=width)
 
-    text = click.unstyle(
-        render(result, TIMES, HeadroomStyle(width=width), chart=chart)
-    ).splitlines()
+    text = click.unstyle(render(result, TIMES, TableStyle(width=width), chart=bars)).splitlines()
 
     assert max(map(len, text)) <= width
 
@@ -168,7 +167,7 @@ def test_no_line_is_wider_than_the_terminal(width: int) -> None:
 
 
 def test_bar_length_is_proportional_to_usage() -> None:
-    text = headroom_chart.render(report(), width=60)
+    text = chart.render(report(), width=60)
 
     assert text[0] == "a&b: 2 × A<10 on 1 node"
     assert text[1] == f"  memory      {'█' * 5}{'░' * 15}  25% in use of 2.0 GiB"
@@ -179,7 +178,7 @@ def test_bar_length_is_proportional_to_usage() -> None:
 def test_overcommitted_usage_stays_within_the_bar() -> None:
     pools = (PoolReport(name="a", nodes=1, devices=(devices(used=5000),)),)
 
-    text = headroom_chart.render(report(pools=pools), width=60)
+    text = chart.render(report(pools=pools), width=60)
 
     assert text[1] == f"  memory      {'█' * 20}  250% in use of 2.0 GiB"
 
@@ -206,7 +205,7 @@ def test_svg_supports_dark_mode_and_has_no_external_references() -> None:
 def test_chart_is_empty_without_devices() -> None:
     result = report(pools=(PoolReport(name="a", nodes=1),))
 
-    assert headroom_chart.render(result, width=None) == []
+    assert chart.render(result, width=None) == []
     assert "There are no devices." in svg.render(result)
 
 

@@ -11,11 +11,13 @@ from springtide.apps.plan.report import (
     PlanReport,
     StuckReport,
 )
+from springtide.cli.output.layout import ROWS_MAX, TableStyle
+from springtide.cli.output.progress import CommandTimings
 from springtide.cli.output.warning import problem_text
-from springtide.cli.plan.table import ROWS_MAX, CommandTimings, TableStyle, render
+from springtide.cli.plan.table import render
 from springtide.state.report import ApartPod, GroupVerdict, InputReport, NotEvaluated, ProblemReport
 
-TIMES = CommandTimings(reading_s=0.084, planning_s=0.021)
+TIMES = CommandTimings(reading_s=0.084, computing_s=0.021)
 
 
 def report(

@@ -19,19 +19,14 @@ from springtide.apps.replay.report import (
 )
 from springtide.cli.main import run
 from springtide.cli.options import DEVICE_POLICIES, NODE_POLICIES
+from springtide.cli.output.layout import ROWS_MAX, TableStyle
+from springtide.cli.output.progress import CommandTimings
 from springtide.cli.replay.command import POLICIES
-from springtide.cli.replay.table import (
-    LIMIT,
-    NODES_MAX,
-    REASONS_MAX,
-    ReplayStyle,
-    ReplayTimings,
-    render,
-)
+from springtide.cli.replay.table import NODES_MAX, REASONS_MAX, render
 from springtide.state.report import ApartPod, InputReport
 
 EXAMPLE = str(Path(__file__).resolve().parents[4] / "examples" / "spread-out")
-TIMES = ReplayTimings(reading_s=0.084, replaying_s=0.021)
+TIMES = CommandTimings(reading_s=0.084, computing_s=0.021)
 NODES_CSV = "sn,cpu_milli,memory_mib,gpu,model\nn0,8000,16384,2,T4\nn1,8000,16384,2,T4\n"
 PODS_CSV = (
     "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,creation_time,deletion_time\n"
@@ -88,9 +83,9 @@ def report(
     )
 
 
-def lines(result: ReplayReport, style: ReplayStyle | None = None) -> list[str]:
+def lines(result: ReplayReport, style: TableStyle | None = None) -> list[str]:
     """Return the lines of the text without colour."""
-    return click.unstyle(render(result, TIMES, style or ReplayStyle())).splitlines()
+    return click.unstyle(render(result, TIMES, style or TableStyle())).splitlines()
 
 
 # Exit codes
@@ -211,15 +206,15 @@ def test_summary_comes_first_and_timing_last() -> None:
 
 
 def test_long_pod_list_is_truncated_with_a_count() -> None:
-    many = report(*(difference(f"t/{number}") for number in range(LIMIT + 5)))
+    many = report(*(difference(f"t/{number}") for number in range(ROWS_MAX + 5)))
 
     assert "... and 5 more; --limit or -o wide lists them." in lines(many)
-    assert "... and 24 more; --limit or -o wide lists them." in lines(many, ReplayStyle(limit=1))
-    assert not any("more;" in line for line in lines(many, ReplayStyle(is_wide=True)))
+    assert "... and 24 more; --limit or -o wide lists them." in lines(many, TableStyle(limit=1))
+    assert not any("more;" in line for line in lines(many, TableStyle(is_wide=True)))
 
 
 def test_limit_0_lists_no_pods() -> None:
-    text = lines(report(difference("t/a")), ReplayStyle(limit=0))
+    text = lines(report(difference("t/a")), TableStyle(limit=0))
 
     assert "... and 1 more; --limit or -o wide lists them." in text
     assert not any("DIFFERING POD" in line for line in text)
@@ -228,7 +223,7 @@ def test_limit_0_lists_no_pods() -> None:
 def test_limit_applies_to_wide_output() -> None:
     many = report(*(difference(f"t/{number}") for number in range(3)))
 
-    assert any("and 2 more" in line for line in lines(many, ReplayStyle(is_wide=True, limit=1)))
+    assert any("and 2 more" in line for line in lines(many, TableStyle(is_wide=True, limit=1)))
 
 
 def test_rejected_pod_shows_first_reason_and_wide_shows_all() -> None:
@@ -236,7 +231,7 @@ def test_rejected_pod_shows_first_reason_and_wide_shows_all() -> None:
     result = report(difference("t/a", node="", reason="Insufficient cpu", refusals=rejections))
 
     assert any(line.endswith("rejected: Insufficient cpu on 2 nodes") for line in lines(result))
-    wide = lines(result, ReplayStyle(is_wide=True))
+    wide = lines(result, TableStyle(is_wide=True))
     assert any(line.endswith("Insufficient cpu on 2 nodes, X on 1 node") for line in wide)
 
 
@@ -246,7 +241,7 @@ def test_rare_reasons_are_added_up() -> None:
     text = lines(report(reasons=reasons))
 
     assert any(line.split() == ["2", "other", "reasons", "0", "3"] for line in text)
-    wide = lines(report(reasons=reasons), ReplayStyle(is_wide=True))
+    wide = lines(report(reasons=reasons), TableStyle(is_wide=True))
     assert any(line.split() == ["reason", "1", "0", "1"] for line in wide)
 
 
@@ -256,7 +251,7 @@ def test_emptied_nodes_are_named_up_to_a_bound() -> None:
     text = lines(report(emptied=emptied))
 
     assert "second  n0 n1 n2 n3 n4 and 2 more" in text
-    wide = lines(report(emptied=emptied), ReplayStyle(is_wide=True))
+    wide = lines(report(emptied=emptied), TableStyle(is_wide=True))
     assert "second  n0 n1 n2 n3 n4 n5 n6" in wide
 
 

@@ -13,12 +13,13 @@ from springtide.apps.why.report import (
     State,
     WhyReport,
 )
-from springtide.cli.plan.table import ROWS_MAX, CommandTimings, TableStyle
+from springtide.cli.output.layout import ROWS_MAX, TableStyle
+from springtide.cli.output.progress import CommandTimings
 from springtide.cli.why.table import render
 from springtide.engine.explain import ChangeKind
 from springtide.state.report import GroupVerdict, InputReport
 
-TIMES = CommandTimings(reading_s=0.084, planning_s=0.021)
+TIMES = CommandTimings(reading_s=0.084, computing_s=0.021)
 REJECTING = NodesVerdict(
     nodes=("n-1", "n-2"), fits=False, rule="NVIDIA", reason="2/2 Bad", sentence="both are bad"
 )
