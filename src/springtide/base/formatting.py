@@ -1,4 +1,9 @@
-"""Formatting of lists in messages."""
+"""Formatting of counts and lists in messages."""
+
+
+def pluralize(count: int, noun: str) -> str:
+    """Return `1 pod` or `2 pods`."""
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def join_truncated(parts: list[str], *, limit: int = 3) -> str:

@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.formatting import pluralize
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -26,7 +27,6 @@ from springtide.state.pod_checks import Gap, PodChecks, has_hidden_request
 from springtide.state.pool_problems import pool_problems
 from springtide.state.queue_holds import queue_holds, without_held
 from springtide.state.snapshot_losses import lost_pods, snapshot_problems
-from springtide.state.text import pluralize
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import kueue
 from springtide.wire.k8s.controllers.table import TABLE

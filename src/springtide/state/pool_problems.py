@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.base.formatting import join_truncated
+from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.resource_names import EPHEMERAL_STORAGE
 from springtide.base.selectors import term_matches
 from springtide.base.taints import first_untolerated
@@ -26,7 +26,7 @@ from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts, lookup
 from springtide.state.pool_sources import DESCRIBE_GROUP, missing_pools, unmodelled_provisioner
 from springtide.state.snapshot import ClusterSnapshot
-from springtide.state.text import join_words, pluralize
+from springtide.state.text import join_words
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.unevaluated import RESOURCE_CLAIMS
 

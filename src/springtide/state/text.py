@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from springtide.base.formatting import pluralize
 from springtide.model.rejection import Rejection
 
 
@@ -13,18 +14,13 @@ def with_detail(rejection: Rejection) -> str:
     return f"{text} ({detail})" if ": " in text else f"{text}: {detail}"
 
 
-def pluralize(count: int, noun: str) -> str:
-    """Return `1 pod` or `2 pods`."""
-    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
-
-
 def pluralize_is(count: int, noun: str) -> str:
     """Return `1 pod is` or `2 pods are`."""
     return f"{pluralize(count, noun)} {'is' if count == 1 else 'are'}"
 
 
 def conjugate_fit(count: int) -> str:
-    """Return `fits` or `conjugate_fit`."""
+    """Return `fits` or `fit`."""
     return "fits" if count == 1 else "fit"
 
 

@@ -12,6 +12,7 @@ from springtide.apps.consolidate.report import (
     ReplacementNode,
 )
 from springtide.base.clock import Clock
+from springtide.base.formatting import pluralize
 from springtide.engine.scaledown import ScaleDownInput, ScaleDownOptions, UnremovableReason
 from springtide.engine.scaledown.consolidation import Consolidation, consolidate
 from springtide.engine.scaledown.removal import RemovalSimulator
@@ -20,7 +21,7 @@ from springtide.state.inputs import input_report
 from springtide.state.registry import PlacementPolicies
 from springtide.state.report import not_evaluated, problem_reports
 from springtide.state.scale_down import scale_down_input
-from springtide.state.text import format_price, pluralize
+from springtide.state.text import format_price
 from springtide.wire.documents import DecodedInput
 
 

@@ -13,6 +13,7 @@ from springtide.apps.headroom.occupancy import occupancy
 from springtide.apps.headroom.pools import PoolAssignment
 from springtide.apps.headroom.queries import HeadroomQuery
 from springtide.apps.headroom.report import AskReport, HeadroomReport, PoolReport, PoolRoom
+from springtide.base.formatting import pluralize
 from springtide.engine.headroom import ClassHeadroom
 from springtide.model.columns import Int64
 from springtide.model.ledger import Ledger
@@ -120,12 +121,12 @@ def _sentence(report: AskReport) -> str:
 
 def _main_limit(report: AskReport) -> str:
     first = next(iter(report.limits), None)
-    return "" if first is None else f": {first.reason} on {_count(first.nodes, 'node')}"
+    return "" if first is None else f": {first.reason} on {pluralize(first.nodes, 'node')}"
 
 
 def _cluster(pools: Sequence[PoolReport], nodes: int) -> str:
     types = [report for pool in pools for report in pool.devices]
-    where = f"{_count(nodes, 'node')} in {_count(len(pools), 'pool')}"
+    where = f"{pluralize(nodes, 'node')} in {pluralize(len(pools), 'pool')}"
     if not types:
         return f"{where}, without devices."
     count = sum(report.devices for report in types)
@@ -135,8 +136,4 @@ def _cluster(pools: Sequence[PoolReport], nodes: int) -> str:
     memory = f", {used * 100 // total}% of device memory is in use" if total else ""
     unhealthy = sum(report.unhealthy for report in types)
     health = f", {unhealthy} {'is' if unhealthy == 1 else 'are'} unhealthy" if unhealthy else ""
-    return f"{unused} of {_count(count, 'device')} on {where} are unused{health}{memory}."
-
-
-def _count(count: int, noun: str) -> str:
-    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
+    return f"{unused} of {pluralize(count, 'device')} on {where} are unused{health}{memory}."

@@ -20,6 +20,7 @@ from springtide.apps.plan.report import (
     SchedulingReport,
     StuckReport,
 )
+from springtide.base.formatting import pluralize
 from springtide.engine.placement.quota import QuotaShortage
 from springtide.engine.scaleup.events import not_triggered_message
 from springtide.engine.scaleup.plan_types import PlanStep, ScaleUpPlan, SizedGroup
@@ -40,7 +41,7 @@ from springtide.state.report import (
     problem_reports,
 )
 from springtide.state.snapshot import ClusterSnapshot
-from springtide.state.text import conjugate_fit, join_words, pluralize, pluralize_is, with_detail
+from springtide.state.text import conjugate_fit, join_words, pluralize_is, with_detail
 
 REASONS_MAX: Final = 3
 # Prefix of the engine's reason for a group that lost only the input-order tie-break.

@@ -4,12 +4,13 @@ from collections.abc import Sequence
 from typing import Final
 
 from springtide.apps.plan.report import GangReport, TaskReport
+from springtide.base.formatting import pluralize
 from springtide.engine.gang_planning.tally import GangTally
 from springtide.engine.scaleup.plan_types import GangResult
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.gang import Gang
 from springtide.state.report import GroupVerdict
-from springtide.state.text import conjugate_fit, join_words, pluralize, with_detail
+from springtide.state.text import conjugate_fit, join_words, with_detail
 
 NAMED_MAX: Final = 3
 

@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from springtide.apps.plan.report import SchedulingReport
+from springtide.base.formatting import pluralize
 from springtide.engine.scaleup.plan_types import VerifiedPlan
 from springtide.engine.scaleup.verification import PlanVerifier
 from springtide.model.pod import Pod
-from springtide.state.text import pluralize
 
 _BIN_PACKING: Final = (
     "the MostAllocated scoring strategy and no default topology spread (defaultingType: List)"

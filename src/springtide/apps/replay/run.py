@@ -15,6 +15,7 @@ from springtide.apps.replay.report import ReplayReport
 from springtide.apps.replay.scenario import ReplayScenario, build_scenario, sort_by_creation
 from springtide.apps.replay.trace import PodLifetime
 from springtide.base.clock import Clock
+from springtide.base.formatting import pluralize
 from springtide.engine.replay import TimelineEvent, arrivals_only, build_timeline
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -23,7 +24,6 @@ from springtide.state.inputs import InvalidInputError, families_of, input_report
 from springtide.state.registry import PlacementPolicies
 from springtide.state.reporter import NULL_REPORTER, Reporter
 from springtide.state.schedulers import scheduler_notes
-from springtide.state.text import pluralize
 from springtide.wire.documents import DecodedInput
 from springtide.wire.hami import keys
 

@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.formatting import pluralize
 from springtide.model.pod import Pod
-from springtide.state.text import pluralize
 from springtide.wire.documents import DecodedInput
 from springtide.wire.hami import keys
 

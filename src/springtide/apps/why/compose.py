@@ -18,10 +18,11 @@ from springtide.apps.why.report import (
     PodWhy,
     State,
 )
+from springtide.base.formatting import pluralize
 from springtide.engine.explain import PodExplanation, SuggestedChange
 from springtide.engine.explain.device_results import DeviceResult, devices_on
 from springtide.engine.explain.explanation import RowsVerdict, describe_rejection
-from springtide.engine.explain.units import format_counted, join_truncated
+from springtide.engine.explain.units import join_truncated
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.pod import Pod
@@ -88,7 +89,9 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
         listed = join_truncated(list(self.names[:NODES_MAX]), limit=NODES_MAX)
         more = len(self.names) - NODES_MAX
         suffix = f" and {more} more" if more > 0 else ""
-        return f"{prefix} on {len(self.names)} of {format_counted(self.nodes, 'node')}: {listed}{suffix}."
+        return (
+            f"{prefix} on {len(self.names)} of {pluralize(self.nodes, 'node')}: {listed}{suffix}."
+        )
 
     def _reason_sentences(self) -> Iterator[str]:
         if self.fits:

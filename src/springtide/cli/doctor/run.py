@@ -8,13 +8,13 @@ from typing import Final
 from springtide.apps.doctor.probes import ClusterProbes
 from springtide.apps.doctor.report import DoctorReport
 from springtide.apps.doctor.run import diagnose
+from springtide.base.formatting import pluralize
 from springtide.cli.cluster_input import translate_errors
 from springtide.cli.flags import Flags
 from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.layout import paragraph
 from springtide.edge import kube
 from springtide.edge.machine import MachineWallClock, SeededRng, random_seed
-from springtide.state.text import pluralize
 
 SHOWN_PER_CHECK: Final = 10
 

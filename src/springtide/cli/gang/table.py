@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from springtide.apps.gang.report import GangPlanReport, GangSimulationReport, RankReport
+from springtide.base.formatting import pluralize
 from springtide.cli.gang.plot import METRICS, bar_rows
 from springtide.cli.output.layout import paragraph, table
 from springtide.model.gang_job import MissReason
-from springtide.state.text import pluralize
 
 _MISSES: Final = {
     MissReason.FAULT: "the rank had a fault on {}",

@@ -48,7 +48,7 @@ def print_report(
             text = names()
         case "csv":
             text = csv()
-        case "table" | "wide" | "text":
+        case _:
             style = TableStyle(
                 is_wide=display.output == "wide",
                 has_headers=not display.no_headers,

@@ -10,11 +10,12 @@ from msgspec.structs import replace
 
 from springtide.apps.plan.report import NodeReport, PlanReport, StuckReport
 from springtide.base.escaping import escape_controls
+from springtide.base.formatting import pluralize
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
 from springtide.cli.output.names import abbreviate, workloads
 from springtide.cli.output.progress import CommandTimings
 from springtide.state.report import NotEvaluated, ProblemReport
-from springtide.state.text import format_price, pluralize
+from springtide.state.text import format_price
 
 INDENT: Final = "  "
 CLAIMS: Final = "volumes.persistentVolumeClaim"

@@ -10,10 +10,11 @@ from typing import Final
 import msgspec
 import numpy as np
 
+from springtide.base.formatting import pluralize
 from springtide.engine.devices.reasons import NODE_UNREGISTERED, DeviceReason, parse_reasons
 from springtide.engine.devices.reducible_requests import ReducibleKind, ReducibleRequest
 from springtide.engine.explain.device_results import MaskedCells
-from springtide.engine.explain.units import format_counted, format_memory, join_truncated
+from springtide.engine.explain.units import format_memory, join_truncated
 from springtide.model.columns import sorted_unique
 from springtide.model.rejection import Rejection
 
@@ -91,7 +92,7 @@ def _whole_node(rejection: Rejection, cells: MaskedCells, requests: RequestsByKi
     max_count = int(cells.columns.count[cells.rows].max(initial=0))
     others = " of another type" if 0 < requested <= max_count else ""
     return (
-        f"the node has {format_counted(max_count, 'device')} of type {_types_of(cells)}, "
+        f"the node has {pluralize(max_count, 'device')} of type {_types_of(cells)}, "
         f"{requested}{others} requested"
     )
 

@@ -10,8 +10,9 @@ from typing import Final
 
 import numpy as np
 
+from springtide.base.formatting import pluralize
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
-from springtide.engine.explain.units import format_counted, join_truncated
+from springtide.engine.explain.units import join_truncated
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.causes import device_holders
@@ -64,7 +65,7 @@ def release_devices(
     if best is not None:
         node = ledger.names[best.row]
         budgets = (
-            f" (violates {format_counted(best.broken, 'disruption budget')})" if best.broken else ""
+            f" (violates {pluralize(best.broken, 'disruption budget')})" if best.broken else ""
         )
         yield SuggestedChange(
             kind=ChangeKind.RELEASE_DEVICES,
@@ -111,9 +112,7 @@ def _change(pod: Pod, victims: NodeVictims, node: str) -> SuggestedChange:
     priority = max(victim.spec.priority for victim in pods)
     names = join_truncated([victim.key for victim in pods])
     budgets = (
-        f", violating {format_counted(victims.broken, 'disruption budget')}"
-        if victims.broken
-        else ""
+        f", violating {pluralize(victims.broken, 'disruption budget')}" if victims.broken else ""
     )
     limit = "" if len(pods) == 1 else "at most "
     return SuggestedChange(

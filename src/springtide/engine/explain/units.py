@@ -4,7 +4,7 @@ from typing import Final
 
 from springtide.base.formatting import join_truncated
 
-__all__ = ["format_counted", "format_memory", "join_truncated"]
+__all__ = ["format_memory", "join_truncated"]
 
 _MIB_PER_GIB: Final = 1024
 
@@ -14,8 +14,3 @@ def format_memory(mib: int) -> str:
     if mib and not mib % _MIB_PER_GIB:
         return f"{mib // _MIB_PER_GIB} GiB"
     return f"{mib} MiB"
-
-
-def format_counted(number: int, noun: str) -> str:
-    """Format a count with a singular or plural noun."""
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Rng
+from springtide.base.formatting import pluralize
 from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
 from springtide.model.node_group import UNRANKED
 
@@ -73,7 +74,7 @@ class MostPodsExpander:
     def evaluate(self, options: Sequence[ExpansionOption]) -> list[OptionVerdict]:
         counts = [len(option.estimate.placed) for option in options]
         return [
-            OptionVerdict(option, count == max(counts), f"schedules {_plural(count, 'pod')}")
+            OptionVerdict(option, count == max(counts), f"schedules {pluralize(count, 'pod')}")
             for option, count in zip(options, counts, strict=True)
         ]
 
@@ -89,10 +90,6 @@ class LeastNodesExpander:
         counts = [option.node_count for option in options]
         least = min((count for count in counts if count > 0), default=0)
         return [
-            OptionVerdict(option, 0 < count == least, f"adds {_plural(count, 'node')}")
+            OptionVerdict(option, 0 < count == least, f"adds {pluralize(count, 'node')}")
             for option, count in zip(options, counts, strict=True)
         ]
-
-
-def _plural(count: int, noun: str) -> str:
-    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"

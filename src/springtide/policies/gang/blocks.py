@@ -12,6 +12,8 @@ from itertools import islice
 
 import msgspec
 
+from springtide.base.formatting import pluralize
+
 Path = tuple[int | str, ...]
 """The domains around a node, outermost first."""
 
@@ -163,7 +165,7 @@ class BlockTree:
         return ""
 
     def _slots(self, count: int) -> str:
-        return f"{count} {self._unit}{'' if count == 1 else 's'}"
+        return pluralize(count, self._unit)
 
     def _fill(self, domain: Domain, ranks: Sequence[int]) -> None:
         if not domain.children:
