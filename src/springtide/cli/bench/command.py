@@ -12,10 +12,7 @@ from springtide.cli.bench.options import (
     SubsetParam,
 )
 from springtide.cli.help_format import SectionedCommand
-from springtide.cli.options import (
-    SuggestingChoice,
-    SuggestingGroup,
-)
+from springtide.cli.options import SuggestingChoice, SuggestingGroup
 from springtide.cli.output.verbosity import verbose_option
 
 FORMATS: Final = ("table", "json")

@@ -6,11 +6,7 @@ from typing import Any
 import click
 
 from springtide.cli.exit_codes import INCOMPLETE
-from springtide.cli.options import (
-    REQUEST_TIMEOUT,
-    DurationParam,
-    format_option,
-)
+from springtide.cli.options import REQUEST_TIMEOUT, DurationParam, format_option
 
 
 @click.command(short_help="Check a cluster before or after installation.")

@@ -4,12 +4,7 @@ from typing import Any, Final
 
 import click
 
-from springtide.cli.options import (
-    STDIN,
-    filename_option,
-    paths_argument,
-    whole_cluster_options,
-)
+from springtide.cli.options import STDIN, filename_option, paths_argument, whole_cluster_options
 from springtide.cli.output.verbosity import verbose_option
 
 HELP: Final = """Save a cluster's scheduling state to one file, for offline planning or bug reports.

@@ -11,11 +11,7 @@ from springtide.apps.why.report import ChangeReport, NodeDevices, NodesVerdict, 
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
 from springtide.cli.output.names import abbreviate
 from springtide.cli.output.progress import CommandTimings
-from springtide.cli.plan.table import (
-    INDENT,
-    footer,
-    remarks,
-)
+from springtide.cli.plan.table import INDENT, footer, remarks
 from springtide.engine.explain import ChangeKind
 
 FITS: Final = "fits"
