@@ -134,9 +134,10 @@ class PolicyPairParam(click.ParamType[str]):
 @display_options
 @verbose_option
 @click.pass_context
-def replay(ctx: click.Context, /, **options: Any) -> int:
+def replay(ctx: click.Context, /, *, against: str | None, **options: Any) -> int:
     from springtide.cli.replay import run  # noqa: PLC0415 - keeps --help fast
 
+    options["against"] = against or (RECORDED if options["trace"] is None else SPREAD)
     flags = run.ReplayFlags.from_options(options)
     if (flags.trace is None) != (flags.pods is None):
         present, missing = ("--trace", "--pods") if flags.pods is None else ("--pods", "--trace")

@@ -13,7 +13,6 @@ from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import READING, CommandTimings, Stopwatch, open_reporter
 from springtide.cli.output.warning import warn
 from springtide.cli.replay import rows, table
-from springtide.cli.replay.command import RECORDED, SPREAD
 from springtide.edge.files import read
 from springtide.state.reporter import Reporter
 from springtide.wire.documents import DecodedInput
@@ -27,7 +26,7 @@ class ReplayFlags(Flags, frozen=True):
     pods: str | None
     with_departures: bool
     policy: str
-    against: str | None
+    against: str
     devices_only: bool
     limit: int | None
 
@@ -55,7 +54,7 @@ def build_report(flags: ReplayFlags, reporter: Reporter) -> tuple[ReplayReport, 
     stopwatch.end_reading()
     request = ReplayRequest(
         policy=flags.policy,
-        against=flags.against or (RECORDED if flags.trace is None else SPREAD),
+        against=flags.against,
         is_devices_only=flags.devices_only,
         stays=lifetimes,
     )
