@@ -132,7 +132,8 @@ def _build_job(key: str, members: _Members) -> Job:
         is_distributed=gang is not None and len(workers) > 1,
     )
     if gang and gang.error:
-        return replace(job, error=gang.error)
+        # No pod of such a gang may be preempted as a surplus.
+        return replace(job, error=gang.error, minimum=max(len(gang.members), 1))
     try:
         job = replace(job, minimum=_mindcluster_minimum(job))
     except MalformedObjectError as error:

@@ -1,6 +1,7 @@
 """`plan`, `why`, `headroom` and the autoscaler apply gang policies."""
 
 import pytest
+from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.settings import AutoscalerSettings
@@ -144,7 +145,7 @@ def test_unreadable_mindcluster_minimum_places_nothing(has_reports):
     assert "schedule_minAvailable" in why.pods[0].answer
 
 
-def autoscaler_increases(cluster):
+def autoscaler_increases(cluster, *, starting=()):
     """Return the nodes that one loop requests, and its events. `reports` has added the group."""
     for pod in cluster.pods.values():
         pod["status"]["conditions"] = [UNSCHEDULABLE]
@@ -166,12 +167,13 @@ def autoscaler_increases(cluster):
         offload=None,
     )
     (group,) = decoded.groups
+    (sized,) = cache.sized_groups([group], decoded.nodes)
     inputs = SimulationInput(
         cache_version=cache.version,
-        groups=cache.sized_groups([group], decoded.nodes),
+        groups=(replace(sized, upcoming=len(starting)),),
         provided={group.name: ProviderGroup(group=group, target=len(decoded.nodes), instances=())},
         group_of=dict.fromkeys(cache.nodes, group.name),
-        starting=frozenset(),
+        starting=frozenset(starting),
         deleted=frozenset(),
         draining=frozenset(),
     )
@@ -187,6 +189,16 @@ def test_autoscaler_buys_the_node_that_plan_predicts_for_broken_rings():
 
     assert plan.groups[0].size_after == 3
     assert autoscaler_increases(cluster) == (1, [])
+
+
+@pytest.mark.parametrize("starting", [(), ("c",)])
+def test_autoscaler_buys_no_second_node_for_a_policy_gang(starting):
+    cluster = broken_rings()
+    cluster.add_node("c")
+    cluster.add_job("j", 3, chips=4)
+    reports(cluster)
+
+    assert autoscaler_increases(cluster, starting=starting) == (0, [])
 
 
 def test_autoscaler_buys_nothing_for_a_super_pod_job_as_plan_predicts():

@@ -5,8 +5,12 @@ import json
 import pytest
 
 from springtide.apps.snapshot.run import SnapshotOptions, run
+from springtide.engine.gang_scheduler.allocate import allocate
+from springtide.engine.gang_scheduler.cycle import GangScheduler
+from springtide.engine.gang_scheduler.partial_gangs import BOUND_MINIMUM_ANNOTATION, PartialGangs
 from springtide.model.gang_job import WaitReason
 from springtide.model.npu import ASCEND_910
+from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_input import GangInputBuilder, build_gang_input
 from springtide.wire.documents import decode
@@ -264,3 +268,20 @@ def test_the_builder_follows_changes_and_reuses_the_rest():
         assert inputs[-1] == build_gang_input(decoded, state)
     assert inputs[0].jobs[0] is inputs[-1].jobs[0]
     assert inputs[0].npu_nodes["z"] is inputs[-1].npu_nodes["z"]
+
+
+def test_gang_with_an_unknown_minimum_has_no_surplus_and_is_not_released():
+    cluster = GangCluster("a", "b", scheduler=GangScheduler(policy_for, (PartialGangs(), allocate)))
+    cluster.add_job("j", 2)
+    cluster.cycle()
+    cluster.pods["j-0"]["metadata"]["annotations"][BOUND_MINIMUM_ANNOTATION] = "2"
+    del cluster.pods["j-1"]
+    cluster.add_job("j", 2)
+    cluster.groups.clear()
+
+    (job,) = cluster.snapshot()[0].jobs
+    cluster.decide()
+    cluster.now_s += 3600
+
+    assert (job.minimum, "was not found" in job.error) == (2, True)
+    assert cluster.decide().evictions == ()

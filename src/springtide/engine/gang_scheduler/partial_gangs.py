@@ -60,7 +60,7 @@ class PartialGangs:
 
 def _is_partial(job: Job) -> bool:
     marks = {task.pod.annotations.get(BOUND_MINIMUM_ANNOTATION) for task in job.running}
-    if str(job.minimum) not in marks:
+    if job.error or str(job.minimum) not in marks:
         return False
     # A job with fault handling decides itself how long it waits for a replacement pod.
     started = max(task.pod.started or task.pod.created for task in job.running)
