@@ -254,6 +254,25 @@ def test_a_kill_around_each_write_leaves_no_duplicate_or_orphan(sandbox, plane, 
     assert_back_to_zero(sandbox, provider, created=3)
 
 
+def test_a_standby_continues_after_the_leader_shuts_down(sandbox):
+    flags = [
+        *kwok_flags(sandbox, node_group("l4", L4)),
+        filename_flag(sandbox, device_profile("l4")),
+        "--leader-elect=true",
+    ]
+    sandbox.start_autoscaler(*flags)
+    add_pods(sandbox, 2)
+    sandbox.wait_for_pods(2)
+    sandbox.start_autoscaler(*flags, name="standby")
+
+    assert sandbox.plane.processes.stop("autoscaler") == 0
+    add_pods(sandbox, 2)
+
+    sandbox.wait_for_pods(4)
+    assert len(sandbox.created) == 2
+    assert sandbox.plane.processes.stop("standby") == 0
+
+
 def test_a_late_registration_causes_no_second_scale_up(sandbox):
     flags = kwok_flags(sandbox, node_group("l4", L4), l4={"registrationDelay": "4s"})
     sandbox.start_autoscaler(*flags, filename_flag(sandbox, device_profile("l4")))
