@@ -2,7 +2,6 @@
 
 import time
 from collections.abc import Iterator
-from contextlib import suppress
 
 import pytest
 
@@ -77,8 +76,7 @@ def test_f_8_and_28_partitioned_leader_steps_down_and_later_withdraws_its_count(
     group.wait_for(lambda status: status["expected"] is None, isolated, limit_s=2 * STATUS_AGE_S)
     withdrawn_s = time.monotonic() - start_s
     second.request("/v1/replicas", {"replicas": 2, "force": True})
-    with suppress(AssertionError):
-        consistently(lambda: is_serving(isolated.status()), lambda is_true: is_true, for_s=2)
+    consistently(lambda: is_serving(isolated.status()), lambda is_true: is_true, for_s=2)
     isolated_status, floor = isolated.status(), isolated.metric("hpa_stateful_index")
     isolated.heal()
     group.wait_for(lambda status: status["statusAgeSeconds"] < STATUS_AGE_S, isolated)
@@ -89,7 +87,7 @@ def test_f_8_and_28_partitioned_leader_steps_down_and_later_withdraws_its_count(
     assert withdrawn_s >= STATUS_AGE_S - 1.5
     assert is_serving(isolated_status)
     assert isolated_status["statefulIndex"] == isolated.index, (
-        "who may hold state says so as long as it may"
+        "a member that may hold state keeps reporting its index"
     )
     assert floor == isolated.index
     assert all(member.status()["isReady"] for member in others)
