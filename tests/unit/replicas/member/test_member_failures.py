@@ -55,7 +55,7 @@ async def test_releasing_a_running_member_is_rejected_with_a_remedy():
 class FakeApplication:
     response = True
 
-    async def yes_or_no(self, url):
+    async def get_boolean(self, url):
         if self.response is None:
             raise HttpUnreachableError(url, "Connection refused")
         return self.response
