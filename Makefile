@@ -67,11 +67,15 @@ demo: $(INSTALLED) ## Install the runtime dependencies and plan an example clust
 
 .PHONY: test
 test: setup ## Run the tests that need no cluster, in parallel (ARGS="tests/unit -k memory" selects some)
-	$(PYTEST) -n $(JOBS) -m "not e2e and not soak" $(ARGS)
+	$(PYTEST) -n $(JOBS) -m "not e2e and not exhaustive and not soak" $(ARGS)
+
+.PHONY: exhaustive
+exhaustive: setup ## Run all the recorded and seeded cases of which `make test` runs a sample
+	$(PYTEST) -n $(JOBS) --dist=worksteal -m exhaustive $(ARGS)
 
 .PHONY: coverage
 coverage: setup ## Run the tests and report branch coverage
-	$(BIN)/coverage run -m pytest -m "not e2e and not soak" $(ARGS)
+	$(BIN)/coverage run -m pytest --hypothesis-profile=soak -m "not e2e and not soak" $(ARGS)
 	$(BIN)/coverage report
 
 .PHONY: check
@@ -173,8 +177,8 @@ e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ##
 	$(PYTEST) --fail-on-skip tests/e2e/extender/test_matrix.py $(ARGS)
 
 .PHONY: soak
-soak: controlplane addons kubectl ## Run the long tests: memory growth, mixed versions, long simulations
-	$(PYTEST) -m soak $(ARGS)
+soak: controlplane addons kubectl ## Run the long tests: memory growth, mixed versions, long simulations, all examples of properties
+	$(PYTEST) --hypothesis-profile=soak -m "soak or exhaustive or hypothesis" $(ARGS)
 
 .PHONY: lock
 lock: setup ## Compile requirements/*.txt from pyproject.toml (ARGS=--upgrade takes newer versions)

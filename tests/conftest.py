@@ -9,6 +9,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.support.fakes import virtual_time
+from tests.support.sampling import STRIDE, Sample, exhaustive
 
 HERE = Path(__file__).parent
 NOT_APPLICABLE = "not applicable:"
@@ -17,7 +18,7 @@ ASYNC_RUNNERS = {"virtual_time": virtual_time.run, "real_time": asyncio.run}
 # Property tests draw the same examples in every run. They have no deadline, because timings on a
 # shared machine say nothing about the code; `timeout` in pyproject.toml still ends a test that hangs.
 settings.register_profile(
-    "springtide",
+    "soak",
     parent=settings(),
     deadline=None,
     derandomize=True,
@@ -25,7 +26,14 @@ settings.register_profile(
     print_blob=True,
     suppress_health_check=[HealthCheck.too_slow],
 )
-settings.load_profile("springtide")
+settings.register_profile("sample", parent=settings.get_profile("soak"), max_examples=20)
+settings.load_profile("sample")
+
+
+@pytest.fixture(params=[Sample(STRIDE), exhaustive(Sample(1))], ids=["sample", "all"])
+def sample(request):
+    """Run a test twice: on a sample of its cases in `make test`, on all in `make exhaustive`."""
+    return request.param
 
 
 def pytest_addoption(parser):

@@ -1,5 +1,6 @@
 """Golden output of `springtide bench openb`, without timings and machine details."""
 
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +19,7 @@ from tests.support.builders.bench_jobs import request, with_fixed_timings
 GOLDEN: Final = Path(__file__).resolve().parent / "bench"
 
 
+@cache
 def report(*policies: str, seeds: range = range(1, 4)) -> BenchReport:
     """The report of runs that all took the same time."""
     original = run(request(*policies, seeds=seeds), InProcessSweep()).report

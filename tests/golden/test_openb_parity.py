@@ -15,6 +15,7 @@ from springtide.engine.trace import (
 from springtide.engine.trace.metrics import allocation_pct
 from springtide.policies.published import PUBLISHED
 from tests.support.builders.traces import openb_placements, openb_recorded
+from tests.support.sampling import sampled
 
 
 class Row(NamedTuple):
@@ -38,7 +39,7 @@ ROWS = [
 ]
 
 
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row.pods}-{row.policy}")
+@pytest.mark.parametrize("row", sampled(ROWS), ids=lambda row: f"{row.pods}-{row.policy}")
 def test_placements_and_metrics_match_the_published_results(row: Row) -> None:
     workload = openb_recorded(row.pods)
     replay = TraceReplay(workload, PUBLISHED[row.policy], rng=SplitMix64(42, RandomStream.POLICY))

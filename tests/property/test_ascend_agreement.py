@@ -16,6 +16,7 @@ from springtide.vendors.ascend import FAMILY, AscendPodRequest
 from springtide.vendors.ascend.config import DEFAULT_CHIPS
 from springtide.vendors.ascend.request import needs_pairs
 from tests.support.reference import ascend as reference
+from tests.support.sampling import examples
 
 CHIPS = {chip.common_word: chip for chip in DEFAULT_CHIPS}
 CHIP_NAMES = ("Ascend910B4", "Ascend910C", "Ascend310P")
@@ -203,7 +204,7 @@ def test_chips_that_form_modules_are_allocated_in_whole_modules(
                 assert all(own.count(module) == 2 for module in own)
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(nodes(), pod_requests())
 def test_headroom_equals_placing_pods_one_by_one(
     node: NodeDevices, pod_request: AscendPodRequest

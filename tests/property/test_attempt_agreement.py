@@ -23,6 +23,7 @@ from springtide.model.pod_affinity import AffinityTerm, InterPodConstraints, Spr
 from springtide.model.pod_label_index import to_indexed_pod
 from tests.support.builders.records import resources
 from tests.support.reference import attempt as reference
+from tests.support.sampling import examples
 
 NAMES = [f"n{index}" for index in range(4)]
 PRIORITIES = st.sampled_from([0, 0, 10, 100, 1000])
@@ -162,7 +163,7 @@ def _nominees(nominated: Sequence[Pod], ledger: Ledger) -> list[NominatedPod]:
     ]
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(clusters(), pending())
 def test_attempt_matches_the_reference(cluster: reference.AttemptInput, pod: Pod) -> None:
     expected = reference.statuses(pod, cluster)

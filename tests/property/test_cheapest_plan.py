@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.builders.fleets import InstanceType, Shape, group_documents, pending_pods
 from tests.support.builders.scale_down import report_of
+from tests.support.sampling import sampled
 
 
 def fits(node, pods):
@@ -65,7 +66,7 @@ def optimum(types, shapes, demand, nodes_max):
     return cheapest(tuple(demand), ())
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", sampled(range(30)))
 def test_the_plan_is_feasible_and_the_bound_is_valid(seed):
     pick = random.Random(seed).choice
     types = [

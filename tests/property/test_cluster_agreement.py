@@ -29,6 +29,7 @@ from springtide.model.pod import Pod
 from springtide.model.pod_label_index import to_indexed_pod
 from tests.property.random_clusters import KEYS, NAMESPACES, RandomCluster, random_cluster
 from tests.support.reference import framework as reference
+from tests.support.sampling import sampled
 
 RULES = (
     "NodeName",
@@ -172,7 +173,7 @@ def apply_random_step(
                 twin.release(uid)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", sampled(range(4)))
 def test_tables_match_the_reference_after_every_step(seed: int) -> None:
     cluster, rng = random_cluster(seed, nodes=NODES, running=RUNNING), random.Random(seed)
     twin = Twin(cluster)
@@ -208,13 +209,13 @@ def test_every_class_stays_correct_through_forks_and_reverts() -> None:
     assert twin.all_statuses(cluster) == before
 
 
-@pytest.mark.parametrize("seed", range(10, 13))
-def test_every_plugin_alone_matches_the_reference(seed: int) -> None:
+@pytest.mark.parametrize("seed", sampled(range(10, 13)))
+def test_every_plugin_alone_matches_the_reference(seed: int, sample) -> None:
     cluster = random_cluster(seed, nodes=NODES, running=RUNNING)
     ledger = ledger_of(cluster.nodes, cluster.running)
     plugins = {plugin.name: plugin for plugin in Framework(CONFIG, cluster.storage).plugins}
 
-    for pod in cluster.unrejected():
+    for pod in sample(cluster.unrejected()):
         expected = reference.statuses_by_plugin(
             pod,
             cluster.nodes,

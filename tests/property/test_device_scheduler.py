@@ -21,6 +21,7 @@ from springtide.model.pod import GangLink, Pod
 from springtide.model.quotas import NamespaceQuota
 from tests.support.builders.records import card, pod
 from tests.support.harness.device_scheduler import LOST, SchedulerCluster, gpu_node, stored
+from tests.support.sampling import examples
 
 NODES = ("n1", "n2", "n3")
 FAILING_COMMANDS = st.sampled_from([PatchNode, PatchPod, CreateBinding, ReadNode])
@@ -244,6 +245,6 @@ class LiveClusterAtBind(LiveCluster):
 
 
 TestLiveAtBind = LiveClusterAtBind.TestCase
-TestLiveAtBind.settings = settings(max_examples=30, stateful_step_count=40, deadline=None)
+TestLiveAtBind.settings = settings(max_examples=examples(30), stateful_step_count=40, deadline=None)
 TestLive = LiveCluster.TestCase
-TestLive.settings = settings(max_examples=30, stateful_step_count=40, deadline=None)
+TestLive.settings = settings(max_examples=examples(30), stateful_step_count=40, deadline=None)

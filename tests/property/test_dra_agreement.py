@@ -30,6 +30,7 @@ from tests.support.builders.dra import (
     resource_slice,
 )
 from tests.support.reference.dra import UnsatisfiableError, first_solution
+from tests.support.sampling import examples
 
 SLICES = 4
 ERROR = "fault"
@@ -89,7 +90,7 @@ def build_devices(drawn: list[tuple[int, int, int]]) -> list[SliceDevice]:
     ]
 
 
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(
     drawn=DEVICES,
     contents=st.lists(claims(), min_size=1, max_size=2),
@@ -141,7 +142,7 @@ def search(
     ]
 
 
-@settings(max_examples=100)
+@settings(max_examples=examples(100))
 @given(
     nodes=st.lists(DEVICES, min_size=1, max_size=3),
     claim_content=claims(),

@@ -26,6 +26,7 @@ from tests.support.builders.dra import (
     resource_slice,
 )
 from tests.support.builders.records import node
+from tests.support.sampling import examples
 
 NODES = ("a", "b", "c")
 LOCAL_SLICES = [resource_slice(dra_device("d0"), dra_device("d1"), node=name) for name in NODES]
@@ -49,7 +50,7 @@ STEPS = st.lists(
 )
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(steps=STEPS, has_net=st.booleans())
 def test_tables_match_a_fresh_evaluation(
     steps: list[tuple[int, int, bool]], *, has_net: bool

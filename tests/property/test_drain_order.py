@@ -136,14 +136,14 @@ def removed_nodes(nodes, pods):
 
 
 @pytest.mark.parametrize("first_seed", [0, 100, 200])
-def test_proved_removals_strand_no_pod(first_seed, monkeypatch):
+def test_proved_removals_strand_no_pod(first_seed, monkeypatch, sample):
     monkeypatch.setattr(consolidation, "_REPLAYED_PODS_MAX", 0)
     moves = 0
 
-    for seed in range(first_seed, first_seed + 100):
+    for seed in sample(range(first_seed, first_seed + 100)):
         nodes, pods = generate(random.Random(seed))
         removed, moved = removed_nodes(nodes, pods)
         moves += moved
         assert not can_strand(pods, nodes, removed), seed
 
-    assert moves > 50
+    assert moves > sample.minimum(50)

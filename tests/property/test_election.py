@@ -32,6 +32,7 @@ from springtide.engine.election import (
 )
 from springtide.engine.election.candidate import step
 from springtide.model.lease import Lease
+from tests.support.sampling import examples
 
 HEALTHY_S = 60.0
 
@@ -210,7 +211,7 @@ def apply_action(sim: Simulation, action: str, index: int) -> None:
             sim.candidates.append(Candidate(sim, f"new-{len(sim.candidates)}", 7.0))
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(NETWORK_FAULTS, st.integers(1, 4), ACTIONS)
 def test_at_most_one_leads_and_one_is_eventually_elected(
     network: NetworkFaults, count: int, actions: list[tuple[float, str, int]]

@@ -13,6 +13,7 @@ from springtide.model.node import Node
 from springtide.model.pod import Pod
 from tests.support.builders.records import card, cards, mig_card, node, pod, replicas, term
 from tests.support.harness.estimator import in_batches, run_estimate, template
+from tests.support.sampling import examples
 
 # Matches every node, but makes the pod's filters depend on node names.
 ANYWHERE = term("kubernetes.io/hostname", "NotIn", "nobody")
@@ -86,7 +87,7 @@ def names(estimate: NodeEstimate) -> tuple[object, ...]:
     )
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(scenarios(), st.integers(0, 6), st.integers(0, 3), st.integers(0, 3))
 def test_packing_equals_placing_one_by_one(
     scenario: tuple[NodeTemplate, list[tuple[Pod, ...]]],
@@ -110,7 +111,7 @@ def test_packing_equals_placing_one_by_one(
     assert names(packed) == names(stepped)
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(scenario=scenarios(), nodes_max=st.integers(0, 6), fastpath=st.booleans())
 def test_every_pod_is_either_placed_once_or_unplaced(
     scenario: tuple[NodeTemplate, list[tuple[Pod, ...]]], nodes_max: int, *, fastpath: bool
@@ -127,7 +128,7 @@ def test_every_pod_is_either_placed_once_or_unplaced(
     assert not nodes_max or estimate.node_count <= nodes_max
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(scenario=scenarios(), fastpath=st.booleans())
 def test_estimate_is_deterministic(
     scenario: tuple[NodeTemplate, list[tuple[Pod, ...]]], *, fastpath: bool
@@ -139,7 +140,7 @@ def test_estimate_is_deterministic(
     )
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(scenarios(), st.randoms(use_true_random=False))
 def test_mixing_the_replicas_of_workloads_changes_no_count(
     scenario: tuple[NodeTemplate, list[tuple[Pod, ...]]], rng: Random

@@ -21,6 +21,7 @@ from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
 from tests.support.harness.extender import new_scheduler, node_object, pod_object
 from tests.support.harness.loopback import CapturedLog
+from tests.support.sampling import examples
 
 PATHS = ("/filter", "/bind", "/webhook")
 POD = {**pod_object("train", gpu=1), "metadata": {"name": "train", "namespace": "t", "uid": "u"}}
@@ -87,7 +88,7 @@ async def post(application: HttpApplication, path: str, body: bytes) -> tuple[in
     return sent[0]["status"], msgspec.json.decode(sent[1]["body"])
 
 
-@settings(max_examples=40)
+@settings(max_examples=examples(40))
 @given(st.lists(st.tuples(st.sampled_from(PATHS), bodies()), min_size=1, max_size=4))
 def test_arbitrary_bodies_get_200_and_do_not_affect_later_requests(
     calls: list[tuple[str, bytes]],

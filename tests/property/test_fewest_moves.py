@@ -12,6 +12,7 @@ from springtide.wire.documents import DecodedInput
 from tests.support.builders.records import card, node, pod
 from tests.support.fakes.clock import FixedClock
 from tests.support.harness.explain import running_pod
+from tests.support.sampling import exhaustive
 
 CAPACITY = (8, 12)
 """GPUs and CPUs of a node."""
@@ -87,7 +88,7 @@ def advised_moves(nodes, pods, movable):
     return next((change for change in report.pods[0].changes if change.moves), None)
 
 
-@pytest.mark.parametrize(("build", "seeds"), [(plain, 150), (shared, 30)])
+@pytest.mark.parametrize(("build", "seeds"), [(plain, 30), exhaustive(plain, 150), (shared, 30)])
 def test_advised_moves_are_feasible_and_fewest(build, seeds):
     counts, chains = set(), 0
     for seed in range(seeds):

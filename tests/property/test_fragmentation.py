@@ -23,6 +23,7 @@ from springtide.vendors.ascend import Ascend
 from springtide.vendors.nvidia import Nvidia
 from tests.support.builders.records import card, mig_card, node, pod
 from tests.support.reference.fragmentation import ReferencePolicy, shapes_of
+from tests.support.sampling import examples
 
 FAMILIES: Mapping[str, DeviceFamily] = {
     "NVIDIA": Nvidia(node_policy=NAME, device_policy=NAME),
@@ -94,7 +95,7 @@ def scores(tables: ClassTables, pod_class: PodClass) -> dict[int, float]:
     return {row: float(tables.table(pod_class).score[row]) for row in rows}
 
 
-@settings(max_examples=25)
+@settings(max_examples=examples(25))
 @given(steps=STEPS, checked=st.lists(st.integers(0, len(CLASSES) - 1), min_size=2, max_size=4))
 def test_tables_match_the_reference_after_any_changes(
     steps: list[tuple[str, int]], checked: list[int]

@@ -25,6 +25,7 @@ from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Container, HostPort, Pod, PodSpec
 from springtide.model.resources import Resources
 from tests.support.reference import framework as reference
+from tests.support.sampling import examples
 
 FEW_EXAMPLES = 25
 """Enough for the properties that follow from agreement with the reference."""
@@ -200,7 +201,7 @@ def test_vectorized_filters_match_the_reference(
     assert actual == expected
 
 
-@settings(max_examples=FEW_EXAMPLES)
+@settings(max_examples=examples(FEW_EXAMPLES))
 @given(clusters(), PENDING, CONFIGS, st.data())
 def test_subset_of_rows_gets_the_same_statuses_as_all_rows(
     cluster: tuple[list[Node], list[Pod]],
@@ -219,7 +220,7 @@ def test_subset_of_rows_gets_the_same_statuses_as_all_rows(
     assert of_some == [of_all[row] for row in some]
 
 
-@settings(max_examples=FEW_EXAMPLES)
+@settings(max_examples=examples(FEW_EXAMPLES))
 @given(clusters(), PENDING, CONFIGS, SPECS, st.data())
 def test_reevaluating_usage_is_enough_after_a_placement(
     cluster: tuple[list[Node], list[Pod]],
@@ -248,7 +249,7 @@ def test_reevaluating_usage_is_enough_after_a_placement(
     assert (after.rule[is_permanent] == before.rule[is_permanent]).all()
 
 
-@settings(max_examples=FEW_EXAMPLES)
+@settings(max_examples=examples(FEW_EXAMPLES))
 @given(clusters(), PENDING, CONFIGS, clusters())
 def test_prefilter_state_is_valid_for_nodes_added_later(
     cluster: tuple[list[Node], list[Pod]],

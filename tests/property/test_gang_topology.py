@@ -8,6 +8,7 @@ import random
 import pytest
 
 from tests.support.harness.topology_cluster import TopologyCluster, levels, racks, super_pods
+from tests.support.sampling import exhaustive
 
 KINDS = ("chip8-node8-sp", "chip2-node8-sp", "racks", "multilevel")
 
@@ -89,7 +90,7 @@ def reschedule(kind, seed):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("count", [30, pytest.param(500, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("count", [6, exhaustive(30), pytest.param(500, marks=pytest.mark.soak)])
 def test_every_feasible_job_is_placed_and_the_most_ranks_return(kind, count):
     results = [reschedule(kind, seed) for seed in range(count)]
 
@@ -99,9 +100,9 @@ def test_every_feasible_job_is_placed_and_the_most_ranks_return(kind, count):
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_all_ranks_return_and_a_lost_node_moves_only_its_block(kind):
+def test_all_ranks_return_and_a_lost_node_moves_only_its_block(kind, sample):
     moves = 0
-    for rng in map(random.Random, range(20)):
+    for rng in map(random.Random, sample(range(20))):
         cluster, size, annotations, rules = instance(kind, rng)
         if not (before := placed(cluster, size, annotations, rules)):
             continue
@@ -117,7 +118,7 @@ def test_all_ranks_return_and_a_lost_node_moves_only_its_block(kind):
             block = 1 if before[lost][:width] in spare else rules[0][0]
             moved = {rank // block for rank in range(size) if after[rank] != before[rank]}
             assert moved == {lost // block}
-    assert moves > 5
+    assert moves >= sample.minimum(6)
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -22,6 +22,7 @@ from springtide.policies.expanders import LeastWasteExpander
 from tests.property.plan_strategies import PODS, SCALE_UP_OPTIONS, groups, ledgers
 from tests.support.builders.ledgers import content
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of
+from tests.support.sampling import examples
 
 TASKS = ("a", "b")
 
@@ -93,7 +94,7 @@ def placed_uids(result: ScaleUpPlan) -> set[str]:
     return {*(pod.uid for pod, _ in result.on_existing), *new}
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_a_gang_is_never_planned_in_part(
     ledger: Ledger,
@@ -121,7 +122,7 @@ def test_a_gang_is_never_planned_in_part(
             assert outcome.tally.missing
 
 
-@settings(max_examples=80)
+@settings(max_examples=examples(80))
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_every_pod_is_accounted_for(
     ledger: Ledger,
@@ -143,7 +144,7 @@ def without_gangs(result: ScaleUpPlan) -> ScaleUpPlan:
     return replace(result, gangs=())
 
 
-@settings(max_examples=80)
+@settings(max_examples=examples(80))
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_gangs_that_all_fit_change_nothing(
     ledger: Ledger,
@@ -167,7 +168,7 @@ def test_gangs_that_all_fit_change_nothing(
     assert without_gangs(result) == alone
 
 
-@settings(max_examples=80)
+@settings(max_examples=examples(80))
 @given(ledgers(), groups(), gang_cases(), SCALE_UP_OPTIONS)
 def test_gang_that_cannot_fit_does_not_affect_the_plan(
     ledger: Ledger,
@@ -191,7 +192,7 @@ def test_gang_that_cannot_fit_does_not_affect_the_plan(
     )
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(ledgers(), gang("g"))
 def test_shortfall_leaves_the_ledger_unchanged(ledger: Ledger, gang: Gang) -> None:
     before = content(ledger)

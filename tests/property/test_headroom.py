@@ -13,6 +13,7 @@ from tests.support.builders.ledgers import content
 from tests.support.builders.records import card, cards, mig_card, node, pod
 from tests.support.harness.estimator import tables_of
 from tests.support.harness.headroom import counts_and_rejections, headroom_of, ledger_of, one_by_one
+from tests.support.sampling import examples
 
 NODES: st.SearchStrategy[Node] = st.builds(
     node,
@@ -93,7 +94,7 @@ PODS = st.one_of(
 RUNNING = st.lists(st.tuples(PODS, st.integers(0, 3)), max_size=5)
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(
     nodes=st.lists(st.tuples(NODES, DEVICES), min_size=1, max_size=4), running=RUNNING, probe=PODS
 )
@@ -145,7 +146,7 @@ FLEETS = st.lists(
 )
 
 
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 @given(
     nodes=FLEETS,
     running=st.lists(st.tuples(GREEDY, st.integers(0, 2)), max_size=6),

@@ -19,6 +19,7 @@ from springtide.model.pod_label_index import to_indexed_pod
 from springtide.model.rejection import Rejection
 from tests.support.builders.records import resources, term
 from tests.support.reference import framework as reference
+from tests.support.sampling import examples
 
 NAMES = [f"n{index}" for index in range(5)]
 NAMESPACES = {"default": {}, "team": {"kind": "team"}}
@@ -145,7 +146,7 @@ def _holding(pod: Pod, ledger: Ledger) -> Holding:
     return Holding(uid=pod.uid, row=row, amounts=(("pods", 1),), indexed_pod=to_indexed_pod(pod))
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(clusters(), PODS)
 def test_vectorized_filters_match_the_reference(
     cluster: tuple[list[Node], list[Pod]], pending: Pod
@@ -170,7 +171,7 @@ def test_vectorized_filters_match_the_reference(
     ledger.check()
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(clusters(), st.lists(PODS, min_size=1, max_size=3), st.data())
 def test_tables_match_the_reference_after_holds_forks_and_reverts(
     cluster: tuple[list[Node], list[Pod]], pending: list[Pod], data: st.DataObject

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 
 from springtide.model.ledger import Holding, Ledger
 from tests.support.builders.ledgers import NODES, content, holdings_on, inventories_of
+from tests.support.sampling import examples
 
 HOLDINGS = st.lists(st.integers(0, 5), min_size=1, max_size=12).flatmap(
     lambda kinds: st.tuples(
@@ -25,7 +26,7 @@ def ledger_of(kinds: list[int]) -> Ledger:
     return ledger
 
 
-@settings(max_examples=50)
+@settings(max_examples=examples(50))
 @given(HOLDINGS)
 def test_releasing_undoes_holding(drawn: tuple[list[int], list[Holding]]) -> None:
     kinds, (*usages, last) = drawn
@@ -41,7 +42,7 @@ def test_releasing_undoes_holding(drawn: tuple[list[int], list[Holding]]) -> Non
     assert content(ledger) == before
 
 
-@settings(max_examples=50)
+@settings(max_examples=examples(50))
 @given(HOLDINGS, st.randoms(use_true_random=False))
 def test_order_of_holdings_does_not_matter(
     drawn: tuple[list[int], list[Holding]], rng: Random
@@ -59,7 +60,7 @@ def test_order_of_holdings_does_not_matter(
     assert content(first) == content(second)
 
 
-@settings(max_examples=50)
+@settings(max_examples=examples(50))
 @given(HOLDINGS)
 def test_releasing_every_holding_restores_an_empty_ledger(
     drawn: tuple[list[int], list[Holding]],

@@ -6,6 +6,7 @@ import random
 import pytest
 
 from springtide.cli.main import run
+from tests.support.sampling import exhaustive
 
 GPU = "nvidia.com/gpu"
 REGISTER = "hami.io/node-nvidia-register"
@@ -113,12 +114,13 @@ def cli(tmp_path, capsys):
 
 
 SEEDS = [
-    range(30),
+    range(5),
+    exhaustive(range(30)),
     pytest.param(range(30, 600), marks=pytest.mark.soak),
 ]
 
 
-@pytest.mark.parametrize("seeds", SEEDS, ids=["quick", "long"])
+@pytest.mark.parametrize("seeds", SEEDS, ids=["sample", "all", "long"])
 def test_results_ignore_the_order_of_the_input(seeds, cli):
     for seed in seeds:
         rng = random.Random(seed)
@@ -131,7 +133,7 @@ def test_results_ignore_the_order_of_the_input(seeds, cli):
             assert cli(command, items, "-o", "wide")[0] == result[0], seed
 
 
-@pytest.mark.parametrize("seeds", SEEDS, ids=["quick", "long"])
+@pytest.mark.parametrize("seeds", SEEDS, ids=["sample", "all", "long"])
 def test_the_commands_agree_on_whether_a_pod_fits(seeds, cli):
     outcomes = set()
     for seed in seeds:

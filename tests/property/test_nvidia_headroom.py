@@ -9,6 +9,7 @@ from springtide.model.device import Allocation, Device, DeviceShare, DeviceView,
 from springtide.model.device_columns import DeviceColumns
 from springtide.vendors.nvidia import Nvidia, NvidiaPodRequest
 from tests.support.builders.records import card, pod
+from tests.support.sampling import examples
 
 NVIDIA = Nvidia()
 CARDS = st.builds(
@@ -62,7 +63,7 @@ def one_by_one(request: NvidiaPodRequest, view: DeviceView) -> tuple[int, Device
     return placed, view
 
 
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 @given(
     devices=st.lists(CARDS, min_size=2, max_size=5),
     uses=st.lists(USES, min_size=5, max_size=5),

@@ -10,6 +10,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.overlay import Overlay
 from tests.support.builders.ledgers import NODES, content, holdings, inventories_of
+from tests.support.sampling import examples
 
 KINDS = st.integers(0, len(NODES) - 1)
 NOTHING = -1
@@ -159,4 +160,4 @@ def by_row(ledger: Ledger) -> dict[int, object]:
 
 
 TestOverlays = Overlays.TestCase
-TestOverlays.settings = settings(max_examples=40, stateful_step_count=30)
+TestOverlays.settings = settings(max_examples=examples(40), stateful_step_count=30)

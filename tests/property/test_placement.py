@@ -30,6 +30,7 @@ from tests.support.builders.records import card, mig_card, node, pod, resources
 from tests.support.harness.estimator import FAMILIES, NVIDIA
 from tests.support.reference import framework as rules
 from tests.support.reference import nvidia as reference
+from tests.support.sampling import sampled
 
 NODES, PODS = 24, 90
 MANAGED = frozenset(name for name in NVIDIA.resource_names() if is_extended_resource(name))
@@ -39,7 +40,7 @@ DEVICE_POLICIES = ("binpack", "spread", "mutex", "numa", "numa,binpack", "binpac
 F = np.float32
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", sampled(range(8)))
 def test_cached_tables_fresh_tables_and_the_reference_agree(seed: int) -> None:
     cluster = SeededCluster(seed)
     cached, fresh = cluster.tables(is_incremental=True), cluster.tables(is_incremental=False)

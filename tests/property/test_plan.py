@@ -23,6 +23,7 @@ from tests.property.plan_strategies import PODS, SCALE_UP_OPTIONS, groups, ledge
 from tests.support.builders.ledgers import content
 from tests.support.builders.records import node, pod, replicas, spread
 from tests.support.harness.estimator import FAMILIES, ManualClock, tables_of, template
+from tests.support.sampling import examples
 
 PENDING = st.lists(PODS, max_size=5).flatmap(
     lambda firsts: st.tuples(*[st.integers(1, 6) for _ in firsts]).map(
@@ -60,7 +61,7 @@ def run_plan(
     )
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_a_plan_changes_nothing(
     ledger: Ledger, sized_groups: list[SizedGroup], pending: list[Pod], options: ScaleUpOptions
@@ -73,7 +74,7 @@ def test_a_plan_changes_nothing(
     assert content(ledger) == before
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_every_pod_and_every_new_node_is_accounted_for(
     ledger: Ledger, sized_groups: list[SizedGroup], pending: list[Pod], options: ScaleUpOptions
@@ -99,7 +100,7 @@ def test_every_pod_and_every_new_node_is_accounted_for(
             assert after >= item.group.min_size
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS, st.integers(1, 60))
 def test_a_plan_stays_within_the_limits_of_the_cluster(
     ledger: Ledger,
@@ -121,7 +122,7 @@ def test_a_plan_stays_within_the_limits_of_the_cluster(
     assert added == 0 or cores + added <= cores_max
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(ledgers(), groups(), PENDING, SCALE_UP_OPTIONS)
 def test_pods_planned_for_a_new_node_fit_it(
     ledger: Ledger, sized_groups: list[SizedGroup], pending: list[Pod], options: ScaleUpOptions
@@ -154,7 +155,7 @@ def single_node_ledger(node_template: NodeTemplate, name: str) -> Ledger:
 ZONES = ("a", "b", "c")
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(
     st.lists(st.integers(0, 4), min_size=3, max_size=3),
     st.lists(st.sampled_from(ZONES), max_size=4),

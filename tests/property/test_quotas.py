@@ -23,6 +23,7 @@ from tests.support.builders.ledgers import content, table_content
 from tests.support.builders.records import card, cards, mig_card, node, pod
 from tests.support.harness.estimator import FAMILIES, limiter, tables_of, template
 from tests.support.harness.quotas import GPUCORES, GPUMEM
+from tests.support.sampling import examples
 
 NODES = (node("single"), node("wide"), node("mig"))
 DEVICES = ((card(),), cards(5), (mig_card(), card("GPU-1")))
@@ -112,7 +113,7 @@ def exceeded(ledger: Ledger) -> list[tuple[str, str]]:
     ]
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(LIMITS, STEPS, st.data())
 def test_incremental_tables_equal_fresh_ones(
     limits: NamespaceLimits, steps: list[str], data: st.DataObject
@@ -132,7 +133,7 @@ def test_incremental_tables_equal_fresh_ones(
         assert table_content(cluster.tables, pod_class)[2:] == table_content(fresh, pod_class)[2:]
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(LIMITS, STEPS, st.data())
 def test_revert_restores_the_quota_usage(
     limits: NamespaceLimits, steps: list[str], data: st.DataObject
@@ -149,7 +150,7 @@ def test_revert_restores_the_quota_usage(
     assert content(cluster.ledger) == before
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(LIMITS, st.lists(PODS, max_size=20))
 def test_no_limit_is_exceeded_by_placing(
     limits: NamespaceLimits, drawn: list[tuple[str, int]]
@@ -166,7 +167,7 @@ def test_no_limit_is_exceeded_by_placing(
         assert not exceeded(cluster.ledger)
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(LIMITS, st.lists(PODS, max_size=20))
 def test_quota_only_adds_resource_quota_rejections(
     limits: NamespaceLimits, drawn: list[tuple[str, int]]
@@ -201,7 +202,7 @@ def tables_with(limits: NamespaceLimits) -> tuple[ClassTables, Overlay, PodClass
     return tables_of(overlay.ledger), overlay, classifier
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(LIMITS, st.lists(PODS, min_size=1, max_size=12), st.integers(0, 1))
 def test_estimate_places_exactly_what_the_quotas_allow(
     limits: NamespaceLimits, drawn: list[tuple[str, int]], kind: int
@@ -235,7 +236,7 @@ def _placeable(
     ]
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(LIMITS, STEPS, PODS, st.data())
 def test_headroom_equals_placing_one_by_one(
     limits: NamespaceLimits, steps: list[str], drawn: tuple[str, int], data: st.DataObject

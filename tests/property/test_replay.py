@@ -24,6 +24,7 @@ from springtide.wire.documents import DecodedInput
 from tests.support.builders.records import card, node, pod
 from tests.support.fakes.clock import FixedClock
 from tests.support.harness.replay import VGPU_NODE
+from tests.support.sampling import examples
 
 NAMES = (
     "binpack/spread",
@@ -126,7 +127,7 @@ def _timeline(lifetimes: Sequence[tuple[int, int | None]], count: int) -> tuple[
     return build_timeline(arrivals, [departure for _, departure in lifetimes[:count]])
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(60), deadline=None)
 @given(nodes=NODES, pods=PODS, lifetimes=LIFETIMES, name=st.sampled_from(NAMES))
 def test_placements_keep_the_ledger_consistent_and_never_overcommit(
     nodes: list[Node], pods: list[Pod], lifetimes: list[tuple[int, int | None]], name: str
@@ -143,7 +144,7 @@ def test_placements_keep_the_ledger_consistent_and_never_overcommit(
             assert all(isinstance(fresh.place(outcome.pod_class, row), Rejection) for row in rows)
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=examples(40), deadline=None)
 @given(nodes=NODES, pods=PODS, name=st.sampled_from(NAMES))
 def test_replay_is_deterministic_for_the_same_pods_and_policy(
     nodes: list[Node], pods: list[Pod], name: str
@@ -161,7 +162,7 @@ def test_replay_is_deterministic_for_the_same_pods_and_policy(
     assert runs[0] == runs[1]
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=examples(40), deadline=None)
 @given(
     nodes=NODES,
     pods=PODS,
@@ -185,7 +186,7 @@ def test_the_order_of_the_input_changes_nothing(
     assert first.is_same or names[0] != names[1]
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=examples(40), deadline=None)
 @given(nodes=NODES, pods=PODS, names=st.tuples(st.sampled_from(NAMES), st.sampled_from(NAMES)))
 def test_the_numbers_of_a_report_add_up(
     nodes: list[Node], pods: list[Pod], names: tuple[str, str]

@@ -23,6 +23,7 @@ from springtide.model.device import Inventory
 from springtide.model.ledger import Ledger
 from springtide.model.trace import TraceNode, TracePod
 from springtide.state.registry import PlacementPolicies, build_families
+from tests.support.sampling import examples
 
 MODELS = ("T4", "P100")
 # Memory plays no part in the published measure.
@@ -57,7 +58,7 @@ PODS = st.lists(REQUEST, min_size=1, max_size=12).map(
 )
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(nodes=NODES, pods=PODS)
 def test_unusable_memory_equals_the_published_fragmentation_measure(
     nodes: list[TraceNode], pods: list[TracePod]

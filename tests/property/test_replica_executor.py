@@ -34,6 +34,7 @@ from springtide.replicas.engine.executor import (
     step,
 )
 from springtide.replicas.model.execution import InstanceState, MemberInstance, MemberObservation
+from tests.support.sampling import examples
 
 REPLICAS_MAX = 4
 SETTLE_S = 30
@@ -265,5 +266,5 @@ class Executors(RuleBasedStateMachine):
                 raise AssertionError(action)
 
 
-Executors.TestCase.settings = settings(max_examples=150, stateful_step_count=40)
+Executors.TestCase.settings = settings(max_examples=examples(150), stateful_step_count=40)
 TestExecutors = Executors.TestCase

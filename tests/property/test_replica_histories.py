@@ -46,6 +46,7 @@ from springtide.replicas.model.member import ProtectionRecord
 from springtide.replicas.model.policy import MetricPolicy
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.store.fencing import StatusWrite, StoredStatus, check_fence
+from tests.support.sampling import examples
 
 MEMBERS = 4
 SECONDS = RoundSchedule(start_delay_ms=3_000, period_ms=3_000, scaling_delay_ms=3_000)
@@ -232,7 +233,7 @@ class Fleet:
         return True
 
 
-@settings(max_examples=200)
+@settings(max_examples=examples(200))
 @given(DECISIONS)
 def test_generation_never_decreases_and_increases_with_each_new_count(
     steps: list[tuple[str, int, bool, int]],
@@ -270,7 +271,7 @@ DECISION_CONFIG = DecisionConfig(
 VERDICTS = st.integers(1, 30) | st.just(UnknownValue(UnknownReason.STALE, "It is old."))
 
 
-@settings(max_examples=200)
+@settings(max_examples=examples(200))
 @given(st.lists(st.tuples(VERDICTS, VERDICTS, st.integers(1, 90_000)), max_size=25))
 def test_no_scale_down_within_a_window_of_an_unknown_value(
     samples: list[tuple[int | UnknownValue, int | UnknownValue, int]],

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from springtide.replicas.model.behavior import SAFE, IndexAllocation
 from tests.support.fakes.virtual_time import run
 from tests.support.harness.members import SETTINGS, MemberFleet
+from tests.support.sampling import examples
 
 ALLOCATED: Final = replace(SETTINGS, knobs=replace(SAFE, allocation=IndexAllocation.ALLOCATED))
 NAMES: Final = "abcdef"
@@ -80,7 +81,7 @@ class CheckedFleet:
         )
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(60), deadline=None)
 @given(STEPS)
 def test_live_members_have_unique_and_stable_indexes(
     steps: list[tuple[str, str, int]],

@@ -30,6 +30,7 @@ from springtide.replicas.engine.victims import step as victim_step
 from springtide.replicas.model.behavior import ScalingBehavior
 from springtide.replicas.model.limits import ReplicaLimits, RoundSchedule
 from springtide.replicas.model.status import ScalingStatus
+from tests.support.sampling import examples
 
 TICK_MS: Final = 10_000
 INITIAL: Final = 4
@@ -213,7 +214,7 @@ def simulate(steps: list[Step], *, is_coordinated: bool = True) -> Fleet:
     return fleet
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(STEPS)
 def test_coordinated_deployment_never_deletes_a_serving_member(steps: list[Step]) -> None:
     """Covers R-38 in part."""

@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.harness.rooms.deployment import DeploymentSize
 from tests.support.harness.rooms.scenario import run_scenario
+from tests.support.sampling import exhaustive
 
 SMALL = DeploymentSize(rooms=12, users=3, seconds=200.0)
 """A short scenario, so that many of them fit into a test."""
@@ -43,5 +44,10 @@ def test_scaling_without_faults_serves_every_request_on_the_first_attempt() -> N
     assert result.counts.retried == 0
 
 
-def test_scenario_is_deterministic_for_a_seed() -> None:
-    assert run_scenario(3, SMALL) == run_scenario(3, SMALL)
+@pytest.mark.parametrize(
+    "size",
+    [DeploymentSize(rooms=6, users=1, seconds=60.0), exhaustive(SMALL)],
+    ids=["tiny", "small"],
+)
+def test_scenario_is_deterministic_for_a_seed(size: DeploymentSize) -> None:
+    assert run_scenario(3, size) == run_scenario(3, size)

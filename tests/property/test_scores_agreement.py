@@ -28,6 +28,7 @@ from springtide.model.preferences import Preferences, PreferredNodes, PreferredP
 from springtide.model.resources import Resources
 from tests.support.builders.records import term
 from tests.support.reference import scores as reference
+from tests.support.sampling import examples
 
 NAMES = [f"n{index}" for index in range(5)]
 NAMESPACES = {"default": {}, "team": {"kind": "team"}}
@@ -241,7 +242,7 @@ def _by_name(names: list[str], column: Int64) -> dict[str, int]:
     return dict(zip(names, column.tolist(), strict=True))
 
 
-@settings(max_examples=200)
+@settings(max_examples=examples(200))
 @given(clusters(), PODS, CONFIGS, st.data())
 def test_vectorized_scores_match_the_per_node_reference(
     cluster: tuple[list[Node], list[Pod]], pending: Pod, config: ScoringConfig, data: st.DataObject

@@ -21,6 +21,7 @@ from tests.support.harness.simulation_service import (
     reasons,
     simulate_filter,
 )
+from tests.support.sampling import examples
 
 CONTEXT = build_context()
 CLIENTS = ("one", "two")
@@ -270,7 +271,9 @@ class Machine(RuleBasedStateMachine):
             lease.session.check()
 
 
-Machine.TestCase.settings = settings(max_examples=60, stateful_step_count=60, deadline=None)
+Machine.TestCase.settings = settings(
+    max_examples=examples(60), stateful_step_count=60, deadline=None
+)
 TestSessions = Machine.TestCase
 
 

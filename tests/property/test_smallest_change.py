@@ -17,6 +17,7 @@ from springtide.model.pod import Container, Pod
 from springtide.vendors.nvidia import FAMILY
 from tests.support.builders.records import card, group, node, pod
 from tests.support.harness.explain import ExplainCluster, running_pod
+from tests.support.sampling import examples
 
 MEMORY_MAX = 12
 TAINTS = (Taint(key="a"), Taint(key="b", value="x"), Taint(key="c", effect="NoExecute"))
@@ -118,7 +119,7 @@ def of_kind(explanation: PodExplanation, kind: ChangeKind) -> list[SuggestedChan
     return [change for change in explanation.changes if change.kind is kind]
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(clusters(), pending_pods() | pending_pods(is_plain=False))
 def test_a_proposed_change_of_the_pod_makes_the_filter_pass(
     cluster: ExplainCluster, pending: Pod
@@ -131,7 +132,7 @@ def test_a_proposed_change_of_the_pod_makes_the_filter_pass(
     cluster.state.snapshot.ledger.check()
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(clusters(), pending_pods())
 def test_no_larger_amount_of_devices_than_the_proposed_one_fits(
     cluster: ExplainCluster, pending: Pod
@@ -154,7 +155,7 @@ def test_no_larger_amount_of_devices_than_the_proposed_one_fits(
         assert proposed.get(reducible.resource) == max(fitting, default=None)
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(clusters(), pending_pods())
 def test_no_more_cpu_than_the_proposed_amount_fits(cluster: ExplainCluster, pending: Pod) -> None:
     explanation = explain_unschedulable(cluster, pending)
@@ -183,7 +184,7 @@ def _with_cpu(pending: Pod, milli: int) -> Pod:
     return replace(pending, spec=spec)
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(clusters(), pending_pods())
 def test_no_fewer_tolerations_than_the_proposed_ones_help(
     cluster: ExplainCluster, pending: Pod
@@ -207,7 +208,7 @@ def _tolerating(pending: Pod, taints: Sequence[Taint]) -> Pod:
     )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(clusters(), pending_pods())
 def test_proposed_victims_are_sufficient_minimal_and_of_lower_priority(
     cluster: ExplainCluster, pending: Pod
@@ -232,7 +233,7 @@ def _fits_without(cluster: ExplainCluster, pending: Pod, victims: Sequence[Pod])
         return cluster.fits(pending)
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(clusters(), pending_pods())
 def test_the_verdicts_account_for_every_node_once(cluster: ExplainCluster, pending: Pod) -> None:
     explanation = cluster.explain(pending)
@@ -242,7 +243,7 @@ def test_the_verdicts_account_for_every_node_once(cluster: ExplainCluster, pendi
     assert rows == list(range(cluster.state.snapshot.ledger.count))
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(clusters(), pending_pods(), nodes())
 def test_a_change_that_counts_on_a_new_node_fits_one(
     cluster: ExplainCluster, pending: Pod, templates: list[Node]

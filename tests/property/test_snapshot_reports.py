@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from springtide.cli.main import run
+from tests.support.sampling import sampled
 
 ROOT = Path(__file__).resolve().parents[2]
 REPORTS = ("plan", "why", "consolidate", "gang plan")
@@ -21,7 +22,7 @@ def exit_codes(path):
     return {report: run([*report.split(), "-f", str(path)]) for report in REPORTS}
 
 
-@pytest.mark.parametrize("folder", FOLDERS, ids=lambda path: path.name)
+@pytest.mark.parametrize("folder", sampled(FOLDERS), ids=lambda path: path.name)
 def test_a_snapshot_keeps_every_exit_code(folder, tmp_path):
     expected = exit_codes(folder)
     saved = tmp_path / "saved.json"

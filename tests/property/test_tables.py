@@ -15,6 +15,7 @@ from springtide.model.rejection import Rejection
 from tests.support.builders.ledgers import NODES, holdings, inventories_of, table_content
 from tests.support.builders.records import affinity_to, anti_affinity_to, pod, spread, term
 from tests.support.harness.estimator import FAMILIES, tables_of
+from tests.support.sampling import examples
 
 CLASSES: Sequence[PodClass] = [
     PodClassifier(FAMILIES, keys=frozenset({"app"})).classify(template)
@@ -65,7 +66,7 @@ def perform(step: str, overlay: Overlay, data: st.DataObject) -> None:
             pass
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(STEPS, st.data())
 def test_incremental_tables_equal_fresh_tables(steps: list[str], data: st.DataObject) -> None:
     overlay = Overlay(Ledger())
@@ -82,7 +83,7 @@ def test_incremental_tables_equal_fresh_tables(steps: list[str], data: st.DataOb
         )
 
 
-@settings(max_examples=40)
+@settings(max_examples=examples(40))
 @given(STEPS, st.data())
 def test_skipping_reasons_changes_neither_ranks_nor_later_reasons(
     steps: list[str], data: st.DataObject
@@ -104,7 +105,7 @@ def test_skipping_reasons_changes_neither_ranks_nor_later_reasons(
         assert table_content(tables, pod_class) == table_content(tables_of(ledger), pod_class)
 
 
-@settings(max_examples=40)
+@settings(max_examples=examples(40))
 @given(STEPS, st.data())
 def test_tables_equal_direct_evaluation(steps: list[str], data: st.DataObject) -> None:
     overlay = Overlay(Ledger())

@@ -18,6 +18,7 @@ from springtide.engine.trace.state import PODS_MAX
 from springtide.model.trace import TraceNode, TracePod
 from springtide.policies.published import PUBLISHED
 from tests.support.reference.trace import ReferenceReplay
+from tests.support.sampling import examples
 
 MODELS = ("A", "B")
 NODES = st.builds(
@@ -60,7 +61,7 @@ def workloads(draw: st.DrawFn) -> TraceWorkload:
 
 @pytest.mark.parametrize("policy", sorted(PUBLISHED))
 @given(workload=workloads())
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 def test_replay_places_each_pod_as_the_reference_does(policy: str, workload: TraceWorkload) -> None:
     replay = TraceReplay(workload, PUBLISHED[policy], rng=SplitMix64(7, RandomStream.POLICY))
     reference = ReferenceReplay(

@@ -36,6 +36,7 @@ from springtide.model.storage import (
 from springtide.model.volumes import ClaimVolume, DiskKind, DiskVolume, Volume
 from tests.support.harness.filter_plugins import ledger_of
 from tests.support.reference import volumes as reference
+from tests.support.sampling import examples
 
 EXAMPLES = 40
 """Few, because drawing storage objects is slow."""
@@ -210,7 +211,7 @@ def reasons(rule: FilterPlugin, pending: Pod, ledger: Ledger) -> list[tuple[str,
     ]
 
 
-@settings(max_examples=EXAMPLES)
+@settings(max_examples=examples(EXAMPLES))
 @given(clusters(), USED, storages())
 def test_vectorized_volume_filters_match_the_per_node_reference(
     cluster: tuple[list[Node], list[Pod]], used: list[Volume], storage: StorageObjects

@@ -1,5 +1,6 @@
 """Benchmark jobs, requests and reports on the example trace."""
 
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -50,11 +51,16 @@ def request(*policies: str, seeds: range = range(1, 3)) -> BenchRequest:
     )
 
 
+@cache
+def _example_result() -> BenchJobResult:
+    return run_job(job())
+
+
 def run_report(
     policy: str, *, trace: str = "default", at_100: float | None = None, at_130: float | None = None
 ) -> RunReport:
     """Return a report with the given names and allocation percentages."""
-    base = run_job(job()).report
+    base = _example_result().report
     alloc_pct = {**base.alloc_pct, "100": at_100, "130": at_130}
     return msgspec.structs.replace(
         base, policy=policy, trace=trace, alloc_pct=alloc_pct, gpu_pct=at_130 or base.gpu_pct
@@ -87,4 +93,4 @@ def recording(arrivals: str, ranks: str) -> RecordedOrder:
 
 
 def job_result(report: RunReport, *, violation: str | None = None) -> BenchJobResult:
-    return msgspec.structs.replace(run_job(job()), report=report, violation=violation)
+    return msgspec.structs.replace(_example_result(), report=report, violation=violation)

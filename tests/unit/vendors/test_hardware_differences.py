@@ -11,6 +11,7 @@ from tools.replay.hami import load
 RECORDED = Path(__file__).parents[2] / "recorded" / "hami"
 
 
+@pytest.mark.exhaustive
 def test_the_rules_skip_a_fixed_number_of_steps():
     expected = {"NeuronCores": 58, "Neuron runs": 7, "Kunlunxin boards": 47, "vXPU slots": 1}
     skipped = Counter()

@@ -155,6 +155,7 @@ def test_plot_labels_axes_units_and_policies(tmp_path: Path) -> None:
     assert path.read_bytes() == again.read_bytes()
 
 
+@pytest.mark.exhaustive
 def test_replayed_order_matches_its_recorded_placements(capsys: Captured) -> None:
     code = bench("--replay", "default_t13_s42", "--policy", "bestfit", "--check", "-o", "json")
 

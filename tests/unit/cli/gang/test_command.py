@@ -91,6 +91,7 @@ def test_plan_reports_an_invalid_job_as_text_and_places_the_others(gang):
     assert "\x1b" not in out
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(("churn", "min_hit_rate"), [(0, 1), (0.2, 0.8)])
 def test_every_policy_reaches_the_hit_rate_on_the_tidal_example(gang, churn, min_hit_rate):
     code, out, err = gang("simulate", EXAMPLES / "tidal", "--churn", churn, "-o", "json")
@@ -113,6 +114,7 @@ def test_vnpus_reach_the_hit_rate(gang, churn, min_hit_rate):
     assert not churn or runs["baseline"]["hitRate"] < min_hit_rate
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("setting", "churn", "days", "min_hit_rate"),
     [

@@ -25,7 +25,7 @@ EQUAL_STEPS = {
 
 
 @pytest.mark.parametrize(("vendor", "min_equal"), EQUAL_STEPS.items())
-def test_live_decisions_match_the_hami_recordings(vendor: str, min_equal: int) -> None:
+def test_live_decisions_match_the_hami_recordings(vendor: str, min_equal: int, sample) -> None:
     configs = json.loads((FOLDER / "configs.json").read_text())
     scenarios = [
         scenario
@@ -33,9 +33,9 @@ def test_live_decisions_match_the_hami_recordings(vendor: str, min_equal: int) -
         if vendor != "nvidia" or scenario["id"].split("-")[1] in THEMES
     ]
 
-    reports = [replay(scenario, configs) for scenario in scenarios]
+    reports = [replay(scenario, configs) for scenario in sample(scenarios)]
 
     assert [text for report in reports for text in report.differences] == []
     skipped = sum((report.skipped for report in reports), Counter[str]())
     assert set(skipped) <= {difference.name for difference in DIFFERENCES}
-    assert sum(report.equal for report in reports) > min_equal
+    assert sum(report.equal for report in reports) > sample.minimum(min_equal)

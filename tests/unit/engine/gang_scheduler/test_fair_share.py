@@ -12,6 +12,7 @@ from springtide.model.gang_job import EvictionReason, WaitReason
 from springtide.model.npu import ASCEND_910 as NPU
 from springtide.policies.gang.registry import policy_for
 from tests.support.harness.gang_cluster import GangCluster
+from tests.support.sampling import sampled
 
 HIGH = {"priority": 100}
 ELASTIC = {"minMember": 1}
@@ -343,7 +344,7 @@ def test_r46_r47_three_tidal_cycles_move_no_rank(reason, inference):
     assert None not in peaks.pop()
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", sampled(range(12)))
 def test_random_workloads_settle_with_whole_gangs_and_distinct_chips(seed):
     rng, jobs = random.Random(seed), {}
     cluster = cluster_of(4, a={}, b={"weight": 2}, c={"capability": {NPU: 12}})

@@ -18,8 +18,8 @@ def load(name):
 
 
 @pytest.mark.parametrize("name", FILES)
-def test_cycles_decide_as_recorded(name):
-    results = {case["id"]: replay(case) for case in load(name)[::4]}
+def test_cycles_decide_as_recorded(name, sample):
+    results = {case["id"]: replay(case) for case in sample(load(name)[::4])}
 
     assert {key: differences for key, (differences, _) in results.items() if differences} == {}
     assert ([], "") in results.values()

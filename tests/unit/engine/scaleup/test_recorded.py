@@ -18,17 +18,17 @@ def cases() -> list[Case]:
         return [json.loads(line) for line in lines]
 
 
-def test_estimates_match_the_recordings(cases: list[Case]) -> None:
+def test_estimates_match_the_recordings(cases: list[Case], sample) -> None:
     eligible = [case for case in cases if skip_reason(case) is None]
     # Every ninth or so, so that all families of the recording take part.
-    chosen = eligible[:: len(eligible) // SLICE]
+    chosen = sample(eligible[:: len(eligible) // SLICE])
 
     failures = {
         case["id"]: differences for case in chosen if (differences := replay_estimate(case))
     }
 
     assert failures == {}
-    assert len(chosen) >= SLICE
+    assert len(chosen) >= sample.minimum(SLICE)
 
 
 def test_no_recorded_case_is_skipped(cases: list[Case]) -> None:

@@ -26,8 +26,8 @@ def cases() -> list[Case]:
     return [case for case in recorded if skip_reason(case) is None]
 
 
-def test_decisions_match_the_recordings(cases: list[Case]) -> None:
-    chosen = cases[:: len(cases) // SLICE]
+def test_decisions_match_the_recordings(cases: list[Case], sample) -> None:
+    chosen = sample(cases[:: len(cases) // SLICE])
 
     failures = {
         case["id"]: differences
@@ -36,7 +36,7 @@ def test_decisions_match_the_recordings(cases: list[Case]) -> None:
     }
 
     assert failures == {}
-    assert len(chosen) >= SLICE
+    assert len(chosen) >= sample.minimum(SLICE)
 
 
 def test_a_node_of_another_size_is_counted_as_it_is(cases: list[Case]) -> None:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.sampling import sampled
 from tools.replay.hami import DIFFERENCES, ScenarioReport, load, replay
 from tools.replay.hami_families import Json
 
@@ -41,7 +42,7 @@ def check_reports(reports: list[ScenarioReport], *, minimum: int) -> None:
     assert sum(report.reproduced for report in reports) >= minimum
 
 
-@pytest.mark.parametrize("shard", range(SHARDS))
+@pytest.mark.parametrize("shard", sampled(range(SHARDS), SHARDS))
 def test_replay_reproduces_hami_decisions(recording: list[Json], shard: int) -> None:
     reports = [replay(scenario, configs()) for scenario in recording[shard::SHARDS]]
 
@@ -49,20 +50,20 @@ def test_replay_reproduces_hami_decisions(recording: list[Json], shard: int) -> 
 
 
 @pytest.mark.parametrize("is_strict", [False, True])
-def test_replay_reproduces_hami_decisions_with_several_families(*, is_strict: bool) -> None:
-    scenarios = load(FOLDER / "mixed.jsonl.gz")
+def test_replay_reproduces_hami_decisions_with_several_families(sample, *, is_strict: bool) -> None:
+    scenarios = sample(load(FOLDER / "mixed.jsonl.gz"))
 
     reports = [replay(scenario, configs(), is_strict=is_strict) for scenario in scenarios]
 
-    check_reports(reports, minimum=MIXED_REPRODUCED_MIN)
+    check_reports(reports, minimum=sample.minimum(MIXED_REPRODUCED_MIN))
 
 
-def test_replay_reproduces_hami_decisions_in_strict_mode(recording: list[Json]) -> None:
+def test_replay_reproduces_hami_decisions_in_strict_mode(recording: list[Json], sample) -> None:
     topology = [item for item in recording if item["id"].startswith(("nvidia-mig", "nvidia-topo"))]
 
-    reports = [replay(scenario, configs(), is_strict=True) for scenario in topology]
+    reports = [replay(scenario, configs(), is_strict=True) for scenario in sample(topology)]
 
-    check_reports(reports, minimum=670)
+    check_reports(reports, minimum=sample.minimum(670))
 
 
 def test_a_step_with_several_outcomes_charges_the_quota_once(recording):

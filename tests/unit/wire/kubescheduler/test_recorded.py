@@ -16,9 +16,11 @@ def cases() -> list[Case]:
         return [json.loads(line) for line in lines]
 
 
-def test_every_document_is_read_as_recorded() -> None:
+def test_every_document_is_read_as_recorded(sample) -> None:
     by_case = {
-        case["id"]: differences for case in cases() if (differences := replay_configuration(case))
+        case["id"]: differences
+        for case in sample(cases())
+        if (differences := replay_configuration(case))
     }
 
     assert by_case == {}

@@ -262,13 +262,12 @@ def put(value: Any, path: tuple[Any, ...], text: str) -> Any:
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda path: path.name)
 @pytest.mark.parametrize("private", ["Acme7", "acme.k8s.io/gpu"])
-def test_private_string_leaks_from_no_field(folder: Path, private: str) -> None:
+def test_private_string_leaks_from_no_field(folder: Path, private: str, sample) -> None:
     objects = select_objects(files.read([str(folder)], stdin=io.BytesIO())).objects
 
     leaks = [
         (obj.get("kind"), path)
-        for obj in objects
-        for path in leaves(obj)
+        for obj, path in sample((obj, path) for obj in objects for path in leaves(obj))
         if "acme" in json.dumps(anonymized(put(obj, path, private))).lower()
     ]
 

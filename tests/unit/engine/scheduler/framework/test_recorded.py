@@ -24,9 +24,11 @@ def topics() -> list[str]:
 
 
 @pytest.mark.parametrize("topic", TOPICS)
-def test_results_match_the_recording(topic: str) -> None:
+def test_results_match_the_recording(topic: str, sample) -> None:
     mismatches = {
-        case["id"]: differences for case in cases(topic) if (differences := replay_filters(case))
+        case["id"]: differences
+        for case in sample(cases(topic))
+        if (differences := replay_filters(case))
     }
 
     assert mismatches == {}
@@ -36,10 +38,10 @@ def test_every_topic_is_replayed() -> None:
     assert set(topics()) == {*TOPICS, MIXED}
 
 
-def test_mixed_cases_match_the_recording() -> None:
+def test_mixed_cases_match_the_recording(sample) -> None:
     mismatches = {
         case["id"]: differences
-        for case in cases(MIXED)
+        for case in sample(cases(MIXED))
         if (differences := replay_filters(case)) and not is_listed_difference(case, differences)
     }
 
