@@ -56,7 +56,7 @@ class HttpClientOwner:
     async def __aexit__(
         self,
         kind: type[BaseException] | None,
-        error: BaseException | None,
+        fault: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
         await self._client.aclose()

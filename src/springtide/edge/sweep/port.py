@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol, TypeVar
 
+from springtide._compat.members import deprecated_aliases
+
 
 class NamedJob(Protocol):
     @property
@@ -15,6 +17,7 @@ JobT = TypeVar("JobT", bound=NamedJob)
 ResultT = TypeVar("ResultT")
 
 
+@deprecated_aliases(each="map_unordered")
 class Sweep(Protocol):
     """Maps a function over jobs."""
 

@@ -75,9 +75,9 @@ class InFlight:
 
     def __exit__(
         self,
-        exc_type: type[BaseException] | None,
-        exc: BaseException | None,
-        traceback: TracebackType | None,
+        kind: type[BaseException] | None,
+        fault: BaseException | None,
+        trace: TracebackType | None,
     ) -> None:
         self.count -= 1
         assert self.count >= 0
@@ -87,11 +87,11 @@ class InFlight:
 
     async def __aexit__(
         self,
-        exc_type: type[BaseException] | None,
-        exc: BaseException | None,
-        traceback: TracebackType | None,
+        kind: type[BaseException] | None,
+        fault: BaseException | None,
+        trace: TracebackType | None,
     ) -> None:
-        self.__exit__(exc_type, exc, traceback)
+        self.__exit__(kind, fault, trace)
 
 
 class RemainingState(msgspec.Struct, frozen=True, kw_only=True, gc=False):

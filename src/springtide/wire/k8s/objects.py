@@ -109,6 +109,7 @@ class ObjectCollector:
         self.nodes: dict[str, Node] = self.records["nodes"]
         self.budgets: dict[str, DisruptionBudget] = self.records["budgets"]
         self.quotas: dict[str, NamespaceQuota] = self.records["quotas"]
+        self.queues = self.records["queues"]
         self.pods: dict[str, Pod] = {}
         self.manifests: dict[str, Pod] = {}
         self.daemon_sets: dict[str, DaemonSet] = {}

@@ -119,7 +119,7 @@ class EtcdStore:
     async def __aexit__(
         self,
         kind: type[BaseException] | None,
-        error: BaseException | None,
+        fault: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
         await self._gateway.close()

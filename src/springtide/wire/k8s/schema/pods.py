@@ -167,8 +167,8 @@ class Waiting(ApiStruct, frozen=True):
 
 
 class ContainerState(ApiStruct, frozen=True):
-    waiting: Waiting | None = None
     terminated: Terminated | None = None
+    waiting: Waiting | None = None
 
 
 class ContainerStatus(ApiStruct, frozen=True):
@@ -185,8 +185,6 @@ class PodClaimStatus(ApiStruct, frozen=True):
 
 class PodStatus(ApiStruct, frozen=True):
     phase: str = ""
-    reason: str = ""
-    message: str = ""
     nominated_node_name: str = ""
     start_time: str | None = None
     conditions: tuple[Condition, ...] = ()
@@ -195,6 +193,8 @@ class PodStatus(ApiStruct, frozen=True):
     allocated_resources: Raw = ABSENT
     resources: Raw = ABSENT
     resource_claim_statuses: tuple[PodClaimStatus, ...] = ()
+    reason: str = ""
+    message: str = ""
 
 
 class Pod(ApiStruct, frozen=True, tag="Pod", tag_field="kind"):

@@ -79,17 +79,17 @@ class JobSpec(ApiStruct, frozen=True):
     parallelism: int = 1
     completions: int | None = None
     suspend: bool = False
+    template: PodTemplate = PodTemplate()
     backoff_limit: int | None = None
     backoff_limit_per_index: int | None = None
     pod_failure_policy: Raw = ABSENT
-    template: PodTemplate = PodTemplate()
 
 
 class JobStatus(ApiStruct, frozen=True):
     active: int = 0
     succeeded: int = 0
-    failed: int = 0
     conditions: tuple[Condition, ...] = ()
+    failed: int = 0
 
 
 class Job(ApiStruct, frozen=True, tag="Job", tag_field="kind"):
