@@ -21,7 +21,7 @@ from springtide.apps.extender.settings import ExtenderSettings
 from springtide.apps.extender.status_metrics import ExtenderStatusCollector
 from springtide.apps.extender.why_handler import WhyHandler
 from springtide.apps.profiles.controller import ProfileController
-from springtide.apps.profiles.metrics import ProfileCollector as ProfileFigures
+from springtide.apps.profiles.metrics import ProfileCollector
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.cluster import WatchScope
 from springtide.edge.cluster.port import SchedulerCluster
@@ -125,7 +125,7 @@ class ExtenderServer:
             and not driver.is_stopping
         )
         self.informers.node_listeners.append(controller)
-        self.registry.register(ProfileFigures(controller))
+        self.registry.register(ProfileCollector(controller))
         return controller
 
     async def run(self, endpoints: Listeners, stop: asyncio.Event) -> None:
