@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from springtide.apps.autoscaler.providers import ProviderSettings, open_provider
 from springtide.base.taints import Taint
 from springtide.edge.providers.port import ProviderError
+from springtide.model.node import Node
 from springtide.model.provider import GroupOptions, InstanceState, ScaleUpFailure
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.decoders import decode_node
@@ -27,7 +28,7 @@ from tests.e2e.support.controlplane import MISSING, assets, control_plane
 from tests.e2e.support.node_fleet import BackgroundLoop
 from tests.e2e.support.objects import NODES, annotations
 from tests.support.builders.node_groups import decoded, node_group, node_groups
-from tests.support.fakes.aws import create_auto_scaling_group, fake_aws
+from tests.support.fakes.aws import aws_client, create_auto_scaling_group, fake_aws
 from tests.support.fakes.grpc_provider import field, grpc_cloud, values
 from tests.support.harness.polling import eventually
 
@@ -271,6 +272,138 @@ def test_aws_reports_a_stock_out_but_not_that_of_an_earlier_request(aws):
     assert (aws.group().target, aws.group().instances) == (1, ())
 
 
+def stall_after_launching(aws, count):
+    """Launch instances, then request one whose launch succeeds but is not listed yet."""
+    ids = [key.rpartition("/")[2] for key in aws.launch(count)]
+    aws.cloud.is_stalled, aws.cloud.visible = True, ids
+    aws.call("increase_size", 1)
+    return ids
+
+
+def scale_in_protection(name):
+    response = aws_client("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[name])
+    instances = response["AutoScalingGroups"][0]["Instances"]
+    return {item["InstanceId"]: item["ProtectedFromScaleIn"] for item in instances}
+
+
+@e2e
+def test_aws_cancels_only_the_late_launch_and_removes_only_its_own_protection(
+    aws, name, monkeypatch
+):
+    busy, protected = stall_after_launching(aws, 2)
+    aws_client("autoscaling").set_instance_protection(
+        AutoScalingGroupName=name, InstanceIds=[protected], ProtectedFromScaleIn=True
+    )
+
+    aws.call("decrease_target", 1)
+    aws.cloud.is_stalled = False
+    assert aws.group().target == 2
+    assert scale_in_protection(name) == {busy: True, protected: True}
+
+    monkeypatch.setattr("springtide.edge.providers.aws_protection.HOLD_S", 0)
+    aws.group()
+    assert scale_in_protection(name) == {busy: False, protected: True}
+
+
+@e2e
+def test_aws_adopts_a_late_launch_that_is_protected_before_it_releases_others(
+    aws, name, monkeypatch
+):
+    client = aws_client("autoscaling")
+    (busy,) = stall_after_launching(aws, 1)
+    aws.cloud.is_stalled = False
+    (late,) = scale_in_protection(name).keys() - {busy}
+    client.set_instance_protection(
+        AutoScalingGroupName=name, InstanceIds=[late], ProtectedFromScaleIn=True
+    )
+    aws.cloud.is_stalled = True
+    aws.call("decrease_target", 1)
+    aws.cloud.is_stalled = False
+    monkeypatch.setattr("springtide.edge.providers.aws_protection.HOLD_S", 0)
+
+    assert aws.group().target == 2
+    assert scale_in_protection(name) == {busy: True, late: True}
+    aws.group()
+    assert scale_in_protection(name) == {busy: False, late: True}
+
+
+@e2e
+def test_aws_keeps_the_capacity_but_deletes_drained_instances_if_it_may_not_protect(aws):
+    stall_after_launching(aws, 2)
+    aws.cloud.denied.add("SetInstanceProtection")
+
+    with pytest.raises(ProviderError, match="autoscaling:SetInstanceProtection"):
+        aws.call("decrease_target", 1)
+    aws.cloud.failures.append("insufficient capacity")
+    drained, busy, failed = (item.id for item in aws.group().instances)
+    aws.call("delete_instances", [failed, drained])
+
+    assert (aws.group().target, aws.running()) == (2, [busy])
+
+
+@e2e
+def test_aws_ignores_a_failure_from_before_an_operator_raised_the_capacity(aws, name):
+    aws.cloud.is_stalled = True
+    aws.cloud.failures.append("last week")
+    aws_client("autoscaling").set_desired_capacity(AutoScalingGroupName=name, DesiredCapacity=1)
+    assert (aws.group().instances, aws.group().target) == ((), 1)
+
+    aws.cloud.failures.append("today")
+
+    assert [item.failure.message for item in aws.group().instances] == ["today"]
+
+
+@e2e
+def test_aws_lists_an_idle_group_again_only_for_a_new_node_or_after_a_while(aws, monkeypatch):
+    for _ in range(3):
+        aws.group()
+    assert aws.cloud.calls.count("DescribeAutoScalingGroups") == 1
+
+    nodes = {"new": Node(name="new", provider_id="aws:///z/i-1")}
+    aws.run(aws.provider.groups(nodes))
+    monkeypatch.setattr("springtide.edge.providers.aws.LISTING_TTL_S", 0)
+    aws.run(aws.provider.groups(nodes))
+
+    assert aws.cloud.calls.count("DescribeAutoScalingGroups") == 3
+
+
+def managed_group(connect, cloud, name, tags):
+    owner = {"eks:cluster-name": "prod", "eks:nodegroup-name": "gpu"}
+    create_auto_scaling_group(name, owner | tags, max_size=MAX)
+    cloud.node_groups["/clusters/prod/node-groups/gpu"] = {
+        "capacityType": "SPOT",
+        "labels": {"team": "ml"},
+        "taints": [{"key": "gpu", "effect": "NO_SCHEDULE"}],
+        "tags": {f"{TAG}resources/ephemeral-storage": "200Gi"},
+    }
+    return connect("aws", nodes=(f"0:{MAX}:{name}",))
+
+
+@e2e
+def test_aws_reads_a_managed_node_group_once(connect, name):
+    with fake_aws() as cloud:
+        driver = managed_group(connect, cloud, name, {f"{TAG}label/team": "old"})
+        driver.call("increase_size", 1)
+        template = driver.group().group.template
+
+    labels = {"team": "ml", "eks.amazonaws.com/capacityType": "SPOT"}
+    assert labels.items() <= template.labels.items()
+    assert template.taints == (Taint(key="gpu", effect="NoSchedule"),)
+    assert str(dict(template.capacity)["ephemeral-storage"]) == "200Gi"
+    assert (cloud.calls.count("DescribeNodegroup"), driver.warnings) == (1, [])
+
+
+@e2e
+@pytest.mark.parametrize(("tag", "has_template"), [("label/team", True), ("resources/cpu", False)])
+def test_aws_needs_label_or_taint_tags_if_it_may_not_read_eks(connect, name, tag, has_template):
+    with fake_aws() as cloud:
+        cloud.denied.add("DescribeNodegroup")
+        driver = managed_group(connect, cloud, name, {TAG + tag: "1"})
+
+        assert (driver.group().group.template is not None) == has_template
+        assert "eks:DescribeNodegroup" in driver.warnings[0]
+
+
 @e2e
 def test_aws_reads_template_tags_and_reports_unusable_groups(connect):
     tags = {
@@ -306,8 +439,22 @@ def test_grpc_reads_failures_and_the_options_of_new_and_old_servers(externalgrpc
 
     failure = ScaleUpFailure(code="QUOTA", message="no GPUs", is_out_of_resources=True)
     assert [(item.state, item.failure) for item in group.instances] == [("Creating", failure)]
-    assert group.options == GroupOptions(unneeded_s=90)
+    assert group.options == GroupOptions(
+        unneeded_s=90, utilization_threshold=0, gpu_utilization_threshold=0
+    )
     assert (group.group.is_zero_or_max, group.group.template) == (True, None)
+
+
+def test_grpc_distinguishes_a_zero_from_a_default_that_the_server_returns(externalgrpc):
+    assert externalgrpc.group().options == GroupOptions()
+    del externalgrpc.cloud.responses["NodeGroupGetOptions"]
+    assert externalgrpc.group().options == GroupOptions()
+
+    externalgrpc.cloud.responses["NodeGroupGetOptions"] = field(1, field(8, b""))
+
+    assert externalgrpc.group().options == GroupOptions(
+        unneeded_s=0, utilization_threshold=0, gpu_utilization_threshold=0
+    )
 
 
 @pytest.mark.parametrize("response", [grpc.StatusCode.UNKNOWN, b"\xff"])
@@ -377,6 +524,48 @@ def test_cluster_api_does_not_mix_clusters(connect, capi_plane, name):
 
     with pytest.raises(ProviderError, match="default/other, default/test"):
         connect("clusterapi", capi_plane).groups()
+
+
+@e2e
+def test_cluster_api_scales_no_group_of_a_paused_cluster(machine_deployment, plane):
+    ids = machine_deployment.launch(1)
+
+    merge(plane, f"{CORE}/clusters/test", {"spec": {"paused": True}})
+    try:
+        group = machine_deployment.group().group
+        assert (group.min_size, group.max_size) == (1, 1)
+        for call in (("delete_instances", ids), ("increase_size", 1)):
+            with pytest.raises(ProviderError):
+                machine_deployment.call(*call)
+    finally:
+        merge(plane, f"{CORE}/clusters/test", {"spec": {"paused": False}})
+
+    eventually(machine_deployment.group, lambda current: current.group.max_size == MAX)
+
+
+@e2e
+def test_karpenter_launches_the_template_with_the_requests_of_the_pods(
+    connect, karpenter_plane, name
+):
+    plane, taint = karpenter_plane, {"key": "gpu", "effect": "NoSchedule"}
+    labels = create_node_pool(plane, name, {"tier": "gold"})
+    merge(plane, f"{POOLS}/{name}", {"spec": {"template": {"spec": {"taints": [taint]}}}})
+    driver = connect("karpenter", plane, node_group(name, labels))
+    group = driver.group()
+
+    driver.run(
+        driver.provider.increase_size_for(group, 1, [{"cpu": 2000, "nvidia.com/gpumem": 8000}])
+    )
+
+    (instance,) = eventually(driver.running, bool)
+    (node,) = (node for node in driver.nodes().values() if node.provider_id == instance)
+    (claim,) = by_name(plane, f"{CLAIMS}?labelSelector=karpenter.sh/nodepool={name}").values()
+    template = group.group.template
+    assert {"tier": "gold", "example.com/team": "a"}.items() <= template.labels.items()
+    assert template.labels.items() <= node.labels.items()
+    assert template.taints == (Taint(**taint),)
+    assert Taint(**taint) in node.taints
+    assert claim["spec"]["resources"]["requests"] in ({"cpu": "2"}, {"cpu": "2000m"})
 
 
 @e2e

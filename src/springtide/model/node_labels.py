@@ -4,6 +4,7 @@ from typing import Final
 
 INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 ZONE: Final = "topology.kubernetes.io/zone"
+EBS_ZONE: Final = "topology.ebs.csi.aws.com/zone"
 REGION: Final = "topology.kubernetes.io/region"
 ARCH: Final = "kubernetes.io/arch"
 OS: Final = "kubernetes.io/os"

@@ -44,12 +44,18 @@ class GroupOptions(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class ProviderGroup(msgspec.Struct, frozen=True, kw_only=True):
-    """A node group with its desired size (`target`) and its instances."""
+    """A node group with its desired size (`target`) and its instances.
+
+    With a `template_error`, the group has no description, so it cannot scale from zero.
+    """
 
     group: NodeGroup
     target: int
     instances: tuple[Instance, ...] = ()
     options: GroupOptions = GroupOptions()
+    template_error: str = ""
+    is_configured: bool = False
+    """`group` extends the NodeGroups entry of the same name, which must not be applied again."""
 
     @property
     def name(self) -> str:

@@ -59,6 +59,8 @@ class GrpcCloud(grpc.GenericRpcHandler):
                 return field(1, self.target)
             case "NodeGroupNodes", [b"gpu"], []:
                 return b"".join(field(1, field(1, instance_id)) for instance_id in self.ids)
+            case "NodeGroupGetOptions", [b"gpu"], [defaults]:
+                return field(1, defaults)
             case "NodeGroupIncreaseSize", [delta], [b"gpu"]:
                 if not self.is_stalled:
                     self.ids += [f"vm-{self.target + index}" for index in range(delta)]

@@ -13,6 +13,7 @@ from typing import Final, TypeVar
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
+from springtide.apps.autoscaler.limit_check import LimitCheck
 from springtide.apps.autoscaler.nodes import NodeTracker
 from springtide.apps.autoscaler.scale_down import ScaleDownActuator
 from springtide.apps.autoscaler.simulation import (
@@ -27,13 +28,19 @@ from springtide.apps.autoscaler.steering import Nominator, write_hints
 from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import ClusterError
 from springtide.edge.json_log import log_exception
-from springtide.edge.providers.port import CompanionProvider, NodeGroupProvider, ProviderError
+from springtide.edge.providers.port import (
+    CompanionProvider,
+    NodeGroupProvider,
+    ProviderError,
+    RequestAwareProvider,
+)
 from springtide.engine.autoscaler.recent_writes import RecentWrites
 from springtide.engine.autoscaler.registry import TIMEOUT, ClusterRegistry, GroupState
 from springtide.engine.scaleup.decision import GroupScaleUp
 from springtide.engine.scaleup.events import NOT_TRIGGERED, TRIGGERED, triggered_message
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT
+from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.pod import Pod
 from springtide.model.provider import ScaleUpFailure
 from springtide.model.rejection import Rejection
@@ -73,6 +80,7 @@ class AutoscalerController:
         self._simulator = Simulator(context, is_companion=self._companion is not None)
         self._actuator = ScaleDownActuator(context, self._events, self._wake.set)
         self._nominator = Nominator(context)
+        self._limit_check = LimitCheck(settings.limits.quotas, self._events)
         self._input: SimulationInput | None = None
         self._simulation = Simulation()
         self._writes = RecentWrites()
@@ -193,6 +201,7 @@ class AutoscalerController:
             if problem.is_fatal:
                 registry.back_off(problem.group, problem.failure, now_s)
                 metrics.failed_scale_ups.labels(code).inc()
+        self._limit_check.run(self._nodes.groups.values())
         statuses = self._nodes.statuses
         for failed in registry.update(list(statuses.values()), groups, now_s):
             self._events.record(failed.reason, failed.message, is_warning=True)
@@ -310,7 +319,11 @@ class AutoscalerController:
         group = self._registry.groups[name].provider_group
         size, size_max = group.target + increase.count, group.group.max_size
         try:
-            await _call(self._provider.increase_size(group, increase.count))
+            if isinstance(self._provider, RequestAwareProvider):
+                requests = [pod_requests(pod.spec) for pod in increase.pods]
+                await _call(self._provider.increase_size_for(group, increase.count, requests))
+            else:
+                await _call(self._provider.increase_size(group, increase.count))
         except ProviderError as error:
             self._fail_scale_up(name, error)
             return False

@@ -147,7 +147,8 @@ class NodeTracker:
         configured = {entry.name: entry for entry in objects.groups}
         described, samples, origins = [], [], {}
         for provided in groups:
-            group = self._configure(provided.group, configured.get(provided.name))
+            entry = None if provided.is_configured else configured.get(provided.name)
+            group = self._configure(provided.group, entry)
             origin = group.template, group.profile, objects.profiles
             if provided.name in self._learned and self._learned[provided.name][0] != origin:
                 del self._learned[provided.name]

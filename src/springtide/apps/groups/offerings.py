@@ -20,6 +20,7 @@ from springtide.engine.scheduler.framework.requests import resource_names
 from springtide.model.accelerators import accelerator_family
 from springtide.model.node_labels import (
     ARCH,
+    EBS_ZONE,
     INSTANCE_TYPE,
     KARPENTER_CAPACITY_TYPE,
     OS,
@@ -35,7 +36,6 @@ from springtide.wire.pools.spec import PoolSpec
 _COMBINATIONS_MAX: Final = 12
 _TYPE_PREFIXES: Final = (catalog.KARPENTER_PREFIX, catalog.AUTO_MODE_PREFIX)
 _FAMILY_KEYS: Final = tuple(f"{prefix}family" for prefix in _TYPE_PREFIXES)
-_EBS_ZONE: Final = "topology.ebs.csi.aws.com/zone"
 _GENERAL_PURPOSE_MIB_PER_CPU: Final = 4096
 
 
@@ -71,7 +71,7 @@ class Offerings:
                 nodes = (node for node in nodes if catalog.EFA in dict(node.capacity))
             if any(relevant.items() <= node.labels.items() for node in nodes):
                 continue
-            aliases = {_EBS_ZONE: chosen[ZONE]} if ZONE in chosen else {}
+            aliases = {EBS_ZONE: chosen[ZONE]} if ZONE in chosen else {}
             yield Variant(
                 labels={INSTANCE_TYPE: instance.name, **relevant},
                 instance_type=instance.name,

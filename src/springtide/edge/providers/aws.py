@@ -1,6 +1,7 @@
 """EC2 Auto Scaling groups, through boto3 with its usual sources of credentials."""
 
 import asyncio
+import math
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -8,22 +9,24 @@ from typing import Any, Final
 
 import boto3
 import msgspec
-from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
+from botocore.exceptions import BotoCoreError
 from msgspec.structs import replace
 
 from springtide.base.errors import SpringtideError
+from springtide.edge.providers.aws_api import AwsApi
+from springtide.edge.providers.aws_protection import ScaleInProtection
 from springtide.edge.providers.checks import check_decrease, check_delete, check_increase
 from springtide.edge.providers.port import ProviderError
 from springtide.model.node import Node
 from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.providers.aws import AutoScalingGroup, to_group
+from springtide.wire.providers.eks import ManagedNodeGroup
+from springtide.wire.providers.groups import extend_template
 
-_CLIENT: Final = Config(connect_timeout=5, read_timeout=20, retries={"mode": "standard"})
+LISTING_TTL_S: Final = 60.0
 _NAMES_PER_CALL: Final = 50
-_INSTANCE_TYPE_TTL_S: Final = 600.0
-_SETTLE_DELAYS_S: Final = (0.0, 0.5, 1.0, 2.0, 4.0, 8.0)
+_DESCRIPTION_TTL_S: Final = 600.0
 _UNLAUNCHED: Final = "unlaunched://"
 _OUT_OF_RESOURCES: Final = re.compile(
     r"sufficient|LimitExceeded|vCPU|Spot|Unfulfillable|ReservationCap"
@@ -55,72 +58,104 @@ class AwsProvider:
     def __init__(
         self, session: Any, selection: GroupSelection, warn: Callable[[str], None]
     ) -> None:
-        self._session = session
+        self._api = AwsApi(session)
+        self._region: str = session.region_name
         self._selection = selection
         self._warn = warn
-        self._clients: dict[str, Any] = {}
+        self._protection = ScaleInProtection(self._api, warn)
         self._instance_types: dict[tuple[str, ...], tuple[str, float]] = {}
-        self._activity_before_increase: dict[str, str] = {}
+        self._managed: dict[tuple[str, str], tuple[ManagedNodeGroup | None, float]] = {}
+        self._activity_before: dict[str, tuple[int, str]] = {}
+        """For each group that lacks instances: its capacity, and the last activity before that."""
+        self._listing: Sequence[ProviderGroup] = ()
+        self._listed_s = -math.inf
+        self._listed_nodes: set[str] = set()
 
     def close(self) -> None:
         """Close the connections."""
-        for client in self._clients.values():
-            client.close()
+        self._api.close()
 
     async def groups(self, nodes: Mapping[str, Node]) -> Sequence[ProviderGroup]:
+        """List again after a write, during a launch, when nodes come or go, and once a minute."""
+        now_s, ids = asyncio.get_running_loop().time(), {n.provider_id for n in nodes.values()}
+        is_current = now_s < self._listed_s + LISTING_TTL_S and ids == self._listed_nodes
+        if not is_current or self._protection.holds or any(map(_is_launching, self._listing)):
+            self._listing = await self._list()
+            self._listed_s, self._listed_nodes = now_s, ids
+        return self._listing
+
+    async def increase_size(self, group: ProviderGroup, count: int) -> None:
+        check_increase(group, count)
+        self._listed_s = -math.inf
+        latest = await self._latest_activity(group.name)
+        _check_unchanged(await self._api.read(group.name), group.target)
+        self._activity_before[group.name] = group.target + count, latest.get("ActivityId", "")
+        await self._api.set_capacity(group.name, group.target + count)
+
+    async def decrease_target(self, group: ProviderGroup, count: int) -> None:
+        check_decrease(group, count)
+        self._listed_s = -math.inf
+        await self._cancel(await self._api.read(group.name), group.target, count)
+
+    async def delete_instances(self, group: ProviderGroup, ids: Sequence[str]) -> None:
+        check_delete(group, ids)
+        self._listed_s = -math.inf
+        launched = [id_ for id_ in ids if not id_.startswith(_UNLAUNCHED)]
+        if not launched:
+            await self._cancel(await self._api.read(group.name), group.target, len(ids))
+            return
+        for instance_id in launched:
+            await self._api.call(
+                "terminate_instance_in_auto_scaling_group",
+                InstanceId=instance_id.rpartition("/")[2],
+                ShouldDecrementDesiredCapacity=True,
+            )
+        target = group.target - len(launched)
+        asg = await self._api.settle(group.name, lambda asg: asg.desired_capacity == target)
+        try:
+            if len(launched) < len(ids):
+                await self._cancel(asg, target, len(ids) - len(launched))
+        except ProviderError as error:
+            # An error would put the terminated nodes back into service. The rest is listed again.
+            self._warn(str(error))
+
+    async def _cancel(self, asg: AutoScalingGroup, target: int, count: int) -> None:
+        """Lower the capacity from `target` by `count` instances that have not been launched."""
+        _check_unchanged(asg, target, unlaunched=count)
+        _check_unchanged(await self._protection.protect(asg), target, unlaunched=count)
+        await self._api.set_capacity(asg.name, target - count)
+
+    async def _list(self) -> list[ProviderGroup]:
         asgs: dict[str, AutoScalingGroup] = {}
         names = list(self._selection.sizes)
         for start in range(0, len(names), _NAMES_PER_CALL):
             batch = names[start : start + _NAMES_PER_CALL]
-            asgs |= await self._describe(AutoScalingGroupNames=batch)
+            asgs |= await self._api.describe(AutoScalingGroupNames=batch)
         for name in names - asgs.keys():
-            self._warn(f"--nodes: {self._session.region_name} has no Auto Scaling group {name}.")
+            self._warn(f"--nodes: {self._region} has no Auto Scaling group {name}.")
         for tags in self._selection.tags:
             filters = [
                 {"Name": f"tag:{key}" if value else "tag-key", "Values": [value or key]}
                 for key, value in tags.items()
             ]
-            if not (tagged := await self._describe(Filters=filters)):
+            if not (tagged := await self._api.describe(Filters=filters)):
                 self._warn(f"No Auto Scaling group has the tags {', '.join(tags)}.")
             asgs |= tagged
         groups = []
         for name in sorted(asgs):
             try:
-                groups.append(await self._group(asgs[name]))
+                groups.append(await self._group(await self._protection.release(asgs[name])))
             except InvalidDocumentError as error:
                 self._warn(f"{error} The group is not scaled.")
         return groups
-
-    async def increase_size(self, group: ProviderGroup, count: int) -> None:
-        check_increase(group, count)
-        latest = await self._latest_activity(group.name)
-        self._activity_before_increase[group.name] = latest.get("ActivityId", "")
-        await self._resize(group, count)
-
-    async def decrease_target(self, group: ProviderGroup, count: int) -> None:
-        check_decrease(group, count)
-        await self._resize(group, -count)
-
-    async def delete_instances(self, group: ProviderGroup, ids: Sequence[str]) -> None:
-        check_delete(group, ids)
-        launched = [id_ for id_ in ids if not id_.startswith(_UNLAUNCHED)]
-        if len(launched) < len(ids):
-            await self._resize(group, len(launched) - len(ids))
-        for instance_id in launched:
-            await self._call(
-                "terminate_instance_in_auto_scaling_group",
-                InstanceId=instance_id.rpartition("/")[2],
-                ShouldDecrementDesiredCapacity=True,
-            )
-        await self._settle(group.name, group.target - len(ids))
 
     async def _group(self, asg: AutoScalingGroup) -> ProviderGroup:
         low, high = self._selection.sizes.get(asg.name, (asg.min_size, asg.max_size))
         if low < asg.min_size or high > asg.max_size:
             self._warn(f"--nodes: AWS limits {asg.name} to {asg.min_size}:{asg.max_size}.")
         asg = replace(asg, min_size=max(low, asg.min_size), max_size=min(high, asg.max_size))
-        group = to_group(asg, await self._instance_type(asg), self._session.region_name, self._warn)
-        if not asg.unlaunched or (failure := await self._launch_failure(asg.name)) is None:
+        group = await self._describe_nodes(asg)
+        if (failure := await self._launch_failure(asg)) is None:
             return group
         failed = (
             Instance(
@@ -130,10 +165,58 @@ class AwsProvider:
         )
         return replace(group, instances=(*group.instances, *failed))
 
-    async def _launch_failure(self, name: str) -> ScaleUpFailure | None:
-        latest = await self._latest_activity(name)
-        is_old = latest.get("ActivityId") == self._activity_before_increase.get(name)
-        if is_old or latest.get("StatusCode") != "Failed":
+    async def _describe_nodes(self, asg: AutoScalingGroup) -> ProviderGroup:
+        """Convert a group, with the labels and taints that EKS gives to its nodes."""
+        managed = await self._managed_group(*asg.eks_owner) if asg.eks_owner else None
+        if managed is not None:
+            asg = asg.with_resource_tags(managed.tags)
+        group = to_group(asg, await self._instance_type(asg), self._region, self._warn)
+        if managed is not None:
+            described = extend_template(group.group, managed.node_labels, managed.node_taints)
+            return replace(group, group=described)
+        if asg.eks_owner and not asg.has_label_or_taint_tags:
+            error = (
+                f"{asg.name}: its labels and taints are unknown. "
+                "Allow eks:DescribeNodegroup, or repeat them as node template tags."
+            )
+            return replace(group, group=replace(group.group, template=None), template_error=error)
+        return group
+
+    async def _managed_group(self, cluster: str, name: str) -> ManagedNodeGroup | None:
+        """Return the latest description that could be read, if any."""
+        managed, expires_s = self._managed.get((cluster, name), (None, -math.inf))
+        if (now_s := asyncio.get_running_loop().time()) >= expires_s:
+            try:
+                response = await self._api.call(
+                    "describe_nodegroup", service="eks", clusterName=cluster, nodegroupName=name
+                )
+                managed = msgspec.convert(response["nodegroup"], ManagedNodeGroup)
+                self._managed[cluster, name] = managed, now_s + _DESCRIPTION_TTL_S
+            except ProviderError as error:
+                self._warn(
+                    f"Cannot read the labels and taints of the EKS node group {name}. "
+                    f"Allow eks:DescribeNodegroup. {error}"
+                )
+                self._managed[cluster, name] = managed, now_s + LISTING_TTL_S
+        return managed
+
+    async def _launch_failure(self, asg: AutoScalingGroup) -> ScaleUpFailure | None:
+        """Return the failure of a launch for the current capacity.
+
+        AWS does not record when the capacity changed. Unless we changed it, only activities after
+        the first listing of the change count. AWS retries, so a lasting failure has such activities.
+        """
+        if not asg.unlaunched:
+            self._activity_before.pop(asg.name, None)
+            return None
+        latest = await self._latest_activity(asg.name)
+        current = asg.desired_capacity, latest.get("ActivityId", "")
+        if (
+            asg.name not in self._activity_before
+            or self._activity_before[asg.name][0] != current[0]
+        ):
+            self._activity_before[asg.name] = current
+        if self._activity_before[asg.name] == current or latest.get("StatusCode") != "Failed":
             return None
         message = latest.get("StatusMessage", "")
         is_exhausted = _OUT_OF_RESOURCES.search(message) is not None
@@ -141,7 +224,7 @@ class AwsProvider:
         return ScaleUpFailure(code=code, message=message, is_out_of_resources=is_exhausted)
 
     async def _latest_activity(self, name: str) -> Mapping[str, str]:
-        response = await self._call(
+        response = await self._api.call(
             "describe_scaling_activities", AutoScalingGroupName=name, MaxRecords=1
         )
         return next(iter(response.get("Activities", ())), {})
@@ -162,16 +245,16 @@ class AwsProvider:
                 self._warn(f"Cannot look up the instance type of {asg.name}: {error}")
                 return instance_type
             instance_type = launches[0].get("InstanceType", "") if launches else ""
-            self._instance_types[key] = instance_type, now_s + _INSTANCE_TYPE_TTL_S
+            self._instance_types[key] = instance_type, now_s + _DESCRIPTION_TTL_S
         return instance_type
 
     async def _launch_settings(self, configuration: str, template: Mapping[str, str]) -> Any:
         if not template:
-            response = await self._call(
+            response = await self._api.call(
                 "describe_launch_configurations", LaunchConfigurationNames=[configuration]
             )
             return response["LaunchConfigurations"]
-        response = await self._call(
+        response = await self._api.call(
             "describe_launch_template_versions",
             service="ec2",
             LaunchTemplateId=template["LaunchTemplateId"],
@@ -179,47 +262,12 @@ class AwsProvider:
         )
         return [version["LaunchTemplateData"] for version in response["LaunchTemplateVersions"]]
 
-    async def _resize(self, group: ProviderGroup, delta: int) -> None:
-        # Below the number of instances, AWS would terminate one of its own choice.
-        current = await self._read(group.name)
-        if current.desired_capacity != group.target or current.unlaunched < -delta:
-            raise ProviderError(f"The size of {group.name} changed concurrently.")
-        await self._call(
-            "set_desired_capacity",
-            AutoScalingGroupName=group.name,
-            DesiredCapacity=group.target + delta,
-            HonorCooldown=False,
-        )
-        await self._settle(group.name, group.target + delta)
 
-    async def _settle(self, name: str, capacity: int) -> None:
-        """Wait until a write is visible, because the API is eventually consistent."""
-        for delay_s in _SETTLE_DELAYS_S:
-            await asyncio.sleep(delay_s)
-            if (await self._read(name)).desired_capacity == capacity:
-                return
+def _is_launching(group: ProviderGroup) -> bool:
+    return group.target > sum(item.state is InstanceState.RUNNING for item in group.instances)
 
-    async def _read(self, name: str) -> AutoScalingGroup:
-        if name not in (asgs := await self._describe(AutoScalingGroupNames=[name])):
-            raise ProviderError(f"The Auto Scaling group {name} no longer exists.")
-        return asgs[name]
 
-    async def _describe(self, **query: Any) -> dict[str, AutoScalingGroup]:
-        asgs = {}
-        while True:
-            page = await self._call("describe_auto_scaling_groups", MaxRecords=100, **query)
-            for asg in msgspec.convert(page["AutoScalingGroups"], list[AutoScalingGroup]):
-                asgs[asg.name] = asg
-            if not page.get("NextToken"):
-                return asgs
-            query["NextToken"] = page["NextToken"]
-
-    async def _call(self, action: str, *, service: str = "autoscaling", **parameters: Any) -> Any:
-        try:
-            if service not in self._clients:
-                self._clients[service] = await asyncio.to_thread(
-                    self._session.client, service, config=_CLIENT
-                )
-            return await asyncio.to_thread(getattr(self._clients[service], action), **parameters)
-        except (BotoCoreError, ClientError) as error:
-            raise ProviderError(f"AWS: {error}") from error
+def _check_unchanged(asg: AutoScalingGroup, target: int, *, unlaunched: int = 0) -> None:
+    # Below the number of instances, AWS would terminate one of its own choice.
+    if asg.desired_capacity != target or asg.unlaunched < unlaunched:
+        raise ProviderError(f"The size of {asg.name} changed concurrently.")

@@ -83,6 +83,8 @@ class ClusterApiProvider:
         self._machines = defaultdict(list)
         for machine in await self._cluster.list_objects(machines, Machine, scope):
             self._machines[machine.group].append(machine)
+        if await self._is_paused(namespace, cluster_name):
+            scalables = {name: (s.paused(), body) for name, (s, body) in scalables.items()}
         groups = []
         for name, (scalable, body) in scalables.items():
             try:
@@ -122,6 +124,17 @@ class ClusterApiProvider:
                             scalable,
                             body,
                         )
+
+    async def _is_paused(self, namespace: str, name: str) -> bool:
+        """Return whether a Cluster is paused. If it cannot be read, the groups' conditions tell."""
+        if (resource := await self._resource("Cluster")) is None:
+            return False
+        try:
+            typed = TypedResource(resource, _SCALABLE.decode)
+            return (await self._cluster.read(typed, name, namespace=namespace)).is_paused
+        except (ForbiddenError, NotFoundError) as error:
+            self._warn(f"Only the groups' Paused conditions show whether {name} is paused: {error}")
+            return False
 
     async def _infrastructure(self, body: Any, namespace: str) -> dict[str, MachineObject]:
         """Return a group's machine template by its key. It may state the size of a node."""

@@ -89,12 +89,13 @@ class GrpcProvider:
 
     async def _group(self, group: Any) -> ProviderGroup:
         call = partial(self._call, id=group.id)
-        options = (await call("NodeGroupGetOptions", defaults=messages.UNSET_OPTIONS)).options
+        response = await call("NodeGroupGetOptions", defaults=messages.UNSET_OPTIONS)
+        options = response.options
         return ProviderGroup(
             group=messages.to_group(group, await call("NodeGroupTemplateNodeInfo"), options),
             target=(await call("NodeGroupTargetSize")).targetSize,
             instances=tuple(map(messages.to_instance, (await call("NodeGroupNodes")).instances)),
-            options=messages.to_options(options),
+            options=messages.to_options(response),
         )
 
     async def _call(self, method: str, **fields: Any) -> Any:

@@ -22,10 +22,11 @@ from springtide.edge.providers.companion import (
 from springtide.model.node import Node
 from springtide.model.node_labels import KARPENTER_POOL
 from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
+from springtide.model.resources import Amounts
 from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.origin import Origin
 from springtide.wire.pools.karpenter import read_node_pool
-from springtide.wire.providers.karpenter import NodeClaim, claim_object, unlaunched_id
+from springtide.wire.providers.karpenter import NodeClaim, claim_object, unlaunched_id, with_pool
 
 DO_NOT_DISRUPT: Final = "karpenter.sh/do-not-disrupt"
 _INITIALIZED: Final = "karpenter.sh/initialized"
@@ -60,11 +61,16 @@ class KarpenterProvider:
         return [self._group(name) for name in self._groups]
 
     async def increase_size(self, group: ProviderGroup, count: int) -> None:
+        await self.increase_size_for(group, count, ())
+
+    async def increase_size_for(
+        self, group: ProviderGroup, count: int, requests: Sequence[Amounts]
+    ) -> None:
         # Another group of the same pool may have used up its limits in this loop.
         await self._refresh()
         check_increase(self._group(group.name), count)
         labels = self._groups[group.name].labels
-        body = claim_object(self._pools[labels[KARPENTER_POOL]], labels)
+        body = claim_object(self._pools[labels[KARPENTER_POOL]], labels, requests)
         body["metadata"]["labels"][OWNED_LABEL] = "true"
         annotations = body["metadata"]["annotations"]
         annotations[GROUP_ANNOTATION] = group.name
@@ -118,11 +124,14 @@ class KarpenterProvider:
             if owner == name and key not in alive:
                 instances[key] = Instance(id=key, state=InstanceState.CREATING, failure=_WITHDRAWN)
                 alive.add(key)
-        group = self._groups[name].group
+        group, labels = self._groups[name].group, self._groups[name].labels
+        if pool := self._pools.get(labels[KARPENTER_POOL]):
+            group = with_pool(group, pool, labels)
         return ProviderGroup(
             group=replace(group, max_size=min(group.max_size, len(alive) + self._headroom(name))),
             target=len(alive),
             instances=tuple(instances.values()),
+            is_configured=True,
         )
 
     def _headroom(self, name: str) -> int:

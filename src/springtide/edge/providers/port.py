@@ -11,6 +11,7 @@ from typing import Protocol, runtime_checkable
 from springtide.base.errors import SpringtideError
 from springtide.model.node import Node
 from springtide.model.provider import ProviderGroup, ScaleUpFailure
+from springtide.model.resources import Amounts
 
 
 class ProviderError(SpringtideError):
@@ -42,6 +43,17 @@ class NodeGroupProvider(Protocol):
 
     async def delete_instances(self, group: ProviderGroup, ids: Sequence[str]) -> None:
         """Delete these instances and lower the target by their number."""
+        ...
+
+
+@runtime_checkable
+class RequestAwareProvider(NodeGroupProvider, Protocol):
+    """A provider that equips a new node according to the requests of its pods."""
+
+    async def increase_size_for(
+        self, group: ProviderGroup, count: int, requests: Sequence[Amounts]
+    ) -> None:
+        """Like `increase_size`. `requests` has an entry for each pod that the nodes are for."""
         ...
 
 

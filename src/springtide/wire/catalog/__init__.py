@@ -16,7 +16,15 @@ from typing import Final
 import msgspec
 
 from springtide.model.accelerators import accelerator_family
-from springtide.model.node_labels import ARCH, EKS_COMPUTE_TYPE, INSTANCE_TYPE, KARPENTER_POOL, OS
+from springtide.model.node_labels import (
+    ARCH,
+    EBS_ZONE,
+    EKS_COMPUTE_TYPE,
+    INSTANCE_TYPE,
+    KARPENTER_POOL,
+    OS,
+    ZONE,
+)
 
 GPU: Final = "nvidia.com/gpu"
 NEURON: Final = "aws.amazon.com/neuron"
@@ -79,6 +87,8 @@ class InstanceType(msgspec.Struct, frozen=True, kw_only=True):
     def labels(self, pool_labels: Mapping[str, str]) -> dict[str, str]:
         """Return the labels of a node of this type in a pool that sets `pool_labels`."""
         labels = {INSTANCE_TYPE: self.name, ARCH: self.arch, OS: "linux"}
+        if ZONE in pool_labels:
+            labels[EBS_ZONE] = pool_labels[ZONE]
         if KARPENTER_POOL in pool_labels:
             is_auto_mode = pool_labels.get(EKS_COMPUTE_TYPE) == "auto"
             prefix = AUTO_MODE_PREFIX if is_auto_mode else KARPENTER_PREFIX

@@ -1,9 +1,10 @@
 """Reads an EC2 Auto Scaling group with Cluster Autoscaler's node template tags."""
 
-from collections.abc import Callable
-from typing import Any, Final
+from collections.abc import Callable, Mapping
+from typing import Any, Final, Self
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.model.node_labels import ARCH, EKS_POOL, INSTANCE_TYPE, OS, REGION, ZONE
 from springtide.model.provider import Instance, InstanceState, ProviderGroup
@@ -33,6 +34,11 @@ class _Instance(msgspec.Struct, frozen=True, rename="pascal"):
     instance_id: str
     availability_zone: str
     lifecycle_state: str
+    protected_from_scale_in: bool = False
+
+    @property
+    def state(self) -> InstanceState | None:
+        return _STATES.get(self.lifecycle_state.partition(":")[0])
 
 
 class AutoScalingGroup(msgspec.Struct, frozen=True, rename="pascal", kw_only=True):
@@ -61,14 +67,43 @@ class AutoScalingGroup(msgspec.Struct, frozen=True, rename="pascal", kw_only=Tru
         return tuple(
             Instance(id=f"aws:///{instance.availability_zone}/{instance.instance_id}", state=state)
             for instance in self.instances
-            if (state := _STATES.get(instance.lifecycle_state.partition(":")[0]))
+            if (state := instance.state)
         )
+
+    @property
+    def alive(self) -> frozenset[str]:
+        """Return the EC2 IDs of the instances that count toward the desired capacity."""
+        states = InstanceState.CREATING, InstanceState.RUNNING
+        return frozenset(item.instance_id for item in self.instances if item.state in states)
+
+    @property
+    def unprotected(self) -> frozenset[str]:
+        """Return the EC2 IDs of the instances that a scale-in may terminate."""
+        protected = {item.instance_id for item in self.instances if item.protected_from_scale_in}
+        return self.alive - protected
 
     @property
     def unlaunched(self) -> int:
         """Return the part of the desired capacity that has no instance."""
-        alive = sum(instance.state is not InstanceState.DELETING for instance in self.members)
-        return max(0, self.desired_capacity - alive)
+        return max(0, self.desired_capacity - len(self.alive))
+
+    @property
+    def eks_owner(self) -> tuple[str, str] | None:
+        """Return the EKS cluster and the managed node group that own this group."""
+        tags = {tag.key: tag.value for tag in self.tags}
+        name = tags.get("eks:nodegroup-name")
+        return (tags.get("eks:cluster-name", ""), name) if name else None
+
+    @property
+    def has_label_or_taint_tags(self) -> bool:
+        """Return whether the tags describe the labels or taints of a new node."""
+        prefixes = f"{_TEMPLATE}label/", f"{_TEMPLATE}taint/"
+        return any(tag.key.startswith(prefixes) for tag in self.tags)
+
+    def with_resource_tags(self, tags: Mapping[str, str]) -> Self:
+        """Return the group with those of the tags that describe a new node's resources."""
+        added = (_Tag(key, tags[key]) for key in tags if key.startswith(f"{_TEMPLATE}resources/"))
+        return replace(self, tags=(*self.tags, *added))
 
 
 def to_group(
@@ -79,8 +114,6 @@ def to_group(
     weights = {override.get("WeightedCapacity") or "1" for override in asg.overrides}
     if asg.desired_capacity_type != "units" or weights - {"1"}:
         raise origin.error((), "its capacity is not an instance count; remove the weights.")
-    if "eks:nodegroup-name" in tags and not with_prefix(tags, _TEMPLATE):
-        warn(f"{asg.name}: to scale from zero, repeat its labels and taints as {_TEMPLATE} tags.")
     zone = next(iter(asg.availability_zones), "")
     defaults = {
         ARCH: "" if instance_type in catalog.instance_types() else "amd64",

@@ -7,7 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.model.provider import Instance, InstanceState, ProviderGroup, ScaleUpFailure
-from springtide.wire.pools.spec import PoolSpec, Schema
+from springtide.wire.pools.spec import Condition, PoolSpec, Schema
 from springtide.wire.providers.groups import describe_group, read_options
 from springtide.wire.providers.metadata import LiveObject
 
@@ -15,6 +15,7 @@ PREFIX: Final = "cluster.x-k8s.io/"
 MAX_SIZE: Final = f"{PREFIX}cluster-api-autoscaler-node-group-max-size"
 DELETE_MACHINE: Final = f"{PREFIX}delete-machine"
 DELETE_MARK: Final = "springtide"
+_PAUSED: Final = f"{PREFIX}paused"
 _OWNER_LABELS: Final = {"MachineDeployment": "deployment-name", "MachinePool": "pool-name"}
 
 
@@ -59,10 +60,33 @@ class _ScalableSpec(Schema, frozen=True):
     paused: bool = False
 
 
+class _Conditions(Schema, frozen=True):
+    conditions: tuple[Condition, ...] = ()
+
+
+class _ScalableStatus(_Conditions, frozen=True):
+    v1beta2: _Conditions = _Conditions()
+
+
 class Scalable(LiveObject, frozen=True):
-    """A MachineDeployment, a MachinePool, or the Scale of either."""
+    """A MachineDeployment, a MachinePool, or the part of a Cluster that they have in common."""
 
     spec: _ScalableSpec = _ScalableSpec()
+    status: _ScalableStatus = _ScalableStatus()
+
+    @property
+    def is_paused(self) -> bool:
+        """Return whether reconciliation is paused. The condition also reflects a paused Cluster."""
+        conditions = (*self.status.conditions, *self.status.v1beta2.conditions)
+        return (
+            self.spec.paused
+            or _PAUSED in self.metadata.annotations
+            or any((entry.type, entry.status) == ("Paused", "True") for entry in conditions)
+        )
+
+    def paused(self) -> "Scalable":
+        """Return a copy that is paused."""
+        return replace(self, spec=replace(self.spec, paused=True))
 
 
 def to_group(
@@ -93,10 +117,14 @@ def to_group(
             f"{name} is not scaled down while Machine {foreign_marked[0]} is annotated {DELETE_MACHINE}."
         )
     is_rolling = len({m.metadata.labels.get(f"{PREFIX}set-name") for m in alive}) > 1
-    if scalable.spec.paused or f"{PREFIX}paused" in annotations:
+    paused = [m.metadata.name for m in alive if _PAUSED in m.metadata.annotations]
+    if paused:
+        warn(f"{name} is not scaled down while Machine {paused[0]} is paused.")
+    if scalable.is_paused:
+        warn(f"{name} is not scaled while it or its Cluster is paused.")
         group = replace(group, min_size=target, max_size=target)
-    elif unmatched_ids or foreign_marked or is_rolling:
-        # Cluster API might remove another machine than the drained one.
+    elif unmatched_ids or foreign_marked or is_rolling or paused:
+        # Cluster API might keep the drained machine, or remove another one.
         group = replace(group, min_size=max(target, group.min_size))
     return ProviderGroup(
         group=group,

@@ -67,10 +67,15 @@ _FIELDS: Final[Mapping[str, Mapping[str, tuple[int, str]]]] = {
 _STATES: Final = {2: InstanceState.CREATING, 3: InstanceState.DELETING}
 _OUT_OF_RESOURCES: Final = 1
 
-UNSET_OPTIONS: Final[Mapping[str, Mapping[str, int]]] = {
-    name: {} for name, (_, kind) in _FIELDS["Options"].items() if kind.endswith("Duration")
+UNSET_OPTIONS: Final[Mapping[str, object]] = {
+    "utilization": -1,
+    "gpuUtilization": -1,
+    **{name: {"seconds": -1} for name in ("unneeded", "unready", "provision")},
+    **{
+        name: {"nanoseconds": -1} for name in ("legacyUnneeded", "legacyUnready", "legacyProvision")
+    },
 }
-"""Zero defaults, so that a response holds only overrides. Go servers dereference each duration."""
+"""Defaults that no override can equal. A server returns them for the options that it leaves alone."""
 
 
 def _message_classes() -> Any:
@@ -127,19 +132,29 @@ def to_group(group: Any, template: Any, options: Any) -> NodeGroup:
     return replace(node_group, is_zero_or_max=options.zeroOrMax)
 
 
-def to_options(options: Any) -> GroupOptions:
-    """Convert `Options`, where zero means unset."""
+def to_options(response: Any) -> GroupOptions:
+    """Convert an `OptionsResponse`. Negative values and absent durations mean unset; zero is zero."""
+    if not response.HasField("options"):
+        return GroupOptions()
+    options = response.options
 
-    def seconds(current: Any, legacy: Any) -> float | None:
-        return float(current.seconds or legacy.nanoseconds / SECOND_NS) or None
+    def override(value: float) -> float | None:
+        return float(value) if value >= 0 else None
+
+    def seconds(current: str, legacy: str) -> float | None:
+        if options.HasField(current):
+            return override(getattr(options, current).seconds)
+        if options.HasField(legacy):
+            return override(getattr(options, legacy).nanoseconds / SECOND_NS)
+        return None
 
     return GroupOptions(
-        utilization_threshold=options.utilization or None,
-        gpu_utilization_threshold=options.gpuUtilization or None,
+        utilization_threshold=override(options.utilization),
+        gpu_utilization_threshold=override(options.gpuUtilization),
         ignores_daemon_sets=options.ignoreDaemonSets or None,
-        unneeded_s=seconds(options.unneeded, options.legacyUnneeded),
-        unready_s=seconds(options.unready, options.legacyUnready),
-        provision_s=seconds(options.provision, options.legacyProvision),
+        unneeded_s=seconds("unneeded", "legacyUnneeded"),
+        unready_s=seconds("unready", "legacyUnready"),
+        provision_s=seconds("provision", "legacyProvision"),
     )
 
 

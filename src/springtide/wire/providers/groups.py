@@ -1,6 +1,6 @@
 """Templates and per-group options, which all providers name as Cluster Autoscaler does."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from springtide.base.annotations import TRUE_VALUES
 from springtide.base.durations import SECOND_NS, parse_duration_ns
 from springtide.base.resource_names import CPU, MEMORY
+from springtide.base.taints import Taint
 from springtide.model.node_group import NodeGroup
 from springtide.model.provider import GroupOptions
 from springtide.wire import catalog
@@ -32,6 +33,19 @@ def describe_group(
     group = read_group(entry, origin=Origin(source=name))
     is_complete = catalog_type or {CPU, MEMORY} <= {*template.capacity, *template.allocatable}
     return group if is_complete else replace(group, template=None)
+
+
+def extend_template(
+    group: NodeGroup, labels: Mapping[str, str], taints: Iterable[Taint]
+) -> NodeGroup:
+    """Return the group with the labels and taints that its cloud sets, which take precedence."""
+    if (template := group.template) is None:
+        return group
+    merged = {(taint.key, taint.effect): taint for taint in (*template.taints, *taints)}
+    template = replace(
+        template, labels={**template.labels, **labels}, taints=tuple(merged.values())
+    )
+    return replace(group, template=template)
 
 
 def with_prefix(values: Mapping[str, str], prefix: str) -> dict[str, str]:

@@ -1,14 +1,20 @@
 """Reads Karpenter's NodeClaims, and builds one from a NodePool as Karpenter's provisioner would."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 import msgspec
 
-from springtide.model.node_labels import KARPENTER_POOL
+from springtide.base.resource_names import CPU, MEMORY
+from springtide.base.taints import Taint
+from springtide.model.node_group import NodeGroup
+from springtide.model.node_labels import EBS_ZONE, KARPENTER_POOL, ZONE
 from springtide.model.provider import Instance, InstanceState, ScaleUpFailure
+from springtide.model.resources import Amounts
+from springtide.wire.catalog import EFA, STORAGE
 from springtide.wire.pools.spec import Schema
+from springtide.wire.providers.groups import extend_template
 from springtide.wire.providers.metadata import LiveObject
 
 _HASH_ANNOTATIONS: Final = ("karpenter.sh/nodepool-hash", "karpenter.sh/nodepool-hash-version")
@@ -16,6 +22,14 @@ _CLOUD_LABEL: Final = re.compile(
     r"((node\.|topology\.)?kubernetes\.io|karpenter\.[^/]+|topology\.k8s\.aws|eks\.amazonaws\.com"
     r"|kubernetes\.azure\.com)/"
 )
+_REQUESTED: Final = (CPU, MEMORY, STORAGE)
+_REQUESTED_ON_AWS: Final = (*_REQUESTED, EFA, "vpc.amazonaws.com/pod-eni")
+"""Karpenter launches nothing for a resource that it does not know, and attaches EFA only on request.
+
+Accelerators are left out. The instance type implies them, pods may count shares of them, and a
+node whose device plugin fails would never be initialized, so Karpenter would never remove it.
+"""
+_AWS_GROUPS: Final = ("karpenter.k8s.aws", "eks.amazonaws.com")
 
 
 class _Condition(Schema, frozen=True):
@@ -60,8 +74,27 @@ def unlaunched_id(name: str) -> str:
     return f"nodeclaim://{name}"
 
 
-def claim_object(pool: Mapping[str, Any], pinned: Mapping[str, str]) -> dict[str, Any]:
-    """Return a NodeClaim of the pool whose node has the `pinned` labels."""
+def with_pool(group: NodeGroup, pool: Mapping[str, Any], pinned: Mapping[str, str]) -> NodeGroup:
+    """Return the group with the labels and taints that a node gets from our NodeClaim."""
+    claim = claim_object(pool, pinned)
+    labels = {
+        entry["key"]: entry["values"][0]
+        for entry in claim["spec"]["requirements"]
+        if entry["operator"] == "In" and len(entry["values"]) == 1
+    }
+    if ZONE in labels and claim["spec"]["nodeClassRef"]["group"] == _AWS_GROUPS[0]:
+        labels[EBS_ZONE] = labels[ZONE]
+    taints = (
+        Taint(key=taint["key"], value=taint.get("value", ""), effect=taint["effect"])
+        for taint in claim["spec"].get("taints", ())
+    )
+    return extend_template(group, labels | claim["metadata"]["labels"], taints)
+
+
+def claim_object(
+    pool: Mapping[str, Any], pinned: Mapping[str, str], requests: Iterable[Amounts] = ()
+) -> dict[str, Any]:
+    """Return a NodeClaim of the pool whose node has the `pinned` labels and fits each request."""
     owner, template = pool["metadata"], pool["spec"]["template"]
     metadata, spec = template.get("metadata", {}), template["spec"]
     node_class = spec["nodeClassRef"]
@@ -83,6 +116,11 @@ def claim_object(pool: Mapping[str, Any], pinned: Mapping[str, str]) -> dict[str
         for key, value in owner.get("annotations", {}).items()
         if key in _HASH_ANNOTATIONS
     }
+    largest: dict[str, int] = {}
+    for amounts in requests:
+        for name in _REQUESTED_ON_AWS if node_class["group"] in _AWS_GROUPS else _REQUESTED:
+            largest[name] = max(largest.get(name, 0), amounts.get(name, 0))
+    requested = {name: f"{n}m" if name == CPU else str(n) for name, n in largest.items() if n}
     return {
         "apiVersion": pool["apiVersion"],
         "kind": "NodeClaim",
@@ -104,5 +142,5 @@ def claim_object(pool: Mapping[str, Any], pinned: Mapping[str, str]) -> dict[str
                 }
             ],
         },
-        "spec": {**spec, "requirements": requirements},
+        "spec": {**spec, "requirements": requirements, "resources": {"requests": requested}},
     }

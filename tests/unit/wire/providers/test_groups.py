@@ -3,10 +3,13 @@
 import msgspec
 import pytest
 
+from springtide.wire.config.nodegroups import TemplateEntry
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.pools.spec import PoolSpec
-from springtide.wire.providers import aws, cluster_api
-from springtide.wire.providers.groups import read_options
+from springtide.wire.providers import aws, cluster_api, karpenter
+from springtide.wire.providers.groups import describe_group, read_options
+
+PAUSED = {"conditions": [{"type": "Paused", "status": "True"}]}
 
 
 def machine(name, *, machine_set="a", marks=(), **status):
@@ -15,8 +18,8 @@ def machine(name, *, machine_set="a", marks=(), **status):
     return msgspec.convert({"metadata": metadata, "status": status}, cluster_api.Machine)
 
 
-def machine_group(machines=(), ids=(), **spec):
-    body = {"metadata": {"name": "g"}, "spec": {"replicas": 2, **spec}}
+def machine_group(machines=(), ids=(), status=(), **spec):
+    body = {"metadata": {"name": "g"}, "spec": {"replicas": 2, **spec}, "status": dict(status)}
     pool = PoolSpec(name="g", source="", owner="g", max_size=5, provider_ids=frozenset(ids))
     return cluster_api.to_group(msgspec.convert(body, cluster_api.Scalable), pool, machines, print)
 
@@ -33,7 +36,10 @@ def auto_scaling_group(**fields):
         ({"machines": [machine("x"), machine("y", machine_set="b")]}, (2, 5)),
         ({"machines": [machine("x", marks=[cluster_api.DELETE_MACHINE])]}, (2, 5)),
         ({"ids": ["x", "y"]}, (2, 5)),
+        ({"machines": [machine("x", marks=["cluster.x-k8s.io/paused"])]}, (2, 5)),
         ({"paused": True}, (2, 2)),
+        ({"status": PAUSED}, (2, 2)),
+        ({"status": {"v1beta2": PAUSED}}, (2, 2)),
     ],
 )
 def test_group_scales_down_only_if_cluster_api_will_delete_the_chosen_machine(fields, sizes):
@@ -58,8 +64,8 @@ def test_standby_and_terminating_instances_do_not_fill_the_desired_capacity():
     states = "Pending:Wait", "InService", "Terminating:Wait", "Standby"
     asg = auto_scaling_group(
         Instances=[
-            {"InstanceId": "i-1", "AvailabilityZone": "z", "LifecycleState": state}
-            for state in states
+            {"InstanceId": f"i-{number}", "AvailabilityZone": "z", "LifecycleState": state}
+            for number, state in enumerate(states, 1)
         ]
     )
 
@@ -78,3 +84,32 @@ def test_a_weighted_auto_scaling_group_is_rejected():
 def test_an_invalid_option_is_rejected(text):
     with pytest.raises(InvalidDocumentError, match=r"such as 0\.5"):
         read_options("g", {"x/scaledownutilizationthreshold": text}, "x/", print)
+
+
+def test_an_instance_type_in_a_zone_has_the_zone_label_of_the_ebs_driver():
+    template = TemplateEntry(labels={"topology.kubernetes.io/zone": "us-east-1b"})
+
+    group = describe_group("g", (0, 1), template, instance_type="g5.xlarge")
+
+    assert group.template.labels["topology.ebs.csi.aws.com/zone"] == "us-east-1b"
+
+
+@pytest.mark.parametrize(
+    ("api_group", "interfaces"),
+    [("karpenter.k8s.aws", {"vpc.amazonaws.com/efa": "4"}), ("karpenter.azure.com", {})],
+)
+def test_a_claim_requests_the_largest_amounts_that_its_cloud_knows(api_group, interfaces):
+    claim = {"nodeClassRef": {"group": api_group, "kind": "A", "name": "a"}, "requirements": []}
+    pool = {
+        "apiVersion": "karpenter.sh/v1",
+        "metadata": {"name": "p", "uid": "1"},
+        "spec": {"template": {"spec": claim}},
+    }
+    requests = [
+        {"cpu": 500, "memory": 2048, "nvidia.com/gpu": 1, "nvidia.com/gpumem": 8000},
+        {"cpu": 1500, "vpc.amazonaws.com/efa": 4, "vpc.amazonaws.com/pod-eni": 0},
+    ]
+
+    body = karpenter.claim_object(pool, {}, requests)
+
+    assert body["spec"]["resources"]["requests"] == {"cpu": "1500m", "memory": "2048", **interfaces}

@@ -15,6 +15,7 @@
   - {apiGroups: [""], resources: [pods], verbs: [patch]}
   {{- end }}
   {{- if eq .cloudProvider "clusterapi" }}
+  - {apiGroups: [cluster.x-k8s.io], resources: [clusters], verbs: [get]}
   - {apiGroups: [cluster.x-k8s.io], resources: [machinedeployments, machinepools], verbs: [get, list]}
   - {apiGroups: [cluster.x-k8s.io], resources: [machinedeployments/scale, machinepools/scale], verbs: [patch]}
   - {apiGroups: [cluster.x-k8s.io], resources: [machines], verbs: [list, patch]}
