@@ -342,6 +342,24 @@ def test_aws_keeps_the_capacity_but_deletes_drained_instances_if_it_may_not_prot
 
 
 @e2e
+def test_aws_keeps_protection_that_an_operator_set_after_a_denial(aws, name, monkeypatch):
+    (busy,) = stall_after_launching(aws, 1)
+    aws.cloud.denied.add("SetInstanceProtection")
+    with pytest.raises(ProviderError):
+        aws.call("decrease_target", 1)
+    aws.cloud.denied.clear()
+    aws_client("autoscaling").set_instance_protection(
+        AutoScalingGroupName=name, InstanceIds=[busy], ProtectedFromScaleIn=True
+    )
+    monkeypatch.setattr("springtide.edge.providers.aws_protection.HOLD_S", 0)
+
+    aws.call("decrease_target", 1)
+
+    assert aws.group().target == 1
+    assert scale_in_protection(name) == {busy: True}
+
+
+@e2e
 def test_aws_ignores_a_failure_from_before_an_operator_raised_the_capacity(aws, name):
     aws.cloud.is_stalled = True
     aws.cloud.failures.append("last week")

@@ -79,7 +79,8 @@ class AwsProvider:
         """List again after a write, during a launch, when nodes come or go, and once a minute."""
         now_s, ids = asyncio.get_running_loop().time(), {n.provider_id for n in nodes.values()}
         is_current = now_s < self._listed_s + LISTING_TTL_S and ids == self._listed_nodes
-        if not is_current or self._protection.holds or any(map(_is_launching, self._listing)):
+        holds = self._protection.holds
+        if not is_current or any(_is_launching(g) or g.name in holds for g in self._listing):
             self._listing = await self._list()
             self._listed_s, self._listed_nodes = now_s, ids
         return self._listing

@@ -44,24 +44,23 @@ class ScaleInProtection:
         kept = f"The unlaunched capacity of {asg.name} is kept"
         if any(member.state is InstanceState.CREATING for member in asg.members):
             raise ProviderError(f"{kept} until its pending instances can be protected.")
-        ids = sorted(asg.unprotected)
-        # Record first, because a call that fails may still have been applied.
+        known, ids = asg.alive, sorted(asg.unprotected)
+        if ids:
+            self._warn(
+                f"Protecting {', '.join(ids)} of {asg.name} from scale-in for {HOLD_S:g} s. If that "
+                "is interrupted, undo it with 'aws autoscaling set-instance-protection'."
+            )
+            try:
+                asg = await self._set(asg.name, ids, is_protected=True)
+            except ProviderError as error:
+                raise ProviderError(
+                    f"{kept}, or AWS might terminate a busy instance. "
+                    f"Allow autoscaling:SetInstanceProtection. {error}"
+                ) from error
+        # Only a call that succeeded counts: after a denial, the user may protect them by hand.
         added = self.holds[asg.name].added if asg.name in self.holds else frozenset()
         now_s = asyncio.get_running_loop().time()
-        self.holds[asg.name] = _Hold(added=added.union(ids), known=asg.alive, since_s=now_s)
-        if not ids:
-            return asg
-        self._warn(
-            f"Protecting {', '.join(ids)} of {asg.name} from scale-in for {HOLD_S:g} s. If the "
-            "autoscaler stops before then, undo it with 'aws autoscaling set-instance-protection'."
-        )
-        try:
-            asg = await self._set(asg.name, ids, is_protected=True)
-        except ProviderError as error:
-            raise ProviderError(
-                f"{kept}, or AWS might terminate a busy instance. "
-                f"Allow autoscaling:SetInstanceProtection. {error}"
-            ) from error
+        self.holds[asg.name] = _Hold(added=added.union(ids), known=known, since_s=now_s)
         if asg.unprotected:
             raise ProviderError(f"{kept}, because {min(asg.unprotected)} is not protected yet.")
         return asg
