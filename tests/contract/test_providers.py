@@ -433,15 +433,25 @@ def test_aws_reads_template_tags_and_reports_unusable_groups(connect):
         create_auto_scaling_group("tagged", tags, max_size=5)
         create_auto_scaling_group("broken", {f"{TAG}taint/gpu": "yes"}, max_size=5)
         driver = connect("aws", nodes=("1:9:tagged", "0:1:broken", "0:1:absent"))
-        tagged = driver.group()
+        broken, tagged = driver.groups()
 
     template = tagged.group.template
     capacity = {key: str(amount) for key, amount in template.capacity}
     assert (tagged.group.min_size, tagged.group.max_size, tagged.options.unneeded_s) == (1, 5, 90)
     assert template.taints == (Taint(key="nvidia.com/gpu", value="present", effect="NoSchedule"),)
     assert (capacity["nvidia.com/gpu"], capacity["ephemeral-storage"]) == ("4", "200Gi")
-    for warning, part in zip(driver.warnings, ("absent", "taint/gpu", "0:5"), strict=True):
+    assert "taint/gpu" in broken.template_error
+    for warning, part in zip(driver.warnings, ("absent", "0:5"), strict=True):
         assert part in warning
+
+
+def test_grpc_lists_a_group_whose_template_is_invalid(externalgrpc):
+    capacity = field(1, field(1, "cpu") + field(2, field(1, "many")))
+    externalgrpc.cloud.responses["NodeGroupTemplateNodeInfo"] = field(2, field(3, capacity))
+
+    group = externalgrpc.group()
+
+    assert (group.group.template, "many" in group.template_error) == (None, True)
 
 
 @pytest.mark.parametrize("unneeded", [field(8, field(1, 90)), field(3, field(1, 90 * 10**9))])

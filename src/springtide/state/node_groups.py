@@ -13,6 +13,7 @@ from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.engine.templates.builder import TemplateInputs, build_template, group_nodes
+from springtide.engine.templates.consensus import generalize, typical_first
 from springtide.model.device import Inventory
 from springtide.model.device_profile import DeviceProfile, unknown_vendor_error
 from springtide.model.ledger import Ledger
@@ -105,9 +106,12 @@ def sized_groups(
         size = len(members) if group.size is None else group.size
         ranked = _with_priority(group, decoded.priorities)
         members.sort(key=lambda node: _sample_rank(node, inputs))
-        template = build_template(ranked, members, inputs)
+        template = build_template(ranked, typical_first(members, group.template), inputs)
         if isinstance(template, Rejection):
             template = replace(template, detail=_empty_reason(group, decoded.nodes))
+        elif (template := generalize(template, members)).outliers:
+            name = f"NodeGroup/{group.name}"
+            problems.append(InputProblem(source="", object=name, message=template.outliers))
         rejection = _scale_up_rejection(group, members)
         sized.append(SizedGroup(group=ranked, size=size, template=template, blocked_by=rejection))
     _check_forced_nodes(sized, decoded.sources)

@@ -1,21 +1,22 @@
 """The autoscaler's status document, stored under the key `status` of a ConfigMap.
 
-It has Cluster Autoscaler's layout. The fields `backoffs`, `pendingPods`, `upcoming`, `waitingFor` and
-`unremovable` are additions.
+It has Cluster Autoscaler's layout. The fields `backoffs`, `pendingPods`, `scaleUpChecks`, `upcoming`,
+`waitingFor`, `warnings` and `unremovable` are additions.
 """
 
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from typing import Annotated, Final
+from typing import Any, Final
 
 import msgspec
 import yaml as pyyaml
 
+from springtide.model.template_mismatch import ScaleUpChecks, Seconds
 from springtide.wire import yaml
 from springtide.wire.errors import InvalidDocumentError
 
 KEY: Final = "status"
-_Seconds = Annotated[float, msgspec.Meta(ge=0, le=1e11)]
+CHECKS_VERSION: Final = 1
 
 
 class _Section(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
@@ -33,6 +34,7 @@ class StatusCondition(_Section, frozen=True, kw_only=True):
     backoff_info: dict[str, str] = {}
     upcoming: int = 0
     waiting_for: str = ""
+    warnings: tuple[str, ...] = ()
     candidates: int = 0
     unremovable: dict[str, int] = {}
     last_probe_time: str | None = None
@@ -51,8 +53,8 @@ class ScopeStatus(_Section, frozen=True, kw_only=True):
 class StoredBackoff(_Section, frozen=True, kw_only=True):
     """A backoff that the next leader resumes. `until` is in Unix seconds."""
 
-    until: _Seconds
-    seconds: _Seconds
+    until: Seconds
+    seconds: Seconds
     error_code: str
     error_message: str = ""
 
@@ -66,7 +68,10 @@ class PendingPods(_Section, frozen=True, kw_only=True):
 
 
 class AutoscalerStatus(_Section, frozen=True, kw_only=True):
-    """The whole document. `message` explains why the autoscaler is paused."""
+    """The whole document. `message` explains why the autoscaler is paused.
+
+    `scale_up_checks` has its own version, so that the rest stays readable when its layout changes.
+    """
 
     time: str = ""
     autoscaler_status: str = ""
@@ -75,6 +80,29 @@ class AutoscalerStatus(_Section, frozen=True, kw_only=True):
     node_groups: tuple[ScopeStatus, ...] = ()
     backoffs: dict[str, StoredBackoff] = {}
     pending_pods: tuple[PendingPods, ...] = ()
+    scale_up_checks: dict[str, Any] = {}
+
+
+def encode_checks(checks: ScaleUpChecks) -> dict[str, Any]:
+    """Return the value of `scaleUpChecks`."""
+    return (
+        {}
+        if checks == ScaleUpChecks()
+        else {"version": CHECKS_VERSION, **msgspec.to_builtins(checks)}
+    )
+
+
+def decode_checks(status: AutoscalerStatus, source: str) -> ScaleUpChecks:
+    """Read `scaleUpChecks`, which may be absent. Raises `DocumentError`."""
+    stored = status.scale_up_checks
+    try:
+        if not stored or stored.get("version") == CHECKS_VERSION:
+            return msgspec.convert(stored, ScaleUpChecks)
+        problem = f"has the unknown version {stored.get('version')}"
+    except msgspec.ValidationError as error:
+        problem = f"is invalid ({error})"
+    reason = f"scaleUpChecks {problem}, so new nodes are checked afresh."
+    raise InvalidDocumentError(source, line=0, field=f"data.{KEY}", reason=reason)
 
 
 def encode_status(status: AutoscalerStatus) -> str:
@@ -106,6 +134,7 @@ def describe_activity(status: AutoscalerStatus) -> Iterator[str]:
             )
             reason = info.get("errorMessage") or info.get("errorCode", "")
             yield f"{group.name} is in backoff{until}: {reason.removesuffix('.')}."
+        yield from activity.warnings
         if activity.status == "InProgress":
             detail = f" ({activity.waiting_for})" if activity.waiting_for else ""
             yield f"{group.name} is scaling up to size {group.health.cloud_provider_target}{detail}."

@@ -53,6 +53,7 @@ BATCH_S: Final = 0.5
 """A loop starts this long after its trigger, so that the pods of a workload are planned together."""
 PAUSE_S_MAX: Final = 60.0
 """A longer pause restarts the scale-down timers. If each did, a throttled API would keep all nodes."""
+TEMPLATE_MISMATCH: Final = "TemplateMismatch"
 
 _BACKOFF: Final = Rejection(rule=LIMIT, reasons=("in backoff after failed scale-up",))
 _UNHEALTHY: Final = Rejection(rule=LIMIT, reasons=("not ready for scale-up",))
@@ -76,8 +77,10 @@ class AutoscalerController:
         self._registry = ClusterRegistry(settings.registry)
         self._nodes = NodeTracker(self._cache, settings)
         self._events = AutoscalerEvents(context, status_name)
-        self._status = StatusPublisher(context, self._registry, status_name)
         self._simulator = Simulator(context, is_companion=self._companion is not None)
+        self._status = StatusPublisher(
+            context, self._registry, self._simulator.checker, status_name
+        )
         self._actuator = ScaleDownActuator(context, self._events, self._wake.set)
         self._nominator = Nominator(context)
         self._limit_check = LimitCheck(settings.limits.quotas, self._events)
@@ -166,6 +169,7 @@ class AutoscalerController:
             return message
 
         # 6. Plan both directions at once, so that no node is removed that a pending pod needs.
+        #    New nodes are checked first, so that one that is useless is not bought again.
         await self._simulate(inputs)
 
         # 7. Write the hints before the nodes exist, or the scheduler could get there first.
@@ -194,6 +198,10 @@ class AutoscalerController:
         groups, unchanged = self._writes.apply(listed, now_s)
         for name in unchanged:
             self._fail_scale_up(name, ProviderError("the provider has not kept the new target"))
+        for mismatch in self._simulator.checker.mismatches:
+            # The group may have been repaired, which only another node can show.
+            if mismatch.until <= now_s:
+                self._nodes.forget_template(mismatch.group, mismatch.nodes)
         for problem in self._nodes.update(groups, now_s):
             code = problem.failure.code
             reason = code[0].upper() + code[1:]
@@ -297,6 +305,13 @@ class AutoscalerController:
             self._input = inputs
             for pods, message in self._simulation.unhelped:
                 self._events.record_pods(NOT_TRIGGERED, message, pods)
+        reports = self._simulator.checker.reports
+        while reports:
+            mismatch, pods = reports.pop()
+            node = self._cache.nodes.get(mismatch.nodes[0])
+            self._events.record(TEMPLATE_MISMATCH, mismatch.message, node, is_warning=True)
+            self._events.record_pods(TEMPLATE_MISMATCH, mismatch.message, pods)
+            self._context.metrics.template_mismatches.labels(mismatch.group).inc()
 
     async def _scale_up(self, increases: Sequence[GroupIncrease]) -> None:
         for increase in increases:

@@ -54,6 +54,12 @@ class AutoscalerMetrics:
             "node_group",
             prefix="springtide",
         )
+        self.template_mismatches = counter(
+            "template_mismatches_total",
+            "New nodes that did not serve the pods that they were added for.",
+            "node_group",
+            prefix="springtide",
+        )
         self.extender_calls = counter(
             "extender_requests_total", "Calls of HTTP extenders.", "extender", prefix="springtide"
         )

@@ -115,6 +115,18 @@ class NodeTracker:
                 return node
         return None
 
+    def forget_template(self, group: str, nodes: Sequence[str]) -> None:
+        """Return to a group's description if its template was learned from one of these, now gone."""
+        _, template = self._learned.get(group, (None, None))
+        if (
+            template
+            and template.group.template
+            and template.origin in nodes
+            and template.origin not in self._cache.nodes
+        ):
+            del self._learned[group]
+            self._inputs = None
+
     def _classify(self, groups: Sequence[ProviderGroup]) -> dict[str, list[Node]]:
         """Fill `statuses`, and return the initialized nodes of each group."""
         owners = {
@@ -137,6 +149,8 @@ class NodeTracker:
             )
             if group and status.is_ready:
                 ready[group].append(node)
+            elif group and (node.uid in self._verified or self._has_run_pods(name)):
+                self.statuses[name] = replace(status, has_started=True)
         return ready
 
     def _build_templates(
@@ -254,6 +268,13 @@ class NodeTracker:
             return ""
         key = unexpected_taint(node, sized.template)
         return key and f"its taint {key} is neither in the template nor a --startup-taint"
+
+    def _has_run_pods(self, name: str) -> bool:
+        """Return whether a node that has stopped reporting was at work. Survives a restart."""
+        return self._cache.nodes[name].conditions.get("Ready") == "Unknown" and any(
+            pod.phase == "Running" and not (pod.is_daemon or pod.is_mirror)
+            for pod in self._cache.pods_on(name)
+        )
 
     def _is_used(self, name: str) -> bool:
         return not all(pod.is_daemon or pod.is_mirror for pod in self._cache.pods_on(name))

@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from math import inf
 from typing import Final
 
@@ -14,10 +15,13 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.nodes import SAMPLES_MAX
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
+from springtide.base.timestamps import format_timestamp
 from springtide.engine.autoscaler.hints import HintTracker
 from springtide.engine.autoscaler.nominations import hold_nominated, plan_nominations
+from springtide.engine.autoscaler.scale_up_check import CheckInput, ScaleUpChecker, StartedNode
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown import (
@@ -38,6 +42,7 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.provider import ProviderGroup
+from springtide.model.rejection import Rejection
 from springtide.policies.expanders.price import PriceModel
 from springtide.policies.expanders.registry import build_expanders
 from springtide.state.cluster_state import ClusterState
@@ -50,6 +55,8 @@ UNSCHEDULABLE: Final = "Unschedulable"
 DELAY_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
 REUSE_S_MAX: Final = 60.0
 """A result is reused for at most this long while its input does not change."""
+UNSEEN_S_MAX: Final = 300.0
+"""A pod that no scheduler has tried reserves capacity until it is this old."""
 
 _NO_PLAN: Final = ScaleUpPlan(
     on_existing=(), steps=(), unschedulable=(), group_rejections=(), sizes=()
@@ -100,11 +107,13 @@ def needs_node(pod: Pod, settings: AutoscalerSettings) -> bool:
 class Simulator:
     """Runs the planners. `scale_down` keeps the timers of unneeded nodes between loops.
 
-    `nominations` has the nodes that pending pods are steered to, by pod key.
+    `nominations` has the nodes that pending pods are steered to, by pod key. `checker`
+    compares new nodes with the plans that asked for them.
     """
 
     def __init__(self, context: AutoscalerContext, *, is_companion: bool) -> None:
         self.scale_down = ScaleDownPlanner(context.settings.scale_down)
+        self.checker = ScaleUpChecker(context.settings.registry.startup_s)
         self.nominations: dict[str, str] = {}
         self._context = context
         self._cache = context.informers.cache
@@ -122,22 +131,32 @@ class Simulator:
             context.metrics.pending.labels("unschedulable").set(len(pending))
             overlay = Overlay(state.snapshot.ledger)
             with overlay.trial():
+                check_input = self._check_input(state, inputs, overlay, now_s)
+                check = self.checker.before_plan(check_input, pending)
+                pending = _without_held(state, pending, check.held)
+                inputs = replace(inputs, groups=check.groups)
                 inputs = self._reserve_hinted(state, inputs, overlay, now_s)
                 pending += self._displace(inputs.draining, overlay)
                 with context.metrics.duration.labels("scaleUp").time():
                     result = self._plan_and_steer(state, inputs, pending, overlay)
                 self._hints.adopt(result, now_s, context.settings.registry.provision_s)
+                if not context.settings.is_dry_run:
+                    self.checker.after_plan(check_input, result)
+                unseen, overlooked = self._unseen(state, now_s)
+                due_s = min(due_s, self.checker.deadline_s, now_s + REUSE_S_MAX)
                 simulation = Simulation(
                     hints=self._hints.patches(state.snapshot.pending),
                     increases=_increases(result),
-                    unhelped=_unhelped(result),
+                    unhelped=[*_unhelped(result), *_explain([*check.held, *overlooked])],
                     # An extender may change its mind although no object changes.
-                    expires_s=now_s if calls else min(due_s, now_s + REUSE_S_MAX),
+                    expires_s=now_s if calls else due_s,
                 )
                 with context.metrics.duration.labels("findUnneeded").time():
-                    scale_down_input = self._reserve(state, inputs, result, overlay)
+                    scale_down_input = self._reserve(state, inputs, result, overlay, unseen=unseen)
+                    kept = frozenset((*scale_down_input.kept, *check.doubted))
+                    scale_down_input = replace(scale_down_input, kept=kept)
                     simulation = self._find_unneeded(scale_down_input, simulation, now_s)
-            self._report(state)
+            self._report(state, inputs)
         return simulation
 
     def _pending(self, state: ClusterState, now_s: float) -> tuple[list[Pod], float]:
@@ -165,6 +184,63 @@ class Simulator:
                 # A gang scheduler may mark only the first member that does not fit.
                 uids.update(members)
         return [pod for pod in all_pending if pod.uid in uids], next_s
+
+    def _unseen(
+        self, state: ClusterState, now_s: float
+    ) -> tuple[list[Pod], list[tuple[Sequence[Pod], str]]]:
+        """Return the pods that a scheduler is about to try, and those that it has overlooked."""
+        oldest, recent, overlooked = format_timestamp(now_s - UNSEEN_S_MAX), [], defaultdict(list)
+        for pod in state.snapshot.pending:
+            if pod.scheduled_reason:
+                continue
+            if not pod.created or pod.created > oldest or needs_node(pod, self._context.settings):
+                recent.append(pod)
+            else:
+                overlooked[pod.spec.scheduler_name].append(pod)
+        return recent, [
+            (pods, f"no scheduler has tried it; check that the scheduler {name} exists and runs")
+            for name, pods in overlooked.items()
+        ]
+
+    def _check_input(
+        self, state: ClusterState, inputs: SimulationInput, overlay: Overlay, now_s: float
+    ) -> CheckInput:
+        nodes, watched = self._cache.nodes, self.checker.watched_groups
+        oldest, started = format_timestamp(now_s - self.checker.recent_s), defaultdict(list)
+        unusable = inputs.starting | inputs.deleted | inputs.draining
+        for name, group in inputs.group_of.items() if watched else ():
+            if group in watched and (node := nodes[name]).created > oldest and name not in unusable:
+                created_s, pods = unix_s(node.created) or 0.0, self._cache.pods_on(name)
+                started[group].append(StartedNode(node=node, created_s=created_s, pods=pods))
+        starting_s: dict[str, float] = {}
+        for name in inputs.starting:
+            group, created_s = inputs.group_of[name], unix_s(nodes[name].created) or now_s
+            starting_s[group] = min(created_s, starting_s.get(group, inf))
+        return CheckInput(
+            groups={sized.group.name: sized for sized in inputs.groups},
+            started=started,
+            starting_s=starting_s,
+            template_before=partial(self._template_before, inputs),
+            profiles=self._cache.objects.profiles,
+            tables=state.tables,
+            classifier=state.classifier,
+            overlay=overlay,
+            now_s=now_s,
+        )
+
+    def _template_before(
+        self, inputs: SimulationInput, name: str, time_s: float
+    ) -> NodeTemplate | Rejection:
+        """Rebuild the template that a previous leader planned with, or else return today's."""
+        current = next(sized for sized in inputs.groups if sized.group.name == name)
+        members = (
+            self._cache.nodes[node] for node, group in inputs.group_of.items() if group == name
+        )
+        cutoff = format_timestamp(time_s)
+        older = list(islice((node for node in members if node.created < cutoff), SAMPLES_MAX))
+        group = replace(current.group, node_names=frozenset(node.name for node in older))
+        template = self._cache.sized_groups([group], older)[0].template
+        return template if isinstance(template, NodeTemplate) else current.template
 
     def _reserve_hinted(
         self, state: ClusterState, inputs: SimulationInput, overlay: Overlay, now_s: float
@@ -288,11 +364,17 @@ class Simulator:
         return result.plan
 
     def _reserve(
-        self, state: ClusterState, inputs: SimulationInput, result: ScaleUpPlan, overlay: Overlay
+        self,
+        state: ClusterState,
+        inputs: SimulationInput,
+        result: ScaleUpPlan,
+        overlay: Overlay,
+        *,
+        unseen: Sequence[Pod],
     ) -> ScaleDownInput:
         """Hold the capacity that pods are about to take, so that scale-down does not count on it."""
         arriving = {pod.uid: pod for pod, _ in result.on_existing}
-        arriving |= {pod.uid: pod for pod in state.snapshot.pending if not pod.scheduled_reason}
+        arriving |= {pod.uid: pod for pod in unseen}
         unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
         filled = fill_nodes(unhinted, state.tables, overlay, state.classifier)
         nominated = (pod.nominated_node for pod, _ in state.snapshot.blocked if pod.nominated_node)
@@ -337,12 +419,17 @@ class Simulator:
             expires_s=now_s if len(planner.unneeded) > previous_count else simulation.expires_s,
         )
 
-    def _report(self, state: ClusterState) -> None:
+    def _report(self, state: ClusterState, inputs: SimulationInput) -> None:
         """Count extender calls, and log each problem once while it lasts."""
         metrics = self._context.metrics
         problems = (*state.problems, *self._policy_problems)
         warnings = {f"{problem.object}: {problem.message}" for problem in problems}
         warnings.update(_group_warnings(state.snapshot.groups, self._cache.objects.groups))
+        warnings.update(
+            f"{group.template_error} The group {name} cannot scale from zero."
+            for name, group in inputs.provided.items()
+            if group.template_error
+        )
         for report in state.extenders.summarize().reports if self._cache.objects.scheduler else ():
             if report.treatment == "Called":
                 metrics.extender_calls.labels(report.extender).inc(report.calls)
@@ -363,6 +450,9 @@ def _group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) 
     provided = {sized.group.name: sized.group for sized in groups}
     if not provided:
         yield "The provider has no node groups. Check --nodes and the discovery flag."
+    for sized in groups:
+        if isinstance(sized.template, NodeTemplate) and sized.template.outliers:
+            yield f"In group {sized.group.name}, {sized.template.outliers}."
     for entry in entries:
         if (group := provided.get(entry.name)) is None:
             yield f"The NodeGroups entry {entry.name} is unused: the provider has no such group."
@@ -371,6 +461,23 @@ def _group_warnings(groups: Sequence[SizedGroup], entries: Sequence[NodeGroup]) 
                 f"minSize and maxSize of the NodeGroups entry {entry.name} are not enforced: the "
                 f"provider allows {group.min_size} to {group.max_size} nodes. Set the limits there."
             )
+
+
+def _without_held(
+    state: ClusterState, pending: list[Pod], held: Sequence[tuple[Sequence[Pod], str]]
+) -> list[Pod]:
+    """Leave out the held pods, and the rest of their gangs."""
+    uids = {pod.uid for pods, _ in held for pod in pods}
+    for gang in state.snapshot.gangs if uids else ():
+        if not uids.isdisjoint(members := [pod.uid for pod in gang.pods]):
+            uids.update(members)
+    return [pod for pod in pending if pod.uid not in uids] if uids else pending
+
+
+def _explain(
+    reasons: Sequence[tuple[Sequence[Pod], str]],
+) -> list[tuple[Sequence[Pod], str]]:
+    return [(pods, f"pod didn't trigger scale-up: {reason}") for pods, reason in reasons]
 
 
 def _due_s(pod: Pod, delay_s: float) -> float:

@@ -1,7 +1,7 @@
-"""Publishes the controller's state in the status ConfigMap and as gauges, and restores backoffs."""
+"""Publishes the controller's state in the status ConfigMap and as gauges, and restores it."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Final
 
@@ -13,8 +13,9 @@ from springtide.apps.autoscaler.simulation import Simulation
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, NotFoundError, ObjectRef
 from springtide.engine.autoscaler.registry import ClusterRegistry, GroupBackoff, NodeState
+from springtide.engine.autoscaler.scale_up_check import ScaleUpChecker
 from springtide.model.config_map import ConfigMap
-from springtide.model.provider import ScaleUpFailure
+from springtide.model.provider import ProviderGroup, ScaleUpFailure
 from springtide.wire.autoscaler_status import (
     KEY,
     AutoscalerStatus,
@@ -22,7 +23,9 @@ from springtide.wire.autoscaler_status import (
     ScopeStatus,
     StatusCondition,
     StoredBackoff,
+    decode_checks,
     decode_status,
+    encode_checks,
     encode_status,
 )
 from springtide.wire.errors import DocumentError
@@ -37,29 +40,37 @@ _TRUNCATED: Final = "<truncated>"
 class StatusPublisher:
     """Owns the status ConfigMap `name`."""
 
-    def __init__(self, context: AutoscalerContext, registry: ClusterRegistry, name: str) -> None:
+    def __init__(
+        self,
+        context: AutoscalerContext,
+        registry: ClusterRegistry,
+        checker: ScaleUpChecker,
+        name: str,
+    ) -> None:
         self._context = context
         self._registry = registry
+        self._checker = checker
         self._name = name
         self._written, self._written_s = AutoscalerStatus(), 0.0
         self._transitions: dict[tuple[str, str], tuple[str, str]] = {}
         self._is_restored = not context.settings.writes_status
 
     async def restore(self) -> None:
-        """Resume the backoffs of the previous leader, once. Raises `ClusterError`."""
+        """Resume the backoffs and checks of the previous leader, once. Raises `ClusterError`."""
         if self._is_restored:
             return
         namespace = self._context.settings.namespace
         try:
             stored = await self._context.cluster.read(CONFIG_MAP, self._name, namespace=namespace)
-            for name, backoff in decode_status(
-                stored.data.get(KEY, ""), self._name
-            ).backoffs.items():
+            status = decode_status(stored.data.get(KEY, ""), self._name)
+            for name, backoff in status.backoffs.items():
                 self._registry.backoffs[name] = GroupBackoff(
                     failure=ScaleUpFailure(code=backoff.error_code, message=backoff.error_message),
                     duration_s=backoff.seconds,
                     until_s=backoff.until,
                 )
+            now_s = self._context.wall_clock.unix_s()
+            self._checker.restore(decode_checks(status, self._name), now_s)
         except NotFoundError:
             pass
         except DocumentError as error:
@@ -112,6 +123,7 @@ class StatusPublisher:
                 PendingPods(count=len(pods), example=pods[0].key, message=_truncate(message))
                 for pods, message in simulation.unhelped[:_PENDING_MAX]
             ),
+            scale_up_checks=encode_checks(self._checker.save()),
         )
 
     def _group(self, name: str, unneeded: int, now_s: float) -> ScopeStatus:
@@ -143,9 +155,18 @@ class StatusPublisher:
                 backoff_info=info,
                 upcoming=registry.arriving(name, now_s),
                 waiting_for=waiting[0] if waiting else "",
+                warnings=tuple(map(_truncate, self._warnings(group.provider_group, now_s))),
             ),
             scale_down=_scale_down(unneeded),
         )
+
+    def _warnings(self, group: ProviderGroup, now_s: float) -> Iterator[str]:
+        if group.template_error:
+            yield f"{group.name} has an invalid template: {group.template_error}"
+        for mismatch in self._checker.mismatches:
+            if mismatch.group == group.name and now_s < mismatch.until:
+                until = format_timestamp(mismatch.until)
+                yield f"{group.name} adds no node for some pods until {until}. {mismatch.message}"
 
     def _with_times(self, status: AutoscalerStatus, now_s: float) -> AutoscalerStatus:
         now = datetime.fromtimestamp(now_s, UTC)

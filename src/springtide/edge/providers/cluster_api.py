@@ -23,6 +23,7 @@ from springtide.edge.providers.port import ProviderError
 from springtide.model.node import Node
 from springtide.model.provider import InstanceState, ProviderGroup
 from springtide.wire import strict
+from springtide.wire.config.nodegroups import TemplateEntry
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.origin import Origin
@@ -89,8 +90,7 @@ class ClusterApiProvider:
         for name, (scalable, body) in scalables.items():
             try:
                 templates = await self._infrastructure(body, namespace)
-                pool = read_machine_group(body["kind"], body, Origin(source=name), templates)
-                groups.append(to_group(scalable, pool, self._machines[name], self._warn))
+                groups.append(self._group(name, scalable, body, templates))
             except InvalidDocumentError as error:
                 self._warn(f"{error} The group is not scaled.")
         return groups
@@ -108,6 +108,22 @@ class ClusterApiProvider:
         check_delete(group, ids)
         await self._mark(group, ids)
         await self._scale(group, -len(ids))
+
+    def _group(
+        self, name: str, scalable: Scalable, body: Any, templates: Mapping[str, MachineObject]
+    ) -> ProviderGroup:
+        """Convert a group, without its description if only that is invalid."""
+        kind, origin, machines = body["kind"], Origin(source=name), self._machines[name]
+        try:
+            pool = read_machine_group(kind, body, origin, templates)
+            return to_group(scalable, pool, machines, self._warn)
+        except InvalidDocumentError as error:
+            annotations = scalable.metadata.annotations
+            sizes = {key: text for key, text in annotations.items() if key.startswith(PREFIX)}
+            body = body | {"metadata": body["metadata"] | {"annotations": sizes}}
+            pool = replace(read_machine_group(kind, body, origin, {}), template=TemplateEntry())
+            group = to_group(scalable, pool, machines, self._warn)
+            return replace(group, template_error=str(error))
 
     async def _scalables(self) -> AsyncIterator[tuple[str, Scalable, Any]]:
         for kind in ("MachineDeployment", "MachinePool"):

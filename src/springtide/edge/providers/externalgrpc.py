@@ -91,8 +91,15 @@ class GrpcProvider:
         call = partial(self._call, id=group.id)
         response = await call("NodeGroupGetOptions", defaults=messages.UNSET_OPTIONS)
         options = response.options
+        template, template_error = await call("NodeGroupTemplateNodeInfo"), ""
+        try:
+            described = messages.to_group(group, template, options)
+        except InvalidDocumentError as error:
+            template.Clear()
+            described, template_error = messages.to_group(group, template, options), str(error)
         return ProviderGroup(
-            group=messages.to_group(group, await call("NodeGroupTemplateNodeInfo"), options),
+            group=described,
+            template_error=template_error,
             target=(await call("NodeGroupTargetSize")).targetSize,
             instances=tuple(map(messages.to_instance, (await call("NodeGroupNodes")).instances)),
             options=messages.to_options(response),

@@ -44,7 +44,7 @@ def plan_nominations(
     smallest = min(
         {classifier.classify(pod) for pod, _ in plan.placements}, key=_size, default=None
     )
-    nominations = {}
+    nominations: dict[str, str] = {}
     for group, names in starting.items():
         free = dict.fromkeys(sorted(names, reverse=True))
         unmatched = []

@@ -43,7 +43,10 @@ class NodeState(StrEnum):
 
 
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A registered node. `waiting_for` is set while it is not ready."""
+    """A registered node. `waiting_for` is set while it is not ready.
+
+    A node that `has_started` is not upcoming again when it fails, however young it is.
+    """
 
     name: str
     provider_id: str
@@ -53,6 +56,7 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_deleted: bool = False
     is_suspended: bool = False
     waiting_for: str = ""
+    has_started: bool = False
 
 
 class GroupBackoff(msgspec.Struct, frozen=True, kw_only=True):
@@ -257,7 +261,7 @@ class ClusterRegistry:
         if node.is_ready:
             return NodeState.READY
         is_young = node.created_s + self.options.startup_s > now_s
-        return NodeState.NOT_STARTED if is_young else NodeState.UNREADY
+        return NodeState.NOT_STARTED if is_young and not node.has_started else NodeState.UNREADY
 
     def _count_instances(self, registered: set[str], now_s: float) -> None:
         previous, self.unregistered_since_s = self.unregistered_since_s, {}

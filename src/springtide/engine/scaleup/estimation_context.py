@@ -1,6 +1,7 @@
 """Prepares an estimate by evaluating pod classes on an empty template node."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -14,8 +15,11 @@ from springtide.engine.scaleup.shortage import describe_shortage
 from springtide.engine.scaleup.volume_causes import volume_cause
 from springtide.engine.scheduler.dra.node_copy import copy_allocation
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
+from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.engine.scheduler.framework.node_resources_fit import NodeResourcesFit
 from springtide.engine.scheduler.framework.pod_info import has_inter_pod_constraints
+from springtide.engine.scheduler.framework.volume_binding import VolumeBinding
+from springtide.engine.scheduler.framework.volume_zone import VolumeZone
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.device import DeviceView, Inventory, without_device_ids
 from springtide.model.ledger import Holding
@@ -23,6 +27,8 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod_label_index import to_indexed_pod
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import HeldClaim
+
+_LABEL_RULES: Final = frozenset({NodeAffinity.name, VolumeBinding.name, VolumeZone.name})
 
 
 class DeviceTotals(msgspec.Struct, frozen=True, kw_only=True):
@@ -124,9 +130,41 @@ def _evaluate_templates(
             for pod_class in classes
         ]
     return [
-        replace(context, rejections=dict(results[index] for results in evaluated))
+        _with_guarantees(context, dict(results[index] for results in evaluated))
         for index, context in enumerate(contexts)
     ]
+
+
+def _with_guarantees(
+    context: EstimationContext, rejections: dict[PodClass, Rejection | None]
+) -> EstimationContext:
+    """Also reject the classes that fit the template, but may not fit the node that is launched."""
+    template = context.template
+    for pod_class in rejections if template.excluded else ():
+        rejections[pod_class] = rejections[pod_class] or template.excluded.get(pod_class)
+    for variant in template.variants:
+        selective = [
+            pod_class
+            for pod_class, rejection in rejections.items()
+            if rejection is None
+            and (
+                (spec := pod_class.info.spec).node_selector
+                or spec.required_node_terms
+                or spec.volumes
+            )
+        ]
+        if not selective:
+            break
+        node = replace(template.node, labels={**template.node.labels, **variant})
+        labels = ", ".join(f"{key}={value}" for key, value in variant.items())
+        detail = f"a new node may have {labels}; split the group by these labels"
+        with context.overlay.trial():
+            row = replace(context, template=replace(template, node=node)).add(node.name)
+            for pod_class in selective:
+                result = context.tables.place(pod_class, row)
+                if isinstance(result, Rejection) and result.rule in _LABEL_RULES:
+                    rejections[pod_class] = replace(result, detail=detail)
+    return replace(context, rejections=rejections)
 
 
 def _template_holdings(template: NodeTemplate, *, needs_pod_index: bool) -> tuple[Holding, ...]:

@@ -6,7 +6,7 @@ are never guessed; they give a rejection. A new node does not inherit a node's d
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from enum import StrEnum
 
 import msgspec
@@ -53,6 +53,9 @@ class NodeTemplate(msgspec.Struct, frozen=True, kw_only=True):
 
     `rejections` explains the families whose devices are unknown. `origin` names the copied node, if
     any. `device_uses` has the pods' node-local DRA allocations, by pod UID.
+
+    `variants` are other label values that a new node may get, such as its zone. `outliers` describes
+    the group's nodes that have other devices. `excluded` has the pod classes that a real node rejected.
     """
 
     group: NodeGroup
@@ -63,6 +66,9 @@ class NodeTemplate(msgspec.Struct, frozen=True, kw_only=True):
     pods: tuple[Pod, ...] = ()
     device_uses: Mapping[str, tuple[ClaimAllocation, ...]] = {}
     origin: str = ""
+    variants: tuple[Mapping[str, str], ...] = ()
+    outliers: str = ""
+    excluded: Mapping[Hashable, Rejection] = {}
 
 
 class TemplateInputs(msgspec.Struct, frozen=True, kw_only=True):

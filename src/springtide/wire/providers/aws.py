@@ -10,6 +10,7 @@ from springtide.model.node_labels import ARCH, EKS_POOL, INSTANCE_TYPE, OS, REGI
 from springtide.model.provider import Instance, InstanceState, ProviderGroup
 from springtide.wire import catalog, strict
 from springtide.wire.config.nodegroups import TaintEntry, TemplateEntry
+from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
 from springtide.wire.pools.spec import taint_fields
 from springtide.wire.providers.groups import describe_group, read_options, with_prefix
@@ -124,23 +125,32 @@ def to_group(
         "topology.ebs.csi.aws.com/zone": zone,
         EKS_POOL: tags.get("eks:nodegroup-name", ""),
     }
-    template = TemplateEntry(
+    sizes, template_error = (asg.min_size, asg.max_size), ""
+    try:
+        template = _template(asg.name, tags, defaults)
+        group = describe_group(asg.name, sizes, template, instance_type=instance_type)
+    except InvalidDocumentError as error:
+        group, template_error = describe_group(asg.name, sizes, TemplateEntry()), str(error)
+    return ProviderGroup(
+        group=group,
+        template_error=template_error,
+        target=asg.desired_capacity,
+        instances=asg.members,
+        options=read_options(asg.name, tags, f"{_TEMPLATE}autoscaling-options/", warn),
+    )
+
+
+def _template(name: str, tags: Mapping[str, str], defaults: Mapping[str, str]) -> TemplateEntry:
+    return TemplateEntry(
         labels={key: value for key, value in defaults.items() if value}
         | with_prefix(tags, f"{_TEMPLATE}label/"),
         taints=tuple(
             strict.read(
                 taint_fields(key, text),
                 TaintEntry,
-                origin=Origin(source=f"{asg.name}: {_TEMPLATE}taint/{key}"),
+                origin=Origin(source=f"{name}: {_TEMPLATE}taint/{key}"),
             )
             for key, text in with_prefix(tags, f"{_TEMPLATE}taint/").items()
         ),
         capacity={**with_prefix(tags, f"{_TEMPLATE}resources/")},
-    )
-    sizes = asg.min_size, asg.max_size
-    return ProviderGroup(
-        group=describe_group(asg.name, sizes, template, instance_type=instance_type),
-        target=asg.desired_capacity,
-        instances=asg.members,
-        options=read_options(asg.name, tags, f"{_TEMPLATE}autoscaling-options/", warn),
     )

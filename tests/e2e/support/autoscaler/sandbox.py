@@ -3,7 +3,7 @@
 import json
 import signal
 import urllib.request
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 import pytest
@@ -107,12 +107,16 @@ class Sandbox:
 
 
 @contextmanager
-def running_sandbox(folder):
+def running_sandbox(folder, *, has_extender=True):
     port = free_port()
-    options = PlaneOptions(has_controllers=True, extenders=(extender_config(port),))
+    options = PlaneOptions(
+        has_controllers=True, extenders=(extender_config(port),) if has_extender else ()
+    )
     with (
         control_plane(all_programs() or pytest.skip(MISSING), folder, options) as plane,
-        replica(plane, port=port, kubeconfig=plane.kubeconfig("admin")),
+        replica(plane, port=port, kubeconfig=plane.kubeconfig("admin"))
+        if has_extender
+        else nullcontext(),
         background_client(plane) as (loop, cluster),
     ):
         start_kwok(plane)

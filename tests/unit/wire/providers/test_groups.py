@@ -113,3 +113,13 @@ def test_a_claim_requests_the_largest_amounts_that_its_cloud_knows(api_group, in
     body = karpenter.claim_object(pool, {}, requests)
 
     assert body["spec"]["resources"]["requests"] == {"cpu": "1500m", "memory": "2048", **interfaces}
+
+
+def test_a_mistyped_template_tag_keeps_the_group_without_a_template():
+    key = "k8s.io/cluster-autoscaler/node-template/taint/gpu"
+    asg = auto_scaling_group(Tags=[{"Key": key, "Value": "true:NO_SCHEDULE"}])
+
+    group = aws.to_group(asg, "g5.12xlarge", "us-east-1", print)
+
+    assert (group.target, group.group.max_size, group.group.template) == (3, 5, None)
+    assert key in group.template_error
