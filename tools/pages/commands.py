@@ -5,6 +5,7 @@ from collections import Counter
 
 import click
 
+from springtide.cli.autoscaler.compatibility import ALIASES, RULES
 from springtide.cli.main import springtide
 from tools.pages.common import code_list, table
 
@@ -23,6 +24,8 @@ def pages(root=springtide):
         if len(path) > 1:
             blocks.append(f"## {name}")
         blocks += _describe(name, command, common)
+        if path == ("autoscaler",):
+            blocks += _other_flags()
         link = f"[`{name}`]({path[0]}.md#{name.replace(' ', '-')})"
         links.append((link, command.get_short_help_str(limit=1000)))
     by_path["reference/cli/index.md"] = [
@@ -43,6 +46,8 @@ def _walk(command, path):
     if not isinstance(command, click.Group):
         yield path, command
         return
+    if path and command.invoke_without_command and any(_options(command)):
+        yield path, command
     context = click.Context(command)
     for name in command.list_commands(context):
         child = command.get_command(context, name)
@@ -59,6 +64,24 @@ def _describe(name, command, common):
     yield table(HEADINGS, [row for row in rows if row not in common])
     if shared := [row[0].rpartition(", ")[2] for row in rows if row in common]:
         yield f"[Common options](index.md#common-options): {', '.join(shared)}."
+
+
+def _other_flags():
+    yield "## Other flags of Cluster Autoscaler"
+    yield "A flag that is listed with a value is accepted silently with that value."
+    effects = {"accept": "Accepted", "warn": "Ignored with a warning", "reject": "Rejected"}
+    rows = [
+        (
+            code_list(
+                f"--{flag.partition('=')[0] if rule.action == 'accept' else flag.removesuffix('=')}"
+                for flag in rule.flags.split()
+            ),
+            f"{effects[rule.action]}. {rule.reason}.",
+        )
+        for rule in RULES
+    ]
+    rows += [(code_list([alias]), f"Same as `{name}`.") for alias, name in ALIASES.items()]
+    yield table(("Flags", "Effect"), rows)
 
 
 def _options(command):

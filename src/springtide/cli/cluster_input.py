@@ -4,17 +4,22 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
+import msgspec
+
+from springtide.apps.groups import published
 from springtide.base.progress import ProgressReporter
 from springtide.cli.exit_codes import DENIED, UNREACHABLE, USAGE, CommandError
 from springtide.cli.options import ClusterOptions
 from springtide.edge import kube
-from springtide.edge.machine import SeededRng, random_seed
+from springtide.edge.machine import MachineWallClock, SeededRng, random_seed
 from springtide.model.problem import InputProblem
 from springtide.state.reporter import Reporter
-from springtide.wire.documents import DecodedInput
+from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.k8s.admission_input import DryRunResult, ManifestTemplate
 from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource
 from springtide.wire.k8s.pod_admission.dry_run import dry_run_requests
+from springtide.wire.published_groups import KEY
+from springtide.wire.source import InputSource
 
 DRY_RUNS_MAX: Final = 1000
 
@@ -34,6 +39,39 @@ def read(
             progress=progress,
             tell=reporter.tell,
         )
+
+
+def add_published_groups(decoded: DecodedInput, cluster: ClusterOptions) -> DecodedInput:
+    """Return live input with the node groups of its running autoscaler."""
+    now_s = MachineWallClock().unix_s()
+    return published.with_published_groups(decoded, cluster.autoscaler_namespace, now_s)
+
+
+def published_sources(
+    files: Sequence[InputSource], dump: kube.ClusterDump, cluster: ClusterOptions
+) -> tuple[list[InputSource], list[str]]:
+    """Return all sources with those groups as one more, and the warnings about them."""
+    sources, namespace = [*files, *dump.sources], cluster.autoscaler_namespace
+    pages = [source for source in dump.sources if source.name.endswith(", configmaps")]
+    if not any(b'"%b"' % KEY.encode() in page.data for page in pages):
+        return sources, []
+    groups = published.read_published_groups(
+        decode(sources), namespace, MachineWallClock().unix_s()
+    )
+    if groups.documents:
+        sources = [
+            _without_foreign_status(source, namespace) if source in pages else source
+            for source in sources
+        ]
+        sources.append(InputSource(groups.source, msgspec.json.encode(groups.documents)))
+    return sources, [problem.text for problem in groups.problems]
+
+
+def _without_foreign_status(page: InputSource, namespace: str) -> InputSource:
+    content = msgspec.json.decode(page.data)
+    items = content.get("items") or ()
+    content["items"] = [item for item in items if not published.is_foreign_status(item, namespace)]
+    return InputSource(page.name, msgspec.json.encode(content))
 
 
 def dry_run(

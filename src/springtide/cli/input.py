@@ -40,6 +40,7 @@ def read_input(
     keeps_raws: bool = False,
     keeps_order: bool = False,
     with_preferences: bool = False,
+    with_published_groups: bool = True,
 ) -> DecodedInput:
     """Read and decode the input. Cluster errors become `CommandError`.
 
@@ -50,6 +51,10 @@ def read_input(
     decoded = _read(
         paths, cluster, reporter=reporter, keeps_raws=keeps_raws, with_preferences=with_preferences
     )
+    if cluster is not None and with_published_groups:
+        from springtide.cli import cluster_input  # noqa: PLC0415 - the Kubernetes client is slow to load
+
+        decoded = cluster_input.add_published_groups(decoded, cluster)
     reporter.tell(
         LogLevel.DEBUG,
         "input_read",

@@ -43,6 +43,7 @@ class ClusterOptions(NamedTuple):
     has_all_namespaces: bool = False
     timeout_s: float = 0.0
     has_dry_run: bool = False
+    autoscaler_namespace: str = "kube-system"
 
     def is_selected(self, *, has_paths: bool) -> bool:
         """Return whether to read the cluster.
@@ -130,10 +131,17 @@ def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., Resu
         all_namespaces: bool,
         request_timeout: float,
         server_dry_run: bool = False,
+        autoscaler_namespace: str = "kube-system",
         **kwargs: Any,
     ) -> ResultT:
         cluster = ClusterOptions(
-            kubeconfig, context, "", all_namespaces, request_timeout, server_dry_run
+            kubeconfig,
+            context,
+            "",
+            all_namespaces,
+            request_timeout,
+            server_dry_run,
+            autoscaler_namespace,
         )
         return command(*args, cluster=cluster, **kwargs)
 
@@ -186,6 +194,14 @@ _CLUSTER: Final = (
         default=REQUEST_TIMEOUT,
         show_default=True,
         help="Timeout of each API server request; 0 disables it.",
+    ),
+    click.option(
+        "--autoscaler-namespace",
+        default="kube-system",
+        show_default=True,
+        envvar="SPRINGTIDE_AUTOSCALER_NAMESPACE",
+        metavar="NAME",
+        help="Take a live cluster's node groups from the autoscaler in this namespace.",
     ),
 )
 

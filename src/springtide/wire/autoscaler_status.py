@@ -1,10 +1,11 @@
 """The autoscaler's status document, stored under the key `status` of a ConfigMap.
 
 It has Cluster Autoscaler's layout. The fields `backoffs`, `pendingPods`, `scaleUpChecks`, `upcoming`,
-`waitingFor`, `warnings` and `unremovable` are additions.
+`waitingFor`, `warnings`, `writer` and `unremovable` are additions.
 """
 
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -17,6 +18,10 @@ from springtide.wire.errors import InvalidDocumentError
 
 KEY: Final = "status"
 CHECKS_VERSION: Final = 1
+PAUSED_KEY: Final = "pausedStatus"
+"""Holds the document while another autoscaler writes `KEY` of the same ConfigMap."""
+WRITER: Final = "springtide"
+STALE_S: Final = 300.0
 
 
 class _Section(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
@@ -76,6 +81,7 @@ class AutoscalerStatus(_Section, frozen=True, kw_only=True):
     time: str = ""
     autoscaler_status: str = ""
     message: str = ""
+    writer: str = ""
     cluster_wide: ScopeStatus = ScopeStatus()
     node_groups: tuple[ScopeStatus, ...] = ()
     backoffs: dict[str, StoredBackoff] = {}
@@ -119,6 +125,14 @@ def decode_status(text: str, source: str) -> AutoscalerStatus:
     except msgspec.ValidationError as error:
         reason = f"this is not an autoscaler status ({error}); check the name of the ConfigMap."
         raise InvalidDocumentError(source, line=0, field=f"data.{KEY}", reason=reason) from error
+
+
+def is_stale(status: AutoscalerStatus, now_s: float) -> bool:
+    """Return whether the status has no valid time, or is older than `STALE_S`."""
+    with suppress(ValueError):
+        written = datetime.fromisoformat(status.cluster_wide.health.last_probe_time or "")
+        return now_s - written.timestamp() > STALE_S
+    return True
 
 
 def describe_activity(status: AutoscalerStatus) -> Iterator[str]:

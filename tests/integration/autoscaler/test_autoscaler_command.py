@@ -44,7 +44,9 @@ def _files(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("flags", "message"),
     [
-        ("--v=4 --estimator=binpacking", "not implemented: --v, --estimator."),
+        ("--v=4 --turbo --fast=1", "not implemented: --turbo, --fast."),
+        ("--enable-provisioning-requests", "Remove --enable-provisioning-requests=true. Provis"),
+        ("--other-autoscaler-lease=lease", "NAMESPACE/NAME"),
         ("--scan-intervall=1s", "--scan-interval"),
         ("--scan-interval=0", "--scan-interval must be positive"),
         ("--cores-total=9:1", "MIN:MAX"),

@@ -51,8 +51,9 @@ class FaultInjector:
     def wrap(self, method):
         async def call(*args):
             await self.inject(ApiServerError)
-            await method(*args)
+            result = await method(*args)
             await self.inject(ApiServerError)
+            return result
 
         return call
 

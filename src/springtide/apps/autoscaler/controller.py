@@ -13,8 +13,10 @@ from typing import Final, TypeVar
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
+from springtide.apps.autoscaler.group_publisher import GroupPublisher
 from springtide.apps.autoscaler.limit_check import LimitCheck
 from springtide.apps.autoscaler.nodes import NodeTracker
+from springtide.apps.autoscaler.other_autoscaler import OtherAutoscalerGuard
 from springtide.apps.autoscaler.scale_down import ScaleDownActuator
 from springtide.apps.autoscaler.simulation import (
     GroupIncrease,
@@ -86,6 +88,10 @@ class AutoscalerController:
         self._limit_check = LimitCheck(settings.limits.quotas, self._events)
         self._input: SimulationInput | None = None
         self._simulation = Simulation()
+        self._groups = GroupPublisher(context, is_companion=self._companion is not None)
+        self._guard = OtherAutoscalerGuard(
+            context, self._events, status_name, is_companion=self._companion is not None
+        )
         self._writes = RecentWrites()
         self._would_add: dict[str, int] = {}
 
@@ -128,8 +134,14 @@ class AutoscalerController:
                 name = min(unreadable)
                 paused = f"No node is removed while {name} cannot be read: {unreadable[name]}"
             try:
-                await self._status.publish(self._simulation, paused, self._now_s())
-            except ClusterError as error:
+                await self._status.publish(
+                    self._simulation,
+                    paused,
+                    self._now_s(),
+                    groups=self._groups.encode(self._input),
+                    is_shared=self._guard.shares_status,
+                )
+            except Exception as error:  # noqa: BLE001 - scaling goes on without a status
                 self._report(error)
 
     async def _reconcile(self) -> str:
@@ -145,8 +157,12 @@ class AutoscalerController:
 
         # 2. Restore before observing: a failure that is still visible extends the previous
         #    leader's backoff instead of being overwritten by it.
+        #    Stop before any write if another autoscaler has the groups: the taints are its own.
+        await self._guard.poll()
         await self._status.restore()
         await self._observe()
+        if conflict := self._guard.conflict(self._registry.groups):
+            return conflict
 
         # 3. Delete drained and broken instances before planning, and read the targets again:
         #    they count against the maximum sizes and limits that pending pods need.

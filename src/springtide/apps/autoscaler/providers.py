@@ -70,6 +70,8 @@ class ProviderSettings(msgspec.Struct, frozen=True, kw_only=True):
     auto_discovery: tuple[str, ...] = ()
     namespace: str = "kube-system"
     is_dry_run: bool = False
+    is_management_in_cluster: bool = False
+    """Without `cloud_config`, Cluster API is in the pod's cluster and not in the one that is scaled."""
 
 
 class _Session(msgspec.Struct, frozen=True, kw_only=True):
@@ -165,8 +167,10 @@ def _configure_cluster_api(settings: ProviderSettings, _files: DecodedInput) -> 
 
     async def start(session: _Session) -> NodeGroupProvider:
         cluster = session.cluster
-        if settings.cloud_config:
-            options = kube.ConnectionOptions(kubeconfig=settings.cloud_config)
+        if settings.cloud_config or settings.is_management_in_cluster:
+            options = kube.ConnectionOptions(
+                kubeconfig=settings.cloud_config, is_in_cluster=not settings.cloud_config
+            )
             cluster = await session.stack.enter_async_context(kube.open_cluster(options))
         return ClusterApiProvider(cluster, specs or [DiscoverySpec()], session.warn)
 

@@ -2,7 +2,7 @@
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import Never
+from typing import Final, Never
 
 from msgspec.structs import replace
 
@@ -10,8 +10,15 @@ from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.controller import AutoscalerController
 from springtide.edge.providers.port import NodeGroupProvider
 from springtide.runtime.controller import ControllerRunner
+from springtide.runtime.health import probe_routes
 from springtide.runtime.leader_election import LeaderElectionConfig, create_elector
 from springtide.runtime.service import Service
+from springtide.wire.openapi import Endpoint
+
+_HEALTH_CHECK: Final = Endpoint(
+    method="GET", path="/health-check", summary="Health probe", responses={}, is_public=True
+)
+"""The liveness probe of Cluster Autoscaler's manifests."""
 
 
 class AutoscalerServer:
@@ -42,7 +49,8 @@ class AutoscalerServer:
 
     def service(self) -> Service:
         """Return the routes and tasks to serve."""
-        return self._runner.service(self._context.metrics.registry)
+        service = self._runner.service(self._context.metrics.registry)
+        return replace(service, routes=(*service.routes, *probe_routes(tuple, [_HEALTH_CHECK])))
 
     async def run(self) -> Never:
         """Compete for the lease and scale while leading. The caller runs the informers."""

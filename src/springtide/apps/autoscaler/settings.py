@@ -24,6 +24,8 @@ class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
     status_config_map: str = ""
     """Empty selects the default, which depends on the provider."""
     writes_status: bool = True
+    other_leases: tuple[tuple[str, str], ...] = ()
+    """The namespaces and names of the Leases that another autoscaler would hold."""
     is_dry_run: bool = False
     scan_s: float = 10.0
     registry: RegistryOptions = RegistryOptions()

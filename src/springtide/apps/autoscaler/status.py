@@ -16,8 +16,11 @@ from springtide.engine.autoscaler.registry import ClusterRegistry, GroupBackoff,
 from springtide.engine.autoscaler.scale_up_check import ScaleUpChecker
 from springtide.model.config_map import ConfigMap
 from springtide.model.provider import ProviderGroup, ScaleUpFailure
+from springtide.wire import published_groups
 from springtide.wire.autoscaler_status import (
     KEY,
+    PAUSED_KEY,
+    WRITER,
     AutoscalerStatus,
     PendingPods,
     ScopeStatus,
@@ -52,6 +55,7 @@ class StatusPublisher:
         self._checker = checker
         self._name = name
         self._written, self._written_s = AutoscalerStatus(), 0.0
+        self._stored: dict[str, str | None] = {}
         self._transitions: dict[tuple[str, str], tuple[str, str]] = {}
         self._is_restored = not context.settings.writes_status
 
@@ -77,23 +81,42 @@ class StatusPublisher:
             self._context.log("status_replaced", level="warning", message=str(error))
         self._is_restored = True
 
-    async def publish(self, simulation: Simulation, paused: str, now_s: float) -> None:
-        """Update the gauges and the ConfigMap. Raises `ClusterError`."""
+    async def publish(
+        self,
+        simulation: Simulation,
+        paused: str,
+        now_s: float,
+        *,
+        groups: str | None,
+        is_shared: bool,
+    ) -> None:
+        """Update the gauges and the ConfigMap. Raises `ClusterError`.
+
+        `groups` is sent only when it has changed. If the ConfigMap `is_shared` with another
+        autoscaler, that one's status is left alone.
+        """
         context = self._context
         status = self._build(simulation, paused, now_s)
-        if status == self._written and now_s < self._written_s + HEARTBEAT_S:
+        stored = {published_groups.KEY: groups}
+        is_unchanged = status == self._written and stored == self._stored
+        if is_unchanged and now_s < self._written_s + HEARTBEAT_S:
             return
         self._set_gauges(status)
         if self._is_restored and context.settings.writes_status and context.may_write:
-            data = {KEY: encode_status(self._with_times(status, now_s))}
+            text = encode_status(self._with_times(status, now_s))
+            data = {PAUSED_KEY: text} if is_shared else {KEY: text, PAUSED_KEY: None}
             namespace = context.settings.namespace
             target = ObjectRef(resource=CONFIG_MAPS, name=self._name, namespace=namespace)
             try:
-                await context.cluster.patch_data(target, data)
+                change = data if stored == self._stored else data | stored
+                result = await context.cluster.patch_data(target, change)
             except NotFoundError:
-                created = ConfigMap(namespace=namespace, name=self._name, data=data)
-                await context.cluster.create_config_map(created)
-        self._written, self._written_s = status, now_s
+                values = {key: value for key, value in (data | stored).items() if value}
+                created = ConfigMap(namespace=namespace, name=self._name, data=values)
+                result = await context.cluster.create_config_map(created)
+            # The next loop restores groups that another writer has changed.
+            stored = {published_groups.KEY: result.data.get(published_groups.KEY)}
+        self._written, self._written_s, self._stored = status, now_s, stored
 
     def _build(self, simulation: Simulation, paused: str, now_s: float) -> AutoscalerStatus:
         registry = self._registry
@@ -102,6 +125,7 @@ class StatusPublisher:
         return AutoscalerStatus(
             autoscaler_status="Running",
             message=_truncate(paused),
+            writer=WRITER,
             cluster_wide=ScopeStatus(
                 health=_health(registry.counts, is_healthy=registry.is_cluster_healthy),
                 scale_up=StatusCondition(status="InProgress" if is_scaling else "NoActivity"),

@@ -30,9 +30,11 @@ def resolve_groups(decoded: DecodedInput, *, label: str = "") -> DecodedInput:
     elif decoded.pool_objects:
         from springtide.apps.groups.pool_status import block_unready_groups  # noqa: PLC0415
 
-        kinds = ", ".join(sorted({kind for kind, _, _ in decoded.pool_objects}))
+        # An autoscaler's status defines no pool, and is applied to any groups.
+        kinds = ", ".join(sorted({kind for kind, _, _ in decoded.pool_objects} - {"ConfigMap"}))
         note = f"The NodeGroups in the input override its other pool definitions ({kinds})."
-        decoded = block_unready_groups(replace(decoded, notes=(*decoded.notes, note)))
+        notes = (*decoded.notes, note) if kinds else decoded.notes
+        decoded = block_unready_groups(replace(decoded, notes=notes))
     if any(group.instance_type for group in decoded.groups):
         from springtide.apps.groups.catalog_devices import add_catalog_devices  # noqa: PLC0415
 

@@ -1,7 +1,7 @@
 """Keeps the reports current and streams them to browsers as server-sent events."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from operator import attrgetter
 from typing import Final, Never
@@ -20,6 +20,8 @@ from springtide.wire.documents import DecodedInput
 HEARTBEAT_S: Final = 5.0
 """The page treats a longer silence as a lost connection."""
 PAUSE_S_MIN: Final = 1.0
+RECHECK_S: Final = 60.0
+"""An autoscaler's groups go stale without any event, so they are checked this often."""
 
 
 class ReportFeed:
@@ -59,17 +61,28 @@ class ReportFeed:
         async with self._build_lock:
             return await asyncio.to_thread(self._builder.what_if, size, count)
 
-    async def watch(self, informers: ClusterInformers, files: DecodedInput, log: Log) -> Never:
+    async def watch(
+        self,
+        informers: ClusterInformers,
+        files: DecodedInput,
+        log: Log,
+        add_groups: Callable[[DecodedInput], DecodedInput] = lambda decoded: decoded,
+    ) -> Never:
         """Rebuild the reports after changes, for at most half of the time."""
         now_s, built_version = asyncio.get_running_loop().time, None
         while True:
-            await informers.changed.wait()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(RECHECK_S):
+                    await informers.changed.wait()
             started_s, read_s = now_s(), MachineWallClock().unix_s()
-            version = informers.flush().version, dict(informers.unreadable)
+            cache = informers.flush()
+            has_status = any(kind == "ConfigMap" for kind, _, _ in cache.objects.pool_objects)
+            version = cache.version, dict(informers.unreadable), has_status and read_s // RECHECK_S
             stale = informers.stale_reason
             if informers.synced.is_set() and version != built_version:
                 try:
-                    await self._rebuild(_live_input(informers, files))
+                    decoded = await asyncio.to_thread(add_groups, _live_input(informers, files))
+                    await self._rebuild(decoded)
                     built_version, self._status = version, replace(self._status, read_s=read_s)
                 except Exception as error:  # noqa: BLE001 - the next change may repair the cause
                     log_exception(log, "reports", error)

@@ -7,6 +7,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
+from springtide.cli.autoscaler.compatibility import translate_args
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
@@ -22,14 +23,15 @@ from springtide.cli.plan.command import EXPANDERS
 
 HELP: Final = """Add nodes for pending pods and remove unneeded ones, counting shared devices exactly.
 
-Runs until SIGTERM or SIGINT. The flags have Cluster Autoscaler's names; one that is not listed here
-is rejected. Boolean flags take a value, as in --leader-elect=false.
+Runs until SIGTERM or SIGINT. The flags have Cluster Autoscaler's names. Its other flags are accepted
+if they change nothing here, and otherwise cause a warning or an error. Boolean flags take a value, as in --leader-elect=false.
 
 \b
   springtide autoscaler --cloud-provider kwok -f groups.yaml --dry-run
   springtide autoscaler status
 """
 
+_WARNINGS: Final = "springtide.ignored_flags"
 _Decorator = Callable[[Callable[..., Any]], Callable[..., Any]]
 
 
@@ -85,11 +87,14 @@ def _connection(command: Callable[..., Any]) -> Callable[..., Any]:
 class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Name all unsupported flags at once, since they often come from a copied Deployment."""
+        known = [name for param in self.get_params(ctx) for name in param.opts]
+        args, ctx.meta[_WARNINGS], errors = translate_args(args, known)
+        if errors and not ctx.resilient_parsing:
+            ctx.fail(" ".join(errors))
         passed = [arg.partition("=")[0] for arg in args if arg.startswith("--")]
         try:
             return super().parse_args(ctx, args)
         except click.NoSuchOption as error:
-            known = [name for param in self.get_params(ctx) for name in param.opts]
             unknown = [flag for flag in passed if flag not in known] or [error.option_name]
             hint = did_you_mean(unknown[0], known) if len(unknown) == 1 else ""
             ctx.fail(f"Remove the flags that are not implemented: {', '.join(unknown)}.{hint}")
@@ -100,7 +105,7 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
     cls=_AutoscalerGroup,
     invoke_without_command=True,
     sections={
-        "Node group": "--cloud-* --nodes --node-group-auto-discovery --filename",
+        "Node group": "--cloud-* --clusterapi-* --nodes --node-group-auto-discovery --filename",
         "Extender": "--scheduler-config-file --extender-*",
         "Scale-up": "--exp* --optimize* --*-total --enforce-* --balanc* --new-pod-* --bypassed-* "
         "--nominate-*",
@@ -117,6 +122,11 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
     metavar="NAME",
 )
 @_option("--cloud-config", "", "Configuration file of the provider.", metavar="FILE")
+@_boolean(
+    "--clusterapi-cloud-config-authoritative",
+    "false",
+    "Without --cloud-config, find Cluster API in the pod's own cluster, not in that of --kubeconfig.",
+)
 @_repeated("--nodes", "MIN:MAX:NAME", "A node group of the provider.")
 @_repeated("--node-group-auto-discovery", "SPEC", "Discover groups, for example asg:tag=KEY.")
 @click.option(
@@ -137,6 +147,12 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
 @_option("--address", ":8085", "Address of /metrics, /healthz and /readyz.")
 @_boolean("--leader-elect", "true", "Act only while holding a Lease.")
 @_option("--leader-elect-resource-name", "springtide-autoscaler", "Name of the Lease.")
+@_repeated(
+    "--other-autoscaler-lease",
+    "NAMESPACE/NAME",
+    "Pause while its holder may manage the same groups. The default is cluster-autoscaler in "
+    "--namespace and in kube-system; none turns the check off.",
+)
 @_boolean(
     "--write-status-configmap", "true", "Write the status, and keep backoffs across restarts."
 )
@@ -240,7 +256,7 @@ def autoscaler(ctx: click.Context, /, **options: Any) -> None:
             raise CommandError(f"--{name.replace('_', '-')} must be a finite number.", USAGE)
     from springtide.cli.autoscaler import flags, run  # noqa: PLC0415 - keeps --help fast
 
-    run.execute(flags.AutoscalerFlags.from_options(options))
+    run.execute(flags.AutoscalerFlags.from_options(options), ctx.meta[_WARNINGS])
 
 
 @autoscaler.command("status")

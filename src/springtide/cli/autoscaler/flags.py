@@ -34,6 +34,7 @@ class AutoscalerFlags(Flags, frozen=True):
 
     cloud_provider: str
     cloud_config: str
+    clusterapi_cloud_config_authoritative: bool
     nodes: tuple[str, ...]
     node_group_auto_discovery: tuple[str, ...]
     filename: tuple[str, ...]
@@ -46,6 +47,7 @@ class AutoscalerFlags(Flags, frozen=True):
     address: str
     leader_elect: bool
     leader_elect_resource_name: str
+    other_autoscaler_lease: tuple[str, ...]
     write_status_configmap: bool
     scan_interval: float
     expander: tuple[str, ...]

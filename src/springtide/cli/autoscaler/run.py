@@ -3,7 +3,7 @@
 import re
 import socket
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final
 
@@ -48,7 +48,7 @@ REQUEST_TIMEOUT_S: Final = 30.0
 _OBJECT_NAME: Final = re.compile(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?")
 
 
-def execute(flags: AutoscalerFlags) -> None:
+def execute(flags: AutoscalerFlags, warnings: Sequence[str] = ()) -> None:
     """Validate the configuration, then serve until SIGTERM or SIGINT."""
     for flag, problem in _invalid_flags(flags):
         raise CommandError(f"{flag} {problem}.", USAGE)
@@ -58,13 +58,14 @@ def execute(flags: AutoscalerFlags) -> None:
     provider = ProviderSettings(
         name=flags.cloud_provider,
         cloud_config=flags.cloud_config,
+        is_management_in_cluster=flags.clusterapi_cloud_config_authoritative,
         nodes=flags.nodes,
         auto_discovery=flags.node_group_auto_discovery,
         namespace=settings.namespace,
         is_dry_run=settings.is_dry_run,
     )
     check_provider(provider, decoded)
-    run_server(partial(_serve, flags, settings, provider, decoded))
+    run_server(partial(_serve, flags, settings, provider, decoded, warnings=warnings))
 
 
 async def _serve(
@@ -73,7 +74,11 @@ async def _serve(
     provider: ProviderSettings,
     decoded: DecodedInput,
     log: Log,
+    *,
+    warnings: Sequence[str],
 ) -> None:
+    for warning in warnings:
+        log("configuration", level="warning", message=warning)
     clock, rng = MachineClock(), SeededRng(random_seed())
     options = kube.ConnectionOptions(
         kubeconfig=flags.kubeconfig, context=flags.context, timeout_s=REQUEST_TIMEOUT_S
@@ -189,6 +194,22 @@ def _capacity_ranges(flags: AutoscalerFlags) -> Iterator[tuple[str, int, int]]:
         yield name, int(match[1]) * unit, int(match[2]) * unit
 
 
+def _other_leases(flags: AutoscalerFlags) -> tuple[tuple[str, str], ...]:
+    """Return the Leases to watch. One that we compete for excludes its other holders anyway."""
+    if flags.other_autoscaler_lease == ("none",):
+        return ()
+    defaults = (f"{name}/cluster-autoscaler" for name in (flags.namespace, "kube-system"))
+    leases = []
+    for text in dict.fromkeys(flags.other_autoscaler_lease or defaults):
+        namespace, _, name = text.partition("/")
+        if not (_OBJECT_NAME.fullmatch(namespace) and _OBJECT_NAME.fullmatch(name)):
+            raise CommandError("--other-autoscaler-lease must be NAMESPACE/NAME, or none.", USAGE)
+        is_own = (namespace, name) == (flags.namespace, flags.leader_elect_resource_name)
+        if not (is_own and flags.leader_elect):
+            leases.append((namespace, name))
+    return tuple(leases)
+
+
 def _settings(flags: AutoscalerFlags) -> AutoscalerSettings:
     similarity = GroupSimilarity(ignored_labels=frozenset(flags.balancing_ignore_label))
     ranges = list(_capacity_ranges(flags))
@@ -196,6 +217,7 @@ def _settings(flags: AutoscalerFlags) -> AutoscalerSettings:
     return AutoscalerSettings(
         namespace=flags.namespace,
         status_config_map=flags.status_config_map_name,
+        other_leases=_other_leases(flags),
         writes_status=flags.write_status_configmap,
         is_dry_run=flags.dry_run,
         optimize_s=flags.optimize_s,

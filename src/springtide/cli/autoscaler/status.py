@@ -5,12 +5,15 @@ from typing import Final
 from springtide.cli import status_reader
 from springtide.cli.output import formats, layout
 from springtide.cli.output.terminal import standard_output
+from springtide.edge.machine import MachineWallClock
 from springtide.wire.autoscaler_status import (
     KEY,
+    PAUSED_KEY,
     AutoscalerStatus,
     ScopeStatus,
     decode_status,
     describe_activity,
+    is_stale,
 )
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS
 
@@ -24,17 +27,21 @@ def show_status(
     names = (status_config_map_name,) if status_config_map_name else STATUS_CONFIG_MAPS
     remedy = "Start the autoscaler without --dry-run, or pass its --namespace and --status-config-map-name."
     config_map = status_reader.read_config_map(kubeconfig, context, namespace, names, remedy=remedy)
-    status = decode_status(config_map.data.get(KEY, ""), f"ConfigMap {namespace}/{config_map.name}")
-    is_stale = status_reader.is_stale(status.cluster_wide.health.last_probe_time or "")
+    source, now_s = f"ConfigMap {namespace}/{config_map.name}", MachineWallClock().unix_s()
+    # While we wait for another autoscaler, the usual key is that one's.
+    status = decode_status(config_map.data.get(PAUSED_KEY, "{}"), source)
+    if is_stale(status, now_s) and (KEY in config_map.data or not status.time):
+        status = decode_status(config_map.data.get(KEY, ""), source)
+    is_old = is_stale(status, now_s)
     terminal = standard_output()
     if output == "table":
-        terminal.write(_render(status, terminal.width, is_stale=is_stale))
+        terminal.write(_render(status, terminal.width, is_old=is_old))
     else:
         terminal.write((formats.as_json if output == "json" else formats.as_yaml)(status))
-    return not is_stale and not status.message
+    return not is_old and not status.message
 
 
-def _render(status: AutoscalerStatus, width: int | None, *, is_stale: bool) -> str:
+def _render(status: AutoscalerStatus, width: int | None, *, is_old: bool) -> str:
     notes = list(describe_activity(status))
     for pods in status.pending_pods:
         others = f" and {pods.count - 1} more" if pods.count > 1 else ""
@@ -43,7 +50,7 @@ def _render(status: AutoscalerStatus, width: int | None, *, is_stale: bool) -> s
         notes.append(
             f"Nodes that stay: {', '.join(f'{counts[reason]} {reason}' for reason in sorted(counts))}."
         )
-    warning = " Check that the autoscaler is running." if is_stale else ""
+    warning = " Check that the autoscaler is running." if is_old else ""
     notes.append(f"Last updated {status.time}.{warning}")
     table = layout.table(_HEADERS, list(map(_row, status.node_groups)), width=width)
     return "\n".join(

@@ -5,7 +5,8 @@ from typing import Final, Literal
 
 from msgspec.structs import replace
 
-from springtide.apps.groups.discovery import discover
+from springtide.apps.groups.discovery import DiscoveredGroups, discover
+from springtide.apps.groups.published import AutoscalerGroups, read_published_groups
 from springtide.base.escaping import escape_controls
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.flags import Flags
@@ -15,6 +16,7 @@ from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
 from springtide.cli.output.warning import warn
+from springtide.edge.machine import MachineWallClock
 from springtide.state.report import problem_reports
 
 _COMMENT_WIDTH: Final = 98
@@ -29,10 +31,19 @@ class GroupsFlags(Flags, frozen=True):
 def print_groups(flags: GroupsFlags) -> None:
     """Print the document. Raises `CommandError` without groups or for an invalid pool."""
     with open_reporter(flags.verbosity) as reporter:
-        decoded = read_input(*flags.input.resolve(), reporter=reporter)
-        discovery = discover(decoded, label=flags.input.group_by_label)
-    warn(problem_reports((*decoded.problems, *discovery.problems)))
-    if discovery.problems:
+        paths, cluster = flags.input.resolve()
+        decoded = read_input(paths, cluster, reporter=reporter, with_published_groups=False)
+        label, published = flags.input.group_by_label, AutoscalerGroups()
+        if cluster is not None and not label:
+            now_s = MachineWallClock().unix_s()
+            published = read_published_groups(decoded, cluster.autoscaler_namespace, now_s)
+        discovery = (
+            DiscoveredGroups(document=published.documents[0], notes=published.notes)
+            if published.documents
+            else discover(decoded, label=label)
+        )
+    warn(problem_reports((*decoded.problems, *published.problems, *discovery.problems)))
+    if any(problem.is_blocking for problem in (*published.problems, *discovery.problems)):
         raise CommandError(
             "A pool definition is invalid. Correct it or remove it from the input.", USAGE
         )
@@ -47,4 +58,6 @@ def print_groups(flags: GroupsFlags) -> None:
             write_comment(f"# {line}")
     if not has_groups:
         raise CommandError("No node group was found. Name the pool label with --group-by-label.", 1)
-    terminal.write(formats.as_documents([discovery.document], flags.output))
+    terminal.write(
+        formats.as_documents(list(published.documents or [discovery.document]), flags.output)
+    )

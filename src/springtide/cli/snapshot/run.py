@@ -70,9 +70,10 @@ def _sources(flags: SnapshotFlags) -> tuple[list[InputSource], bool]:
 
     with open_reporter(flags.verbosity) as reporter:
         dump = cluster_input.read(cluster, RESOURCES, reporter=reporter)
-    for note in cluster_input.notes(dump):
+    sources, warnings = cluster_input.published_sources(files, dump, cluster)
+    for note in (*cluster_input.notes(dump), *warnings):
         write_error(f"Warning: {note}")
-    return [*files, *dump.sources], any(cluster_input.problems(dump))
+    return sources, any(cluster_input.problems(dump))
 
 
 def _key() -> bytes:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -54,7 +55,8 @@ def serve_cluster(
             )
             feed = ReportFeed(builder, status, {})
             async with asyncio.TaskGroup() as group:
-                coroutines = informers.run(), feed.watch(informers, files, log)
+                complete = partial(cluster_input.add_published_groups, cluster=cluster)
+                coroutines = informers.run(), feed.watch(informers, files, log, complete)
                 tasks = [group.create_task(coroutine) for coroutine in coroutines]
                 await serve(feed)
                 for task in tasks:

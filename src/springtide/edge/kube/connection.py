@@ -67,11 +67,15 @@ _LOOPBACK: Final = ("127.0.0.0/8", "::1")
 
 
 class ConnectionOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """The kubeconfig, context and request timeout; 0 means no timeout."""
+    """The kubeconfig, context and request timeout; 0 means no timeout.
+
+    With `is_in_cluster`, the pod's service account is used even if there is a kubeconfig.
+    """
 
     kubeconfig: str = ""
     context: str = ""
     timeout_s: float = REQUEST_TIMEOUT_S
+    is_in_cluster: bool = False
 
 
 class KubeConnection:
@@ -292,7 +296,11 @@ async def connect(
     access: ConnectionOptions, *, environ: Mapping[str, str] = os.environ
 ) -> KubeConnection:
     """Connect using a kubeconfig or the pod's service account. Raises `KubeconfigError`."""
-    kubeconfig = load_kubeconfig(access.kubeconfig, access.context, environ=environ)
+    kubeconfig = (
+        None
+        if access.is_in_cluster
+        else load_kubeconfig(access.kubeconfig, access.context, environ=environ)
+    )
     settings = client.Configuration()
     renew: Renew | None = None
     if kubeconfig is None:

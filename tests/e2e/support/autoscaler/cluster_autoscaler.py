@@ -44,7 +44,7 @@ def configure_kwok_provider(plane, labels):
 
 
 @contextmanager
-def running_cluster_autoscaler(plane, labels):
+def running_cluster_autoscaler(plane, labels, *flags):
     command = [
         os.environ.get("CLUSTER_AUTOSCALER")
         or pytest.skip("not applicable: no CLUSTER_AUTOSCALER"),
@@ -56,6 +56,7 @@ def running_cluster_autoscaler(plane, labels):
         "--scale-down-unneeded-time=5s",
         "--scale-down-delay-after-add=0s",
         "--unremovable-node-recheck-timeout=2s",
+        *flags,
     ]
     _label_hostnames(plane)
     environ = configure_kwok_provider(plane, labels)

@@ -8,6 +8,11 @@
   {{- if not $isCompanion }}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
   {{- end }}
+  {{- if not $isCompanion }}
+  # To notice a Cluster Autoscaler that manages the same groups.
+  - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [cluster-autoscaler], verbs: [get]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [cluster-autoscaler-status], verbs: [get]}
+  {{- end }}
   {{- if ne (toString (get .flags "nominate-pods")) "false" }}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   {{- end }}

@@ -1,0 +1,152 @@
+"""Describes the autoscaler's groups as the documents that the offline commands read."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.simulation import SimulationInput
+from springtide.base.annotations import TEMPLATE_LABEL
+from springtide.base.selectors import Selector
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scaleup.quotas import NODES, CapacityQuota, shared_quotas
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.engine.templates.device_profiles import PROFILE_ANNOTATION, profile_of
+from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
+from springtide.model.device_profile import DeviceProfile
+from springtide.model.node import HOSTNAME_LABEL, Node
+from springtide.wire.config import nodegroups
+from springtide.wire.config.profile_encoder import (
+    UnrepresentableError,
+    profile_object,
+    selector_object,
+)
+from springtide.wire.published_groups import VERSION, PublishedGroups, encode_groups
+
+_ALL_NODES: Final = {"matchExpressions": [{"key": HOSTNAME_LABEL, "operator": "Exists"}]}
+
+
+class GroupPublisher:
+    """Encodes the groups again only when they have changed."""
+
+    def __init__(self, context: AutoscalerContext, *, is_companion: bool) -> None:
+        self._settings = context.settings
+        self._cache = context.informers.cache
+        self._is_companion = is_companion
+        self._state: object = None
+        self._text = ""
+
+    def encode(self, inputs: SimulationInput | None) -> str | None:
+        """Return the value to publish, or None while the autoscaler plans nothing."""
+        if inputs is None or not self._settings.writes_status:
+            return None
+        state = inputs.groups, inputs.group_of, self._cache.objects.profiles
+        if state != self._state:
+            published = PublishedGroups(
+                version=VERSION,
+                is_companion=self._is_companion,
+                expanders=self._settings.expanders,
+            )
+            try:
+                objects = self._node_groups(inputs), *self._profiles(inputs.groups)
+                published = replace(published, objects=objects)
+            except UnrepresentableError as error:
+                published = replace(published, error=str(error).removesuffix("."))
+            self._state, self._text = state, encode_groups(published)
+        return self._text
+
+    def _node_groups(self, inputs: SimulationInput) -> dict[str, Any]:
+        members = defaultdict(list)
+        for node, group in sorted(inputs.group_of.items()):
+            members[group].append(node)
+        limits = self._settings.limits
+        quotas = [*limits.quotas, *shared_quotas(sized.group for sized in inputs.groups)]
+        if limits.nodes_total_max:
+            quotas.append(CapacityQuota(limits=((NODES, limits.nodes_total_max),)))
+        return {
+            "apiVersion": nodegroups.API_VERSION,
+            "kind": nodegroups.KIND,
+            "groups": [self._group(sized, members[sized.group.name]) for sized in inputs.groups],
+            "limits": [
+                {
+                    "name": quota.name,
+                    "nodeSelector": _selector(quota.selector),
+                    "resources": dict(quota.limits),
+                }
+                for quota in dict.fromkeys(quotas)
+            ],
+        }
+
+    def _group(self, sized: SizedGroup, members: Sequence[str]) -> Any:
+        group, node = sized.group, _template_node(sized)
+        entry = nodegroups.GroupEntry(
+            name=group.name,
+            node_names=tuple(members),
+            min_size=group.min_size,
+            max_size=group.max_size,
+            size=sized.size,
+            price=group.price,
+            priority=group.priority,
+            profile=group.profile,
+            ignored_taints=tuple(dict.fromkeys((*group.ignored_taints, *TRANSIENT_TAINTS))),
+            zero_or_max=group.is_zero_or_max,
+            scale_up_blocked_by=sized.blocked_by.text if sized.blocked_by else "",
+        )
+        homogeneity = {"homogeneity": str(group.homogeneity)} if group.homogeneity else {}
+        template = self._template(node) if node else {}
+        return msgspec.to_builtins(entry) | homogeneity | {"template": template}
+
+    def _template(self, node: Node) -> Mapping[str, object]:
+        # Other annotations may hold anything, and planning does not read them.
+        device_keys = {PROFILE_ANNOTATION} | {
+            key
+            for family in self._cache.families.values()
+            for registration in family.registrations()
+            for key in registration.annotations
+        }
+        return {
+            "labels": {
+                key: value
+                for key, value in node.labels.items()
+                if key not in {HOSTNAME_LABEL, TEMPLATE_LABEL}
+            },
+            "annotations": {
+                key: value for key, value in node.annotations.items() if key in device_keys
+            },
+            "taints": [
+                {"key": taint.key, "value": taint.value, "effect": taint.effect}
+                for taint in node.taints
+            ],
+            "capacity": {name: str(amount) for name, amount in node.capacity},
+            "allocatable": {name: str(amount) for name, amount in node.allocatable},
+        }
+
+    def _profiles(self, groups: Sequence[SizedGroup]) -> Iterator[dict[str, Any]]:
+        """Yield the profiles of the templates, which may exist only in the autoscaler's files."""
+        used = {}
+        for sized in groups:
+            node = _template_node(sized) or Node(name="")
+            profile = profile_of(
+                node, self._cache.objects.profiles, group_profile=sized.group.profile
+            )
+            if isinstance(profile, DeviceProfile):
+                used[profile.name] = profile
+        for name, profile in used.items():
+            yield profile_object(
+                name,
+                profile.selector,
+                tuple((dict(profile.devices) | dict(profile.last_verified)).items()),
+                homogeneity=profile.homogeneity,
+                on_mismatch=profile.on_mismatch,
+            )
+
+
+def _template_node(sized: SizedGroup) -> Node | None:
+    return sized.template.node if isinstance(sized.template, NodeTemplate) else sized.group.template
+
+
+def _selector(selector: Selector | None) -> Mapping[str, object]:
+    return _ALL_NODES if selector is None else selector_object(selector)

@@ -1,0 +1,173 @@
+"""Takes the node groups of a live cluster from its running autoscaler.
+
+Anyone can create a ConfigMap of the right name in their own namespace, so only the namespace that
+the user names is trusted. Groups that cannot be used are reported, and discovery takes their place.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.apps.groups.discovery import discover
+from springtide.engine.templates.builder import group_nodes
+from springtide.model.node_group import NodeGroup
+from springtide.model.node_labels import POOL_LABELS
+from springtide.model.problem import InputProblem
+from springtide.wire import autoscaler_status, published_groups
+from springtide.wire.config import nodegroups, profile_schema
+from springtide.wire.custom_resources import CustomResourceCollector
+from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import DocumentError
+from springtide.wire.k8s.pool_kinds import is_autoscaler_status
+from springtide.wire.origin import Origin
+from springtide.wire.published_groups import PublishedGroups, PublishedGroupsError
+
+SYSTEM_NAMESPACE: Final = "kube-system"
+_FALLBACK: Final = "Groups are discovered from the nodes instead, unless you pass --groups."
+
+
+class AutoscalerGroups(msgspec.Struct, frozen=True, kw_only=True):
+    """The documents to add to an input, if any, and what to report about them."""
+
+    source: str = ""
+    documents: tuple[dict[str, Any], ...] = ()
+    is_companion: bool = False
+    notes: tuple[str, ...] = ()
+    problems: tuple[InputProblem, ...] = ()
+
+
+def with_published_groups(decoded: DecodedInput, namespace: str, now_s: float) -> DecodedInput:
+    """Return the input with the groups of the autoscaler in `namespace`, unless it has its own."""
+    result = read_published_groups(decoded, namespace, now_s)
+    decoded = replace(
+        decoded,
+        notes=(*decoded.notes, *result.notes),
+        problems=(*decoded.problems, *result.problems),
+    )
+    if not result.documents:
+        return decoded
+    collected = _collect(result.documents, result.source)
+    groups = collected.groups.values()
+    return replace(
+        decoded,
+        groups=tuple(replace(group, is_discovered=result.is_companion) for group in groups),
+        profiles=(*decoded.profiles, *collected.profiles.values()),
+        sources={**decoded.sources, **collected.sources},
+        pool_objects=tuple(
+            entry for entry in decoded.pool_objects if not is_foreign_status(entry[1], namespace)
+        ),
+    )
+
+
+def is_foreign_status(value: Mapping[str, Any], namespace: str) -> bool:
+    """Return whether an object is named like an autoscaler's status, but may be a tenant's."""
+    trusted = namespace, SYSTEM_NAMESPACE
+    return is_autoscaler_status(value) and value["metadata"].get("namespace") not in trusted
+
+
+def read_published_groups(decoded: DecodedInput, namespace: str, now_s: float) -> AutoscalerGroups:
+    """Return the groups of the autoscaler in `namespace`. `NodeGroups` in the input override them."""
+    problems, elsewhere = [], []
+    for kind, value, origin in () if decoded.groups else decoded.pool_objects:
+        data = value.get("data")
+        if kind != "ConfigMap" or not isinstance(data, dict) or published_groups.KEY not in data:
+            continue
+        metadata = value["metadata"]
+        key = f"{metadata.get('namespace')}/{metadata['name']}"
+        problem = InputProblem(source=origin.label, object=f"ConfigMap/{key}", message="")
+        if metadata.get("namespace") != namespace:
+            message = (
+                f"its node groups are not used, because it is not in {namespace}. If your "
+                "autoscaler runs there, pass --autoscaler-namespace."
+            )
+            elsewhere.append(replace(problem, message=message))
+            continue
+        try:
+            _check_status(str(data.get(autoscaler_status.KEY, "")), now_s)
+            published = published_groups.decode_groups(str(data[published_groups.KEY]))
+            return _read(published, decoded, f"ConfigMap {key}")
+        except (PublishedGroupsError, DocumentError) as error:
+            reason = str(error).removesuffix(".")
+            message = f"the autoscaler's node groups are not used: {reason}. {_FALLBACK}"
+            problems.append(replace(problem, message=message))
+    return AutoscalerGroups(problems=tuple(problems or elsewhere[:1]))
+
+
+def _check_status(text: str, now_s: float) -> None:
+    """Groups are written only when they change, so the status shows that they are current."""
+    status = autoscaler_status.decode_status(text, "its status")
+    if status.writer != autoscaler_status.WRITER:
+        raise PublishedGroupsError("another autoscaler has taken over the ConfigMap")
+    if autoscaler_status.is_stale(status, now_s):
+        raise PublishedGroupsError(f"it has not reported since {status.time}")
+
+
+def _read(published: PublishedGroups, decoded: DecodedInput, source: str) -> AutoscalerGroups:
+    kinds = [str(document.get("kind")) for document in published.objects]
+    if kinds != [nodegroups.KIND, *[profile_schema.KIND] * (len(kinds) - 1)]:
+        raise PublishedGroupsError("they are not one NodeGroups document and its DeviceProfiles")
+    groups = tuple(_collect(published.objects, source).groups.values())
+    document, *profiles = published.objects
+    # A plan has no upcoming nodes: with the target as its size, it would add them a second time.
+    entries = [
+        {key: value for key, value in entry.items() if key != "size"}
+        for entry in document["groups"]
+    ]
+    document = document | {"groups": entries}
+    expanders = ",".join(published.expanders)
+    notes = [f"Node groups are those of the running autoscaler ({source}, --expander={expanders})."]
+    if growing := list(_growing(groups)):
+        notes.append(
+            f"Nodes that it has already requested count as new nodes: {', '.join(growing)}."
+        )
+    problems: tuple[InputProblem, ...] = ()
+    if published.is_companion:
+        # The other autoscaler has the remaining pools.
+        discovery = discover(decoded)
+        others = [
+            entry
+            for entry, group in zip(discovery.document["groups"], discovery.groups(), strict=True)
+            if not _overlaps(group, groups, decoded)
+        ]
+        limits = [*document.get("limits", ()), *discovery.document.get("limits", ())]
+        document |= {"groups": [*entries, *others], "limits": limits}
+        notes += discovery.notes if others else ()
+        problems = discovery.problems
+    known = {profile.name for profile in decoded.profiles}
+    return AutoscalerGroups(
+        source=source,
+        documents=(document, *(item for item in profiles if item["metadata"]["name"] not in known)),
+        is_companion=published.is_companion,
+        notes=tuple(notes),
+        problems=problems,
+    )
+
+
+def _collect(documents: Sequence[dict[str, Any]], source: str) -> CustomResourceCollector:
+    collector = CustomResourceCollector()
+    for document in documents:
+        collector.add(document, document["kind"], Origin(source=source))
+    return collector
+
+
+def _growing(groups: Sequence[NodeGroup]) -> Iterator[str]:
+    for group in groups:
+        if (group.size or 0) > len(group.node_names):
+            yield f"{group.name} ({len(group.node_names)} → {group.size})"
+
+
+def _overlaps(group: NodeGroup, published: Sequence[NodeGroup], decoded: DecodedInput) -> bool:
+    """Return whether a discovered group has the name, a node or the empty pool of a published one."""
+    members = {node.name for node in group_nodes(group, decoded.nodes)}
+    pools = set() if members else _pools(group)
+    return any(
+        other.name == group.name or members & other.node_names or pools & _pools(other)
+        for other in published
+    )
+
+
+def _pools(group: NodeGroup) -> set[tuple[str, str]]:
+    labels = group.template.labels if group.template else {}
+    return {(key, labels[key]) for key in POOL_LABELS if key in labels}

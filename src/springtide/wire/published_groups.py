@@ -1,0 +1,76 @@
+"""The groups that a running autoscaler publishes, under the key `groups` of its status ConfigMap.
+
+The value is JSON with a `version`. Its `objects` are a `NodeGroups` document and the DeviceProfiles
+of its templates. A large value has them in `gzip`, compressed and in base64, instead.
+"""
+
+import base64
+import gzip
+import zlib
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.base.errors import SpringtideError
+
+KEY: Final = "groups"
+VERSION: Final = 1
+PLAIN_BYTES_MAX: Final = 32 << 10
+STORED_BYTES_MAX: Final = 384 << 10
+"""A ConfigMap holds 1 MiB, and the status of several hundred groups needs half of that."""
+DECODED_BYTES_MAX: Final = 32 << 20
+
+
+class PublishedGroupsError(SpringtideError):
+    """The published groups cannot be used. The message completes a sentence about them."""
+
+
+class PublishedGroups(
+    msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True
+):
+    """With `is_companion`, other groups may exist. `error` says why there are no `objects`."""
+
+    version: int
+    is_companion: bool = False
+    expanders: tuple[str, ...] = ()
+    objects: tuple[dict[str, Any], ...] = ()
+    gzip: str = ""
+    error: str = ""
+
+
+class _Version(msgspec.Struct):
+    version: int
+
+
+def encode_groups(published: PublishedGroups) -> str:
+    """Return at most `STORED_BYTES_MAX` bytes. Equal groups give equal text."""
+    data = msgspec.json.encode(published.objects, order="deterministic")
+    if len(data) > PLAIN_BYTES_MAX:
+        packed = base64.b64encode(gzip.compress(data, compresslevel=6, mtime=0)).decode()
+        if len(packed) < STORED_BYTES_MAX and len(data) <= DECODED_BYTES_MAX:
+            published = replace(published, objects=(), gzip=packed)
+        else:
+            published = replace(published, objects=(), error="they are too large for a ConfigMap")
+    return msgspec.json.encode(published, order="deterministic").decode()
+
+
+def decode_groups(text: str) -> PublishedGroups:
+    """Return the value with its `objects`, or raise `PublishedGroupsError`."""
+    try:
+        version = msgspec.json.decode(text, type=_Version).version
+        if version != VERSION:
+            raise PublishedGroupsError(
+                f"they have version {version}, and this release reads version {VERSION}"
+            )
+        published = msgspec.json.decode(text, type=PublishedGroups)
+        if published.gzip:
+            inflater = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16)
+            data = inflater.decompress(base64.b64decode(published.gzip), DECODED_BYTES_MAX)
+            objects = msgspec.json.decode(data, type=tuple[dict[str, Any], ...])
+            published = replace(published, objects=objects, gzip="")
+    except (msgspec.DecodeError, ValueError, zlib.error, RecursionError) as error:
+        raise PublishedGroupsError(f"they cannot be decoded ({error})") from error
+    if published.error:
+        raise PublishedGroupsError(published.error)
+    return published
