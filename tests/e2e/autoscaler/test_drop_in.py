@@ -2,6 +2,8 @@
 
 import json
 import subprocess
+import urllib.request
+from contextlib import contextmanager
 
 import pytest
 
@@ -40,6 +42,19 @@ def springtide(sandbox, *args):
     return subprocess.run(command, capture_output=True, text=True, timeout=WAIT_S, check=False)
 
 
+@contextmanager
+def page_events(sandbox):
+    """Yield the event stream of the live page."""
+    command = [EXECUTABLE, "ui", "--port=0", f"--kubeconfig={sandbox.plane.kubeconfig('admin')}"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            url = process.stdout.readline().strip().replace("/?", "/events?")
+            with urllib.request.urlopen(url, timeout=WAIT_S) as events:
+                yield events
+        finally:
+            process.terminate()
+
+
 def test_the_autoscaler_acts_only_after_cluster_autoscaler_has_stopped(sandbox):
     with running_cluster_autoscaler(sandbox.plane, {"pool": "cpu"}, "--leader-elect=true"):
         start(sandbox, *CHART_FLAGS)
@@ -69,3 +84,5 @@ def test_the_offline_commands_know_the_groups_of_the_running_autoscaler(sandbox)
         lambda kept: [node["group"] for node in kept] == ["l4"],
         timeout_s=WAIT_S,
     )
+    with page_events(sandbox) as events:
+        eventually(events.readline, lambda line: b"of the running autoscaler" in line, timeout_s=60)

@@ -88,6 +88,11 @@ def test_consolidate_knows_the_members(command):
     assert [node["group"] for node in report["removable"]] == ["sigma"]
 
 
+@pytest.mark.parametrize("name", ["why", "groups"])
+def test_other_commands_name_the_empty_group(command, name):
+    assert "omega" in json.dumps(command(published_cluster(), name, "-ojson")[0])
+
+
 def test_explicit_groups_win(command, tmp_path):
     path = tmp_path / "groups.json"
     path.write_text(json.dumps(node_groups(mine={"template": {"capacity": {"cpu": 1}}})))

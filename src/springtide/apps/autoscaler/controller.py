@@ -138,7 +138,7 @@ class AutoscalerController:
                     self._simulation,
                     paused,
                     self._now_s(),
-                    groups=self._groups.encode(self._input),
+                    groups=self._groups.encode(self._input, self._simulation),
                     is_shared=self._guard.shares_status,
                 )
             except Exception as error:  # noqa: BLE001 - scaling goes on without a status

@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
-from springtide.apps.autoscaler.simulation import SimulationInput
+from springtide.apps.autoscaler.simulation import Simulation, SimulationInput
 from springtide.base.annotations import TEMPLATE_LABEL
 from springtide.base.selectors import Selector
 from springtide.engine.scaleup.plan_types import SizedGroup
@@ -39,10 +39,11 @@ class GroupPublisher:
         self._state: object = None
         self._text = ""
 
-    def encode(self, inputs: SimulationInput | None) -> str | None:
+    def encode(self, inputs: SimulationInput | None, simulation: Simulation) -> str | None:
         """Return the value to publish, or None while the autoscaler plans nothing."""
         if inputs is None or not self._settings.writes_status:
             return None
+        inputs = replace(inputs, groups=tuple(simulation.groups))
         state = inputs.groups, inputs.group_of, self._cache.objects.profiles
         if state != self._state:
             published = PublishedGroups(

@@ -93,6 +93,8 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     unremovable: Mapping[str, int] = {}
     protected: Collection[str] = ()
     expires_s: float = 0.0
+    groups: Sequence[SizedGroup] = ()
+    """The groups that were planned with, after the correction of their templates."""
 
 
 def needs_node(pod: Pod, settings: AutoscalerSettings) -> bool:
@@ -150,6 +152,7 @@ class Simulator:
                     unhelped=[*_unhelped(result), *_explain([*check.held, *overlooked])],
                     # An extender may change its mind although no object changes.
                     expires_s=now_s if calls else due_s,
+                    groups=check.groups,
                 )
                 with context.metrics.duration.labels("findUnneeded").time():
                     scale_down_input = self._reserve(state, inputs, result, overlay, unseen=unseen)
