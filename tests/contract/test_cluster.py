@@ -387,6 +387,9 @@ def test_eviction_respects_disruption_budgets(open_backend: OpenBackend) -> None
         await backend.cluster.patch_status(pod_ref(NAMESPACE, "e-2"), {"phase": "Running"})
         await backend.protect("e-2")
 
+        await backend.cluster.evict(pod_ref(NAMESPACE, "e-1"), is_dry_run=True)
+        with pytest.raises(EvictionBlockedError, match="e-2"):
+            await backend.cluster.evict(pod_ref(NAMESPACE, "e-2"), is_dry_run=True)
         await backend.cluster.evict(pod_ref(NAMESPACE, "e-1"))
 
         with pytest.raises(NotFoundError):

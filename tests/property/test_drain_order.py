@@ -65,9 +65,12 @@ def fits(app, node, placed, nodes):
     }[app.rule]
 
 
-def can_strand(pods, nodes, removed):
+def can_strand(pods, nodes, removed, sequence=()):
+    """The pods in `sequence`, by index, go in turn after all others have been replaced."""
     staying = [pod for pod in pods if pod[1] not in removed]
-    moving = [pod for pod in pods if pod[1] in removed]
+    moving = [pod for index, pod in enumerate(pods) if pod[1] in removed and index not in sequence]
+    unordered = len(moving)
+    moving += [pods[index] for index in sequence]
 
     @cache
     def search(states):
@@ -76,7 +79,11 @@ def can_strand(pods, nodes, removed):
             for (app, home), state in zip(moving, states, strict=True)
             if state != PENDING
         ]
-        steps = [(index, PENDING) for index, state in enumerate(states) if state == OLD]
+        steps = [
+            (index, PENDING)
+            for index, state in enumerate(states)
+            if state == OLD and (index < unordered or {OLD, PENDING}.isdisjoint(states[:index]))
+        ]
         steps += [
             (index, node)
             for index, state in enumerate(states)
@@ -112,7 +119,7 @@ def generate(rng):
     return nodes, pods
 
 
-def removed_nodes(nodes, pods):
+def consolidated(nodes, pods):
     objects = decoded(
         [
             node_groups(a={}),
@@ -131,8 +138,7 @@ def removed_nodes(nodes, pods):
     )
     cluster = scale_down_input(build_cluster_state(objects), objects)
     options = ScaleDownOptions(gpu_utilization_threshold=1)
-    result = consolidation.consolidate(cluster, options, 0)
-    return set(result.removed), len(result.destinations)
+    return consolidation.consolidate(cluster, options, 0)
 
 
 @pytest.mark.parametrize("first_seed", [0, 100, 200])
@@ -142,8 +148,10 @@ def test_proved_removals_strand_no_pod(first_seed, monkeypatch, sample):
 
     for seed in sample(range(first_seed, first_seed + 100)):
         nodes, pods = generate(random.Random(seed))
-        removed, moved = removed_nodes(nodes, pods)
-        moves += moved
-        assert not can_strand(pods, nodes, removed), seed
+        result = consolidated(nodes, pods)
+        sequence = [int(pod.name[4:]) for order in result.orders.values() for pod in order]
+        moves += len(result.destinations)
+        assert not can_strand(pods, nodes, set(result.removed) - result.orders.keys()), seed
+        assert not can_strand(pods, nodes, set(result.removed), sequence), seed
 
     assert moves > sample.minimum(50)

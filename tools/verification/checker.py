@@ -150,8 +150,9 @@ def _check_consolidate(testbed: Testbed, cluster: Cluster, _: Case, response: Re
         for name in removable:
             testbed.cordon(name)
         with testbed.steered(chooser):
-            for name in removable:
-                if rejection := testbed.drain(name):
+            for node in report["removable"]:
+                order = [move["pod"] for move in node["moves"] if node["needsOrder"]]
+                if rejection := testbed.drain(node["name"], order=order):
                     # A replacement that is pending by chance also uses up its budget.
                     stranded = _first_failure(testbed.settle(testbed.running))
                     return Failure(rejection, is_certain=stranded is None)

@@ -160,12 +160,19 @@ class Testbed:
         spec = {"unschedulable": True, "taints": [*self.nodes[name].taints, CORDON_TAINT]}
         self.client.patch(new_object("Node", name), {"spec": spec})
 
-    def drain(self, name: str, *, retries: bool = True) -> str:
+    def drain(self, name: str, *, retries: bool = True, order: Sequence[str] = ()) -> str:
         """Evict a node's pods, delete it and return ""; or return why an eviction is refused.
 
-        Like `kubectl drain`, it retries refused evictions while replacements become ready.
+        Like `kubectl drain`, it retries refused evictions while replacements become ready. The pods
+        in `order` go first, one at a time.
         """
         self._flush_scheduler()
+        by_key = {
+            f"{pod['metadata']['namespace']}/{name_of(pod)}": pod for pod in self._evictable(name)
+        }
+        for key in order:
+            if rejections := self._evict([by_key[key]]):
+                return next(iter(rejections.values()))
         pods = self._evictable(name)
         while pods:
             rejections = self._evict(pods)

@@ -86,6 +86,7 @@ autoscaler:
   # Required: aws, clusterapi, externalgrpc, karpenter, kwok or placeholder.
   cloudProvider: ""
   # Flags of `springtide autoscaler`, such as {scan-interval: 30s, nodes: ["0:10:gpu"]}.
+  # With karpenter or placeholder, {scale-down-in-companion-mode: true} also grants the right to evict.
   flags: {}
   # YAML documents with NodeGroups, DeviceProfiles or priorities: --set-file autoscaler.groups=groups.yaml
   groups: ""

@@ -39,3 +39,5 @@ POLICY_KEYS: Final = frozenset({NODE_POLICY, DEVICE_POLICY, SCORING_WEIGHTS, NUM
 
 TRUE_VALUES: Final = ("1", "t", "T", "TRUE", "true", "True")
 """The annotation values that Go parses as true."""
+PROTECTED_WITH: Final = "springtide.io/protected-with"
+"""On a node: the key of the annotation that a companion added. Both are written together."""

@@ -71,6 +71,7 @@ class ClusterCache:
         self.families = self._families_of(objects)
         self._pods_by_node: dict[str, dict[str, Pod]] = {}
         self._gang_pods: dict[str, Pod] = {}
+        self._priorities: Counter[int] = Counter()
         self._constrained_specs: Counter[PodSpec] = Counter()
         self._label_keys: frozenset[str] | None = None
         self._reset_ledger()
@@ -78,6 +79,12 @@ class ClusterCache:
     def pods_on(self, node: str) -> Collection[Pod]:
         """Return the unfinished pods that are bound, being bound or nominated to a node."""
         return self._pods_by_node.get(node, {}).values()
+
+    def pods_below(self, priority: int) -> list[Pod]:
+        """Return the pods of a lower priority. This is cheap if there are none."""
+        if not any(count and value < priority for value, count in self._priorities.items()):
+            return []
+        return [pod for pod in self.pods.values() if pod.spec.priority < priority]
 
     def input(self) -> DecodedInput:
         """Return all objects, as the offline commands take them."""
@@ -134,6 +141,7 @@ class ClusterCache:
             self._pod_deletions += 1
             return
         self.pods[key] = pod
+        self._priorities[pod.spec.priority] += 1
         if pod.gang_links:
             self._gang_pods[key] = pod
         if pod.spec.neighbours is not NO_INTER_POD_CONSTRAINTS:
@@ -286,6 +294,7 @@ class ClusterCache:
 
     def _remove_pod(self, key: str, pod: Pod) -> None:
         del self.pods[key]
+        self._priorities[pod.spec.priority] -= 1
         self.unbound.pop(key, None)
         self._gang_pods.pop(key, None)
         if (count := self._constrained_specs.pop(pod.spec, 0)) > 1:

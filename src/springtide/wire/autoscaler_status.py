@@ -141,6 +141,8 @@ def describe_activity(status: AutoscalerStatus) -> Iterator[str]:
         yield status.message
     for group in status.node_groups:
         activity = group.scale_up
+        if group.scale_down.waiting_for:
+            yield f"{group.name}: {group.scale_down.waiting_for}"
         if info := activity.backoff_info:
             stored = status.backoffs.get(group.name)
             until = (

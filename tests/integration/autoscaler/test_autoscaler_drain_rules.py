@@ -133,17 +133,22 @@ async def with_plain_nodes(instance_types, used, pods):
 
 
 @pytest.mark.parametrize(
-    ("other_type", "used", "evictions"),
-    [("p4d.24xlarge", (5, 5), 2), ("g5.48xlarge", (5, 5), 0), ("p4d.24xlarge", (7, 5), 0)],
-    ids=["safe", "smaller-device", "depends-on-order"],
+    ("other_type", "used", "evicted"),
+    [
+        ("p4d.24xlarge", (5, 5), ["web-3", "web-2"]),
+        ("g5.48xlarge", (5, 5), []),
+        ("p4d.24xlarge", (7, 5), ["web-3", "web-2"]),
+        ("p4d.24xlarge", (5, 7), ["web-3", "web-2"]),
+    ],
+    ids=["safe", "smaller-device", "needs-order", "needs-order-swapped"],
 )
 @in_virtual_time
 async def test_whole_gpu_pods_are_evicted_only_if_sure_of_an_equal_device(
-    other_type, used, evictions
+    other_type, used, evicted
 ):
     cluster = await with_plain_nodes(("p4d.24xlarge", other_type, "p4d.24xlarge"), used, (1, 3))
     cluster.start()
 
     await cluster.run(900)
 
-    assert len(cluster.cluster.evicted) == evictions
+    assert cluster.cluster.evicted == evicted

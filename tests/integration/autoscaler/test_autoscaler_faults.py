@@ -49,9 +49,9 @@ class FaultInjector:
             setattr(cluster.cluster, name, self.wrap(getattr(cluster.cluster, name)))
 
     def wrap(self, method):
-        async def call(*args):
+        async def call(*args, **options):
             await self.inject(ApiServerError)
-            result = await method(*args)
+            result = await method(*args, **options)
             await self.inject(ApiServerError)
             return result
 

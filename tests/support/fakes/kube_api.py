@@ -249,8 +249,9 @@ class KubeApi:
                 store.bind(info.namespace, info.name, body)
                 result = {"kind": "Status", "status": "Success"}
             case "POST", "eviction":
-                conditions = body.get("deleteOptions", {}).get("preconditions", {})
-                store.evict(info.namespace, info.name, conditions)
+                options = body.get("deleteOptions", {})
+                conditions, is_dry_run = options.get("preconditions", {}), "dryRun" in options
+                store.evict(info.namespace, info.name, conditions, is_dry_run=is_dry_run)
                 result = {"kind": "Status", "status": "Success"}
             case _:
                 raise ApiStatusError(

@@ -143,9 +143,9 @@ class MemoryCluster:
             binding = {"metadata": metadata, "target": {"name": node}}
             self.store.bind(pod.namespace, pod.name, binding)
 
-    async def evict(self, pod: ObjectRef) -> None:
+    async def evict(self, pod: ObjectRef, *, is_dry_run: bool = False) -> None:
         with _translate_errors(pod):
-            self.store.evict(pod.namespace, pod.name, _identity(pod))
+            self.store.evict(pod.namespace, pod.name, _identity(pod), is_dry_run=is_dry_run)
 
     async def create_node(self, node: Node) -> ObjectRef:
         target = ObjectRef(resource=NODES, name=node.name)

@@ -23,6 +23,7 @@ KINDS: Mapping[GroupResource, str] = {
     ("", "events"): "Event",
     ("", "configmaps"): "ConfigMap",
     ("apps", "deployments"): "Deployment",
+    ("apps", "replicasets"): "ReplicaSet",
     ("apps", "statefulsets"): "StatefulSet",
     ("policy", "poddisruptionbudgets"): "PodDisruptionBudget",
     ("coordination.k8s.io", "leases"): "Lease",
@@ -63,6 +64,7 @@ class ObjectStore:
         }
         self.log: list[ObjectChange] = []
         self.compacted = 0
+        self.is_graceful = False
         self.protected: set[str] = set()
         self.listeners: list[Callable[[ObjectChange], None]] = []
         self._uids = 0
@@ -129,13 +131,22 @@ class ObjectStore:
         }
         self._put(resource, before, _merged(before, patch))
 
-    def evict(self, namespace: str, name: str, conditions: Mapping[str, str]) -> None:
-        """Evict a pod unless it is in `protected`."""
-        self.read(("", "pods"), namespace, name)
+    def evict(
+        self, namespace: str, name: str, conditions: Mapping[str, str], *, is_dry_run: bool = False
+    ) -> None:
+        """Evict a pod unless it is in `protected`. If the store `is_graceful`, it stays terminating."""
+        pod = self.read(("", "pods"), namespace, name)
         if name in self.protected:
             message = "Cannot evict pod as it would violate the pod's disruption budget."
             raise ApiStatusError(429, "TooManyRequests", message, cause="DisruptionBudget")
-        self.delete(("", "pods"), namespace, name, conditions)
+        self._check_preconditions(("", "pods"), pod, conditions)
+        if is_dry_run:
+            return
+        if self.is_graceful:
+            terminating = {"metadata": {"deletionTimestamp": "2100-01-01T00:00:00Z"}}
+            self.merge(("", "pods"), namespace, name, terminating)
+        else:
+            self.delete(("", "pods"), namespace, name, conditions)
 
     def compact(self) -> None:
         """Compact the change log."""

@@ -83,11 +83,12 @@ class FlakyCluster(MemoryCluster):
         for deliver in self._handlers:
             await deliver(Resumed() if is_up else Interrupted(ClusterUnreachableError("cut"), 1))
 
-    async def evict(self, pod):
+    async def evict(self, pod, *, is_dry_run=False):
         if self.rejects_evictions:
             raise EvictionBlockedError("the budget is exhausted")
-        await super().evict(pod)
-        self.evicted.append(pod.name)
+        await super().evict(pod, is_dry_run=is_dry_run)
+        if not is_dry_run:
+            self.evicted.append(pod.name)
 
 
 class AutoscaledCluster:
@@ -229,6 +230,7 @@ class AutoscaledCluster:
             (name, f"GPU-{name}-{index}")
             for node in nodes
             if (name := node["metadata"]["name"]) not in tainted
+            and not node["spec"].get("unschedulable")
             for index in range(int(node["status"]["allocatable"].get(GPU, 0)) // 10)
         ]
         for pod in self.pending:

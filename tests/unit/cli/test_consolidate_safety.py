@@ -304,21 +304,46 @@ def test_optimize_rejects_a_packing_that_the_scheduler_would_miss():
     assert "Cheaper nodes could hold the pods" in report["input"]["notes"][-1]
 
 
-@pytest.mark.parametrize(
-    ("free", "expected"),
-    [((3, 1), "DependsOnSchedulingOrder"), ((1, 3), "DependsOnSchedulingOrder"), ((3, 3), REMOVED)],
-)
-def test_removal_must_hold_whichever_pod_comes_first(free, expected):
+def with_gaps(free, *pods):
     others = [
         item
-        for name, gpus in zip(("b-1", "b-2"), free, strict=True)
-        for item in (gpu_node(name), busy(name, 8 - gpus))
+        for index, gpus in enumerate(free)
+        for item in (gpu_node(f"b-{index}"), busy(f"b-{index}", 8 - gpus))
     ]
+    return [node_groups(a={}), gpu_node("a-1"), *pods, *others]
 
-    assert (
-        outcome([node_groups(a={}), gpu_node("a-1"), web("small"), web("wide", 3), *others])
-        == expected
+
+@pytest.mark.parametrize(("free", "needs_order"), [((3, 1), True), ((1, 3), True), ((3, 3), False)])
+def test_removal_that_needs_an_order_says_so_and_is_not_named(free, needs_order):
+    objects = with_gaps(free, web("small"), web("wide", 3))
+
+    (node,) = report_of("consolidate", objects)["removable"]
+
+    assert node["needsOrder"] == needs_order
+    assert node["moves"][0]["pod"] == ("default/wide" if needs_order else "default/small")
+    assert names(objects) == (0, [] if needs_order else ["node/a-1"])
+    assert ("one pod at a time" in invoke("consolidate", objects).stdout) == needs_order
+
+
+@pytest.mark.parametrize("free", [(4, 3), (3, 4)])
+def test_node_stays_if_even_the_largest_pod_may_take_the_wrong_gap(free):
+    objects = with_gaps(free, web("wide", 3), web("left", 2), web("right", 2))
+    # The packing exists, but the scheduler gives the wide pod either gap.
+    flags = ("--scale-down-gpu-utilization-threshold", "1")
+
+    assert outcome(objects, *flags) != REMOVED
+
+
+def test_pod_with_few_nodes_goes_before_a_larger_one():
+    objects = with_gaps(
+        (2, 2), web("picky", nodeSelector={"kubernetes.io/hostname": "b-0"}), web("wide", 2)
     )
+    objects[4]["metadata"]["labels"]["kubernetes.io/hostname"] = "b-0"
+
+    (node,) = report_of("consolidate", objects)["removable"]
+
+    assert [move["pod"] for move in node["moves"]] == ["default/picky", "default/wide"]
+    assert node["needsOrder"]
 
 
 def test_scheduler_scores_settle_what_the_bounds_cannot():

@@ -5,7 +5,7 @@ ConfigMap are enough to continue.
 """
 
 import asyncio
-from collections.abc import Awaitable, Iterator, Sequence
+from collections.abc import Awaitable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
@@ -81,9 +81,11 @@ class AutoscalerController:
         self._events = AutoscalerEvents(context, status_name)
         self._simulator = Simulator(context, is_companion=self._companion is not None)
         self._status = StatusPublisher(
-            context, self._registry, self._simulator.checker, status_name
+            context, self._registry, self._simulator.checker, status_name, self._nodes.kept
         )
-        self._actuator = ScaleDownActuator(context, self._events, self._wake.set)
+        self._actuator = ScaleDownActuator(
+            context, self._events, self._wake.set, is_companion=self._companion is not None
+        )
         self._nominator = Nominator(context)
         self._limit_check = LimitCheck(settings.limits.quotas, self._events)
         self._input: SimulationInput | None = None
@@ -108,7 +110,7 @@ class AutoscalerController:
                         await self._wake.wait()
                         await asyncio.sleep(BATCH_S)
         finally:
-            self._actuator.abort(self._actuator.drains, "the autoscaler is stopping")
+            self._actuator.cancel(self._actuator.drains, "the autoscaler is stopping")
             events.cancel()
 
     def stop(self) -> None:
@@ -125,8 +127,8 @@ class AutoscalerController:
                 paused = await self._reconcile()
             except Exception as error:  # noqa: BLE001 - the next loop may succeed
                 paused = self._report(error)
+            self._actuator.pause(paused)
             if paused:
-                self._actuator.abort(self._actuator.drains, paused)
                 if self._now_s() > self._active_s + PAUSE_S_MAX:
                     self._simulator.scale_down.reset()
                 self._input, self._simulation = None, Simulation()
@@ -167,15 +169,14 @@ class AutoscalerController:
         # 3. Delete drained and broken instances before planning, and read the targets again:
         #    they count against the maximum sizes and limits that pending pods need.
         if not context.may_remove:
-            self._actuator.abort(self._actuator.drains, "the cluster state is incomplete")
+            self._actuator.cancel(self._actuator.drains, "the cluster state is incomplete")
         elif any([await self._lower_target(state) for state in self._registry.groups.values()]):
             await self._observe()
 
         # 4. Untaint the nodes of abandoned drains, also in an unhealthy cluster. Planning has to
         #    wait until the cache shows that, or it would add nodes for pods that fit these.
         inputs = self._simulation_input()
-        manages_taints = context.may_write and self._companion is None
-        if manages_taints and await self._actuator.release_nodes(inputs.group_of):
+        if context.may_write and await self._actuator.release_nodes(inputs.group_of):
             return ""
 
         # 5. Stop after the clean-up if many nodes are unready: new ones would fail the same way.
@@ -187,6 +188,9 @@ class AutoscalerController:
         # 6. Plan both directions at once, so that no node is removed that a pending pod needs.
         #    New nodes are checked first, so that one that is useless is not bought again.
         await self._simulate(inputs)
+        if self._actuator.yield_to_pending(self._simulation):
+            self._wake.set()
+            return ""
 
         # 7. Write the hints before the nodes exist, or the scheduler could get there first.
         #    Nominations name nodes of earlier loops, and must not delay this loop's request.
@@ -197,10 +201,11 @@ class AutoscalerController:
         # 8. Scale down last, and not in a loop that scales up: the plan did not see those nodes.
         planner = self._simulator.scale_down
         if self._companion is not None and context.may_write:
-            await _call(self._companion.protect(self._cache.nodes, self._simulation.protected))
-        elif self._settings.is_dry_run or not self._simulation.increases:
+            protected = self._actuator.unfinished.union(self._simulation.protected)
+            await _call(self._companion.protect(self._cache.nodes, protected))
+        if self._settings.is_dry_run or not self._simulation.increases:
             self._actuator.start(planner, self._now_s())
-        if manages_taints:
+        if context.may_write and self._companion is None:
             await self._actuator.mark_candidates(inputs.group_of, planner.unneeded)
         self._active_s = self._now_s()
         context.metrics.last_activity.labels("autoscaling").set(self._active_s)
@@ -231,14 +236,7 @@ class AutoscalerController:
             self._events.record(failed.reason, failed.message, is_warning=True)
             metrics.failed_scale_ups.labels(failed.code).inc()
         registry.adopt_scale_ups(now_s)
-        departed = [
-            name
-            for name, drain in self._actuator.drains.items()
-            if name not in statuses
-            or statuses[name].group != drain.removal.group
-            or self._cache.nodes[name].uid != drain.node.uid
-        ]
-        self._actuator.abort(departed, "it has left its group")
+        self._actuator.drop_departed(statuses)
 
     async def _lower_target(self, state: GroupState) -> bool:
         """Make at most one call that lowers a group's target, and return whether there was one."""
@@ -246,8 +244,11 @@ class AutoscalerController:
         spare = max(0, group.target - group.group.min_size)
         nodes = self._cache.nodes.values() if state.failed else ()
         failed = sorted(state.failed.keys() - {node.provider_id for node in nodes})
-        broken = [*failed, *self._without_nodes(state)][:spare]
-        drained = self._actuator.drained(self._nodes.groups[name].group, spare - len(broken))
+        broken = self._nodes.deletable(name, [*failed, *state.overdue])[:spare]
+        if kept := self._nodes.kept[name]:
+            self._events.record("DeleteUnregisteredFailed", kept, is_warning=True)
+        configured = self._nodes.groups[name].group
+        drained = self._actuator.drained(configured, group.target, spare - len(broken))
         ids = [*broken, *(drain.node.provider_id for drain in drained)]
         unfulfilled = self._registry.unfulfilled(name)
         if not (ids or unfulfilled) or not self._context.may_remove:
@@ -259,7 +260,7 @@ class AutoscalerController:
                 else self._provider.decrease_target(group, unfulfilled)
             )
         except ProviderError as error:
-            self._actuator.abort([drain.node.name for drain in drained], self._report(error))
+            self._actuator.retry_deletion(drained, group.target, self._report(error))
             if not drained:
                 reason = "DeleteUnregisteredFailed" if ids else "FailedToRevertScaleUp"
                 self._events.record(reason, f"Group {name}: {error}", is_warning=True)
@@ -274,19 +275,6 @@ class AutoscalerController:
             self._events.record("DeleteUnregistered", f"Removed unregistered node {key}")
         self._context.metrics.unregistered_removed.inc(len(broken))
         return True
-
-    def _without_nodes(self, state: GroupState) -> Iterator[str]:
-        """Yield the overdue instances that can be deleted without a drain."""
-        for key in state.overdue:
-            node = self._nodes.possible_node(state.provider_group.name, key)
-            if node is None:
-                yield key
-                continue
-            message = (
-                f"Instance {key} has not registered, but is kept because it may be node "
-                f"{node.name}, which runs pods. Check that node's spec.providerID."
-            )
-            self._events.record("DeleteUnregisteredFailed", message, is_warning=True)
 
     def _simulation_input(self) -> SimulationInput:
         groups, nodes = self._registry.groups, self._nodes.statuses.values()
@@ -360,7 +348,7 @@ class AutoscalerController:
             return False
         self._writes.record_increase(group, increase.count, self._now_s())
         self._registry.register_scale_up(name, increase.count, self._now_s())
-        self._actuator.delay(self._settings.delay_after_add_s)
+        self._actuator.delay(self._settings.delay_after_add_s, name)
         metrics.scaled_up.inc(increase.count)
         self._events.record(
             "ScaledUpGroup",
@@ -377,6 +365,7 @@ class AutoscalerController:
         self._events.record("FailedToScaleUpGroup", message, is_warning=True)
 
     def _on_pod(self, pod: Pod) -> None:
+        self._actuator.on_pod(pod)
         if self._nominator.on_pod(pod):
             self._wake.set()
         if not pod.node_name and needs_node(pod, self._settings):

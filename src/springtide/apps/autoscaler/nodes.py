@@ -1,7 +1,7 @@
 """Assigns nodes to the provider's groups, tracks their start-up, and builds the groups' templates."""
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
@@ -27,7 +27,7 @@ from springtide.engine.templates.device_profiles import profile_of
 from springtide.engine.templates.sanitize import TRANSIENT_TAINTS
 from springtide.model.accelerators import accelerator_family
 from springtide.model.device_profile import DeviceProfile, OnMismatch
-from springtide.model.node import HOSTNAME_LABEL, Node
+from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.provider import InstanceState, ProviderGroup, ScaleUpFailure
 from springtide.model.resource_slices import ResourceSlice
@@ -40,6 +40,10 @@ SAMPLES_MAX: Final = 8
 UNEXPECTED_TAINT_S: Final = 300.0
 """A taint that the template lacks is taken for a startup taint until an empty node is this old."""
 
+_REQUEST_SCHEMES: Final = frozenset({"unlaunched", "nodeclaim"})
+"""The providers' IDs of requests for which no machine exists."""
+_NO_ID_SCHEME: Final = "machine"
+"""The ID of a Cluster API Machine to which the infrastructure has assigned none."""
 _CONFIGURABLE: Final = (
     "priority",
     "template",
@@ -66,6 +70,7 @@ class NodeTracker:
     def __init__(self, cache: ClusterCache, settings: AutoscalerSettings) -> None:
         self.statuses: dict[str, NodeStatus] = {}
         self.groups: dict[str, SizedGroup] = {}
+        self.kept: dict[str, str] = {}
         self._cache = cache
         self._settings = settings
         self._inputs: object = None
@@ -99,19 +104,32 @@ class NodeTracker:
             self._build_templates(groups, ready)
         return problems
 
-    def possible_node(self, group: str, instance: str) -> Node | None:
+    def deletable(self, group: str, instances: Iterable[str]) -> list[str]:
+        """Return the unregistered instances that run no pod, and record why the others are `kept`."""
+        self.kept[group], deletable = "", []
+        for instance in instances:
+            if node := self._possible_node(instance):
+                self.kept[group] = self.kept[group] or (
+                    f"Instance {instance} has not registered, but is kept because it may be node "
+                    f"{node.name}, which runs pods. Set that node's spec.providerID, which is "
+                    f'"{node.provider_id}", in the form that the provider uses.'
+                )
+            else:
+                deletable.append(instance)
+        return deletable
+
+    def _possible_node(self, instance: str) -> Node | None:
         """Return a node with workloads that may be this instance, under a wrong or missing ID."""
-        template, tail = self.groups[group].group.template, _last_segment(instance)
+        scheme, tail = _scheme(instance), _last_segment(instance)
+        if scheme in _REQUEST_SCHEMES:
+            return None
         for name, node in self._cache.nodes.items():
             if self.statuses[name].group:
                 continue
-            matches_template = not node.provider_id and all(
-                node.labels.get(key, value) == value or key == HOSTNAME_LABEL
-                for key, value in (template.labels.items() if template else ())
-            )
-            if (
-                matches_template or tail in {name, _last_segment(node.provider_id)}
-            ) and self._is_used(name):
+            # k3s and RKE2 name a node in a scheme of their own, which says nothing about its machine.
+            is_foreign = scheme != _NO_ID_SCHEME and _scheme(node.provider_id) != scheme
+            is_named = tail in {name, _last_segment(node.provider_id)}
+            if (is_foreign or is_named or not node.provider_id) and is_used(self._cache, name):
                 return node
         return None
 
@@ -264,7 +282,7 @@ class NodeTracker:
 
     def _taint_problem(self, node: Node, sized: SizedGroup) -> str:
         """Describe an undeclared startup taint, which would cause a scale-up for each new node."""
-        if self._is_used(node.name) or not isinstance(sized.template, NodeTemplate):
+        if is_used(self._cache, node.name) or not isinstance(sized.template, NodeTemplate):
             return ""
         key = unexpected_taint(node, sized.template)
         return key and f"its taint {key} is neither in the template nor a --startup-taint"
@@ -276,8 +294,10 @@ class NodeTracker:
             for pod in self._cache.pods_on(name)
         )
 
-    def _is_used(self, name: str) -> bool:
-        return not all(pod.is_daemon or pod.is_mirror for pod in self._cache.pods_on(name))
+
+def is_used(cache: ClusterCache, name: str) -> bool:
+    """Return whether a node has pods other than its daemons."""
+    return not all(pod.is_daemon or pod.is_mirror for pod in cache.pods_on(name))
 
 
 def _has_accelerators(node: Node) -> bool:
@@ -286,6 +306,10 @@ def _has_accelerators(node: Node) -> bool:
 
 def _is_leaving(node: Node) -> bool:
     return bool(node.taints) and any(taint.key == DELETION_TAINT for taint in node.taints)
+
+
+def _scheme(provider_id: str) -> str:
+    return provider_id.partition(":")[0] if ":" in provider_id else ""
 
 
 def _last_segment(provider_id: str) -> str:

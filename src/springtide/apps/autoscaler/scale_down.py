@@ -1,54 +1,110 @@
 """Carries out scale-down: cooldowns, the drains in progress, and the taints of group nodes.
 
-Taints are reconciled in each loop, which also cleans up after a failed drain or a crash.
+Taints are reconciled in each loop, which also cleans up after a failed drain or a crash. In companion
+mode a drained node is handed over: it stays tainted until the other autoscaler removes it.
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Final
+
+from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.apps.autoscaler.drain import DrainError, NodeDrain
+from springtide.apps.autoscaler.nodes import is_used
+from springtide.apps.autoscaler.simulation import Simulation
 from springtide.base.taints import Taint
-from springtide.edge.cluster import ClusterError, ConflictError, NotFoundError, node_ref
+from springtide.edge.cluster import (
+    ClusterError,
+    ConflictError,
+    MetadataPatch,
+    NotFoundError,
+    node_ref,
+)
 from springtide.edge.json_log import log_exception
+from springtide.engine.autoscaler.registry import NodeStatus
 from springtide.engine.scaledown import NodeRemoval, ScaleDownPlanner
-from springtide.engine.scaledown.drainability import DELETION_TAINT
+from springtide.engine.scaledown.backoff import BACKOFF_ANNOTATION, DrainBackoff
+from springtide.engine.scaledown.drainability import DELETION_TAINT, HANDOVER_TAINT
+from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
+from springtide.model.pod import Pod
 
 CANDIDATE_TAINT: Final = "DeletionCandidateOfClusterAutoscaler"
+OUTAGE_S_MAX: Final = 60.0
+"""Drains wait this long for the provider or the API server, and are then cancelled."""
+
+_ALL_GROUPS: Final = ""
 
 
 class ScaleDownActuator:
     """Runs each drain as a task, and calls `wake` when one ends. `drains` is keyed by node name."""
 
     def __init__(
-        self, context: AutoscalerContext, events: AutoscalerEvents, wake: Callable[[], None]
+        self,
+        context: AutoscalerContext,
+        events: AutoscalerEvents,
+        wake: Callable[[], None],
+        *,
+        is_companion: bool,
     ) -> None:
         self.drains: dict[str, NodeDrain] = {}
         self._tasks: dict[str, asyncio.Task[str]] = {}
         self._context = context
         self._events = events
         self._wake = wake
-        self._cooldown_until_s = 0.0
+        self._is_companion = is_companion
+        self._taint_key = HANDOVER_TAINT if is_companion else DELETION_TAINT
+        self._cooldowns_until_s: dict[str, float] = {}
+        self._paused_s: float | None = None
+        # By node: the group's target at its first failed deletion, and when that was.
+        self._failed_deletions: dict[str, tuple[int, float]] = {}
+        self._unwritten_backoffs: dict[str, tuple[Node, DrainBackoff]] = {}
         self._had_leftover = False
+        self._is_restored = False
         self._logged: set[str] = set()
 
-    def delay(self, seconds: float) -> None:
-        """Start no drain for this long."""
+    @property
+    def unfinished(self) -> set[str]:
+        """Return the nodes whose drain is still running."""
+        return {name for name, drain in self.drains.items() if not drain.is_empty}
+
+    def on_pod(self, pod: Pod) -> None:
+        """Pass a pod event on to the drains."""
+        for drain in self.drains.values():
+            drain.on_pod(pod)
+
+    def delay(self, seconds: float, group: str) -> None:
+        """Start no drain for this long: in this group if delays are local, or else in any."""
+        key = group if self._context.settings.is_delay_local else _ALL_GROUPS
         until_s = self._context.wall_clock.unix_s() + seconds
-        self._cooldown_until_s = max(self._cooldown_until_s, until_s)
+        self._cooldowns_until_s[key] = max(self._cooldowns_until_s.get(key, 0.0), until_s)
+
+    def pause(self, reason: str) -> None:
+        """Hold back evictions while there is a reason, and cancel the drains if it lasts."""
+        now_s = self._context.wall_clock.unix_s()
+        self._paused_s = (self._paused_s or now_s) if reason else None
+        if self._paused_s is not None and now_s > self._paused_s + OUTAGE_S_MAX:
+            self.cancel(self.drains, reason)
 
     def start(self, planner: ScaleDownPlanner, now_s: float) -> None:
         """Start to drain the nodes that have been unneeded for long enough."""
         context = self._context
-        context.metrics.cooldown.set(now_s < self._cooldown_until_s)
-        if now_s < self._cooldown_until_s:
+        paused = {group for group, until_s in self._cooldowns_until_s.items() if now_s < until_s}
+        context.metrics.cooldown.set(_ALL_GROUPS in paused)
+        if _ALL_GROUPS in paused:
             return
-        removals = planner.deletable(now_s, [drain.removal for drain in self.drains.values()])
+        # A node that only waits for its pods to terminate, or to be deleted, leaves room for a drain.
+        in_progress = [
+            replace(drain.removal, pods=()) if drain.is_moved else drain.removal
+            for drain in self.drains.values()
+        ]
+        removals = planner.deletable(now_s, in_progress, paused)
         for removal in removals:
-            if context.may_remove:
+            if context.may_remove and removal.node not in self._unwritten_backoffs:
                 self._start(removal)
             elif context.settings.is_dry_run and removal.node not in self._logged:
                 context.log(
@@ -56,22 +112,37 @@ class ScaleDownActuator:
                 )
         self._logged = {removal.node for removal in removals}
 
-    def drained(self, group: NodeGroup, spare: int) -> list[NodeDrain]:
-        """Return at most `spare` finished drains of a group, and give up those that have failed."""
+    def drained(self, group: NodeGroup, target: int, spare: int) -> list[NodeDrain]:
+        """Return at most `spare` nodes of a group to delete, and give up the drains that failed."""
         names = [name for name, drain in self.drains.items() if drain.removal.group == group.name]
         done: list[NodeDrain] = []
         for name in (name for name in names if self._tasks[name].done()):
-            error = self._tasks[name].result() or self.drains[name].late_blocker()
+            drain = self.drains[name]
+            error = self._tasks[name].result() or drain.late_blocker() or self._twin_reason(drain)
+            if name in self._failed_deletions:
+                failed_target, failed_s = self._failed_deletions[name]
+                # A lower target may mean that the call was applied. Another would lower it again.
+                if not error and target != failed_target:
+                    if self._context.wall_clock.unix_s() <= failed_s + OUTAGE_S_MAX:
+                        continue
+                    error = "its deletion failed, and the size of its group has changed since"
             if len(done) >= spare:
                 error = error or "its group has reached the minimum size"
             if error and group.is_zero_or_max:
-                self.abort(names, f"{name}: {error}")
+                self.fail(names, f"{name}: {error}")
                 return []
             if error:
-                self.abort([name], error)
+                self.fail([name], error)
             else:
-                done.append(self.drains[name])
+                done.append(drain)
         return [] if group.is_zero_or_max and len(done) < len(names) else done
+
+    def retry_deletion(self, drains: Iterable[NodeDrain], target: int, reason: str) -> None:
+        """Keep drained nodes for another attempt, unless their deletion has failed for too long."""
+        now_s = self._context.wall_clock.unix_s()
+        for name in (drain.node.name for drain in drains):
+            if now_s > self._failed_deletions.setdefault(name, (target, now_s))[1] + OUTAGE_S_MAX:
+                self.fail([name], reason)
 
     def finish(self, drains: Iterable[NodeDrain]) -> None:
         """Record that the instances of these nodes have been deleted."""
@@ -84,30 +155,78 @@ class ScaleDownActuator:
             self._events.record(
                 "ScaleDown", f"Scale-down: node {drain.node.name} removed", drain.node
             )
-            self.delay(self._context.settings.delay_after_delete_s)
+            self.delay(self._context.settings.delay_after_delete_s, drain.removal.group)
 
-    def abort(self, names: Iterable[str], reason: str) -> None:
-        """Stop to drain these nodes."""
+    def drop_departed(self, statuses: Mapping[str, NodeStatus]) -> None:
+        """End the drains of nodes that have left their group, which is a success if they are empty."""
+        nodes = self._context.informers.cache.nodes
+        for name, drain in list(self.drains.items()):
+            status = statuses.get(name)
+            if status and status.group == drain.removal.group and nodes[name].uid == drain.node.uid:
+                continue
+            if drain.is_empty:
+                self.finish([drain])
+            else:
+                self.cancel([name], "it has left its group")
+
+    def yield_to_pending(self, simulation: Simulation) -> bool:
+        """Cancel the drains that would end in the purchase of a node, and return whether any did."""
+        count = len(self.drains)
+        for name, drain in list(self.drains.items()):
+            if not drain.node.is_ready or not (drain.removal.pods or self._is_companion):
+                continue
+            pending = (pod for increase in simulation.increases for pod in increase.pods)
+            is_wanted = any(step.group == drain.removal.group for step in simulation.increases)
+            if pod := simulation.stranded.get(name) or next(
+                filter(drain.is_replaced_by, pending), None
+            ):
+                self.fail([name], f"pod {pod.key} fits on no other node any more")
+            elif is_wanted and (not drain.evicted or (self._is_companion and drain.is_empty)):
+                self.cancel([name], "pending pods need a node of its group")
+        return len(self.drains) < count
+
+    def cancel(self, names: Iterable[str], reason: str) -> None:
+        """Stop to drain these nodes, for a reason that is not theirs."""
         for name in list(names):
             message = f"Scale-down: failed to remove node {name}: {reason}"
             self._events.record("ScaleDownFailed", message, self.drains[name].node, is_warning=True)
             self._forget(name)
-            self.delay(self._context.settings.delay_after_failure_s)
 
-    async def release_nodes(self, names: Iterable[str]) -> bool:
-        """Remove the deletion taint where no drain is running. Returns True in the first such loop."""
-        nodes = self._context.informers.cache.nodes
-        leftover = [
-            (node_ref(name, uid=nodes[name].uid), taint)
-            for name in names
-            for taint in nodes[name].taints
-            if taint.key == DELETION_TAINT and name not in self.drains
-        ]
-        for target, taint in leftover:
+    def fail(self, names: Sequence[str], reason: str) -> None:
+        """Stop to drain these nodes, and put them in backoff."""
+        context = self._context
+        for name in names:
+            node = self.drains[name].node
+            self._unwritten_backoffs[name] = (
+                node,
+                DrainBackoff.of(node).after_failure(
+                    context.settings.delay_after_failure_s, context.wall_clock.unix_s()
+                ),
+            )
+        self.cancel(names, reason)
+
+    async def release_nodes(self, group_of: Mapping[str, str]) -> bool:
+        """Remove the drain's taint where none is running. Returns True in the first such loop."""
+        cluster, nodes = self._context.cluster, self._context.informers.cache.nodes
+        for name, (node, backoff) in list(self._unwritten_backoffs.items()):
             with self._best_effort():
-                await self._context.cluster.untaint(target, taint)
+                if name in nodes and nodes[name].uid == node.uid:
+                    change = MetadataPatch({BACKOFF_ANNOTATION: backoff.encode()})
+                    await cluster.patch(node_ref(name, uid=node.uid), change)
+                del self._unwritten_backoffs[name]
+        leftover = [
+            (name, taint)
+            for name in group_of
+            for taint in nodes[name].taints
+            if taint.key in {self._taint_key, HANDOVER_TAINT}
+            and name not in self.drains
+            and not self._resume_handover(name, group_of[name], taint)
+        ]
+        for name, taint in leftover:
+            with self._best_effort():
+                await cluster.untaint(node_ref(name, uid=nodes[name].uid), taint)
         is_new = bool(leftover) and not self._had_leftover
-        self._had_leftover = bool(leftover)
+        self._had_leftover, self._is_restored = bool(leftover), True
         return is_new
 
     async def mark_candidates(self, names: Collection[str], unneeded: Mapping[str, float]) -> None:
@@ -140,27 +259,83 @@ class ScaleDownActuator:
             self._context.metrics.errors.labels("apiCallError").inc()
             self._context.log("taint_failed", is_fault=True, message=str(error))
 
+    def _twin_reason(self, drain: NodeDrain) -> str:
+        """An instance that has registered again under another name still has its old node."""
+        cache = self._context.informers.cache
+        for name, node in cache.nodes.items():
+            is_twin = node.provider_id == drain.node.provider_id and name != drain.node.name
+            if is_twin and is_used(cache, name):
+                return f"node {name} has the same providerID and runs pods"
+        return ""
+
+    def _resume_handover(self, name: str, group: str, taint: Taint) -> bool:
+        """Keep waiting for the removal of a node that the previous leader has emptied."""
+        context = self._context
+        if self._is_restored or not (self._is_companion and context.settings.consolidates):
+            return False
+        if is_used(context.informers.cache, name) or not taint.value.isdecimal():
+            return False
+        drain = self._add(NodeRemoval(node=name, group=group))
+        drain.is_moved = drain.is_empty = True
+        self._tasks[name] = asyncio.create_task(
+            self._run(partial(self._hand_over, drain, float(taint.value)))
+        )
+        return True
+
     def _start(self, removal: NodeRemoval) -> None:
         name, pods = removal.node, removal.pods
-        node = self._context.informers.cache.nodes[name]
-        self.drains[name] = NodeDrain(removal, node, self._context, self._events)
-        self._tasks[name] = asyncio.create_task(self._run(self.drains[name]))
-        self._context.metrics.deleting.set(len(self.drains))
+        self._tasks[name] = asyncio.create_task(self._run(partial(self._drain, self._add(removal))))
         if pods:
             message = f"Scale-down: removing node {name}, pods to reschedule: {len(pods)}"
             self._events.record("ScaleDown", message)
         else:
             self._events.record("ScaleDownEmpty", f'Scale-down: removing empty node "{name}"')
 
+    def _add(self, removal: NodeRemoval) -> NodeDrain:
+        node = self._context.informers.cache.nodes[removal.node]
+        drain = self.drains[node.name] = NodeDrain(removal, node, self._context, self._events)
+        self._context.metrics.deleting.set(len(self.drains))
+        return drain
+
     def _forget(self, name: str) -> None:
         del self.drains[name]
+        self._failed_deletions.pop(name, None)
         self._tasks.pop(name).cancel()
         self._context.metrics.deleting.set(len(self.drains))
 
-    async def _run(self, drain: NodeDrain) -> str:
+    def _may_evict(self, drain: NodeDrain) -> bool:
+        """The nodes of an atomic group wait until all have passed their checks."""
+        return self._paused_s is None and (
+            not drain.removal.is_atomic
+            or all(
+                other.is_checked
+                for other in self.drains.values()
+                if other.removal.group == drain.removal.group
+            )
+        )
+
+    async def _drain(self, drain: NodeDrain) -> None:
+        await drain.run(self._taint_key, partial(self._may_evict, drain))
+        if self._is_companion:
+            await self._hand_over(drain, self._context.wall_clock.unix_s())
+
+    async def _hand_over(self, drain: NodeDrain, since_s: float) -> None:
+        """Wait for the other autoscaler. The task is cancelled when the node goes."""
+        timeout_s = self._context.settings.drain.handover_s
+        self._wake()
+        while self._context.wall_clock.unix_s() < since_s + timeout_s:
+            await asyncio.sleep(self._context.settings.scan_s)
+            if reason := drain.late_blocker():
+                raise DrainError(reason)
+        raise DrainError(
+            f"the other autoscaler has not removed it within {timeout_s:g} s; check that its "
+            "scale-down is enabled and that the group is above its minimum size"
+        )
+
+    async def _run(self, work: Callable[[], Awaitable[None]]) -> str:
         """Return why the drain failed, or an empty string."""
         try:
-            await drain.run()
+            await work()
         except (DrainError, ClusterError) as error:
             return str(error)
         except Exception as error:  # noqa: BLE001 - the top of a task

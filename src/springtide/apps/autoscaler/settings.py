@@ -13,8 +13,12 @@ class DrainOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     after_taint_s: float = 5.0
     eviction_s: float = 120.0
+    readiness_s: float = 900.0
+    """How much longer an eviction is retried if an earlier one has used up its budget."""
     termination_s: float = 600.0
     delay_annotation_s: float = 120.0
+    handover_s: float = 1800.0
+    """How long the other autoscaler has to remove a drained node, in companion mode."""
 
 
 class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,6 +48,9 @@ class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):
 
     scales_down: bool = True
     scale_down: ScaleDownOptions = ScaleDownOptions()
+    consolidates: bool = False
+    """Drains nodes in companion mode too."""
+    is_delay_local: bool = False
     delay_after_add_s: float = 600.0
     delay_after_delete_s: float = 0.0
     delay_after_failure_s: float = 180.0

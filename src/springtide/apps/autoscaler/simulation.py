@@ -30,6 +30,7 @@ from springtide.engine.scaledown import (
     as_pending,
     immovable_nodes,
 )
+from springtide.engine.scaledown.rescheduler import classify_replacements, pod_size
 from springtide.engine.scaleup.apply import ApplyContext
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.events import not_triggered_message
@@ -84,7 +85,10 @@ class GroupIncrease(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Simulation(msgspec.Struct, frozen=True, kw_only=True):
-    """`unneeded` maps nodes to their groups. `protected` is set in companion mode only."""
+    """`unneeded` maps nodes to their groups. `protected` is set in companion mode only.
+
+    `stranded` has, for a node that is being drained, a pod that fits on no other node.
+    """
 
     increases: Sequence[GroupIncrease] = ()
     unhelped: Sequence[tuple[Sequence[Pod], str]] = ()
@@ -92,6 +96,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     unneeded: Mapping[str, str] = {}
     unremovable: Mapping[str, int] = {}
     protected: Collection[str] = ()
+    stranded: Mapping[str, Pod] = {}
     expires_s: float = 0.0
     groups: Sequence[SizedGroup] = ()
     """The groups that were planned with, after the correction of their templates."""
@@ -138,7 +143,7 @@ class Simulator:
                 pending = _without_held(state, pending, check.held)
                 inputs = replace(inputs, groups=check.groups)
                 inputs = self._reserve_hinted(state, inputs, overlay, now_s)
-                pending += self._displace(inputs.draining, overlay)
+                displaced = self._displace(inputs.draining, overlay)
                 with context.metrics.duration.labels("scaleUp").time():
                     result = self._plan_and_steer(state, inputs, pending, overlay)
                 self._hints.adopt(result, now_s, context.settings.registry.provision_s)
@@ -150,12 +155,15 @@ class Simulator:
                     hints=self._hints.patches(state.snapshot.pending),
                     increases=_increases(result),
                     unhelped=[*_unhelped(result), *_explain([*check.held, *overlooked])],
+                    stranded=_stranded(displaced, state),
                     # An extender may change its mind although no object changes.
                     expires_s=now_s if calls else due_s,
                     groups=check.groups,
                 )
                 with context.metrics.duration.labels("findUnneeded").time():
-                    scale_down_input = self._reserve(state, inputs, result, overlay, unseen=unseen)
+                    scale_down_input = self._reserve(
+                        state, inputs, result, overlay, unseen=unseen, displaced=displaced
+                    )
                     kept = frozenset((*scale_down_input.kept, *check.doubted))
                     scale_down_input = replace(scale_down_input, kept=kept)
                     simulation = self._find_unneeded(scale_down_input, simulation, now_s)
@@ -267,7 +275,7 @@ class Simulator:
         return replace(inputs, groups=groups)
 
     def _displace(self, draining: Collection[str], overlay: Overlay) -> list[Pod]:
-        """Return the pods that will be recreated after their eviction, released from their nodes."""
+        """Release and return the pods that are still to be evicted. They cause no scale-up."""
         cutoff = self._context.settings.priority_cutoff
         pods = [
             pod
@@ -277,7 +285,7 @@ class Simulator:
             and pod.spec.priority >= cutoff
         ]
         overlay.release_all([pod.uid for pod in pods])
-        return list(map(as_pending, pods))
+        return pods
 
     def _plan_and_steer(
         self, state: ClusterState, inputs: SimulationInput, pending: Sequence[Pod], overlay: Overlay
@@ -374,11 +382,14 @@ class Simulator:
         overlay: Overlay,
         *,
         unseen: Sequence[Pod],
+        displaced: Sequence[Pod],
     ) -> ScaleDownInput:
         """Hold the capacity that pods are about to take, so that scale-down does not count on it."""
         arriving = {pod.uid: pod for pod, _ in result.on_existing}
         arriving |= {pod.uid: pod for pod in unseen}
         unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
+        unhinted += map(as_pending, sorted(displaced, key=pod_size, reverse=True))
+        cutoff = self._context.settings.priority_cutoff
         filled = fill_nodes(unhinted, state.tables, overlay, state.classifier)
         nominated = (pod.nominated_node for pod, _ in state.snapshot.blocked if pod.nominated_node)
         return ScaleDownInput(
@@ -399,6 +410,8 @@ class Simulator:
             ),
             scoring=scoring_input(self._cache.objects, state),
             catalog_gpu=catalog_gpu,
+            priority_cutoff=cutoff,
+            expendable=[pod for pod in self._cache.pods_below(cutoff) if pod.node_name],
         )
 
     def _find_unneeded(
@@ -407,10 +420,9 @@ class Simulator:
         settings, planner = self._context.settings, self.scale_down
         if self._is_companion:
             needed = {*immovable_nodes(inputs, settings.scale_down, now_s), *inputs.kept}
-            return replace(
-                simulation, protected=needed.union(inputs.excluded) & inputs.group_of.keys()
-            )
-        if not settings.scales_down:
+            protected = needed.union(inputs.excluded) & inputs.group_of.keys()
+            simulation = replace(simulation, protected=protected)
+        if not settings.scales_down or (self._is_companion and not settings.consolidates):
             return simulation
         previous_count = len(planner.unneeded)
         planner.update(inputs, now_s)
@@ -488,6 +500,16 @@ def _due_s(pod: Pod, delay_s: float) -> float:
         with suppress(MalformedDurationError):  # Cluster Autoscaler ignores it too.
             delay_s = max(delay_s, parse_duration_ns(text) / SECOND_NS)
     return (unix_s(pod.created) or 0.0) + delay_s if delay_s else 0.0
+
+
+def _stranded(displaced: Sequence[Pod], state: ClusterState) -> dict[str, Pod]:
+    tables = state.tables
+    return {
+        pod.node_name: pod
+        for pod_class, pods in classify_replacements(displaced, state.classifier)
+        if tables.first_fit(pod_class, tables.candidates(pod_class)) is None
+        for pod in pods
+    }
 
 
 def _increases(result: ScaleUpPlan) -> list[GroupIncrease]:

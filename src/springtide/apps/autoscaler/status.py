@@ -41,7 +41,7 @@ _TRUNCATED: Final = "<truncated>"
 
 
 class StatusPublisher:
-    """Owns the status ConfigMap `name`."""
+    """Owns the status ConfigMap `name`. `kept` says by group why an instance is not deleted."""
 
     def __init__(
         self,
@@ -49,11 +49,13 @@ class StatusPublisher:
         registry: ClusterRegistry,
         checker: ScaleUpChecker,
         name: str,
+        kept: Mapping[str, str],
     ) -> None:
         self._context = context
         self._registry = registry
         self._checker = checker
         self._name = name
+        self._kept = kept
         self._written, self._written_s = AutoscalerStatus(), 0.0
         self._stored: dict[str, str | None] = {}
         self._transitions: dict[tuple[str, str], tuple[str, str]] = {}
@@ -181,7 +183,9 @@ class StatusPublisher:
                 waiting_for=waiting[0] if waiting else "",
                 warnings=tuple(map(_truncate, self._warnings(group.provider_group, now_s))),
             ),
-            scale_down=_scale_down(unneeded),
+            scale_down=replace(
+                _scale_down(unneeded), waiting_for=_truncate(self._kept.get(name, ""))
+            ),
         )
 
     def _warnings(self, group: ProviderGroup, now_s: float) -> Iterator[str]:

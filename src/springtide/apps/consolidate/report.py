@@ -17,7 +17,9 @@ class PodMove(msgspec.Struct, frozen=True, kw_only=True):
 class NodeOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A node with its `moves` if it is removable, or else with the `reason` why it stays.
 
-    `utilization` is the requested fraction of `resource`, the busiest one.
+    `utilization` is the requested fraction of `resource`, the busiest one. If a node
+    `needs_order`, its pods are sure to fit only if they are evicted one at a time, in the order of
+    `moves`, after the nodes that are listed before it.
     """
 
     name: str
@@ -29,6 +31,7 @@ class NodeOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     reason: str = ""
     blocking_pod: str = ""
     message: str = ""
+    needs_order: bool = False
 
 
 class ReplacementNode(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,7 +43,7 @@ class ReplacementNode(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The result of `springtide consolidate`. All `removable` nodes can go together."""
+    """The result of `springtide consolidate`. All `removable` nodes can go together, in order."""
 
     api_version: Literal["springtide.io/v1alpha1"] = "springtide.io/v1alpha1"
     kind: Literal["Consolidation"] = "Consolidation"

@@ -91,10 +91,10 @@ def _outcome(name: str, result: Consolidation, cluster: ScaleDownInput) -> NodeO
         return replace(outcome, reason=reason, blocking_pod=pod, message=unremovable.message)
     moves = (
         PodMove(pod=pod.key, node=result.destinations[pod.uid])
-        for pod in cluster.pods_on(name)
+        for pod in result.orders.get(name) or cluster.pods_on(name)
         if pod.uid in result.destinations
     )
-    return replace(outcome, moves=tuple(moves))
+    return replace(outcome, moves=tuple(moves), needs_order=name in result.orders)
 
 
 def _summary(result: Consolidation, saving: float | None) -> str:
@@ -107,6 +107,10 @@ def _summary(result: Consolidation, saving: float | None) -> str:
         text += f" by moving {pluralize(len(result.destinations), 'pod')}"
     if result.added:
         text += f", after adding {pluralize(len(result.added), 'node')}"
+    if result.orders:
+        text += (
+            f". Drain {', then '.join(result.orders)} last, one pod at a time in the order shown"
+        )
     return f"{text}." if saving is None else f"{text}. This saves {format_price(saving)} per hour."
 
 
@@ -115,6 +119,11 @@ def _notes(decoded: DecodedInput, result: Consolidation, saving: float | None) -
         yield (
             "No node group was given or discovered: name the pool label with --group-by-label, "
             "or pass a NodeGroups file with --groups."
+        )
+    if result.orders:
+        yield (
+            "Where the order matters, evict each pod only when the previous replacement has a node. "
+            "`kubectl drain` evicts all pods at once, so `-o name` omits these nodes."
         )
     if saving is None:
         yield "To see the saving, set `price` for each group in a NodeGroups file."

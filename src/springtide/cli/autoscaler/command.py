@@ -172,7 +172,10 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
 @_boolean("--balance-similar-node-groups", "false", "Spread new nodes over similar groups.")
 @_repeated("--balancing-ignore-label", "LABEL", "A label in which similar groups may differ.")
 @_option(
-    "--expendable-pods-priority-cutoff", -10, "Pods below this priority cause no scale-up.", int
+    "--expendable-pods-priority-cutoff",
+    -10,
+    "Pods below this priority cause no scale-up and keep no node.",
+    int,
 )
 @_boolean("--nominate-pods", "true", "Steer pending pods to their planned nodes.")
 @_duration("--new-pod-scale-up-delay", "0s", "Pods younger than this cause no scale-up.")
@@ -205,7 +208,14 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
 )
 @_duration("--scale-down-delay-after-add", "10m", "Pause of scale-down after a scale-up.")
 @_duration("--scale-down-delay-after-delete", "0s", "Pause of scale-down after a removal.")
-@_duration("--scale-down-delay-after-failure", "3m", "Pause of scale-down after a failed removal.")
+@_duration(
+    "--scale-down-delay-after-failure", "3m", "First backoff of a node whose removal failed."
+)
+@_boolean("--scale-down-delay-type-local", "false", "Pause only the group that was scaled.")
+@_boolean(
+    "--scale-down-in-companion-mode", "false", "Drain nodes for the other autoscaler to remove."
+)
+@_duration("--scale-down-handover-timeout", "30m", "How long that autoscaler has to remove a node.")
 @_ratio("--scale-down-utilization-threshold", "Nodes with higher CPU or memory requests stay.")
 @_ratio("--scale-down-gpu-utilization-threshold", "Nodes with higher device utilization stay.")
 @_boolean("--scale-down-unready-enabled", "true", "Also remove unneeded nodes that are unready.")
@@ -235,8 +245,12 @@ class _AutoscalerGroup(SuggestingGroup, SectionedCommand):
 @_count("--max-drain-parallelism", 1, "Number of nodes with pods that are drained at once.", 1)
 @_count("--max-bulk-soft-taint-count", 10, "Number of PreferNoSchedule taints changed per loop.")
 @_duration("--node-delete-delay-after-taint", "5s", "Time between tainting and draining a node.")
-@_duration("--max-pod-eviction-time", "2m", "How long evictions are retried.")
-@_count("--max-graceful-termination-sec", 600, "How long to wait for evicted pods to terminate.")
+@_duration("--max-pod-eviction-time", "2m", "How long to retry an eviction or await a replacement.")
+@_count(
+    "--max-graceful-termination-sec",
+    600,
+    "How long to wait for an evicted pod, unless its grace period is longer.",
+)
 @_duration(
     "--node-deletion-delay-timeout", "2m", "How long delay-deletion annotations hold a node."
 )

@@ -262,6 +262,8 @@ def _settings(flags: AutoscalerFlags) -> AutoscalerSettings:
             parallelism_max=flags.max_scale_down_parallelism,
             drain_parallelism_max=flags.max_drain_parallelism,
         ),
+        consolidates=flags.scale_down_in_companion_mode,
+        is_delay_local=flags.scale_down_delay_type_local,
         delay_after_add_s=flags.scale_down_delay_after_add,
         delay_after_delete_s=flags.scale_down_delay_after_delete,
         delay_after_failure_s=flags.scale_down_delay_after_failure,
@@ -270,6 +272,7 @@ def _settings(flags: AutoscalerFlags) -> AutoscalerSettings:
             after_taint_s=flags.node_delete_delay_after_taint,
             eviction_s=flags.max_pod_eviction_time,
             termination_s=flags.max_graceful_termination_sec,
+            handover_s=flags.scale_down_handover_timeout,
             delay_annotation_s=flags.node_deletion_delay_timeout,
         ),
     )

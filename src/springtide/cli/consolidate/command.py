@@ -64,7 +64,7 @@ _AUTOSCALER_FLAGS: Final = (
 @groups_option
 @format_option(
     ("table", "wide", "json", "yaml", "name"),
-    "Output format; 'name' prints only the removable nodes.",
+    "Output format; 'name' prints only the nodes that `kubectl drain` can empty.",
 )
 @optimize_options("Also replace nodes with cheaper ones.")
 @allow_incomplete_option

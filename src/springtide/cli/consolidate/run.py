@@ -51,4 +51,4 @@ def _names(report: ConsolidationReport, flags: ConsolidateFlags) -> str:
     # These names may be piped to `kubectl drain`, which does not see the exit code.
     is_incomplete = any(problem.is_blocking for problem in report.problems)
     nodes = () if is_incomplete and not flags.allow_incomplete else report.removable
-    return "\n".join(f"node/{escape_controls(node.name)}" for node in nodes)
+    return "\n".join(f"node/{escape_controls(node.name)}" for node in nodes if not node.needs_order)

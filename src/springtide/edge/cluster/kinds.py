@@ -72,6 +72,7 @@ LEASES: Final = ApiResource(kind="Lease", plural="leases", group="coordination.k
 EVENTS: Final = ApiResource(kind="Event", plural="events")
 CONFIG_MAPS: Final = ApiResource(kind="ConfigMap", plural="configmaps")
 DEPLOYMENTS: Final = ApiResource(kind="Deployment", plural="deployments", group="apps")
+REPLICA_SETS: Final = _find_resource("ReplicaSet", "apps")
 STATEFUL_SETS: Final = _find_resource("StatefulSet", "apps")
 
 LEASE: Final = TypedResource(LEASES, decode_lease)

@@ -68,7 +68,7 @@ class Cluster(Protocol):
         """Bind a pod. Raises `ConflictError` if it is already bound."""
         ...
 
-    async def evict(self, pod: ObjectRef) -> None:
+    async def evict(self, pod: ObjectRef, *, is_dry_run: bool = False) -> None:
         """Evict a pod. Raises `EvictionBlockedError` if a disruption budget forbids it."""
         ...
 

@@ -184,12 +184,13 @@ class KubeCluster:
         }
         await self._send("POST", f"{_path(pod)}/binding", body, what=str(pod))
 
-    async def evict(self, pod: ObjectRef) -> None:
+    async def evict(self, pod: ObjectRef, *, is_dry_run: bool = False) -> None:
+        dry_run = {"dryRun": ["All"]} if is_dry_run else {}
         body = {
             "apiVersion": "policy/v1",
             "kind": "Eviction",
             "metadata": _name_fields(pod),
-            "deleteOptions": {"preconditions": _preconditions(pod)},
+            "deleteOptions": {"preconditions": _preconditions(pod), **dry_run},
         }
         await self._send("POST", f"{_path(pod)}/eviction", body, what=str(pod))
 

@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.base.annotations import PROTECTED_WITH
 from springtide.edge.cluster import (
     NODES,
     Cluster,
@@ -22,8 +23,7 @@ from springtide.wire.providers.metadata import LiveObject
 OWNED_LABEL: Final = "springtide.io/capacity-request"
 """On the placeholder pods and NodeClaims that we create."""
 GROUP_ANNOTATION: Final = "springtide.io/node-group"
-PROTECTION_ANNOTATION: Final = "springtide.io/protected-with"
-"""On a node: the key of the annotation that we added. Both are written and removed together."""
+PROTECTION_ANNOTATION: Final = PROTECTED_WITH
 
 _NODE: Final = TypedResource(NODES, msgspec.json.Decoder(LiveObject).decode)
 

@@ -133,6 +133,19 @@ class SchedulerPredictor:
         outcomes = islice(self._replays(pods, allowed, new_nodes), QUICK_REPLAYS)
         return next((outcome for outcome in outcomes if outcome.fits), None)
 
+    def fits_in_order(
+        self, first: Sequence[Pod], sequence: Sequence[Pod], *, allowed: Bool | None = None
+    ) -> bool:
+        """Return whether all pods fit if those of `sequence` come in turn after the `first`."""
+        workloads = self._workloads([*first, *sequence])
+        batches = {pod.uid: (workload, [pod]) for workload in workloads for pod in workload.pods}
+        replay, rng = _Replay(self, workloads, allowed, ()), np.random.RandomState(0)
+        for _ in range(min(QUICK_REPLAYS * (1 + len(first)), self._replays_max)):
+            pods = (*(first[index] for index in rng.permutation(len(first))), *sequence)
+            if not replay.run([batches[pod.uid] for pod in pods], _JoinTiming.BEFORE, rng).fits:
+                return False
+        return True
+
     def _replays(
         self, pods: Sequence[Pod], allowed: Bool | None, new_nodes: Sequence[AddNode]
     ) -> Iterator[Prediction]:

@@ -2,10 +2,12 @@
 
 A packing shows only that the pods can fit. The scheduler takes them as they are recreated and never
 revises a choice. `RoomBounds` settles most cases, and the predictor replays the small ones that remain.
+A node that fails may still go if its pods are evicted one at a time, the hardest first.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
+from itertools import islice
 from typing import Final
 
 import numpy as np
@@ -16,7 +18,7 @@ from springtide.engine.placement.result import Placement
 from springtide.engine.scaledown.device_memory import DeviceMemory, smaller_device
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import cordon, destination_rows
-from springtide.engine.scaledown.rescheduler import as_pending, classify_replacements
+from springtide.engine.scaledown.rescheduler import as_pending, classify_replacements, hardest_first
 from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
 from springtide.engine.scaledown.room_bounds import RoomBounds
 from springtide.model.columns import Bool, Int64, Interner
@@ -26,6 +28,8 @@ from springtide.model.pod import Pod
 _CYCLES_PER_POD: Final = 250
 _REPLAYS_PER_POD: Final = 5
 """The predictor's budgets for each pod that it may replay, which allow about three full checks."""
+ORDERED_NODES_MAX: Final = 8
+"""An order is sought for this many nodes, each of which repeats the check of all others."""
 
 
 def order_obstacles(
@@ -47,6 +51,29 @@ def order_obstacles(
         return {}
     check = _OrderCheck(cluster, overlay, options, pods_on, replayed_max=replayed_max)
     return check.rejected(is_gradual=is_gradual)
+
+
+def eviction_orders(
+    cluster: ScaleDownInput,
+    overlay: Overlay,
+    options: ScaleDownOptions,
+    unordered: Mapping[str, Sequence[Pod]],
+    ordered: Mapping[str, Sequence[Pod]],
+    *,
+    replayed_max: int,
+) -> dict[str, tuple[Pod, ...]]:
+    """Return the `ordered` nodes that can follow the `unordered` ones, with the order of their pods.
+
+    All of them are cordoned first. Each ordered pod is evicted when all earlier ones have been
+    replaced. The conditions of `order_obstacles` apply.
+    """
+    if not (ordered := dict(islice(ordered.items(), ORDERED_NODES_MAX))):
+        return {}
+    pods_on = {**unordered, **ordered}
+    check = _OrderCheck(cluster, overlay, options, pods_on, replayed_max=replayed_max)
+    with overlay.trial():
+        check.cordon(list(unordered))
+        return {name: order for name in ordered if (order := check.accept_in_order(name))}
 
 
 class _OrderCheck:
@@ -77,6 +104,8 @@ class _OrderCheck:
         self._accepted: list[str] = []
         self._counts: Int64 = np.zeros(len(self._classes), np.int64)
         self._last_stranded = 0
+        # The pods that go one at a time after all those in `_counts`, with their classes.
+        self._sequence: list[tuple[int, Pod]] = []
 
     def rejected(self, *, is_gradual: bool) -> dict[str, Unremovable]:
         downgrades = ((name, is_gradual and self._downgrade([name])) for name in self._pods)
@@ -86,17 +115,70 @@ class _OrderCheck:
                 self._accept([name for name in self._pods if name not in rejected])
             )
 
-    def _accept(self, names: Sequence[str]) -> Iterator[tuple[str, Unremovable]]:
-        """Accept all nodes at once, or else each half in turn."""
-        before = self._allowed.copy(), self._counts.copy(), self._accepted
-        self._accepted = [*names, *self._accepted]
-        self._overlay.fork()
+    def cordon(self, names: Sequence[str], *, is_ordered: bool = False) -> None:
         for name in names:
             row = self._tables.ledger.rows[name]
             cordon(self._cluster, self._overlay, row)
             self._allowed[row] = False
-            for index, pods in self._pods[name].items():
-                self._counts[index] += len(pods)
+        if not is_ordered:
+            self._accepted = [*names, *self._accepted]
+            for name in names:
+                for index, pods in self._pods[name].items():
+                    self._counts[index] += len(pods)
+
+    def accept_in_order(self, name: str) -> tuple[Pod, ...]:
+        """Append a node's pods to the sequence and return them, or change nothing."""
+        before = self._allowed.copy(), self._sequence
+        self._overlay.fork()
+        self.cordon([name], is_ordered=True)
+        runs = [(self._classes[index], pods) for index, pods in self._pods[name].items()]
+        steps = [
+            (self._classes.index(pod_class), pod)
+            for pod_class, pods in hardest_first(runs, self._tables, self._allowed)
+            for pod in pods
+        ]
+        self._sequence = [*self._sequence, *steps]
+        if not self._downgrade([name]) and self._holds_in_order():
+            self._overlay.commit()
+            return tuple(pod for _, pod in steps)
+        self._overlay.revert()
+        self._allowed, self._sequence = before
+        return ()
+
+    def _holds_in_order(self) -> bool:
+        bounds, classes = self._bounds, [index for index, _ in self._sequence]
+        later = np.bincount(classes, minlength=len(self._classes))
+        earlier = self._counts.copy()
+        # Pods that are still on their nodes count for constraints, which the unordered check omits.
+        if (later @ ~bounds.is_local and earlier @ ~bounds.is_local) or self._stranded():
+            return False
+        for index in classes:
+            later[index] -= 1
+            others = earlier if bounds.is_local[index] else earlier + later * ~bounds.is_local
+            if not bounds.always_fits(index, others, self._allowed):
+                return self._replays_in_order()
+            earlier[index] += 1
+        return True
+
+    def _replays_in_order(self) -> bool:
+        first = np.flatnonzero(self._counts).tolist()
+        is_replayable = all(
+            self._bounds.is_local[index] and not self._classes[index].allows_plain_nodes
+            for index in {*first, *(index for index, _ in self._sequence)}
+        )
+        if not is_replayable or self._counts.sum() + len(self._sequence) > self._replayed_max:
+            return False
+        return self._predictor.fits_in_order(
+            [as_pending(pod) for pod in self._accepted_pods(first)],
+            [as_pending(pod) for _, pod in self._sequence],
+            allowed=self._allowed,
+        )
+
+    def _accept(self, names: Sequence[str]) -> Iterator[tuple[str, Unremovable]]:
+        """Accept all nodes at once, or else each half in turn."""
+        before = self._allowed.copy(), self._counts.copy(), self._accepted
+        self._overlay.fork()
+        self.cordon(names)
         obstacle = self._downgrade(names) or self._stranded()
         if obstacle is None:
             self._overlay.commit()

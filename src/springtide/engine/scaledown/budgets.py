@@ -15,7 +15,8 @@ def within_budgets(
 ) -> list[NodeRemoval]:
     """Return the removals that may start: whole atomic groups, then empty nodes, then drains.
 
-    The first atomic group may exceed the budgets, or a large one could never be removed.
+    The first atomic group may exceed the budgets, or a large one could never be removed. An ordered
+    drain runs alone, because the pods of another would get in between.
     """
     total = options.parallelism_max - len(in_progress)
     drains = options.drain_parallelism_max - _drain_count(in_progress)
@@ -26,14 +27,18 @@ def within_budgets(
         else:
             single.append([removal])
     chosen: list[NodeRemoval] = []
+    if any(removal.is_ordered and removal.pods for removal in in_progress):
+        drains = 0
     for batch in (*atomic.values(), *single):
         needed = _drain_count(batch)
+        if batch[0].is_ordered and drains < options.drain_parallelism_max:
+            continue
         has_budget = total > 0 and (drains > 0 or not needed)
         fits = len(batch) <= total and needed <= max(drains, 0)
         if fits or (has_budget and not chosen):
             chosen += batch
             total -= len(batch)
-            drains -= needed
+            drains = 0 if batch[0].is_ordered else drains - needed
     return chosen
 
 

@@ -6,15 +6,19 @@ from contextlib import contextmanager
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
-from springtide.base.resource_names import CPU, MEMORY
-from springtide.engine.placement.classes import held_amounts
-from springtide.engine.scaledown.any_order import order_obstacles
+from springtide.engine.scaledown.any_order import (
+    ORDERED_NODES_MAX,
+    eviction_orders,
+    order_obstacles,
+)
 from springtide.engine.scaledown.drainability import DrainCheck
 from springtide.engine.scaledown.eligibility import EligibilityChecker, Utilization
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator
-from springtide.engine.scaledown.results import Unremovable, UnremovableReason
+from springtide.engine.scaledown.rescheduler import pod_size
+from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
 from springtide.model.node_group import is_multi_host_tpu
 from springtide.model.node_labels import GKE_POOL, GKE_TPU_TOPOLOGY
 from springtide.model.overlay import Overlay
@@ -36,6 +40,8 @@ class Consolidation(msgspec.Struct, frozen=True, kw_only=True):
     """The group of each new node that must be running before the removals."""
     replacement_obstacle: Unremovable | None = None
     """Why cheaper nodes on which the pods would fit are not proposed."""
+    orders: Mapping[str, Sequence[Pod]] = {}
+    """The nodes that go last and in turn, with the order in which their pods must be evicted."""
 
 
 ExtraCheck = Callable[[str], Unremovable | None]
@@ -72,11 +78,12 @@ def consolidate(
     overlay = Overlay(ledger)
 
     @contextmanager
-    def simulate() -> Iterator[tuple[Consolidation, RemovalSimulator]]:
-        candidates = sorted(utilization.keys() - staying.keys(), key=order)
+    def simulate(last: Sequence[str] = ()) -> Iterator[tuple[Consolidation, RemovalSimulator]]:
+        candidates = [*sorted(utilization.keys() - staying.keys(), key=order), *last]
         with overlay.trial():
             simulator = RemovalSimulator(cluster, overlay, options, now_s, is_simultaneous=True)
-            unremovable = staying | dict(_remove_all(candidates, simulator, extra_check))
+            unremovable = {name: entry for name, entry in staying.items() if name not in last}
+            unremovable.update(_remove_all(candidates, simulator, extra_check))
             result = Consolidation(
                 removed=[name for name in candidates if name not in unremovable],
                 destinations=simulator.destinations(),
@@ -96,10 +103,34 @@ def consolidate(
             break
         # The rejected nodes took capacity and budgets that others can use, so start again.
         staying |= rejected if attempt < _OPEN_ROUNDS_MAX else {**result.unremovable, **rejected}
-    if extend is None:
+
+    def with_ordered(names: Sequence[str]) -> Consolidation:
+        """Also remove those of these nodes whose pods are sure to fit in one order."""
+        while names:
+            with simulate(names) as (wider, _):
+                pass
+            moved = _moved_pods(cluster, wider.removed, wider.destinations)
+            ordered = {name: moved.pop(name) for name in names if name in moved}
+            orders = eviction_orders(
+                cluster, overlay, options, moved, ordered, replayed_max=_REPLAYED_PODS_MAX
+            )
+            if len(orders) == len(names):
+                return replace(wider, orders=orders)
+            names = list(orders)
         return result
-    with simulate() as (result, simulator):
-        return extend(result, simulator)
+
+    order_dependent = (
+        name
+        for name, entry in staying.items()
+        if entry.pod_reason is BlockingReason.SCHEDULING_ORDER and name not in units
+    )
+    best = with_ordered(sorted(order_dependent, key=order)[:ORDERED_NODES_MAX])
+    if extend is None:
+        return best
+    with simulate() as (unordered, simulator):
+        extended = extend(unordered, simulator)
+    is_better = best.orders and _saving(cluster, best) >= _saving(cluster, extended)
+    return best if is_better else extended
 
 
 def atomic_unit(cluster: ScaleDownInput, name: str) -> str:
@@ -128,10 +159,21 @@ def unsafe_nodes(
     `moved` are the UIDs of the evicted pods, which must not hold their destinations.
     """
     cluster = simulator.cluster
-    pods_on = {name: [pod for pod in cluster.pods_on(name) if pod.uid in moved] for name in names}
+    pods_on = _moved_pods(cluster, names, moved)
     return order_obstacles(
         cluster, simulator.overlay, simulator.options, pods_on, replayed_max=_REPLAYED_PODS_MAX
     )
+
+
+def _saving(cluster: ScaleDownInput, result: Consolidation) -> float:
+    added = (cluster.groups[group].group.price or 0.0 for group in result.added.values())
+    return sum(map(cluster.price_of, result.removed)) - sum(added)
+
+
+def _moved_pods(
+    cluster: ScaleDownInput, names: Sequence[str], moved: Container[str]
+) -> dict[str, list[Pod]]:
+    return {name: [pod for pod in cluster.pods_on(name) if pod.uid in moved] for name in names}
 
 
 def _remove_all(
@@ -143,7 +185,7 @@ def _remove_all(
     for name in names:
         group = cluster.groups[cluster.group_of[name]]
         check, extra_obstacle = check_node(simulator, name), extra_check(name)
-        pods = sorted((*check.pods, *simulator.arrivals(name)), key=_size, reverse=True)
+        pods = sorted((*check.pods, *simulator.arrivals(name)), key=pod_size, reverse=True)
         if group.target - removed[group.name] <= group.group.min_size:
             yield name, Unremovable(UnremovableReason.MIN_SIZE)
         elif (
@@ -155,10 +197,3 @@ def _remove_all(
         else:
             simulator.rules.consume(check.pods)
             removed[group.name] += 1
-
-
-def _size(pod: Pod) -> tuple[int, int, int]:
-    """Return the pod's extended resources, CPU and memory."""
-    amounts = dict(held_amounts(pod.spec))
-    extended = sum(amount for name, amount in amounts.items() if "/" in name)
-    return extended, amounts.get(CPU, 0), amounts.get(MEMORY, 0)

@@ -4,6 +4,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import lru_cache
+from math import inf
+from operator import attrgetter
 from typing import Final, Self
 
 import msgspec
@@ -26,6 +28,8 @@ SAFE_TO_EVICT: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 SAFE_VOLUMES: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 DO_NOT_DISRUPT: Final = "karpenter.sh/do-not-disrupt"
 DELETION_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
+HANDOVER_TAINT: Final = "status-taint.cluster-autoscaler.kubernetes.io/springtide-drain"
+"""For nodes that another autoscaler is to remove. The prefix keeps it out of that one's templates."""
 DRAIN_TAINTS: Final = (
     Taint(key=DELETION_TAINT, effect=NO_SCHEDULE),
     Taint(key="node.kubernetes.io/unschedulable", effect=NO_SCHEDULE),
@@ -36,19 +40,26 @@ _DEFAULT_GRACE_S: Final = 30
 _TERMINATION_SLACK_S: Final = 30
 _REPLICA_SETS: Final = frozenset({"ReplicationController", "ReplicaSet"})
 _BUILT_IN: Final = _REPLICA_SETS | {"Job", "StatefulSet"}
+_REPLICATED: Final = _REPLICA_SETS | {"StatefulSet"}
 _GROUP_LABELS: Final = {
     "leaderworkerset.sigs.k8s.io/name": "leaderworkerset.sigs.k8s.io/size",
     "kueue.x-k8s.io/pod-group-name": "kueue.x-k8s.io/pod-group-total-count",
     "jobset.sigs.k8s.io/jobset-name": "",
 }
 """Labels of pods that restart or fail together, each with the annotation for the group's size."""
+_GROUP_KEYS: Final = frozenset(_GROUP_LABELS)
+_RULE_INPUTS: Final = attrgetter(
+    *("spec", "owner", "namespace", "labels", "annotations", "phase", "ready"),
+    *("deleted", "is_terminating", "gang_links", "local_volumes"),
+)
 _INDEX_FAILURES: Final = "batch.kubernetes.io/job-index-failure-count"
 
 
 class DrainCheck(msgspec.Struct, frozen=True, kw_only=True):
-    """The pods of a node: to move, to stop with it, and to wait for; or what blocks the drain."""
+    """The pods of a node: to move, to evict, to stop with it, and to wait for; or what blocks it."""
 
     pods: tuple[Pod, ...] = ()
+    expendable: tuple[Pod, ...] = ()
     daemon_pods: tuple[Pod, ...] = ()
     awaited: tuple[Pod, ...] = ()
     blocked: Unremovable | None = None
@@ -72,9 +83,13 @@ def check_drain(
     pod_groups: Iterable[PodGroup],
     options: ScaleDownOptions,
     now_s: float,
+    *,
+    priority_cutoff: float = -inf,
 ) -> DrainCheck:
     """Check the pods of a single node, by the rules that need no other objects."""
-    return DrainRules(budgets, pod_groups, options, now_s).check(pods)
+    rules = DrainRules(budgets, pod_groups, options, now_s)
+    rules.priority_cutoff = priority_cutoff
+    return rules.check_in_turn(pods)
 
 
 def is_long_terminating(pod: Pod, now_s: float) -> bool:
@@ -106,6 +121,7 @@ class DrainRules:
         self._cluster = cluster
         self._controllers = cluster.controllers if cluster else None
         self._replacements: ReplacementPolicies = cluster.replacements if cluster else {}
+        self.priority_cutoff = cluster.priority_cutoff if cluster else -inf
         self._denials = cluster.denials if cluster else {}
         self._pod_groups = {(group.api, group.namespace, group.name): group for group in pod_groups}
         self.budgets = EvictionBudgets(budgets)
@@ -121,8 +137,14 @@ class DrainRules:
 
     def check(self, pods: Iterable[Pod]) -> DrainCheck:
         """Classify the pods, or return the first that blocks the drain."""
-        moved, daemons, awaited = [], [], []
+        moved: list[Pod] = []
+        expendable: list[Pod] = []
+        daemons, awaited, movable = [], [], None
         for pod in pods:
+            # Most pods of a node are replicas of the previous one.
+            if (key := _RULE_INPUTS(pod)) == movable:
+                moved.append(pod)
+                continue
             if pod.is_mirror or (pod.deleted and is_long_terminating(pod, self._now_s)):
                 continue
             reason = self._unconditional_reason(pod)
@@ -134,16 +156,38 @@ class DrainRules:
             elif safety == "on-completion":
                 awaited.append(pod)
             else:
+                is_expendable = pod.spec.priority < self.priority_cutoff
                 if not reason and safety != "true":
-                    reason = self._default_reason(pod, safety)
+                    rule = self._opt_out_reason if is_expendable else self._default_reason
+                    reason = rule(pod, safety)
                 if not reason and self.allowed and (blocked := self.overdraft([pod])):
                     return DrainCheck(blocked=blocked)
                 reason = reason or self._replacement_reason(pod)
-                moved.append(pod)
+                (expendable if is_expendable else moved).append(pod)
+                movable = None if is_expendable or self._depends_on_identity(pod) else key
             if reason:
                 detail = self._denials[pod.uid] if reason is BlockingReason.DENIED else ""
                 return DrainCheck(blocked=_blocked_by(pod, reason, detail))
-        return DrainCheck(pods=tuple(moved), daemon_pods=tuple(daemons), awaited=tuple(awaited))
+        return DrainCheck(
+            pods=tuple(moved),
+            expendable=tuple(expendable),
+            daemon_pods=tuple(daemons),
+            awaited=tuple(awaited),
+        )
+
+    def check_in_turn(self, pods: Iterable[Pod]) -> DrainCheck:
+        """Also add up the budgets, for a drain that evicts one pod at a time.
+
+        A ready replica gives its disruption back once its replacement is ready. Other pods may not.
+        """
+        check = self.check(pods)
+        if self.overdraft((*check.pods, *check.expendable)) is None:
+            return check
+        replicas = {pod.uid: pod for pod in check.pods if _is_ready_replica(pod)}
+        lasting = [pod for pod in (*check.pods, *check.expendable) if pod.uid not in replicas]
+        batches = ([*lasting, pod] for pod in replicas.values()) if replicas else [lasting]
+        blocked = next(filter(None, map(self.overdraft, batches)), None)
+        return DrainCheck(blocked=blocked) if blocked else check
 
     def may_evict(self, *pods: Pod) -> bool:
         """Return whether these pods may be evicted together, and would be replaced elsewhere."""
@@ -186,6 +230,11 @@ class DrainRules:
             return BlockingReason.REPLICA
         return None
 
+    def _depends_on_identity(self, pod: Pod) -> bool:
+        """Return whether a rule reads more than `_RULE_INPUTS`: the pod's UID, name or age."""
+        is_timed = pod.namespace == "kube-system" or DO_NOT_DISRUPT in pod.annotations
+        return is_timed or bool(self._denials or pod.spec.volumes)
+
     def _unconditional_reason(self, pod: Pod) -> BlockingReason | None:
         """Apply the rules that the safe-to-evict annotation does not override."""
         if reason := self.protection(pod):
@@ -221,6 +270,10 @@ class DrainRules:
                 return BlockingReason.LOCAL_STORAGE
         is_unknown_job = owner.kind == "Job" and self._policy_of(pod) is None
         return BlockingReason.JOB_UNKNOWN if is_unknown_job and options.skips_unknown_jobs else None
+
+    def _opt_out_reason(self, pod: Pod, safety: str | None) -> BlockingReason | None:
+        is_undisruptable = DO_NOT_DISRUPT in pod.annotations and self._is_undisruptable(pod)
+        return BlockingReason.NOT_SAFE_TO_EVICT if is_undisruptable or safety == "false" else None
 
     def _replacement_reason(self, pod: Pod) -> BlockingReason | None:
         """Return why no working pod may take this one's place on another node."""
@@ -279,8 +332,12 @@ def _blocked_by(pod: Pod, reason: BlockingReason, detail: str = "") -> Unremovab
     return Unremovable(UnremovableReason.BLOCKED_BY_POD, pod, reason, detail)
 
 
+def _is_ready_replica(pod: Pod) -> bool:
+    return pod.ready == "True" and pod.owner is not None and pod.owner.kind in _REPLICATED
+
+
 def _is_group_member(pod: Pod) -> bool:
-    return not _GROUP_LABELS.keys().isdisjoint(pod.labels) and any(
+    return not _GROUP_KEYS.isdisjoint(pod.labels) and any(
         label in pod.labels and pod.annotations.get(size) != "1"
         for label, size in _GROUP_LABELS.items()
     )

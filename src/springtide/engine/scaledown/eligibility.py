@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
+from springtide.base.annotations import PROTECTED_WITH
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.placement.classes import bound_amounts
 from springtide.engine.scaledown.drainability import (
@@ -25,6 +26,10 @@ from springtide.model.node_group import is_multi_host_tpu
 
 DISABLED_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
 
+_PROTECTIONS: Final = (
+    (DISABLED_ANNOTATION, UnremovableReason.DISABLED),
+    (DO_NOT_DISRUPT, UnremovableReason.DO_NOT_DISRUPT),
+)
 _DELETION_S_MAX: Final = 300
 _DEVICE_DIMENSIONS: Final = ("memory", "cores", "slots")
 
@@ -39,10 +44,11 @@ class Utilization(msgspec.Struct, frozen=True, order=True, gc=False):
 
 def annotated_reason(node: Node) -> UnremovableReason | None:
     """Return the reason of an annotation that forbids removing the node, or None."""
-    if node.annotations.get(DISABLED_ANNOTATION) == "true":
-        return UnremovableReason.DISABLED
-    is_protected = node.annotations.get(DO_NOT_DISRUPT) == "true"
-    return UnremovableReason.DO_NOT_DISRUPT if is_protected else None
+    for key, reason in _PROTECTIONS if node.annotations else ():
+        # What a companion has added is meant for the other autoscaler.
+        if node.annotations.get(key) == "true" and node.annotations.get(PROTECTED_WITH) != key:
+            return reason
+    return None
 
 
 class EligibilityChecker:
@@ -76,9 +82,11 @@ class EligibilityChecker:
             if utilization.has_devices
             else options.utilization_threshold
         )
-        if is_multi_host_tpu(node):
-            threshold = 0.0  # The pods of a slice work only together, and only on one slice.
-        return UnremovableReason.NOT_UNDERUTILIZED if utilization.fraction > threshold else None
+        # The pods of a slice work only together, and only on one slice.
+        is_busy = utilization.fraction > threshold or (
+            utilization.fraction and is_multi_host_tpu(node)
+        )
+        return UnremovableReason.NOT_UNDERUTILIZED if is_busy else None
 
     def utilization(self, name: str) -> Utilization | None:
         """Return the node's utilization, or None if it reports no CPU or memory."""
@@ -88,7 +96,8 @@ class EligibilityChecker:
             is_dead = not self._ledger.nodes[row].is_ready and not any(
                 is_workload(pod, self._now_s) for pod in self._cluster.evictable.residents.on(row)
             )
-            return Utilization(0.0, max(devices).resource) if is_dead else max(devices)
+            busiest = devices[0] if len(devices) == 1 else max(devices)
+            return Utilization(0.0, busiest.resource) if is_dead else busiest
         options = self.options.get(self._cluster.group_of.get(name, ""), self._defaults)
         fractions = self._fractions(row, options)
         if plain := [
@@ -109,7 +118,8 @@ class EligibilityChecker:
         ignores_daemons, ignores_mirrors = options.ignores_daemon_sets, options.ignores_mirror_pods
         for pod in self._cluster.evictable.residents.on(row):
             is_overhead = (ignores_daemons and pod.is_daemon) or (ignores_mirrors and pod.is_mirror)
-            if is_overhead or (pod.deleted and is_long_terminating(pod, self._now_s)):
+            is_absent = is_overhead or (pod.deleted and is_long_terminating(pod, self._now_s))
+            if is_absent and pod.uid in self._ledger.holdings:
                 for resource, amount in bound_amounts(pod):
                     index = columns.index(resource)
                     used[index] -= amount
@@ -129,9 +139,10 @@ class EligibilityChecker:
             cells = (columns.memory_total, columns.cores_total, columns.slots_total)
             totals = np.array([column[rows].sum(axis=1) for column in cells])
             fractions = columns.used_sums[:, rows] / np.where(totals > 0, totals, np.inf)
-            for row, values in zip(rows.tolist(), fractions.T.tolist(), strict=True):
-                resource = f"{family} {_DEVICE_DIMENSIONS[values.index(max(values))]}"
-                by_node[self._ledger.names[row]].append(Utilization(max(values), resource))
+            resources, names = [f"{family} {key}" for key in _DEVICE_DIMENSIONS], self._ledger.names
+            busiest = (rows, fractions.max(axis=0), fractions.argmax(axis=0))
+            for row, fraction, index in zip(*(part.tolist() for part in busiest), strict=True):
+                by_node[names[row]].append(Utilization(fraction, resources[index]))
         objects = self._cluster.devices
         claimed = {
             (result.driver, result.pool, result.device)
@@ -151,7 +162,7 @@ class EligibilityChecker:
         return by_node
 
     def _has_recent_deletion_taint(self, node: Node) -> bool:
-        return any(
+        return bool(node.taints) and any(
             taint.key == DELETION_TAINT
             and taint.value.isdecimal()
             and self._now_s - float(taint.value) < _DELETION_S_MAX

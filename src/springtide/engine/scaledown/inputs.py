@@ -1,6 +1,7 @@
 """The options and the cluster state that scale-down reads."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from math import inf
 
 import msgspec
 from msgspec.structs import asdict, replace
@@ -61,6 +62,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     `deleting` and `excluded` nodes are neither removed nor used as destinations. `kept` nodes are
     destinations only. Without `controllers`, the owner of every pod is assumed to exist.
     `denials` says by pod UID why admission would deny a replacement.
+    Pods below the `priority_cutoff` need no other node; `expendable` lists them.
     `catalog_gpu` returns the GPU model of an instance type and its memory in MiB.
     """
 
@@ -78,6 +80,8 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     scoring: ScoringInput = ScoringInput()
     replacements: ReplacementPolicies = {}
     denials: Mapping[str, str] = {}
+    priority_cutoff: float = -inf
+    expendable: Sequence[Pod] = ()
     catalog_gpu: Callable[[str], tuple[str, int] | None] = lambda _: None
 
     def pods_on(self, node: str) -> Sequence[Pod]:

@@ -5,17 +5,25 @@ limits, so it is cheap to call without a new simulation.
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from math import inf
 from typing import Final
 
-from springtide.engine.scaledown.any_order import order_obstacles
+from msgspec.structs import replace
+
+from springtide.engine.scaledown.any_order import eviction_orders, order_obstacles
+from springtide.engine.scaledown.backoff import DrainBackoff
 from springtide.engine.scaledown.budgets import within_budgets
 from springtide.engine.scaledown.eligibility import EligibilityChecker
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator
 from springtide.engine.scaledown.rescheduler import PlacementMemory
-from springtide.engine.scaledown.results import NodeRemoval, Unremovable, UnremovableReason
+from springtide.engine.scaledown.results import (
+    BlockingReason,
+    NodeRemoval,
+    Unremovable,
+    UnremovableReason,
+)
 from springtide.engine.scaleup.quotas import ResourceCounts, node_counts, node_inventories
 from springtide.engine.templates.builder import is_node_ready
 from springtide.model.node_group import is_multi_host_tpu
@@ -24,6 +32,7 @@ from springtide.model.pod import Pod
 from springtide.model.provider import ProviderGroup
 
 _REPLAYED_PODS_MAX: Final = 16
+_UNREMOVABLE: Final = {reason: Unremovable(reason) for reason in UnremovableReason}
 
 
 class ScaleDownPlanner:
@@ -58,22 +67,26 @@ class ScaleDownPlanner:
         self._recheck_at_s = {name: at for name, at in self._recheck_at_s.items() if at > now_s}
         checker = EligibilityChecker(cluster, self._options, now_s)
         eligible = []
-        for name in self._scalable(cluster) if candidates is None else candidates:
-            if name in self._recheck_at_s:
-                self.unremovable[name] = Unremovable(UnremovableReason.RECENTLY_UNREMOVABLE)
-            elif reason := checker.check(name):
-                self.unremovable[name] = Unremovable(reason)
-            elif _is_partial_slice(cluster, name):
-                self.unremovable[name] = Unremovable(UnremovableReason.ATOMIC)
-            else:
-                eligible.append(name)
+        overlay = Overlay(ledger)
+        with overlay.trial():
+            # Expendable pods count for no utilization, but no other pod relies on preempting them.
+            overlay.release_all(
+                [pod.uid for pod in cluster.expendable if pod.uid in ledger.holdings]
+            )
+            for name in self._scalable(cluster) if candidates is None else candidates:
+                if name in self._recheck_at_s:
+                    self.unremovable[name] = _UNREMOVABLE[UnremovableReason.RECENTLY_UNREMOVABLE]
+                elif reason := checker.check(name) or _live_reason(cluster, name, now_s):
+                    self.unremovable[name] = _UNREMOVABLE[reason]
+                else:
+                    eligible.append(name)
         if candidates is None:
             eligible.sort(
                 key=lambda name: (not _is_empty(cluster, name), name not in self.unneeded)
             )
         self._removals = sorted(
             self._simulate(cluster, eligible, now_s),
-            key=lambda removal: (bool(removal.pods), removal.node),
+            key=lambda removal: (bool(removal.pods), removal.is_ordered, removal.node),
         )
         self.unneeded = {
             removal.node: self.unneeded.get(removal.node, now_s) for removal in self._removals
@@ -93,9 +106,13 @@ class ScaleDownPlanner:
                 if name not in cluster.deleting
             }
 
-    def deletable(self, now_s: float, in_progress: Sequence[NodeRemoval] = ()) -> list[NodeRemoval]:
-        """Return the removals to start now."""
-        due, _ = self.due(now_s, in_progress)
+    def deletable(
+        self, now_s: float, in_progress: Sequence[NodeRemoval] = (), paused: Container[str] = ()
+    ) -> list[NodeRemoval]:
+        """Return the removals to start now, outside the `paused` groups."""
+        due = [
+            removal for removal in self.due(now_s, in_progress)[0] if removal.group not in paused
+        ]
         atomic = {name for name, group in self._groups.items() if group.group.is_zero_or_max}
         return within_budgets(due, in_progress, atomic, self._options)
 
@@ -129,9 +146,7 @@ class ScaleDownPlanner:
         }
         due = [removal for removal in due if not removal.awaited]
         waiting |= dict.fromkeys(self._partial_groups(due), UnremovableReason.ATOMIC)
-        due.sort(
-            key=lambda removal: (self._groups[removal.group].group.is_zero_or_max, removal.is_risky)
-        )
+        due.sort(key=lambda removal: (removal.is_atomic, removal.is_risky))
         return [removal for removal in due if removal.node not in waiting], waiting
 
     def _partial_groups(self, removals: Sequence[NodeRemoval]) -> list[str]:
@@ -175,7 +190,7 @@ class ScaleDownPlanner:
                 result = simulator.remove(name)
                 if isinstance(result, NodeRemoval):
                     removals.append(result)
-                    remaining -= not cluster.groups[result.group].group.is_zero_or_max
+                    remaining -= not result.is_atomic
                     continue
                 self.unremovable[name] = result
                 if result.reason is not UnremovableReason.RESERVED:
@@ -190,9 +205,27 @@ class ScaleDownPlanner:
             replayed_max=_REPLAYED_PODS_MAX,
             is_gradual=True,
         )
+        ordered = {
+            removal.node: pods_on[removal.node]
+            for removal in removals
+            if removal.node in rejected
+            and rejected[removal.node].pod_reason is BlockingReason.SCHEDULING_ORDER
+            and not removal.is_atomic
+        }
+        unordered = {name: pods for name, pods in pods_on.items() if name not in rejected}
+        orders = eviction_orders(
+            cluster, overlay, self._options, unordered, ordered, replayed_max=_REPLAYED_PODS_MAX
+        )
+        rejected = {name: obstacle for name, obstacle in rejected.items() if name not in orders}
         self.unremovable |= rejected
         self._recheck_at_s |= dict.fromkeys(rejected, now_s + self._options.recheck_s)
-        return [removal for removal in removals if removal.node not in rejected]
+        return [
+            replace(removal, pods=orders[removal.node], is_ordered=True)
+            if removal.node in orders
+            else removal
+            for removal in removals
+            if removal.node not in rejected
+        ]
 
 
 def _own_pods(cluster: ScaleDownInput, removal: NodeRemoval) -> list[Pod]:
@@ -200,10 +233,13 @@ def _own_pods(cluster: ScaleDownInput, removal: NodeRemoval) -> list[Pod]:
     return [pod for pod in removal.pods if pod.uid in uids]
 
 
-def _is_partial_slice(cluster: ScaleDownInput, name: str) -> bool:
-    """Return whether the node is in a slice that its group would not delete in one call."""
+def _live_reason(cluster: ScaleDownInput, name: str, now_s: float) -> UnremovableReason | None:
+    """Apply the rules that `consolidate` lacks."""
     ledger, group = cluster.tables.ledger, cluster.groups[cluster.group_of[name]].group
-    return is_multi_host_tpu(ledger.nodes[ledger.rows[name]]) and not group.is_zero_or_max
+    node = ledger.nodes[ledger.rows[name]]
+    if is_multi_host_tpu(node) and not group.is_zero_or_max:
+        return UnremovableReason.ATOMIC  # Its group would not delete the slice in one call.
+    return UnremovableReason.BACKOFF if now_s < DrainBackoff.of(node).until else None
 
 
 def _is_empty(cluster: ScaleDownInput, name: str) -> bool:

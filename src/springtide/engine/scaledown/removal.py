@@ -111,16 +111,18 @@ class RemovalSimulator:
 
     def remove(self, name: str) -> NodeRemoval | Unremovable:
         """Remove the node if its pods may be evicted and fit elsewhere."""
-        check, arrivals = self.rules.check(self.cluster.pods_on(name)), self.arrivals(name)
+        check, arrivals = self.rules.check_in_turn(self.cluster.pods_on(name)), self.arrivals(name)
         pods = (*check.pods, *arrivals)
         if obstacle := check.blocked or self.rules.recheck(arrivals) or self.evacuate(name, pods):
             return obstacle
+        group = self.cluster.groups.get(self.cluster.group_of.get(name, ""))
         return NodeRemoval(
             node=name,
             group=self.cluster.group_of.get(name, ""),
             pods=pods,
             awaited=check.awaited,
-            is_risky=not self.rules.consume(pods),
+            is_atomic=group is not None and group.group.is_zero_or_max,
+            is_risky=not self.rules.consume((*pods, *check.expendable)),
         )
 
     def evacuate(
@@ -198,13 +200,17 @@ def immovable_nodes(cluster: ScaleDownInput, options: ScaleDownOptions, now_s: f
         pinned = {
             name for _, name in by_use if any(map(simulator.rules.protection, workload(name)))
         }
+
+        def moved(name: str) -> list[Pod]:
+            return [pod for pod in workload(name) if pod.spec.priority >= cluster.priority_cutoff]
+
         staying = [
             name
             for _, name in by_use
-            if name not in pinned and simulator.evacuate(name, workload(name))
+            if name not in pinned and simulator.evacuate(name, moved(name))
         ]
         return pinned | {
             name
             for name in staying
-            if any(pod_class.device_requests for pod_class, _ in simulator.classify(workload(name)))
+            if any(pod_class.device_requests for pod_class, _ in simulator.classify(moved(name)))
         }

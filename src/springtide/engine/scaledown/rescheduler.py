@@ -1,7 +1,8 @@
 """Finds destinations for the pods of a node that is being removed.
 
 Pods go by descending priority, and first try the node that they got last time. Otherwise device pods
-take the highest-scoring node, and other pods the next feasible one in round-robin order.
+take the highest-scoring node, and other pods the next feasible one in round-robin order. If that
+strands a pod, they are placed again with the hardest first.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -14,8 +15,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from springtide.base import annotations
+from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.placement.best_fit import by_score
-from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.classes import PodClass, PodClassifier, held_amounts
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
@@ -79,6 +81,19 @@ def classify_replacements(pods: Iterable[Pod], classifier: PodClassifier) -> Ite
             yield pod_class, run
 
 
+def pod_size(pod: Pod) -> tuple[int, int, int]:
+    """Return the pod's extended resources, CPU and memory."""
+    amounts = dict(held_amounts(pod.spec))
+    extended = sum(amount for name, amount in amounts.items() if "/" in name)
+    return extended, amounts.get(CPU, 0), amounts.get(MEMORY, 0)
+
+
+def hardest_first(runs: Iterable[PodRun], tables: ClassTables, allowed: Bool) -> list[PodRun]:
+    """Sort by the number of allowed nodes that fit, then by descending size."""
+    largest_first = sorted(runs, key=lambda run: pod_size(run[1][0]), reverse=True)
+    return sorted(largest_first, key=lambda run: int(allowed[tables.candidates(run[0])].sum()))
+
+
 class Rescheduler:
     """Places pods in an overlay. Their holdings get fresh UIDs, so the old ones may remain."""
 
@@ -93,10 +108,23 @@ class Rescheduler:
         self, runs: Iterable[PodRun], allowed: Callable[[Sequence[Pod]], Bool], remaining: Bool
     ) -> list[tuple[Pod, Holding]] | Pod:
         """Place all pods on the rows allowed for them, or return one that does not fit."""
-        self._placed = []
-        stranded = None
         # Round robin counts only the nodes that have not been removed.
-        indices = remaining.cumsum() - 1
+        runs, indices = list(runs), remaining.cumsum() - 1
+        self._placed = []
+        stranded = self._place_by_priority(runs, allowed, indices)
+        if stranded is None or not self._placed or len({pod_class for pod_class, _ in runs}) == 1:
+            return stranded or self._placed
+        self._overlay.release_all([holding.uid for _, holding in self._placed])
+        self._placed = []
+        for pod_class, pods in hardest_first(runs, self._tables, remaining):
+            if unplaced := self._search(pod_class, pods, allowed(pods), indices):
+                return unplaced[0]
+        return self._placed
+
+    def _place_by_priority(
+        self, runs: Sequence[PodRun], allowed: Callable[[Sequence[Pod]], Bool], indices: Int64
+    ) -> Pod | None:
+        stranded = None
         for _, peers in groupby(sorted(runs, key=_precedence), _precedence):
             rest = []
             for pod_class, same in groupby(peers, lambda run: run[0]):
@@ -107,7 +135,7 @@ class Rescheduler:
                 if unplaced := self._search(pod_class, replicas, rows, indices):
                     stranded = stranded or unplaced[0]
                     break
-        return stranded or self._placed
+        return stranded
 
     def _follow_hints(self, pod_class: PodClass, pods: list[Pod], allowed: Bool) -> list[Pod]:
         """Return the pods that have no usable hint."""

@@ -9,7 +9,7 @@ from springtide.model.pod import Pod
 
 
 class UnremovableReason(StrEnum):
-    """Why a node stays, as Cluster Autoscaler names it. It lacks the last four."""
+    """Why a node stays, as Cluster Autoscaler names it. It lacks the last five."""
 
     DISABLED = "ScaleDownDisabledAnnotation"
     UNREADY_DISABLED = "ScaleDownUnreadyDisabled"
@@ -31,6 +31,7 @@ class UnremovableReason(StrEnum):
     POOL_BUDGET = "NodePoolBudget"
     DEVICES_DOWN = "DevicesNotAdvertised"
     NOT_EVALUATED = "NotEvaluated"
+    BACKOFF = "DrainBackoff"
 
 
 class BlockingReason(StrEnum):
@@ -77,6 +78,7 @@ _MESSAGES: Final[dict[UnremovableReason | BlockingReason, str]] = {
     UnremovableReason.POOL_BUDGET: "its NodePool has a disruption budget of 0",
     UnremovableReason.DEVICES_DOWN: "waits for a device that the node has but does not advertise",
     UnremovableReason.NOT_EVALUATED: "could not be evaluated",
+    UnremovableReason.BACKOFF: "it is in backoff after a failed drain",
     BlockingReason.CONTROLLER_NOT_FOUND: "has a controller that no longer exists",
     BlockingReason.MIN_REPLICAS: "has a controller with too few replicas",
     BlockingReason.NOT_REPLICATED: "has no built-in controller that would recreate it",
@@ -120,7 +122,8 @@ class NodeRemoval(msgspec.Struct, frozen=True, kw_only=True):
 
     `pods` must be evicted; they include those that earlier removals are expected to move here.
     `awaited` pods must complete first. If it `is_risky`, a PodDisruptionBudget does not allow
-    evicting all pods at once.
+    evicting all pods at once. If it `is_ordered`, the pods are sure to fit only in this order.
+    If it `is_atomic`, its group goes as a whole.
     """
 
     node: str
@@ -128,3 +131,5 @@ class NodeRemoval(msgspec.Struct, frozen=True, kw_only=True):
     pods: tuple[Pod, ...] = ()
     awaited: tuple[Pod, ...] = ()
     is_risky: bool = False
+    is_ordered: bool = False
+    is_atomic: bool = False

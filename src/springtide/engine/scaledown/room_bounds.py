@@ -62,6 +62,7 @@ class RoomBounds:
     """Bounds for a fixed list of classes, which methods refer to by index.
 
     - `unconstrained`: the classes without inter-pod constraints.
+    - `is_local` [K]: placing the class changes nothing for other nodes, and no other node matters.
     - `competes` [K, K]: placing one class can take a node from the other.
     """
 
@@ -104,7 +105,7 @@ class RoomBounds:
                 for pod_class in classes
             ]
         )
-        self._is_local = ~self._shares_pool
+        self.is_local = ~self._shares_pool
         self._anti_affinity: dict[str, Bool] = defaultdict(
             lambda: np.zeros((len(classes),) * 2, np.bool_)
         )
@@ -117,7 +118,7 @@ class RoomBounds:
             ],
             np.float32,
         )
-        self.competes: Bool = (reach @ reach.T > 0) | np.outer(~self._is_local, ~self._is_local)
+        self.competes: Bool = (reach @ reach.T > 0) | np.outer(~self.is_local, ~self.is_local)
 
     def always_fits(self, index: int, others: Int64, allowed: Bool) -> bool:
         """Return whether a pod is sure to find an allowed row after `others` pods of each class."""
@@ -214,8 +215,8 @@ class RoomBounds:
             if term.topology_key != HOSTNAME_LABEL:
                 scopes.append(scope)
         for scope in scopes:
-            self._is_local &= ~self._matching(scope)
-            self._is_local[index] = False
+            self.is_local &= ~self._matching(scope)
+            self.is_local[index] = False
 
     def _anti_affinity_limits(self, index: int, others: Int64) -> Iterator[_DomainLimit]:
         for key, conflicts in self._anti_affinity.items():

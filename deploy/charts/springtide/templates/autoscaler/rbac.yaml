@@ -5,8 +5,9 @@
   {{- include "springtide.watchRules" $ }}
   - {apiGroups: [""], resources: [nodes], verbs: [get, patch]}
   - {apiGroups: [""], resources: [events], verbs: [create, patch]}
-  {{- if not $isCompanion }}
+  {{- if or (not $isCompanion) (get .flags "scale-down-in-companion-mode" | toString | eq "true") }}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+  - {apiGroups: [apps], resources: [replicasets/scale, statefulsets/scale], verbs: [get]}
   {{- end }}
   {{- if not $isCompanion }}
   # To notice a Cluster Autoscaler that manages the same groups.

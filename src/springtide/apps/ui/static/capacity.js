@@ -156,11 +156,13 @@ function consolidation(report) {
       "Removable node": (each) => each.name,
       Requested: requested,
       "Per hour": (each) => each.price !== null && price(each.price),
-      Moves: (each) =>
+      Moves: (each) => [
         abbreviate(
           each.moves.map(({ pod, node }) => `${pod} → ${node}`),
           1,
         ),
+        each.needsOrder ? muted("Drain last, one pod at a time in this order") : "",
+      ],
     }),
     report.kept.length > 0 &&
       details(

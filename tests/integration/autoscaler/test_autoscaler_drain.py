@@ -1,0 +1,412 @@
+"""A drain evicts no pod for nothing, and its failure concerns no other node."""
+
+from itertools import pairwise
+
+import pytest
+
+from springtide.apps.autoscaler.settings import DrainOptions
+from springtide.edge.providers.port import ProviderError
+from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
+from springtide.model.provider import InstanceState
+from tests.support.builders.gpu_clusters import hami_node
+from tests.support.builders.scale_down import budget, running_pod
+from tests.support.fakes.cloud import STOCK_OUT, Pool
+from tests.support.harness.autoscaler import (
+    BUDGET_KIND,
+    NODE_KIND,
+    POD_KIND,
+    AutoscaledCluster,
+    in_virtual_time,
+)
+
+FAST = {"scale_down": ScaleDownOptions(unneeded_s=30, recheck_s=30), "scan_s": 10}
+READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+REMOVED = [("a", -1)]
+
+
+def ready_pool(target):
+    return Pool(target=target, boot_s=0, driver_s=0)
+
+
+async def half_empty(*, small=1, gaps=(12000,), **pools):
+    """Return a-1 with small pods of 2000 MiB and a large one of 6000, and nodes with these gaps."""
+    cluster = AutoscaledCluster(a=ready_pool(1 + len(gaps)), **pools)
+    cluster.deploy("little", small, 2000)
+    cluster.deploy("wide", 1, 6000)
+    cluster.deploy("filler", 1, 18000 - 2000 * small)
+    for index, gap in enumerate(gaps):
+        cluster.deploy(f"fixed{index}", 1, 24576 - gap, {SAFE_TO_EVICT: "false"})
+    await cluster.run(5)
+    cluster.deploy("filler", 0)
+    await cluster.run(5)
+    return cluster
+
+
+def evicted(cluster):
+    return [name.partition("-")[0] for name in cluster.cluster.evicted]
+
+
+def patch_pods(cluster, app, patch):
+    for pod in cluster.store.list_objects(POD_KIND):
+        if pod["metadata"]["labels"]["app"] == app:
+            cluster.store.merge(POD_KIND, "default", pod["metadata"]["name"], patch)
+
+
+async def until(cluster, condition):
+    for _ in range(400):
+        if condition():
+            return
+        await cluster.run(5)
+    pytest.fail("the condition never held")
+
+
+@in_virtual_time
+async def test_no_pod_is_evicted_if_the_dry_run_of_one_fails():
+    cluster = await half_empty()
+    cluster.store.protected.add("little-0")
+    cluster.start(**FAST)
+
+    await cluster.run(200)
+
+    assert (evicted(cluster), cluster.tainted) == ([], set())
+    assert "default/little-0" in cluster.events("ScaleDownFailed")[0]
+
+
+@pytest.mark.parametrize(("is_ready", "calls"), [(False, []), (True, REMOVED)])
+@in_virtual_time
+async def test_two_pods_share_one_disruption_only_if_a_replacement_restores_it(is_ready, calls):
+    cluster = await half_empty(small=2)
+    cluster.store.create(BUDGET_KIND, "default", budget(1, app="little"))
+    patch_pods(cluster, "little", READY if is_ready else {})
+    cluster.start(**FAST)
+
+    await cluster.run(200)
+
+    assert (cluster.cloud.calls, len(evicted(cluster))) == (calls, 3 * is_ready)
+
+
+@in_virtual_time
+async def test_drain_waits_for_a_slow_replacement_to_restore_the_budget():
+    cluster = await half_empty(small=2)
+    cluster.store.create(BUDGET_KIND, "default", budget(1, app="little"))
+    patch_pods(cluster, "little", READY)
+    cluster.start(**FAST)
+    await until(cluster, lambda: len(evicted(cluster)) == 2)
+
+    cluster.cluster.rejects_evictions = True
+    await cluster.run(400)
+    cluster.cluster.rejects_evictions = False
+    await cluster.run(60)
+
+    assert (cluster.cloud.calls, cluster.events("ScaleDownFailed")) == (REMOVED, [])
+
+
+@pytest.mark.parametrize("gaps", [(6000, 2000), (2000, 6000)])
+@in_virtual_time
+async def test_large_pod_is_bound_before_the_small_one_is_evicted(gaps):
+    cluster = await half_empty(gaps=gaps)
+    cluster.start(**FAST)
+
+    await cluster.run(300)
+
+    assert (evicted(cluster), cluster.cloud.calls) == (["wide", "little"], REMOVED)
+    assert not cluster.pending
+
+
+@in_virtual_time
+async def test_replacement_without_room_gets_its_node_back_instead_of_a_new_one():
+    cluster = await half_empty()
+    evict = cluster.cluster.evict
+
+    async def evict_and_take_the_room(pod, **options):
+        await evict(pod, **options)
+        if cluster.cluster.evicted:
+            cluster.store.merge(NODE_KIND, "", "a-2", {"spec": {"unschedulable": True}})
+
+    cluster.cluster.evict = evict_and_take_the_room
+    cluster.start(**FAST)
+    await cluster.run(300)
+
+    assert (evicted(cluster), cluster.cloud.calls, cluster.pending) == (["wide"], [], [])
+
+
+@in_virtual_time
+async def test_drain_is_cancelled_if_the_room_is_taken_before_the_first_eviction():
+    cluster = await half_empty()
+    cluster.start(**FAST, drain=DrainOptions(after_taint_s=60))
+    await until(cluster, lambda: cluster.tainted)
+
+    cluster.deploy("newcomer", 1, 11000)
+    await cluster.run(300)
+
+    assert (evicted(cluster), cluster.cloud.calls, cluster.tainted) == ([], [], set())
+
+
+@in_virtual_time
+async def test_drain_stops_if_a_replacement_is_not_bound_in_time():
+    cluster = await half_empty()
+    cluster.deploy("wide", 1, 6000, schedulingGates=[{"name": "queue"}], nodeSelector={"pool": "x"})
+    cluster.start(**FAST)
+
+    await cluster.run(250)
+
+    assert (evicted(cluster), cluster.cloud.calls, cluster.tainted) == (["wide"], [], set())
+    assert "was not scheduled" in cluster.events("ScaleDownFailed")[0]
+
+
+@pytest.mark.parametrize(
+    ("replicas", "order", "calls"), [(0, ["wide", "little"], REMOVED), (1, ["wide"], [])]
+)
+@in_virtual_time
+async def test_drain_goes_on_without_a_replacement_only_if_the_owner_wants_none(
+    replicas, order, calls
+):
+    cluster = await half_empty()
+    owner = {"metadata": {"name": "wide"}, "spec": {"replicas": replicas}, "status": {}}
+    cluster.store.create(("apps", "replicasets"), "default", owner)
+    cluster.start(**FAST)
+    await until(cluster, lambda: cluster.cluster.evicted)
+
+    cluster.deploy("wide", 0)
+    await cluster.run(200)
+
+    assert (evicted(cluster), cluster.cloud.calls) == (order, calls)
+
+
+@in_virtual_time
+async def test_pod_that_is_replaced_only_after_a_long_grace_period_is_awaited():
+    cluster = await half_empty()
+    patch_pods(cluster, "wide", {"spec": {"terminationGracePeriodSeconds": 1800}})
+    cluster.store.is_graceful = True
+    cluster.start(**FAST)
+
+    await cluster.run(1700)
+    assert (evicted(cluster), cluster.tainted) == (["wide"], {"a-1"})
+    cluster.store.is_graceful = False
+    cluster.store.delete(POD_KIND, "default", cluster.cluster.evicted[0], {})
+    await cluster.run(60)
+
+    assert (evicted(cluster), cluster.cloud.calls) == (["wide", "little"], REMOVED)
+
+
+@in_virtual_time
+async def test_failed_drains_back_off_longer_each_time_and_across_restarts():
+    cluster = await half_empty()
+    cluster.cluster.rejects_evictions = True
+    starts_s = []
+
+    for _ in range(4):
+        process = cluster.start(**FAST)
+        await until(cluster, lambda: cluster.tainted)
+        starts_s.append(cluster.wall_clock.unix_s())
+        await until(cluster, lambda: not cluster.tainted)
+        process.cancel()
+
+    pauses_s = [later - earlier for earlier, later in pairwise(starts_s)]
+    assert [pause_s // 180 for pause_s in pauses_s] == [1, 2, 4]
+
+
+@in_virtual_time
+async def test_failed_drain_delays_no_other_node():
+    cluster = await half_empty(b=ready_pool(0))
+    cluster.cluster.rejects_evictions = True
+    cluster.start(**FAST, delay_after_failure_s=3000)
+    await until(cluster, lambda: cluster.events("ScaleDownFailed"))
+
+    cluster.cloud.pools["b"].target = 1
+    await cluster.run(200)
+
+    assert cluster.cloud.calls == [("b", -1)]
+    assert cluster.status.cluster_wide.scale_down.unremovable["DrainBackoff"] == 1
+
+
+@pytest.mark.parametrize(("outage_s", "calls"), [(40, REMOVED), (150, [])])
+@in_virtual_time
+async def test_only_a_long_provider_outage_cancels_a_drain(outage_s, calls):
+    cluster = await half_empty()
+    cluster.start(**FAST)
+    await until(cluster, lambda: cluster.cluster.evicted)
+
+    cluster.cloud.is_down = True
+    await cluster.run(outage_s)
+    cluster.cloud.is_down = False
+    await cluster.run(25)
+
+    assert (cluster.cloud.calls, bool(cluster.events("ScaleDownFailed"))) == (calls, not calls)
+
+
+@pytest.mark.parametrize("is_applied", [False, True])
+@in_virtual_time
+async def test_throttled_deletion_removes_the_node_once(is_applied):
+    cluster = await half_empty()
+    delete = cluster.cloud.delete_instances
+
+    async def throttle_once(group, ids):
+        cluster.cloud.delete_instances = delete
+        if is_applied:
+            await delete(group, ids)
+        raise ProviderError("throttled")
+
+    cluster.cloud.delete_instances = throttle_once
+    cluster.start(**FAST)
+    await cluster.run(120)
+
+    assert (cluster.cloud.calls, cluster.events("ScaleDownFailed")) == (REMOVED, [])
+
+
+@pytest.mark.parametrize("killed_s", range(40, 75, 5))
+@in_virtual_time
+async def test_node_is_removed_after_a_crash_at_any_point(killed_s):
+    cluster = await half_empty(gaps=(6000, 2000))
+    cluster.start(**FAST)
+    await cluster.run(killed_s)
+
+    cluster.process.cancel()
+    cluster.start(**FAST)
+    await cluster.run(200)
+
+    assert (evicted(cluster), cluster.cloud.calls) == (["wide", "little"], REMOVED)
+
+
+@pytest.mark.parametrize(("is_local", "calls"), [(False, []), (True, REMOVED)])
+@in_virtual_time
+async def test_local_cooldown_pauses_only_the_group_that_grew(is_local, calls):
+    cluster = await half_empty(b=ready_pool(0))
+    cluster.deploy("other", 1, 20000, nodeSelector={"pool": "b"})
+    cluster.start(**FAST, is_delay_local=is_local)
+    await cluster.run(20)
+    cluster.deploy("other", 0)
+
+    await cluster.run(300)
+
+    assert cluster.cloud.calls == [("b", 1), *calls]
+
+
+@pytest.mark.parametrize(
+    ("priority", "annotations", "calls"),
+    [(-11, {}, REMOVED), (-10, {}, []), (-11, {SAFE_TO_EVICT: "false"}, [])],
+)
+@in_virtual_time
+async def test_pod_below_the_priority_cutoff_keeps_no_node(priority, annotations, calls):
+    cluster = AutoscaledCluster(a=ready_pool(1))
+    cluster.deploy("backfill", 1, 24000, annotations, priority=priority)
+    await cluster.run(5)
+    job = {"kind": "Job", "name": "backfill", "uid": "backfill", "controller": True}
+    patch_pods(cluster, "backfill", {"metadata": {"ownerReferences": [job]}})
+    cluster.start(**FAST)
+
+    await cluster.run(200)
+
+    assert (cluster.cloud.calls, len(evicted(cluster))) == (calls, len(calls))
+
+
+async def with_unregistered_instance(instance, provider_id, *, is_failed=False):
+    """Return a group whose only instance has no node, and a busy node that is in no group."""
+    cluster = AutoscaledCluster(a=Pool(target=1, boot_s=float("inf")))
+    await cluster.run(5)
+    machines = cluster.cloud.pools["a"].machines
+    machines[instance] = machines.pop("a-1")
+    vars(machines[instance]).update(
+        state=InstanceState.CREATING, failure=STOCK_OUT if is_failed else None
+    )
+    cluster.store.create(NODE_KIND, "", hami_node("x-1", 1) | {"spec": {"providerID": provider_id}})
+    cluster.store.create(POD_KIND, "default", running_pod(node="x-1", meta={"annotations": {}}))
+    cluster.start()
+    await cluster.run(1100)
+    return cluster
+
+
+@pytest.mark.parametrize("is_failed", [False, True])
+@pytest.mark.parametrize("provider_id", ["k3s://x-1", "", "aws://I-1"])
+@in_virtual_time
+async def test_instance_that_may_be_a_busy_node_is_kept(provider_id, is_failed):
+    cluster = await with_unregistered_instance("aws:///z/i-1", provider_id, is_failed=is_failed)
+
+    assert not cluster.cloud.calls
+    assert "may be node x-1" in cluster.status.node_groups[0].scale_down.waiting_for
+
+
+@pytest.mark.parametrize(
+    ("instance", "provider_id"),
+    [("aws:///z/i-1", "aws:///z/i-2"), ("unlaunched://a/0", ""), ("machine://a/m", "aws:///z/i-2")],
+)
+@in_virtual_time
+async def test_instance_that_cannot_be_the_busy_node_is_deleted(instance, provider_id):
+    cluster = await with_unregistered_instance(instance, provider_id, is_failed=True)
+
+    assert cluster.cloud.calls == REMOVED
+
+
+@in_virtual_time
+async def test_empty_node_stays_if_its_instance_also_runs_a_busy_node():
+    cluster = AutoscaledCluster(a=ready_pool(1))
+    await cluster.run(5)
+    cluster.store.create(NODE_KIND, "", hami_node("x-1", 1) | {"spec": {"providerID": "a-1"}})
+    cluster.store.create(POD_KIND, "default", running_pod(node="x-1", meta={"annotations": {}}))
+    cluster.start(**FAST)
+
+    await cluster.run(100)
+
+    assert not cluster.cloud.calls
+    assert "node x-1" in cluster.events("ScaleDownFailed")[0]
+
+
+async def handed_over():
+    """Return a cluster in companion mode whose node a-1 is drained, and the protected nodes."""
+    cluster, protected = await half_empty(), set()
+
+    async def protect(_nodes, names):
+        protected.clear()
+        protected.update(names)
+
+    cluster.cloud.protect = protect
+    cluster.start(**FAST, consolidates=True)
+    await until(cluster, lambda: cluster.cluster.evicted)
+    await cluster.run(40)
+    assert (evicted(cluster), cluster.tainted, protected) == (["wide", "little"], {"a-1"}, {"a-2"})
+    return cluster
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+@in_virtual_time
+async def test_companion_keeps_a_drained_node_empty_until_the_other_autoscaler_removes_it(
+    is_restarted,
+):
+    cluster = await handed_over()
+    if is_restarted:
+        cluster.process.cancel()
+        cluster.start(**FAST, consolidates=True)
+        await cluster.run(15)
+        assert cluster.tainted == {"a-1"}
+    await cluster.run(700)
+    assert cluster.tainted == {"a-1"}
+
+    del cluster.cloud.pools["a"].machines["a-1"]
+    cluster.cloud.pools["a"].target = 1
+    cluster.store.delete(NODE_KIND, "", "a-1", {})
+    await cluster.run(30)
+
+    assert (cluster.cloud.calls, cluster.events("ScaleDownFailed")) == ([], [])
+    assert "Scale-down: node a-1 removed" in cluster.events("ScaleDown")
+
+
+@in_virtual_time
+async def test_companion_gives_back_a_node_that_the_other_autoscaler_keeps():
+    cluster = await handed_over()
+
+    await cluster.run(1850)
+
+    assert (cluster.cloud.calls, cluster.tainted) == ([], set())
+    assert "other autoscaler" in cluster.events("ScaleDownFailed")[0]
+    assert cluster.status.cluster_wide.scale_down.unremovable["DrainBackoff"] == 1
+
+
+@in_virtual_time
+async def test_companion_gives_back_a_drained_node_instead_of_requesting_a_new_one():
+    cluster = await handed_over()
+
+    cluster.deploy("newcomer", 1, 20000)
+    await cluster.run(60)
+
+    assert (cluster.cloud.calls, cluster.pending) == ([], [])
