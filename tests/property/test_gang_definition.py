@@ -1,5 +1,6 @@
 """`plan` and `gang plan` agree on the members and the minimum of a gang."""
 
+import json
 import random
 
 import pytest
@@ -116,3 +117,78 @@ def test_nothing_is_placed_below_the_largest_or_an_unreadable_minimum(sizes, is_
     assert (gang_plan.fits, gang_plan.jobs[0].ranks) == (False, ())
     assert [gang.minimum for gang in plan.gangs] == ([4] if is_complete else [])
     assert len(plan.problems) == len(gang_plan.problems) == (0 if is_complete else 1)
+
+
+def workload(kind, spec, *, annotations=None, labels=None, scheduler="default-scheduler"):
+    container = {"name": "main", "resources": {"limits": {"nvidia.com/gpu": "1"}}}
+    template = {
+        "metadata": {"labels": labels or {}},
+        "spec": {"schedulerName": scheduler, "containers": [container]},
+    }
+    return {
+        "apiVersion": "batch/v1" if kind == "Job" else "apps/v1",
+        "kind": kind,
+        "metadata": {"name": "train", "annotations": annotations or {}},
+        "spec": spec | {"template": template},
+    }
+
+
+def gang_job(gang):
+    return workload("Job", {"parallelism": 3, "scheduling": {"schedulingPolicy": {"gang": gang}}})
+
+
+OWNER_SIZE = {VOLCANO_SIZE: "3"}
+SIZE_LABELS = {
+    "pod-group.scheduling.sigs.k8s.io/name": "train",
+    "pod-group.scheduling.sigs.k8s.io/min-available": "3",
+}
+
+
+@pytest.mark.parametrize(
+    ("manifest", "minimums", "placed"),
+    [
+        (
+            workload("Deployment", {"replicas": 3}, annotations=OWNER_SIZE, scheduler="volcano"),
+            [3],
+            0,
+        ),
+        (workload("Deployment", {"replicas": 3}, annotations=OWNER_SIZE), [], 2),
+        (workload("Job", {"parallelism": 3}, labels=SIZE_LABELS), [3], 0),
+        (gang_job({}), [3], 0),
+        (gang_job({"minCount": 2}), [2], 2),
+        (gang_job(None), [], 2),
+    ],
+)
+def test_minimum_is_read_from_the_workload_and_its_labels(manifest, minimums, placed):
+    dump = InputSource("dump", gpu_cluster("ab", 1).dump().encode())
+    source = InputSource("manifest", json.dumps(manifest).encode())
+
+    plan, gang_plan = both_plans(decode([dump, source], with_preferences=True))
+
+    assert [gang.minimum for gang in plan.gangs] == minimums
+    assert len(plan.fitting) == sum(len(job.ranks) for job in gang_plan.jobs) == placed
+
+
+def test_added_replica_joins_the_gang_of_the_running_pods():
+    cluster = gpu_cluster("a", 4)
+    cluster.groups["podgroup-1"] = {
+        "apiVersion": "scheduling.volcano.sh/v1beta1",
+        "kind": "PodGroup",
+        "metadata": {"name": "podgroup-1"},
+        "spec": {"minMember": 3},
+    }
+    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "train", "uid": "1"}
+    for index in range(3):
+        pod = cluster.add_pod(f"train-{index}", 1, annotations={VOLCANO_GROUP: "podgroup-1"})
+        pod["metadata"]["ownerReferences"] = [owner | {"controller": True}]
+        pod["spec"]["nodeName"], pod["status"]["phase"] = "a", "Running"
+    stored = workload("StatefulSet", {"replicas": 4}, annotations=OWNER_SIZE, scheduler="volcano")
+    stored["metadata"]["uid"] = "1"
+    sources = [cluster.dump(), json.dumps(stored)]
+
+    plan, gang_plan = both_plans(
+        decode([InputSource("dump", text.encode()) for text in sources], with_preferences=True)
+    )
+
+    assert [(gang.minimum, gang.running) for gang in plan.gangs] == [(3, 4)]
+    assert sum(len(job.ranks) for job in gang_plan.jobs) == 1

@@ -22,12 +22,22 @@ from springtide.model.gang import (
 from springtide.model.pod import GangLink, Pod
 from springtide.model.problem import InputProblem
 from springtide.state.text import join_words
-from springtide.wire.k8s.gang_links import GANG_SIZE_ANNOTATION, VOLCANO_SIZE_ANNOTATION, role_of
+from springtide.wire.k8s.gang_links import (
+    COSCHEDULING_SIZE_LABEL,
+    GANG_SIZE_ANNOTATION,
+    VOLCANO_SIZE_ANNOTATION,
+    parse_size,
+    role_of,
+)
 
-SIZE_DIGITS_MAX: Final = 9
 FAILED: Final = "Failed"
 SUCCEEDED: Final = "Succeeded"
 ANNOTATION_API: Final = GangApi.ANNOTATION
+_SIZE_KEYS: Final[Mapping[str, str]] = {
+    GangApi.ANNOTATION: GANG_SIZE_ANNOTATION,
+    GangApi.COSCHEDULING: COSCHEDULING_SIZE_LABEL,
+    GangApi.VOLCANO: VOLCANO_SIZE_ANNOTATION,
+}
 
 Key = tuple[str, str, str]
 """A gang or pod group: API, namespace and name."""
@@ -151,7 +161,7 @@ def _define(
     else:
         # The pods that have ended may stem from an earlier template.
         links = {link for pod, link in linked if is_member(pod) or not members}
-        sizes = {link.minimum: _size(link.minimum) for link in links if link.minimum}
+        sizes = {link.minimum: parse_size(link.minimum) for link in links if link.minimum}
         minimum = max(sizes.values(), default=len(members) if key[0] == ANNOTATION_API else 0)
         if invalid := [text for text, size in sizes.items() if not size]:
             problems.append(_invalid_minimum(key, min(invalid)))
@@ -189,11 +199,6 @@ def _to_gang(definition: GangDefinition, pending: Sequence[Pod], placed: Contain
     )
 
 
-def _size(text: str) -> int:
-    """Return the value of a minimum's annotation, or 0 if it is unreadable."""
-    return int(text) if text.isascii() and text.isdigit() and len(text) <= SIZE_DIGITS_MAX else 0
-
-
 def _input_problems(definition: GangDefinition, pod: Pod) -> Iterator[InputProblem]:
     name, link = f"Pod/{pod.key}", pod.gang_links[0]
     for problem in definition.problems:
@@ -226,7 +231,7 @@ def _missing_group(link: GangLink, namespace: str, *, is_fatal: bool) -> Iterato
 
 def _invalid_minimum(key: Key, text: str) -> GangProblem:
     api, namespace, name = key
-    annotation = GANG_SIZE_ANNOTATION if api == ANNOTATION_API else VOLCANO_SIZE_ANNOTATION
+    annotation = _SIZE_KEYS[api]
     return GangProblem(
         f"the minimum of the gang {namespace}/{name} is unknown, because a pod sets {annotation} "
         f"to {reprlib.repr(text)}; use a positive integer.",

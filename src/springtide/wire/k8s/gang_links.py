@@ -17,7 +17,10 @@ COSCHEDULING_LABELS: Final = (
     "scheduling.x-k8s.io/pod-group",
     # Used before Kubernetes 1.25.
     "pod-group.scheduling.sigs.k8s.io",
+    # Used without a PodGroup, together with the label of the minimum.
+    "pod-group.scheduling.sigs.k8s.io/name",
 )
+COSCHEDULING_SIZE_LABEL: Final = "pod-group.scheduling.sigs.k8s.io/min-available"
 VOLCANO_ANNOTATIONS: Final = (
     "scheduling.k8s.io/group-name",
     "scheduling.volcano.sh/group-name",
@@ -25,6 +28,7 @@ VOLCANO_ANNOTATIONS: Final = (
 VOLCANO_SIZE_ANNOTATION: Final = "scheduling.volcano.sh/group-min-member"
 QUEUE_ANNOTATION: Final = "scheduling.volcano.sh/queue-name"
 VOLCANO_TASK: Final = "volcano.sh/task-spec"
+SIZE_DIGITS_MAX: Final = 9
 _ANNOTATIONS: Final = (GANG_ANNOTATION, VOLCANO_SIZE_ANNOTATION, *VOLCANO_ANNOTATIONS)
 
 
@@ -57,6 +61,11 @@ def role_of(pod: Pod) -> str:
     return task or pod.labels.get("training.kubeflow.org/replica-type", "")
 
 
+def parse_size(text: str) -> int:
+    """Return the value of a minimum's annotation, or 0 if it is unreadable."""
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= SIZE_DIGITS_MAX else 0
+
+
 def inline_name(workload: str, group: str) -> str:
     """Return the name of a pod group defined inline in a Workload."""
     return f"{workload}/{group}"
@@ -75,7 +84,8 @@ def _workload_links(spec: schema.PodSpec) -> Iterator[GangLink]:
 def _coscheduling_links(metadata: schema.Metadata) -> Iterator[GangLink]:
     for label in COSCHEDULING_LABELS:
         if label in metadata.labels:
-            yield GangLink(api=GangApi.COSCHEDULING, name=metadata.labels[label])
+            minimum = metadata.labels.get(COSCHEDULING_SIZE_LABEL, "")
+            yield GangLink(api=GangApi.COSCHEDULING, name=metadata.labels[label], minimum=minimum)
             return
 
 

@@ -10,6 +10,7 @@ from springtide.model.pod import Pod, PodSpec
 from springtide.model.problem import InputProblem
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.builtin_gangs import with_gang
 from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.ownership import Ownership
@@ -109,7 +110,7 @@ def _desired_state(entry: WorkloadEntry, runtimes: Sequence[schema.CustomResourc
 
         state = custom_state(entry.workload, WORKLOAD_KINDS[entry.key[:2]], runtimes)
     else:
-        state = builtin_state(entry.workload)
+        state = with_gang(builtin_state(entry.workload), entry.workload)
     count = sum(role.count for role in state.roles)
     if count > REPLICAS_MAX:
         raise MalformedObjectError(

@@ -83,6 +83,7 @@ class JobSpec(ApiStruct, frozen=True):
     backoff_limit: int | None = None
     backoff_limit_per_index: int | None = None
     pod_failure_policy: Raw = ABSENT
+    scheduling: Raw = ABSENT
 
 
 class JobStatus(ApiStruct, frozen=True):

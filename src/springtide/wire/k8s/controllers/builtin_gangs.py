@@ -1,0 +1,34 @@
+"""The gang that a built-in workload declares outside its pod template."""
+
+from msgspec.structs import replace
+
+from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.desired import Caveat, DesiredState
+from springtide.wire.k8s.controllers.fields import Field
+from springtide.wire.k8s.decode_cache import decode_untyped
+from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION, VOLCANO_SIZE_ANNOTATION, parse_size
+from springtide.wire.k8s.workloads import Replicated
+
+
+def with_gang(state: DesiredState, workload: Replicated) -> DesiredState:
+    """Return the state with the workload's gang, or raise MalformedObjectError."""
+    (role,) = state.roles
+    # Volcano reads the minimum of a generated PodGroup from the owner of the pods.
+    minimum = parse_size(workload.metadata.annotations.get(VOLCANO_SIZE_ANNOTATION, ""))
+    if minimum > 1 and role.template.spec.scheduler_name == "volcano":
+        queue = role.template.metadata.annotations.get(QUEUE_ANNOTATION, "")
+        return replace(state, gangs=1, gang_minimum=minimum, queue=queue)
+    if isinstance(workload, schema.Job) and workload.spec.scheduling:
+        return _with_job_policy(state, workload)
+    return state
+
+
+def _with_job_policy(state: DesiredState, job: schema.Job) -> DesiredState:
+    scheduling = Field(decode_untyped(job.spec.scheduling), "spec.scheduling")
+    constraints, gang = scheduling["schedulingConstraints"], scheduling["schedulingPolicy.gang"]
+    if any(constraints.mapping().values()):
+        message = "this constraint is not evaluated. Check the placement yourself."
+        state = replace(state, caveats=(Caveat(constraints.path, message),))
+    if gang.value is None:
+        return state
+    return replace(state, gangs=1, gang_minimum=gang["minCount"].count(job.spec.parallelism))
