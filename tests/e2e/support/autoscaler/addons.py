@@ -22,14 +22,14 @@ def addon(name):
     return str(folder / name), sorted(folder.glob("*.yaml"))
 
 
-def start_kwok(plane):
-    program, stages = addon("kwok")
+def start_kwok(plane, stages=()):
+    program, default_stages = addon("kwok")
     command = [
         program,
         f"--kubeconfig={plane.kubeconfig('admin')}",
         "--manage-all-nodes",
         "--node-lease-duration-seconds=40",
-        *(f"--config={stage}" for stage in stages),
+        *(f"--config={stage}" for stage in stages or default_stages),
     ]
     plane.processes.start("kwok", command, environ={"KWOK_WORKDIR": str(plane.layout.file("kwok"))})
 

@@ -3,75 +3,95 @@
 import json
 import os
 import signal
+import urllib.request
 from contextlib import contextmanager
 
 import pytest
 
+from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
+VARIABLE = "CLUSTER_AUTOSCALER"
+NAME = "cluster-autoscaler"
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 POLICIES = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicies"
 BINDINGS = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpolicybindings"
+REGISTRATION = """[
+  JSONPatch{op: 'add', path: '/metadata/labels/kubernetes.io~1hostname', value: object.metadata.name},
+  JSONPatch{
+    op: 'add',
+    path: '/status/conditions',
+    value: [Object.status.conditions{type: 'Ready', status: 'False', reason: 'KubeletNotReady'}]
+  }
+]"""
 
 
-def configure_kwok_provider(plane, labels):
-    """Define one empty group, and return the environment of a process that serves it."""
-    amounts = {"cpu": "24", "memory": "96Gi", "pods": "110"}
-    node = {
-        "apiVersion": "v1",
-        "kind": "Node",
-        "metadata": {"name": "template", "labels": labels, "annotations": {"test": "true"}},
-        "status": {"capacity": amounts, "allocatable": amounts},
-    }
+def start_cluster_autoscaler(plane, templates, *flags, label="pool", max_size=200, **nodes):
+    """Serve an empty group for each template, named by its `label`. `nodes` configures the provider."""
+    address = f"127.0.0.1:{free_port()}"
+    command = [
+        os.environ.get(VARIABLE) or pytest.skip(f"not applicable: no {VARIABLE}"),
+        "--cloud-provider=kwok",
+        f"--kubeconfig={plane.kubeconfig('admin')}",
+        f"--address={address}",
+        "--leader-elect=false",
+        *flags,
+    ]
+    annotations = {"cluster-autoscaler.kwok.nodegroup/max-count": str(max_size)}
+    items = [
+        node | {"metadata": node["metadata"] | {"annotations": annotations}} for node in templates
+    ]
     documents = {
-        "templates": {"apiVersion": "v1", "kind": "List", "items": [node]},
+        "templates": {"apiVersion": "v1", "kind": "List", "items": items},
         "config": {
             "apiVersion": "v1alpha1",
             "readNodesFrom": "configmap",
-            "nodegroups": {"fromNodeLabelKey": "pool"},
-            "nodes": {"skipTaint": True},
+            "nodegroups": {"fromNodeLabelKey": label},
+            "nodes": {"skipTaint": True, **nodes},
             "configmap": {"name": "kwok-provider-templates"},
         },
     }
     for key, document in documents.items():
         metadata = {"name": f"kwok-provider-{key}"}
         plane.create(CONFIG_MAPS, {"metadata": metadata, "data": {key: json.dumps(document)}})
-    return {
+    environ = {
         "KUBECONFIG": plane.kubeconfig("admin"),
         "KWOK_PROVIDER_MODE": "local",
         "POD_NAMESPACE": "default",
     }
+    plane.processes.start(NAME, command, environ=environ)
+    plane.processes.wait_until(lambda: _has_looped(address), "running", name=NAME, timeout_s=120)
 
 
 @contextmanager
 def running_cluster_autoscaler(plane, labels, *flags):
-    command = [
-        os.environ.get("CLUSTER_AUTOSCALER")
-        or pytest.skip("not applicable: no CLUSTER_AUTOSCALER"),
-        "--cloud-provider=kwok",
-        f"--kubeconfig={plane.kubeconfig('admin')}",
-        f"--address=127.0.0.1:{free_port()}",
-        "--leader-elect=false",
+    amounts = {"cpu": "24", "memory": "96Gi", "pods": "110"}
+    template = {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": "template", "labels": labels},
+        "status": {"capacity": amounts, "allocatable": amounts},
+    }
+    start_cluster_autoscaler(
+        plane,
+        [template],
         "--scan-interval=2s",
         "--scale-down-unneeded-time=5s",
         "--scale-down-delay-after-add=0s",
         "--unremovable-node-recheck-timeout=2s",
         *flags,
-    ]
-    _label_hostnames(plane)
-    environ = configure_kwok_provider(plane, labels)
-    plane.processes.start("cluster-autoscaler", command, environ=environ)
+    )
     try:
+        register_nodes_like_a_kubelet(plane)
         yield
     finally:
-        plane.stop("cluster-autoscaler", sig=signal.SIGKILL)
+        plane.stop(NAME, sig=signal.SIGKILL)
         for path in (CONFIG_MAPS, BINDINGS, POLICIES):
             plane.request("DELETE", path)
 
 
-def _label_hostnames(plane):
-    """Give new nodes the label that a kubelet sets and the kwok provider omits."""
-    label = "Object{metadata: Object.metadata{labels: {'kubernetes.io/hostname': object.metadata.name}}}"
+def register_nodes_like_a_kubelet(plane):
+    """Make new nodes start unready and with a hostname label, whichever provider creates them."""
     rule = {
         "apiGroups": [""],
         "apiVersions": ["v1"],
@@ -81,9 +101,20 @@ def _label_hostnames(plane):
     spec = {
         "matchConstraints": {"resourceRules": [rule]},
         "reinvocationPolicy": "Never",
-        "mutations": [
-            {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": label}}
-        ],
+        "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": REGISTRATION}}],
     }
-    plane.create(POLICIES, {"metadata": {"name": "hostname"}, "spec": spec})
-    plane.create(BINDINGS, {"metadata": {"name": "hostname"}, "spec": {"policyName": "hostname"}})
+    plane.create(POLICIES, {"metadata": {"name": "kubelet"}, "spec": spec})
+    plane.create(BINDINGS, {"metadata": {"name": "kubelet"}, "spec": {"policyName": "kubelet"}})
+    probe = {"metadata": {"name": "probe", "labels": {"probe": "true"}}}
+    eventually(
+        lambda: plane.create("/api/v1/nodes?dryRun=All", probe)["status"],
+        lambda status: "conditions" in status,
+    )
+
+
+def _has_looped(address):
+    try:
+        with urllib.request.urlopen(f"http://{address}/metrics", timeout=5) as response:
+            return b'cluster_autoscaler_last_activity{activity="main"}' in response.read()
+    except OSError:
+        return False

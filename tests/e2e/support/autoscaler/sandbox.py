@@ -25,7 +25,7 @@ WAIT_S = 240
 class Sandbox:
     """`created` has the name of every node since the last `reset`, also of short-lived ones."""
 
-    def __init__(self, plane, loop, cluster):
+    def __init__(self, plane, loop=None, cluster=None):
         self.plane, self.loop, self.cluster = plane, loop, cluster
         self.created = []
         self._autoscalers = set()

@@ -1,0 +1,72 @@
+"""Node time above the minimum, pending time and evictions under the workload of the churn test.
+
+Cluster Autoscaler runs too if CLUSTER_AUTOSCALER names its binary. For other seeds, run
+`python -m bench.autoscaler_churn SEED...` after `make controlplane addons`.
+"""
+
+import argparse
+import os
+import tempfile
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from bench.figure import Figure
+from tests.e2e.support.autoscaler.churn.checker import useless_nodes
+from tests.e2e.support.autoscaler.churn.costs import costs
+from tests.e2e.support.autoscaler.churn.runner import run, start_peer, start_springtide
+from tests.e2e.support.autoscaler.churn.workload import Phase, generate
+from tests.e2e.support.autoscaler.cluster_autoscaler import VARIABLE
+from tests.e2e.support.controlplane import all_programs
+from tools.addons.build import addon_dir
+
+# Without this, Cluster Autoscaler lets GPU pods wait for 30 s, which no flag shortens.
+BYPASS = "--bypassed-scheduler-names=default-scheduler"
+# Its default of 5 requests per second is meant for loops that are 20 times slower.
+CLIENT_LIMITS = ("--kube-client-qps=100", "--kube-client-burst=200")
+
+
+def measure() -> Iterator[Figure]:
+    return compare(generate(1))
+
+
+def compare(phases: list[Phase]) -> Iterator[Figure]:
+    if all_programs() is None or not addon_dir("kwok").exists():
+        print("autoscaler_churn: skipped. Run `make controlplane addons`.")
+        return
+    autoscalers = {"Springtide": lambda plane: start_springtide(plane, BYPASS)}
+    if os.environ.get(VARIABLE):
+        autoscalers["Cluster Autoscaler"] = lambda plane: start_peer(plane, BYPASS, *CLIENT_LIMITS)
+    for name, start in autoscalers.items():
+        with tempfile.TemporaryDirectory() as folder:
+            history = run(phases, Path(folder), start, is_timed=True)
+        total = costs(history)
+        bought = sum(event.is_a("Node", "ADDED") for event in history)
+        hours = (
+            f"{total.excess_node_s / 3600:.4f} node-hours above {total.minimum_node_s / 3600:.4f}"
+        )
+        yield Figure(f"{name}, excess", total.excess_node_s, "node-s", hours)
+        yield Figure(f"{name}, pending", total.pending_s, "pod-s", "of pods that can run")
+        yield Figure(f"{name}, evictions", total.evictions, "pods", "")
+        yield Figure(
+            f"{name}, useless", len(useless_nodes(history)), "nodes", f"of {bought} bought"
+        )
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("seeds", nargs="+", type=int)
+    parser.add_argument(
+        "--uniform", action="store_true", help="no node differs from its group's template"
+    )
+    options = parser.parse_args()
+    for seed in options.seeds:
+        phases = generate(seed)
+        if options.uniform:
+            phases = [replace(phase, differences=()) for phase in phases]
+        for name, value, unit, note in compare(phases):
+            print(f"seed {seed}: {name:32} {value:8,.0f} {unit:8} {note}", flush=True)
+
+
+if __name__ == "__main__":
+    main()

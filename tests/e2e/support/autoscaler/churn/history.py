@@ -1,0 +1,126 @@
+"""Watch events, and the cluster after each of them.
+
+The scheduling rules here cover what the workload uses: node selectors, whole amounts of resources,
+and the node affinity of volumes that have the name of their claim.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from tests.e2e.support.autoscaler.churn.workload import TEMPLATES
+from tools.verification.api import Object, name_of
+
+KINDS = ("Node", "Pod", "PersistentVolume")
+DRAIN_TAINT = "ToBeDeletedByClusterAutoscaler"
+
+
+class Event(NamedTuple):
+    """A watch event, or the end of a phase, whose object has the kind `Phase`."""
+
+    time_s: float
+    type: str
+    object: Object
+
+    def is_a(self, kind: str, event_type: str | None = None) -> bool:
+        return self.object["kind"] == kind and event_type in {None, self.type}
+
+    @property
+    def version(self) -> int:
+        return int(self.object["metadata"]["resourceVersion"])
+
+
+class Cluster:
+    """Nodes, volumes and the pods that have not finished or been deleted, by name."""
+
+    def __init__(self) -> None:
+        self.nodes: dict[str, Object] = {}
+        self.pods: dict[str, Object] = {}
+        self.volumes: dict[str, Object] = {}
+
+    def apply(self, event: Event) -> None:
+        item = event.object
+        stores = {"Node": self.nodes, "Pod": self.pods, "PersistentVolume": self.volumes}
+        store = stores.get(item["kind"], {})
+        is_finished = item.get("status", {}).get("phase") in {"Succeeded", "Failed"}
+        if event.type == "DELETED" or "deletionTimestamp" in item["metadata"] or is_finished:
+            store.pop(name_of(item), None)
+        else:
+            store[name_of(item)] = item
+
+    def fits(self, pod: Object, node: Object, others: Iterable[Object] = ()) -> bool:
+        """Return whether a node has what a pod requires, next to the other pods."""
+        labels, amounts = node["metadata"]["labels"], node["status"]["allocatable"]
+        claims = [item["persistentVolumeClaim"] for item in pod["spec"].get("volumes", ())]
+        affinities = [self.volumes[claim["claimName"]]["spec"]["nodeAffinity"] for claim in claims]
+        used = sum(map(requests, others), requests(pod))
+        return (
+            pod["spec"]["nodeSelector"].items() <= labels.items()
+            and all(
+                labels.get(expression["key"]) in expression["values"]
+                for affinity in affinities
+                for expression in affinity["required"]["nodeSelectorTerms"][0]["matchExpressions"]
+            )
+            and all(amount <= int(amounts.get(name, 0)) for name, amount in used.items())
+        )
+
+    def pods_on(self, node: Object) -> list[Object]:
+        return [pod for pod in self.pods.values() if node_of(pod) == name_of(node)]
+
+    def runnable(self) -> list[Object]:
+        """Return the pods that are bound, fit a new node, or fit the room left on a node."""
+        return [
+            pod
+            for pod in self.pods.values()
+            if node_of(pod)
+            or any(self.fits(pod, template) for template in TEMPLATES.values())
+            or any(self.fits(pod, node, self.pods_on(node)) for node in self.nodes.values())
+        ]
+
+    def waiting(self) -> list[Object]:
+        """Return the pods that could run and do not."""
+        return [
+            pod
+            for pod in self.runnable()
+            if pod["status"]["phase"] != "Running" or node_of(pod) not in self.nodes
+        ]
+
+
+def replay(history: Iterable[Event]) -> Iterator[tuple[Event, Cluster]]:
+    """Yield each event with the cluster after it. The cluster is changed in place."""
+    cluster = Cluster()
+    for event in history:
+        cluster.apply(event)
+        yield event, cluster
+
+
+def in_commit_order(events: Iterable[Event]) -> list[Event]:
+    """Merge several watches. All kinds share one etcd, so their resource versions compare."""
+    history, time_s = [], 0.0
+    for event in sorted(events, key=lambda event: event.version):
+        time_s = max(time_s, event.time_s)
+        history.append(event._replace(time_s=time_s))
+    return history
+
+
+def evictions(history: Iterable[Event]) -> dict[int, Object]:
+    """Return the evicted pods by the index of their eviction. A dry run leaves no trace."""
+    first = {}
+    for index, event in enumerate(history):
+        conditions = event.object["status"].get("conditions", ()) if event.is_a("Pod") else ()
+        if any(condition.get("reason") == "EvictionByEvictionAPI" for condition in conditions):
+            first.setdefault(name_of(event.object), (index, event.object))
+    return dict(first.values())
+
+
+def node_of(pod: Object) -> str | None:
+    return pod["spec"].get("nodeName")
+
+
+def requests(pod: Object) -> Counter[str]:
+    limits = pod["spec"]["containers"][0]["resources"]["limits"]
+    return Counter({name: int(amount) for name, amount in limits.items()})
+
+
+def taints(node: Object) -> set[str]:
+    return {taint["key"] for taint in node["spec"].get("taints", ())}
