@@ -59,6 +59,21 @@ async def test_a_label_set_by_hand_costs_one_node_and_is_named():
     assert cluster.context.metrics.registry.get_sample_value(metric, {"node_group": "a"}) == 1
 
 
+@pytest.mark.parametrize(("is_shared", "purchases"), [(False, 1), (True, 4)])
+@in_virtual_time
+async def test_a_label_of_the_only_node_is_tried_on_one_new_node_first(is_shared, purchases):
+    cluster = await full_node_labelled_by_hand()
+    if is_shared:
+        cluster.cloud.pools["a"].registered_node = whole_gpu_pool(RESERVED).registered_node
+    cluster.deploy("large", 3, 8, nodeSelector=RESERVED)
+    cluster.start()
+
+    await cluster.run(1500)
+
+    assert (cluster.cloud.calls[0], cluster.purchases) == (("a", 1), purchases)
+    assert len(cluster.pending) == (0 if is_shared else 4)
+
+
 @pytest.mark.parametrize("restart_s", [20, 100, 300, 1100])
 @in_virtual_time
 async def test_a_restart_buys_no_second_node_for_the_same_or_other_pods(restart_s):

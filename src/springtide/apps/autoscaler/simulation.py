@@ -22,6 +22,7 @@ from springtide.base.timestamps import format_timestamp
 from springtide.engine.autoscaler.hints import HintTracker
 from springtide.engine.autoscaler.nominations import hold_nominated, plan_nominations
 from springtide.engine.autoscaler.scale_up_check import CheckInput, ScaleUpChecker, StartedNode
+from springtide.engine.autoscaler.trial_node import await_trial_nodes
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown import (
@@ -146,6 +147,10 @@ class Simulator:
                 displaced = self._displace(inputs.draining, overlay)
                 with context.metrics.duration.labels("scaleUp").time():
                     result = self._plan_and_steer(state, inputs, pending, overlay)
+                    if waiting := list(await_trial_nodes(result, check_input)):
+                        check = replace(check, held=[*check.held, *waiting])
+                        pending = _without_held(state, pending, waiting)
+                        result = self._plan_and_steer(state, inputs, pending, overlay)
                 self._hints.adopt(result, now_s, context.settings.registry.provision_s)
                 if not context.settings.is_dry_run:
                     self.checker.after_plan(check_input, result)

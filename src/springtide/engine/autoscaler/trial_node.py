@@ -1,0 +1,57 @@
+"""Limits a scale-up to one node while it relies on something that only one node has shown.
+
+A label or resource on a group's only node may come from an add-on, so that every new node gets it, or
+may have been put there by hand. The second node settles that.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from springtide.engine.autoscaler.scale_up_check import CheckInput
+from springtide.engine.scaleup.estimation_context import prepare_estimate
+from springtide.engine.scaleup.estimator import NewNode
+from springtide.engine.scaleup.plan_types import ScaleUpPlan
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.accelerators import accelerator_family
+from springtide.model.node import HOSTNAME_LABEL, Node
+from springtide.model.pod import Pod
+
+
+def await_trial_nodes(plan: ScaleUpPlan, inputs: CheckInput) -> Iterator[tuple[Sequence[Pod], str]]:
+    """Yield the pods to leave out of the plan, with the reason. A gang is never split."""
+    planned: dict[str, list[NewNode]] = defaultdict(list)
+    for step in plan.steps:
+        planned[step.group.name] += step.nodes
+    for name, nodes in planned.items():
+        sized = inputs.groups[name]
+        template, described = sized.template, sized.group.template
+        if not (described and len(sized.group.node_names) == 1 and nodes[1:]):
+            continue
+        assert isinstance(template, NodeTemplate)
+        pods = [pod for node in nodes for pod in node.pods if not pod.gang_links]
+        classes = [inputs.classifier.classify(pod) for pod in pods]
+        certain = replace(template, node=_as_described(template.node, described))
+        estimate = prepare_estimate(certain, inputs.tables, inputs.overlay, dict.fromkeys(classes))
+        reliant = [pod for pod, key in zip(pods, classes, strict=True) if estimate.rejections[key]]
+        if waiting := reliant[1:]:
+            yield waiting, f"it needs what only {template.origin} has; one new node is tried first"
+
+
+def _as_described(node: Node, described: Node) -> Node:
+    """Drop the labels and the extended resources, except accelerators, that a description lacks."""
+    listed = dict(described.allocatable)
+    return replace(
+        node,
+        labels={
+            key: value
+            for key, value in node.labels.items()
+            if key in described.labels or key == HOSTNAME_LABEL
+        },
+        allocatable=tuple(
+            (name, amount)
+            for name, amount in node.allocatable
+            if name in listed or "/" not in name or accelerator_family(name)
+        ),
+    )
