@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from springtide.engine.autoscaler.scale_up_check import BACKOFF_S_INITIAL
 from springtide.wire.autoscaler_status import describe_activity
 from tests.support.builders.gpu_clusters import GPU, plain_node, stored
-from tests.support.harness.autoscaler import NODE_KIND, POD_KIND, in_virtual_time
+from tests.support.harness.autoscaler import NODE_KIND, POD_KIND, AutoscaledCluster, in_virtual_time
 from tests.support.harness.whole_gpus import WholeGpuCluster, whole_gpu_pool
 
 RESERVED = {"reserved": "x"}
@@ -72,6 +72,24 @@ async def test_a_label_of_the_only_node_is_tried_on_one_new_node_first(is_shared
 
     assert (cluster.cloud.calls[0], cluster.purchases) == (("a", 1), purchases)
     assert len(cluster.pending) == (0 if is_shared else 4)
+
+
+@in_virtual_time
+async def test_a_resource_of_one_of_two_nodes_is_tried_on_one_new_node_first():
+    cluster = WholeGpuCluster(a=whole_gpu_pool(target=2, boot_s=0, driver_s=0))
+    cluster.deploy("old", 2, 8)
+    await cluster.run(1000)
+    nic = {"example.com/nic": "1"}
+    cluster.store.merge(NODE_KIND, "", "a-1", {"status": {"capacity": nic, "allocatable": nic}})
+    resources = {"requests": nic | {GPU: "8"}, "limits": nic | {GPU: "8"}}
+    container = {"name": "main", "image": "registry.invalid/app:1", "resources": resources}
+    AutoscaledCluster.deploy(cluster, "web", 3, containers=[container])
+    cluster.rejected.add("web")
+    cluster.start()
+
+    await cluster.run(600)
+
+    assert cluster.purchases == 1
 
 
 @pytest.mark.parametrize("restart_s", [20, 100, 300, 1100])

@@ -147,7 +147,7 @@ class Simulator:
                 displaced = self._displace(inputs.draining, overlay)
                 with context.metrics.duration.labels("scaleUp").time():
                     result = self._plan_and_steer(state, inputs, pending, overlay)
-                    if waiting := list(await_trial_nodes(result, check_input)):
+                    if waiting := list(await_trial_nodes(result, check_input, self._cache.nodes)):
                         check = replace(check, held=[*check.held, *waiting])
                         pending = _without_held(state, pending, waiting)
                         result = self._plan_and_steer(state, inputs, pending, overlay)

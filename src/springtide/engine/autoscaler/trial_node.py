@@ -1,14 +1,15 @@
 """Limits a scale-up to one node while it relies on something that only one node has shown.
 
-A label or resource on a group's only node may come from an add-on, so that every new node gets it, or
-may have been put there by hand. The second node settles that.
+A label or resource on one node of a group may come from an add-on, so that every new node gets it, or
+may have been put there by hand. The next node settles that.
 """
 
-from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from springtide.engine.autoscaler.readiness import extended_resources
 from springtide.engine.autoscaler.scale_up_check import CheckInput
 from springtide.engine.scaleup.estimation_context import prepare_estimate
 from springtide.engine.scaleup.estimator import NewNode
@@ -19,7 +20,9 @@ from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Pod
 
 
-def await_trial_nodes(plan: ScaleUpPlan, inputs: CheckInput) -> Iterator[tuple[Sequence[Pod], str]]:
+def await_trial_nodes(
+    plan: ScaleUpPlan, inputs: CheckInput, existing: Mapping[str, Node]
+) -> Iterator[tuple[Sequence[Pod], str]]:
     """Yield the pods to leave out of the plan, with the reason. A gang is never split."""
     planned: dict[str, list[NewNode]] = defaultdict(list)
     for step in plan.steps:
@@ -27,31 +30,33 @@ def await_trial_nodes(plan: ScaleUpPlan, inputs: CheckInput) -> Iterator[tuple[S
     for name, nodes in planned.items():
         sized = inputs.groups[name]
         template, described = sized.template, sized.group.template
-        if not (described and len(sized.group.node_names) == 1 and nodes[1:]):
+        samples = [existing[node] for node in sized.group.node_names if node in existing]
+        if not (described and samples and nodes[1:]):
             continue
         assert isinstance(template, NodeTemplate)
         pods = [pod for node in nodes for pod in node.pods if not pod.gang_links]
         classes = [inputs.classifier.classify(pod) for pod in pods]
-        certain = replace(template, node=_as_described(template.node, described))
+        certain = replace(template, node=_confirmed(template.node, described, samples))
         estimate = prepare_estimate(certain, inputs.tables, inputs.overlay, dict.fromkeys(classes))
         reliant = [pod for pod, key in zip(pods, classes, strict=True) if estimate.rejections[key]]
         if waiting := reliant[1:]:
             yield waiting, f"it needs what only {template.origin} has; one new node is tried first"
 
 
-def _as_described(node: Node, described: Node) -> Node:
-    """Drop the labels and the extended resources, except accelerators, that a description lacks."""
-    listed = dict(described.allocatable)
+def _confirmed(node: Node, described: Node, samples: Sequence[Node]) -> Node:
+    """Keep accelerators, and the labels and resources of the description or of several samples."""
+    counts = Counter(key for sample in samples for key in _keys(sample))
+    known = {HOSTNAME_LABEL, *_keys(described), *(key for key in counts if counts[key] > 1)}
     return replace(
         node,
-        labels={
-            key: value
-            for key, value in node.labels.items()
-            if key in described.labels or key == HOSTNAME_LABEL
-        },
+        labels={key: value for key, value in node.labels.items() if key in known},
         allocatable=tuple(
             (name, amount)
             for name, amount in node.allocatable
-            if name in listed or "/" not in name or accelerator_family(name)
+            if name in known or "/" not in name or accelerator_family(name)
         ),
     )
+
+
+def _keys(node: Node) -> set[str]:
+    return {*node.labels, *extended_resources(node)}
