@@ -101,3 +101,14 @@ async def test_a_nomination_by_the_scheduler_is_not_overwritten():
     await cluster.run(70)
 
     assert nominations(cluster)[pod] == "elsewhere"
+
+
+@in_virtual_time
+async def test_no_node_is_added_while_the_scheduler_has_yet_to_fill_the_new_ones():
+    cluster = mixed_sizes(boot_s=0, driver_s=0)
+    cluster.is_scheduler_down = True
+    cluster.start()
+
+    await cluster.run(200)
+
+    assert cluster.purchases == 4

@@ -20,7 +20,7 @@ from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.autoscaler.hints import HintTracker
-from springtide.engine.autoscaler.nominations import hold_nominated, plan_nominations
+from springtide.engine.autoscaler.nominations import hold_nominated, largest_first, plan_nominations
 from springtide.engine.autoscaler.scale_up_check import CheckInput, ScaleUpChecker, StartedNode
 from springtide.engine.autoscaler.trial_node import await_trial_nodes
 from springtide.engine.placement.schedulable import fill_nodes
@@ -142,6 +142,9 @@ class Simulator:
                 check_input = self._check_input(state, inputs, overlay, now_s)
                 check = self.checker.before_plan(check_input, pending)
                 pending = _without_held(state, pending, check.held)
+                if check_input.started:
+                    # Until the scheduler has filled the new nodes, they must hold their plan.
+                    pending = largest_first(pending, state.classifier)
                 inputs = replace(inputs, groups=check.groups)
                 inputs = self._reserve_hinted(state, inputs, overlay, now_s)
                 displaced = self._displace(inputs.draining, overlay)

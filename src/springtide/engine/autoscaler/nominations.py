@@ -69,6 +69,12 @@ def plan_nominations(
     return nominations
 
 
+def largest_first(pods: Sequence[Pod], classifier: PodClassifier) -> list[Pod]:
+    """Order pods so that small ones, which a plan spreads over existing nodes, come last."""
+    sizes = {pod_class: _size(pod_class) for pod_class in set(map(classifier.classify, pods))}
+    return sorted(pods, key=lambda pod: sizes[classifier.classify(pod)], reverse=True)
+
+
 def _size(pod_class: PodClass) -> tuple[int, tuple[tuple[str, int], ...]]:
     amounts = pod_class.amounts
     return sum(amount for name, amount in amounts if "/" in name), amounts
