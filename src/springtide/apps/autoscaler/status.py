@@ -116,8 +116,9 @@ class StatusPublisher:
                 values = {key: value for key, value in (data | stored).items() if value}
                 created = ConfigMap(namespace=namespace, name=self._name, data=values)
                 result = await context.cluster.create_config_map(created)
-            # The next loop restores groups that another writer has changed.
-            stored = {published_groups.KEY: result.data.get(published_groups.KEY)}
+            if stored == self._stored:
+                # The next loop restores groups that another writer has changed.
+                stored = {published_groups.KEY: result.data.get(published_groups.KEY)}
         self._written, self._written_s, self._stored = status, now_s, stored
 
     def _build(self, simulation: Simulation, paused: str, now_s: float) -> AutoscalerStatus:
