@@ -5,42 +5,26 @@ import random
 
 import pytest
 
-from springtide.apps.gang.plan import plan_gangs
-from springtide.apps.plan.run import PlanRequest
-from springtide.apps.plan.run import run as run_plan
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_input import build_gang_input
-from springtide.state.registry import PlacementPolicies
-from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
-from tests.support.fakes.clock import FirstRng, FixedClock
-from tests.support.harness.gang_cluster import GangCluster
-
-GANG, SIZE = "springtide.io/gang", "springtide.io/gang-min-size"
-VOLCANO_GROUP, VOLCANO_SIZE = (
-    "scheduling.k8s.io/group-name",
-    "scheduling.volcano.sh/group-min-member",
+from tests.support.harness.gang_commands import (
+    GANG,
+    SIZE,
+    SIZE_LABELS,
+    VOLCANO_GROUP,
+    VOLCANO_SIZE,
+    both_plans,
+    gpu_cluster,
+    workload,
 )
+
 ROLE_LABELS = ("volcano.sh/task-spec", "training.kubeflow.org/replica-type")
-
-
-def gpu_cluster(nodes, gpus):
-    cluster = GangCluster(resource="nvidia.com/gpu")
-    for name in nodes:
-        cluster.add_node(name, gpus)
-    cluster.others.clear()
-    return cluster
 
 
 def read(cluster):
     return decode([InputSource("dump", cluster.dump().encode())], with_preferences=True)
-
-
-def both_plans(decoded):
-    return (
-        run_plan(decoded, PlanRequest(), clock=FixedClock(), rng=FirstRng()),
-        plan_gangs(decoded, previous=DecodedInput(), policies=PlacementPolicies()),
-    )
 
 
 def add_random_gang(cluster, name, rng):
@@ -119,29 +103,11 @@ def test_nothing_is_placed_below_the_largest_or_an_unreadable_minimum(sizes, is_
     assert len(plan.problems) == len(gang_plan.problems) == (0 if is_complete else 1)
 
 
-def workload(kind, spec, *, annotations=None, labels=None, scheduler="default-scheduler"):
-    container = {"name": "main", "resources": {"limits": {"nvidia.com/gpu": "1"}}}
-    template = {
-        "metadata": {"labels": labels or {}},
-        "spec": {"schedulerName": scheduler, "containers": [container]},
-    }
-    return {
-        "apiVersion": "batch/v1" if kind == "Job" else "apps/v1",
-        "kind": kind,
-        "metadata": {"name": "train", "annotations": annotations or {}},
-        "spec": spec | {"template": template},
-    }
-
-
 def gang_job(gang):
     return workload("Job", {"parallelism": 3, "scheduling": {"schedulingPolicy": {"gang": gang}}})
 
 
 OWNER_SIZE = {VOLCANO_SIZE: "3"}
-SIZE_LABELS = {
-    "pod-group.scheduling.sigs.k8s.io/name": "train",
-    "pod-group.scheduling.sigs.k8s.io/min-available": "3",
-}
 
 
 @pytest.mark.parametrize(

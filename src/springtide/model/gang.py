@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from springtide.model.pod import Owner, Pod
+from springtide.model.resources import AmountList
 
 HELD_REASONS: Final = frozenset({"WaitingForPreemption", "WaitingForPreviousNode", "Restarting"})
 """PodScheduled reasons of the gang scheduler that cannot be derived from the cluster's objects."""
@@ -50,6 +51,12 @@ class PodGroup(msgspec.Struct, frozen=True, kw_only=True):
     created: str = ""
     phase: str = ""
     priority_class: str = ""
+    min_resources: AmountList = ()
+
+    @property
+    def required_count(self) -> int:
+        """Return how many pods must start to meet all minimums, or 0."""
+        return max(self.minimum or 0, sum(count for _, count in self.task_minimums))
 
     def __hash__(self) -> int:
         """Hash the identity, because the mappings are not hashable."""

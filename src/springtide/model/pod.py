@@ -101,7 +101,7 @@ class GangLink(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A pod's reference to a gang: API group, name and optional task.
 
     Each `replica` is a separate gang of the same name. `minimum` is the unparsed gang size from the
-    pod's annotation, if any.
+    pod's annotation, if any. A pod that `is_deferred` is created only after another member runs.
     """
 
     api: str
@@ -109,6 +109,7 @@ class GangLink(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     task: str = ""
     replica: str = ""
     minimum: str = ""
+    is_deferred: bool = False
 
     @property
     def has_minimum(self) -> bool:

@@ -23,6 +23,7 @@ from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
 from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
 from springtide.engine.templates.builder import TemplateInputs
 from springtide.model.device import Inventory
+from springtide.model.gang import PodGroup
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
@@ -34,7 +35,7 @@ from springtide.state.cluster_state import ClusterState, build_cluster_state
 from springtide.state.device_models import DeviceModelSelector
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.extenders.clients import open_extenders
-from springtide.state.gangs import collect_gangs
+from springtide.state.gangs import collect_gangs, with_implied_groups
 from springtide.state.inputs import families_of
 from springtide.state.namespace_quotas import charges_of, quotas_of
 from springtide.state.node_groups import Registered, registered_on, sized_groups, usable_profiles
@@ -79,6 +80,10 @@ class ClusterCache:
     def pods_on(self, node: str) -> Collection[Pod]:
         """Return the unfinished pods that are bound, being bound or nominated to a node."""
         return self._pods_by_node.get(node, {}).values()
+
+    def pod_groups(self) -> Sequence[PodGroup]:
+        """Return the pod groups, including those that the annotations of pods imply."""
+        return with_implied_groups(self._gang_pods.values(), self.objects.pod_groups)
 
     def pods_below(self, priority: int) -> list[Pod]:
         """Return the pods of a lower priority. This is cheap if there are none."""

@@ -100,9 +100,8 @@ def _build_job(key: str, members: _Members) -> Job:
     workers = [task for task in live if task.count]
     first = (workers or [task for task in tasks if task.count] or tasks)[0].pod
     resource, _ = accelerator_request(first.spec)
-    succeeded_roles = [
-        task.role for task in tasks if task.pod.phase == SUCCEEDED and is_member(task.pod)
-    ]
+    counted = gang.members if gang else filter(is_member, members.pods)
+    succeeded_roles = [role_of(pod) for pod in counted if pod.phase == SUCCEEDED]
     ended = [task for task in tasks if not is_member(task.pod)]
     priority = max(task.pod.spec.priority for task in live or tasks)
     job = Job(

@@ -6,11 +6,12 @@ The planners' `Gang`, the gang scheduler's `Job` and the checks of single pods a
 
 import reprlib
 from collections import Counter
-from collections.abc import Container, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
 
+from springtide.engine.scheduler.framework.requests import is_counted, pod_requests
 from springtide.model.gang import (
     VOLCANO_GENERATED_PREFIX,
     Gang,
@@ -38,6 +39,10 @@ _SIZE_KEYS: Final[Mapping[str, str]] = {
     GangApi.COSCHEDULING: COSCHEDULING_SIZE_LABEL,
     GangApi.VOLCANO: VOLCANO_SIZE_ANNOTATION,
 }
+_KUBE_SCHEDULER: Final = "default-scheduler"
+_ENQUEUED_PHASES: Final = frozenset({"Inqueue", "Running"})
+# Volcano's controllers also write these names of quotas to `minResources`.
+_QUOTA_PREFIXES: Final = ("count/", "requests.", "limits.")
 
 Key = tuple[str, str, str]
 """A gang or pod group: API, namespace and name."""
@@ -110,8 +115,36 @@ def define_gangs(
 
 
 def is_member(pod: Pod) -> bool:
-    """Return whether a pod counts towards its gang's minimum, as a succeeded one does."""
+    """Return whether a pod can count towards its gang's minimum, as a succeeded one can."""
     return pod.phase != FAILED and not pod.is_terminating
+
+
+def with_implied_groups(pods: Collection[Pod], groups: Sequence[PodGroup]) -> Sequence[PodGroup]:
+    """Return the pod groups, and one for each gang whose pods state a minimum instead.
+
+    The pods of a gang whose minimum is unknown are assumed to depend on each other.
+    """
+    if not any(link.minimum for pod in pods for link in pod.gang_links):
+        return groups
+    # A pod with several links may belong to a group that is missing, so it stays unknown.
+    ambiguous = {
+        (link.api, pod.namespace, link.name)
+        for pod in pods
+        if len(pod.gang_links) > 1
+        for link in pod.gang_links
+    }
+    implied = [
+        PodGroup(
+            api=gang.key[0],
+            namespace=gang.key[1],
+            name=gang.key[2],
+            minimum=max(len(gang.pods), 2) if gang.problems else gang.minimum,
+        )
+        for gang in define_gangs(pods, groups, allows_missing_groups=True)
+        if not gang.group and gang.key not in ambiguous
+        if any(link.minimum for pod in gang.members for link in pod.gang_links)
+    ]
+    return (*groups, *implied)
 
 
 def collect_gangs(
@@ -153,9 +186,17 @@ def _define(
 ) -> GangDefinition:
     pods = [pod for pod, _ in linked]
     members = list(filter(is_member, pods))
-    problems = []
+    if key[0] == GangApi.WORKLOAD:
+        # kube-scheduler does not watch pods that have ended.
+        members = [
+            pod
+            for pod in members
+            if pod.phase != SUCCEEDED or pod.spec.scheduler_name != _KUBE_SCHEDULER
+        ]
+    problems: list[GangProblem] = []
     if group is not None:
-        minimum = group.minimum or sum(count for _, count in group.task_minimums)
+        minimum = stated = group.minimum or group.required_count
+        problems += _excess_resources(group, members)
         if group.unevaluated_fields:
             problems.append(_unevaluated_fields(group))
     else:
@@ -163,10 +204,13 @@ def _define(
         links = {link for pod, link in linked if is_member(pod) or not members}
         sizes = {link.minimum: parse_size(link.minimum) for link in links if link.minimum}
         minimum = max(sizes.values(), default=len(members) if key[0] == ANNOTATION_API else 0)
+        stated = minimum if sizes else 0
         if invalid := [text for text, size in sizes.items() if not size]:
             problems.append(_invalid_minimum(key, min(invalid)))
         if not all(link.has_minimum for link in links):
             problems += _missing_group(linked[0][1], key[1], is_fatal=not allows_missing_groups)
+    if any(link.is_deferred for _, link in linked):
+        problems += _ordered_creation(key, members, stated, group)
     return GangDefinition(
         key=key,
         group=group,
@@ -203,7 +247,8 @@ def _input_problems(definition: GangDefinition, pod: Pod) -> Iterator[InputProbl
     name, link = f"Pod/{pod.key}", pod.gang_links[0]
     for problem in definition.problems:
         yield InputProblem(source="", object=name, message=problem.message, is_blocking=True)
-    if not (definition.group or definition.problems) and _needs_group(link):
+    is_labelled = link.api == GangApi.COSCHEDULING and link.has_minimum
+    if not (definition.group or definition.problems or is_labelled) and _needs_group(link):
         message = (
             f"its {_group_kind(link)} {pod.namespace}/{link.name} of {link.api} is not in the "
             "input, so it is planned according to its annotations. Add the object."
@@ -237,6 +282,49 @@ def _invalid_minimum(key: Key, text: str) -> GangProblem:
         f"to {reprlib.repr(text)}; use a positive integer.",
         is_fatal=True,
     )
+
+
+def _ordered_creation(
+    key: Key, members: Sequence[Pod], minimum: int, group: PodGroup | None
+) -> Iterator[GangProblem]:
+    """Yield a problem if a minimum needs pods that are created only once the gang runs."""
+    requirements = [(minimum, members)] + [
+        (count, [pod for pod in members if role_of(pod) == task])
+        for task, count in (group.task_minimums if group else ())
+    ]
+    for count, pods in requirements:
+        deferred = [pod for pod in pods if pod.gang_links[0].is_deferred]
+        if len(pods) - len(deferred) < count <= len(pods) and (owner := deferred[0].owner):
+            message = (
+                f"the gang {key[1]}/{key[2]} can never start, because the StatefulSet {owner.name} "
+                "creates each pod only after the previous one is ready; set "
+                "podManagementPolicy: Parallel."
+            )
+            yield GangProblem(message, is_fatal=True)
+            return
+
+
+def _excess_resources(group: PodGroup, members: Sequence[Pod]) -> Iterator[GangProblem]:
+    """Yield a problem if `minResources` could hold back a gang whose minimum fits."""
+    count = max(group.required_count, 1)
+    # Volcano checks the field only to enqueue a group.
+    is_enqueued = group.api == GangApi.VOLCANO and group.phase in _ENQUEUED_PHASES
+    if not group.min_resources or is_enqueued or len(members) < count:
+        return
+    requests = [pod_requests(pod.spec) for pod in members]
+    names = [
+        name
+        for name, amount in group.min_resources
+        if is_counted(name) and not name.startswith(_QUOTA_PREFIXES)
+        # Controllers differ in which pods they add up, so the largest are taken.
+        if amount > sum(sorted(request.get(name, 0) for request in requests)[-count:])
+    ]
+    if names:
+        yield GangProblem(
+            f"its {group.kind} {group.namespace}/{group.name} sets spec.minResources to more "
+            f"{join_words(names)} than its minimum of pods requests, which is not evaluated and may "
+            "hold the gang back. Lower it, or check that this much is free."
+        )
 
 
 def _unevaluated_fields(group: PodGroup) -> GangProblem:

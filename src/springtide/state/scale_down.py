@@ -9,6 +9,7 @@ from springtide.engine.scheduler.preemption import PodsByNode
 from springtide.engine.templates.builder import group_nodes
 from springtide.model.provider import ProviderGroup
 from springtide.state.cluster_state import ClusterState
+from springtide.state.gangs import with_implied_groups
 from springtide.state.prediction import scoring_input
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.replacements import replacement_policies
@@ -49,7 +50,7 @@ def scale_down_input(state: ClusterState, decoded: DecodedInput) -> ScaleDownInp
             for sized in reversed(groups)
             for node in group_nodes(sized.group, decoded.nodes)
         },
-        pod_groups=decoded.pod_groups,
+        pod_groups=with_implied_groups(decoded.pods, decoded.pod_groups),
         devices=decoded.device_objects,
         scoring=scoring_input(decoded, state),
         replacements=replacement_policies(decoded.workloads.values()),

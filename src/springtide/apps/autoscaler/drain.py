@@ -157,7 +157,7 @@ class NodeDrain:
         check = check_drain(
             pods,
             objects.budgets,
-            objects.pod_groups,
+            context.informers.cache.pod_groups(),
             context.settings.scale_down,
             context.wall_clock.unix_s(),
             priority_cutoff=context.settings.priority_cutoff,

@@ -404,7 +404,7 @@ class Simulator:
             tables=state.tables,
             classifier=state.classifier,
             evictable=state.snapshot.evictable,
-            pod_groups=self._cache.objects.pod_groups,
+            pod_groups=self._cache.pod_groups(),
             devices=self._cache.objects.device_objects,
             groups={
                 sized.group.name: replace(inputs.provided[sized.group.name], group=sized.group)

@@ -317,14 +317,16 @@ class DrainRules:
         return value == "true"
 
     def _is_gang_member(self, pod: Pod) -> bool:
-        """Return whether other pods depend on this one, which is assumed if its group is unknown."""
+        """Return whether other pods depend on this one, which is assumed if its group is unknown.
+
+        One pod's annotation does not settle a minimum: `state.gangs` derives a group from all pods.
+        """
         for link in pod.gang_links:
             if group := self._pod_groups.get((link.api, pod.namespace, link.name)):
-                return max(group.minimum or 0, sum(count for _, count in group.task_minimums)) > 1
+                return group.required_count > 1
         return any(
-            link.minimum != "1"
+            link.minimum or not link.name.startswith(VOLCANO_GENERATED_PREFIX)
             for link in pod.gang_links
-            if link.minimum or not link.name.startswith(VOLCANO_GENERATED_PREFIX)
         )
 
 

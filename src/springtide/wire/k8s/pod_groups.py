@@ -9,8 +9,10 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.base import quantity
 from springtide.model import gang
 from springtide.model.gang import GangApi
+from springtide.model.resources import amount
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.gang_links import inline_name
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE, to_owner
@@ -41,6 +43,7 @@ class PodGroupSpec(ApiStruct, frozen=True):
     parent_composite_pod_group_name: str = ""
     queue: str = ""
     priority_class_name: str = ""
+    min_resources: dict[str, str | int | float | None] | None = None
 
 
 class PodGroupStatus(ApiStruct, frozen=True):
@@ -140,7 +143,17 @@ def to_pod_group(group: PodGroup) -> gang.PodGroup:
         created=group.metadata.creation_timestamp or "",
         phase=group.status.phase,
         priority_class=spec.priority_class_name,
+        min_resources=() if api is GangApi.WORKLOAD else tuple(_min_resources(spec)),
     )
+
+
+def _min_resources(spec: PodGroupSpec) -> Iterator[tuple[str, int]]:
+    for name, value in (spec.min_resources or {}).items():
+        try:
+            yield name, amount(name, quantity.from_json(value))
+        except quantity.MalformedQuantityError:
+            reason = "the value is not a quantity; use one such as 500m or 16Gi."
+            raise MalformedObjectError(f'spec.minResources["{name}"]', reason) from None
 
 
 def _inline_groups(workload: Workload) -> Iterator[gang.PodGroup]:

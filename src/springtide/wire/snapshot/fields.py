@@ -86,7 +86,7 @@ LABELS: Final = word_set("labels matchLabels nodeSelector selector clusterSelect
 SELECTORS: Final = word_set("matchLabels matchExpressions nodeSelectorTerms")
 QUANTITIES: Final = word_set(
     "capacity allocatable requests limits resources allocatedResources podFixed overhead hard used "
-    "deserved capability resource min max default defaultRequest maxLimitRequestRatio"
+    "deserved capability resource min max default defaultRequest maxLimitRequestRatio minResources"
 )
 """Maps of resource names to quantities, unless they hold further maps."""
 AMOUNTS: Final = word_set(

@@ -37,7 +37,7 @@ COSCHEDULING = "scheduling.x-k8s.io/v1alpha1"
     [
         (COSCHEDULING, {"minMember": 4}, GangApi.COSCHEDULING, 4),
         (COSCHEDULING, {}, GangApi.COSCHEDULING, None),
-        (VOLCANO, {"minMember": 4, "minResources": {"cpu": "3"}}, GangApi.VOLCANO, 4),
+        (VOLCANO, {"minMember": 4}, GangApi.VOLCANO, 4),
         ("scheduling.k8s.io/v1alpha2", gang(4), GangApi.WORKLOAD, 4),
         ("scheduling.k8s.io/v1beta1", gang(4), GangApi.WORKLOAD, 4),
         ("scheduling.k8s.io/v1beta1", {"schedulingPolicy": {"basic": {}}}, GangApi.WORKLOAD, None),

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.pod import GangLink, Owner, Pod
+from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.missing import MissingPods, MissingRole
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.gang_links import gang_links
@@ -48,10 +49,14 @@ class WorkloadExpander:
         # A gang with pods that exist has started, so only wholly new replicas form one.
         total = sum(desired.count for desired in missing.state.roles)
         started = math.ceil(len(missing.existing) * gangs / total)
-        for index in range(role.count - missing_role.count, role.count):
+        first = role.count - missing_role.count
+        first_deferred = first + _created_at_once(missing)
+        for index in range(first, role.count):
             links, replica = own_links, index * gangs // role.count
             if link is not None and not own_links and (gangs == 1 or replica >= started):
                 links = (replace(link, task=role.name, replica=str(replica) if gangs > 1 else ""),)
+            if links and index >= first_deferred:
+                links = tuple(replace(item, is_deferred=True) for item in links)
             name = next(names)
             yield Pod(
                 namespace=key.namespace,
@@ -106,3 +111,14 @@ class WorkloadExpander:
             )
         )
         return GangLink(api=api, name=name)
+
+
+def _created_at_once(missing: MissingPods) -> int:
+    """Return how many of the missing pods are created before any further pod is scheduled."""
+    workload = missing.entry.workload
+    if (
+        isinstance(workload, schema.StatefulSet)
+        and workload.spec.pod_management_policy != "Parallel"
+    ):
+        return int(all(pod.node_name for pod in missing.existing))
+    return missing.count

@@ -45,6 +45,7 @@ class Ordinals(ApiStruct, frozen=True):
 class StatefulSetSpec(ReplicaSpec, frozen=True):
     volume_claim_templates: tuple[Raw, ...] = ()
     ordinals: Ordinals = Ordinals()
+    pod_management_policy: str = ""
 
 
 class StatefulSet(ApiStruct, frozen=True, tag="StatefulSet", tag_field="kind"):
