@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from springtide.cli.main import run
+from springtide.engine.scaledown.backoff import BACKOFF_ANNOTATION, DrainBackoff
 from springtide.wire.snapshot import Pseudonyms, anonymize_objects
 from springtide.wire.snapshot.annotation_rules import anonymize_annotations
 from springtide.wire.snapshot.redaction import LAST_APPLIED
@@ -161,3 +162,9 @@ def test_every_key_that_planning_refers_to_is_allowed():
     unknown = {key for key in keys if not (is_key_known(key) or is_value(key))}
 
     assert unknown == {LAST_APPLIED}
+
+
+def test_a_drain_backoff_survives_anonymizing():
+    annotations = {BACKOFF_ANNOTATION: DrainBackoff(seconds=180.0, until=1.8e9).encode()}
+
+    assert anonymize_annotations(annotations, Pseudonyms(b"key")) == annotations

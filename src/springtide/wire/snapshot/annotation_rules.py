@@ -29,7 +29,7 @@ _FIELDS: Final = (
     memory memorymb core cores slot slots slicecount placement placements start size
     containerindex deviceindex gpuinstanceid computeinstanceid
     aic devicestrategy totaldevcount totalcompute totalvram healthy qospolicy linkzone compute vram
-    devices profiles minor capacity
+    devices profiles minor capacity version seconds until
 """)
 )
 _DEVICE_COUNT: Final = re.compile(r"[0-9]{1,3}")
@@ -182,6 +182,7 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
         (BASE_DEVICES_ANNOTATION, anonymize_report),
         (r"huawei\.com/.*", _npu_setting),
         (_DEVICE_KEYS, _unknown_format),
+        (r"springtide\.io/drain-backoff", _json),
         (r"springtide\.io/.*", _name),
         (r".+/(safe-to-evict-local-volumes|do-not-disrupt)", _tokens),
         (r"cluster-autoscaler\.kubernetes\.io/.*", _name),

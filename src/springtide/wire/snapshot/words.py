@@ -64,12 +64,12 @@ _KEY_PARTS: Final = word_set("""
     autoscaling fusion kai kueue openshift run runai tensor vpc aks microsoft
 
     accelerator agent agentpool allocate allocated allocations alpha app apps arch ascend assigned
-    attachable autoscaler aware batch beta bi bind biren bound by capacity capacitytype category
-    class clients cloudprovider cluster completed component compute config control controller cordon
+    attachable autoscaler aware backoff batch beta bi bind biren bound by capacity capacitytype
+    category class clients cloudprovider cluster completed component compute config control controller cordon
     core cores count cpu criticaladdonsonly csi cuda daemonset dcu dcucores dcumem dcunum dcutype
     deletioncandidateofclusterautoscaler device deviceclass devices disabled disk disrupt disrupted
-    disruption do domain down driver drs ds dsmlu ebs ephemeral evict failure family fluentd gang
-    gaudi gcu generation gpu gpucores gpumem gputype gpuuuid group handshake hash hint hostname
+    disruption do domain down drain driver drs ds dsmlu ebs ephemeral evict failure family fluentd
+    gang gaudi gcu generation gpu gpucores gpumem gputype gpuuuid group handshake hash hint hostname
     hugepages hypervisor id ignore impending index instance instancegroup job kubescheduler kunlun
     limits local lock losses major manufacturer master max me member memory metadata mig min minor
     mirror mismatch mlu mode mr mutex name namespace network neuron neuroncore no node nodegroup
