@@ -199,14 +199,7 @@ class AutoscalerController:
         await self._nominator.reconcile(self._simulator.nominations)
 
         # 8. Scale down last, and not in a loop that scales up: the plan did not see those nodes.
-        planner = self._simulator.scale_down
-        if self._companion is not None and context.may_write:
-            protected = self._actuator.unfinished.union(self._simulation.protected)
-            await _call(self._companion.protect(self._cache.nodes, protected))
-        if self._settings.is_dry_run or not self._simulation.increases:
-            self._actuator.start(planner, self._now_s())
-        if context.may_write and self._companion is None:
-            await self._actuator.mark_candidates(inputs.group_of, planner.unneeded)
+        await self._scale_down(inputs)
         self._active_s = self._now_s()
         context.metrics.last_activity.labels("autoscaling").set(self._active_s)
         return ""
@@ -357,6 +350,16 @@ class AutoscalerController:
         step = GroupScaleUp(name=name, size_before=group.target, size_after=size)
         self._events.record_pods(TRIGGERED, triggered_message([(step, size_max)]), increase.pods)
         return True
+
+    async def _scale_down(self, inputs: SimulationInput) -> None:
+        context, planner = self._context, self._simulator.scale_down
+        if self._companion is not None and context.may_write:
+            protected = self._actuator.unfinished.union(self._simulation.protected)
+            await _call(self._companion.protect(self._cache.nodes, protected))
+        if self._settings.is_dry_run or not self._simulation.increases:
+            self._actuator.start(planner, self._now_s())
+        if context.may_write and self._companion is None:
+            await self._actuator.mark_candidates(inputs.group_of, planner.unneeded)
 
     def _fail_scale_up(self, name: str, error: ProviderError) -> None:
         self._registry.back_off(name, error.failure, self._now_s())
