@@ -93,3 +93,54 @@ async def test_a_node_with_an_unhealthy_card_is_better_than_no_profile():
     await cluster.run(10)
 
     assert cluster.cloud.calls == [("a", 1)]
+
+
+@pytest.mark.parametrize(("tainted_s", "calls"), [(0, [("a", -1)]), (400, [("a", -1), ("a", 1)])])
+@in_virtual_time
+async def test_an_empty_group_keeps_only_the_taints_that_its_node_started_with(tainted_s, calls):
+    cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
+    await cluster.run(1000)
+    cluster.start()
+    await cluster.run(tainted_s)
+    cluster.store.merge(NODE_KIND, "", "a-1", tainted("example.com/maintenance"))
+    await cluster.run(700)
+
+    cluster.deploy("web", 1)
+    await cluster.run(10)
+
+    assert cluster.cloud.calls == calls
+
+
+@pytest.mark.parametrize("fault", ["never joins", "no driver", "unready"])
+@in_virtual_time
+async def test_a_broken_instance_does_not_take_the_place_of_the_last_working_node(fault):
+    pool = Pool(target=1, min_size=1, boot_s=0, driver_s=0)
+    cluster = AutoscaledCluster(a=pool)
+    await cluster.run(5)
+    pool.target = 2
+    pool.boot_s = 9999 if fault == "never joins" else 0
+    pool.driver_s = 9999 if fault == "no driver" else 0
+    cluster.start()
+    await cluster.run(40)
+    if fault == "unready":
+        unready = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
+        cluster.store.merge(NODE_KIND, "", "a-2", unready)
+
+    await cluster.run(2400)
+
+    assert list(pool.machines) == ["a-1"]
+
+
+@in_virtual_time
+async def test_a_node_that_a_predecessor_left_cordoned_is_named():
+    cluster = AutoscaledCluster(a=Pool(target=1, min_size=1, boot_s=0, driver_s=0))
+    await cluster.run(5)
+    cluster.store.merge(NODE_KIND, "", "a-1", tainted("ToBeDeletedByClusterAutoscaler"))
+    cluster.store.merge(NODE_KIND, "", "a-1", {"spec": {"unschedulable": True}})
+    cluster.start()
+
+    await cluster.run(40)
+
+    (message,) = cluster.events("NodeLeftCordoned")
+    assert message.endswith("kubectl uncordon a-1")
+    assert not cluster.tainted

@@ -55,6 +55,11 @@ def test_a_value_that_needs_missing_behaviour_is_an_error(flags, error):
     assert message.startswith(error)
 
 
+def test_the_older_name_of_a_flag_sets_it():
+    translated = translate_args(["--max-empty-bulk-delete=1"], ["--max-scale-down-parallelism"])
+    assert translated == (["--max-scale-down-parallelism=1"], [], [])
+
+
 def test_no_flag_has_two_meanings():
     names = [f"--{flag.partition('=')[0]}" for rule in RULES for flag in rule.flags.split()]
     names += [name for param in autoscaler.params for name in param.opts]

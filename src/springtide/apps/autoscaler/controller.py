@@ -279,6 +279,7 @@ class AutoscalerController:
             starting=frozenset(node.name for state in groups.values() for node in state.starting),
             deleted=frozenset(node.name for node in nodes if node.is_deleted),
             draining=frozenset(self._actuator.drains),
+            failed=self._nodes.failed_nodes(),
         )
 
     def _sized_group(self, name: str) -> SizedGroup:

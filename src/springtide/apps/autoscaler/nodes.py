@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.settings import AutoscalerSettings
+from springtide.base.taints import Taint
 from springtide.engine.autoscaler.readiness import (
     DeviceCheck,
     check_devices,
@@ -77,6 +78,7 @@ class NodeTracker:
         self._verified: set[str] = set()
         self._new: set[str] = set()
         self._failed: set[str] = set()
+        self._initial_taints: dict[str, Sequence[Taint]] = {}
         self._learned: dict[str, tuple[object, NodeTemplate]] = {}
 
     def update(self, groups: Sequence[ProviderGroup], now_s: float) -> list[StartupProblem]:
@@ -89,6 +91,8 @@ class NodeTracker:
         self._verified &= uids
         self._new &= uids
         self._failed &= uids
+        for uid in self._initial_taints.keys() - uids:
+            del self._initial_taints[uid]
         ready = self._classify(groups)
         self._build_templates(groups, ready)
         slices = slices_by_node(cache.objects.device_objects.slices.values())
@@ -103,6 +107,12 @@ class NodeTracker:
         if len(self._verified) > verified:
             self._build_templates(groups, ready)
         return problems
+
+    def failed_nodes(self) -> frozenset[str]:
+        """Return the names of the nodes that have started without the right devices."""
+        uids = self._failed - self._verified
+        nodes = self._cache.nodes.values() if uids else ()
+        return frozenset(node.name for node in nodes if node.uid in uids)
 
     def deletable(self, group: str, instances: Iterable[str]) -> list[str]:
         """Return the unregistered instances that run no pod, and record why the others are `kept`."""
@@ -215,10 +225,19 @@ class NodeTracker:
         for sized in self._cache.sized_groups(described, samples):
             name, template = sized.group.name, sized.template
             if name in origins and isinstance(template, NodeTemplate):
-                self._learned[name] = origins[name], template
+                self._learned[name] = origins[name], self._without_later_taints(template)
             elif name in self._learned:
                 template = replace(self._learned[name][1], group=sized.group)
             self.groups[name] = replace(sized, template=template)
+
+    def _without_later_taints(self, template: NodeTemplate) -> NodeTemplate:
+        """Drop the taints that the copied node got after its start and the description lacks."""
+        described, origin = template.group.template, self._cache.nodes.get(template.origin)
+        if described is None or origin is None:
+            return template
+        known = {*described.taints, *self._initial_taints.get(origin.uid, origin.taints)}
+        taints = tuple(taint for taint in template.node.taints if taint in known)
+        return replace(template, node=replace(template.node, taints=taints))
 
     def _configure(self, group: NodeGroup, entry: NodeGroup | None) -> NodeGroup:
         """Apply the NodeGroups entry of the same name. The provider decides membership and sizes."""
@@ -264,6 +283,7 @@ class NodeTracker:
             self.statuses[node.name] = replace(status, is_ready=False, waiting_for=waiting_for)
             return None
         self._new.discard(node.uid)
+        self._initial_taints[node.uid] = node.taints
         quarantines = profile is not None and profile.on_mismatch is OnMismatch.QUARANTINE
         is_fatal = bool(check.missing or (check.mismatch and quarantines))
         (self._failed if is_fatal else self._verified).add(node.uid)

@@ -225,6 +225,13 @@ class ScaleDownActuator:
         for name, taint in leftover:
             with self._best_effort():
                 await cluster.untaint(node_ref(name, uid=nodes[name].uid), taint)
+                # Cluster Autoscaler cordons what it drains, but so may an operator have.
+                if nodes[name].is_unschedulable:
+                    message = (
+                        f"Node {name} stays cordoned after an abandoned scale-down. If Cluster "
+                        f"Autoscaler cordoned it, run: kubectl uncordon {name}"
+                    )
+                    self._events.record("NodeLeftCordoned", message, nodes[name], is_warning=True)
         is_new = bool(leftover) and not self._had_leftover
         self._had_leftover, self._is_restored = bool(leftover), True
         return is_new

@@ -75,6 +75,7 @@ class SimulationInput(msgspec.Struct, frozen=True, kw_only=True):
     starting: frozenset[str]
     deleted: frozenset[str]
     draining: frozenset[str]
+    failed: frozenset[str] = frozenset()
 
 
 class GroupIncrease(msgspec.Struct, frozen=True, kw_only=True):
@@ -413,6 +414,7 @@ class Simulator:
             group_of=inputs.group_of,
             deleting=inputs.draining | inputs.deleted,
             excluded=inputs.starting.union(self._hints.placeholders),
+            failed=inputs.failed,
             kept=frozenset(name for _, name in (*result.on_existing, *filled.placed)).union(
                 nominated
             ),

@@ -88,7 +88,11 @@ RULES: Final = (
         "leader-elect-resource-lock=leases leader-elect-resource-namespace="),
 )
 # fmt: on
-ALIASES: Final = {"--ignore-taint": "--startup-taint", "-v": "--v"}
+ALIASES: Final = {
+    "--ignore-taint": "--startup-taint",
+    "--max-empty-bulk-delete": "--max-scale-down-parallelism",
+    "-v": "--v",
+}
 _BOOLEANS: Final = {
     **dict.fromkeys(("1", "t", "true"), "true"),
     **dict.fromkeys(("0", "f", "false"), "false"),

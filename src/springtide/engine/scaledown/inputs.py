@@ -61,6 +61,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
 
     `deleting` and `excluded` nodes are neither removed nor used as destinations. `kept` nodes are
     destinations only. Without `controllers`, the owner of every pod is assumed to exist.
+    `failed` nodes lack their devices, and so do not make up a group's minimum size.
     `denials` says by pod UID why admission would deny a replacement.
     Pods below the `priority_cutoff` need no other node; `expendable` lists them.
     `catalog_gpu` returns the GPU model of an instance type and its memory in MiB.
@@ -83,6 +84,7 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
     priority_cutoff: float = -inf
     expendable: Sequence[Pod] = ()
     catalog_gpu: Callable[[str], tuple[str, int] | None] = lambda _: None
+    failed: Collection[str] = ()
 
     def pods_on(self, node: str) -> Sequence[Pod]:
         """Return the pods that are bound to a node."""

@@ -53,6 +53,7 @@ class ScaleDownPlanner:
         self.memory = PlacementMemory()
         self._groups: Mapping[str, ProviderGroup] = {}
         self._registered: Counter[str] = Counter()
+        self._working: dict[str, str] = {}
         self._capacity: dict[str, ResourceCounts] = {}
 
     def update(
@@ -64,6 +65,7 @@ class ScaleDownPlanner:
         self._updated_s = now_s
         self.unremovable = {}
         self._groups, self._registered = cluster.groups, Counter(cluster.group_of.values())
+        self._working = _working_nodes(cluster)
         self._recheck_at_s = {name: at for name, at in self._recheck_at_s.items() if at > now_s}
         checker = EligibilityChecker(cluster, self._options, now_s)
         eligible = []
@@ -122,6 +124,7 @@ class ScaleDownPlanner:
         """Return the unneeded nodes that timers and minimums let go, and why the others wait."""
         started = {removal.node for removal in in_progress}
         leaving = Counter(removal.group for removal in in_progress)
+        working = Counter(group for name, group in self._working.items() if name not in started)
         remaining = [counts for name, counts in self._capacity.items() if name not in started]
         spare = {
             key: max(0, sum(counts.get(key, 0) for counts in remaining) - minimum)
@@ -133,12 +136,15 @@ class ScaleDownPlanner:
             due_s, too_early = self._timers[removal.node]
             if now_s <= due_s:
                 waiting[removal.node] = too_early
-            elif group.target - leaving[removal.group] <= group.group.min_size:
+            elif group.target - leaving[removal.group] <= group.group.min_size or (
+                removal.node in self._working and working[removal.group] <= group.group.min_size
+            ):
                 waiting[removal.node] = UnremovableReason.MIN_SIZE
             elif any(capacity.get(key, 0) > amount for key, amount in spare.items()):
                 waiting[removal.node] = UnremovableReason.MIN_CAPACITY
             else:
                 leaving[removal.group] += 1
+                working[removal.group] -= removal.node in self._working
                 spare = {key: amount - capacity.get(key, 0) for key, amount in spare.items()}
                 due.append(removal)
         waiting |= {
@@ -226,6 +232,21 @@ class ScaleDownPlanner:
             for removal in removals
             if removal.node not in rejected
         ]
+
+
+def _working_nodes(cluster: ScaleDownInput) -> dict[str, str]:
+    """Return the group of each started, ready node that counts towards a minimum size."""
+    ledger = cluster.tables.ledger
+    bounded = {name for name, group in cluster.groups.items() if group.group.min_size}
+    return {
+        name: group
+        for name, group in cluster.group_of.items()
+        if group in bounded
+        and name in ledger.rows
+        and name not in cluster.excluded
+        and name not in cluster.failed
+        and is_node_ready(ledger.nodes[ledger.rows[name]])
+    }
 
 
 def _own_pods(cluster: ScaleDownInput, removal: NodeRemoval) -> list[Pod]:
