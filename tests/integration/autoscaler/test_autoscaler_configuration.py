@@ -1,5 +1,6 @@
 """How the autoscaler combines its flags and files with what the provider reports."""
 
+import pytest
 from msgspec.structs import replace
 
 from springtide.engine.scaleup.inputs import ScaleUpLimits
@@ -7,10 +8,10 @@ from springtide.engine.scaleup.quotas import CapacityQuota
 from springtide.wire.config.nodegroups import TemplateEntry
 from springtide.wire.providers.groups import describe_group
 from tests.support.fakes.cloud import Pool
-from tests.support.harness.autoscaler import AutoscaledCluster, in_virtual_time
+from tests.support.harness.autoscaler import AutoscaledCluster
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_device_limit_that_matches_no_group_is_reported_once():
     cluster = AutoscaledCluster(a=Pool())
     quotas = tuple(CapacityQuota(limits=((name, 64),)) for name in ("nvidia-a100", "NVIDIA", "cpu"))
@@ -23,7 +24,7 @@ async def test_a_device_limit_that_matches_no_group_is_reported_once():
     assert "NVIDIA" in entry["message"]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_template_that_the_provider_completed_is_used_and_it_receives_the_requests():
     cluster, requests = AutoscaledCluster(a=Pool()), []
     list_groups = cluster.cloud.groups

@@ -17,7 +17,6 @@ from tests.support.harness.autoscaler import (
     NODE_KIND,
     POD_KIND,
     AutoscaledCluster,
-    in_virtual_time,
 )
 
 FAST = {"scale_down": ScaleDownOptions(unneeded_s=30, recheck_s=30), "scan_s": 10}
@@ -61,7 +60,7 @@ async def until(cluster, condition):
     pytest.fail("the condition never held")
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_no_pod_is_evicted_if_the_dry_run_of_one_fails():
     cluster = await half_empty()
     cluster.store.protected.add("little-0")
@@ -74,7 +73,7 @@ async def test_no_pod_is_evicted_if_the_dry_run_of_one_fails():
 
 
 @pytest.mark.parametrize(("is_ready", "calls"), [(False, []), (True, REMOVED)])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_two_pods_share_one_disruption_only_if_a_replacement_restores_it(is_ready, calls):
     cluster = await half_empty(small=2)
     cluster.store.create(BUDGET_KIND, "default", budget(1, app="little"))
@@ -86,7 +85,7 @@ async def test_two_pods_share_one_disruption_only_if_a_replacement_restores_it(i
     assert (cluster.cloud.calls, len(evicted(cluster))) == (calls, 3 * is_ready)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_drain_waits_for_a_slow_replacement_to_restore_the_budget():
     cluster = await half_empty(small=2)
     cluster.store.create(BUDGET_KIND, "default", budget(1, app="little"))
@@ -103,7 +102,7 @@ async def test_drain_waits_for_a_slow_replacement_to_restore_the_budget():
 
 
 @pytest.mark.parametrize("gaps", [(6000, 2000), (2000, 6000)])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_large_pod_is_bound_before_the_small_one_is_evicted(gaps):
     cluster = await half_empty(gaps=gaps)
     cluster.start(**FAST)
@@ -114,7 +113,7 @@ async def test_large_pod_is_bound_before_the_small_one_is_evicted(gaps):
     assert not cluster.pending
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_replacement_without_room_gets_its_node_back_instead_of_a_new_one():
     cluster = await half_empty()
     evict = cluster.cluster.evict
@@ -131,7 +130,7 @@ async def test_replacement_without_room_gets_its_node_back_instead_of_a_new_one(
     assert (evicted(cluster), cluster.cloud.calls, cluster.pending) == (["wide"], [], [])
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_drain_is_cancelled_if_the_room_is_taken_before_the_first_eviction():
     cluster = await half_empty()
     cluster.start(**FAST, drain=DrainOptions(after_taint_s=60))
@@ -143,7 +142,7 @@ async def test_drain_is_cancelled_if_the_room_is_taken_before_the_first_eviction
     assert (evicted(cluster), cluster.cloud.calls, cluster.tainted) == ([], [], set())
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_drain_stops_if_a_replacement_is_not_bound_in_time():
     cluster = await half_empty()
     cluster.deploy("wide", 1, 6000, schedulingGates=[{"name": "queue"}], nodeSelector={"pool": "x"})
@@ -158,7 +157,7 @@ async def test_drain_stops_if_a_replacement_is_not_bound_in_time():
 @pytest.mark.parametrize(
     ("replicas", "order", "calls"), [(0, ["wide", "little"], REMOVED), (1, ["wide"], [])]
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_drain_goes_on_without_a_replacement_only_if_the_owner_wants_none(
     replicas, order, calls
 ):
@@ -174,7 +173,7 @@ async def test_drain_goes_on_without_a_replacement_only_if_the_owner_wants_none(
     assert (evicted(cluster), cluster.cloud.calls) == (order, calls)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_pod_that_is_replaced_only_after_a_long_grace_period_is_awaited():
     cluster = await half_empty()
     patch_pods(cluster, "wide", {"spec": {"terminationGracePeriodSeconds": 1800}})
@@ -190,7 +189,7 @@ async def test_pod_that_is_replaced_only_after_a_long_grace_period_is_awaited():
     assert (evicted(cluster), cluster.cloud.calls) == (["wide", "little"], REMOVED)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_failed_drains_back_off_longer_each_time_and_across_restarts():
     cluster = await half_empty()
     cluster.cluster.rejects_evictions = True
@@ -207,7 +206,7 @@ async def test_failed_drains_back_off_longer_each_time_and_across_restarts():
     assert [pause_s // 180 for pause_s in pauses_s] == [1, 2, 4]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_failed_drain_delays_no_other_node():
     cluster = await half_empty(b=ready_pool(0))
     cluster.cluster.rejects_evictions = True
@@ -222,7 +221,7 @@ async def test_failed_drain_delays_no_other_node():
 
 
 @pytest.mark.parametrize(("outage_s", "calls"), [(40, REMOVED), (150, [])])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_only_a_long_provider_outage_cancels_a_drain(outage_s, calls):
     cluster = await half_empty()
     cluster.start(**FAST)
@@ -237,7 +236,7 @@ async def test_only_a_long_provider_outage_cancels_a_drain(outage_s, calls):
 
 
 @pytest.mark.parametrize("is_applied", [False, True])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_throttled_deletion_removes_the_node_once(is_applied):
     cluster = await half_empty()
     delete = cluster.cloud.delete_instances
@@ -256,7 +255,7 @@ async def test_throttled_deletion_removes_the_node_once(is_applied):
 
 
 @pytest.mark.parametrize("killed_s", range(40, 75, 5))
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_node_is_removed_after_a_crash_at_any_point(killed_s):
     cluster = await half_empty(gaps=(6000, 2000))
     cluster.start(**FAST)
@@ -270,7 +269,7 @@ async def test_node_is_removed_after_a_crash_at_any_point(killed_s):
 
 
 @pytest.mark.parametrize(("is_local", "calls"), [(False, []), (True, REMOVED)])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_local_cooldown_pauses_only_the_group_that_grew(is_local, calls):
     cluster = await half_empty(b=ready_pool(0))
     cluster.deploy("other", 1, 20000, nodeSelector={"pool": "b"})
@@ -287,7 +286,7 @@ async def test_local_cooldown_pauses_only_the_group_that_grew(is_local, calls):
     ("priority", "annotations", "calls"),
     [(-11, {}, REMOVED), (-10, {}, []), (-11, {SAFE_TO_EVICT: "false"}, [])],
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_pod_below_the_priority_cutoff_keeps_no_node(priority, annotations, calls):
     cluster = AutoscaledCluster(a=ready_pool(1))
     cluster.deploy("backfill", 1, 24000, annotations, priority=priority)
@@ -319,7 +318,7 @@ async def with_unregistered_instance(instance, provider_id, *, is_failed=False):
 
 @pytest.mark.parametrize("is_failed", [False, True])
 @pytest.mark.parametrize("provider_id", ["k3s://x-1", "", "aws://I-1"])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_instance_that_may_be_a_busy_node_is_kept(provider_id, is_failed):
     cluster = await with_unregistered_instance("aws:///z/i-1", provider_id, is_failed=is_failed)
 
@@ -331,14 +330,14 @@ async def test_instance_that_may_be_a_busy_node_is_kept(provider_id, is_failed):
     ("instance", "provider_id"),
     [("aws:///z/i-1", "aws:///z/i-2"), ("unlaunched://a/0", ""), ("machine://a/m", "aws:///z/i-2")],
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_instance_that_cannot_be_the_busy_node_is_deleted(instance, provider_id):
     cluster = await with_unregistered_instance(instance, provider_id, is_failed=True)
 
     assert cluster.cloud.calls == REMOVED
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_empty_node_stays_if_its_instance_also_runs_a_busy_node():
     cluster = AutoscaledCluster(a=ready_pool(1))
     await cluster.run(5)
@@ -369,7 +368,7 @@ async def handed_over():
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_companion_keeps_a_drained_node_empty_until_the_other_autoscaler_removes_it(
     is_restarted,
 ):
@@ -391,7 +390,7 @@ async def test_companion_keeps_a_drained_node_empty_until_the_other_autoscaler_r
     assert "Scale-down: node a-1 removed" in cluster.events("ScaleDown")
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_companion_gives_back_a_node_that_the_other_autoscaler_keeps():
     cluster = await handed_over()
 
@@ -402,7 +401,7 @@ async def test_companion_gives_back_a_node_that_the_other_autoscaler_keeps():
     assert cluster.status.cluster_wide.scale_down.unremovable["DrainBackoff"] == 1
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_companion_gives_back_a_drained_node_instead_of_requesting_a_new_one():
     cluster = await handed_over()
 

@@ -13,7 +13,6 @@ from tests.support.harness.autoscaler import (
     NODE_KIND,
     POD_KIND,
     AutoscaledCluster,
-    in_virtual_time,
 )
 
 JOB = {"ownerReferences": [{"kind": "Job", "name": "train", "uid": "train", "controller": True}]}
@@ -61,7 +60,7 @@ async def assert_removes(cluster, count, **options):
         (POD_KIND, {"spec": {"tolerations": [{"operator": "Exists"}]}}),
     ],
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_protected_pods_and_nodes_are_not_drained(kind, parts):
     cluster = await fragmented()
     patch_all(cluster, kind, **parts)
@@ -69,7 +68,7 @@ async def test_protected_pods_and_nodes_are_not_drained(kind, parts):
     await assert_removes(cluster, 0)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_job_pods_are_evicted_if_allowed():
     cluster = await fragmented()
     patch_all(cluster, POD_KIND, metadata=JOB)
@@ -77,7 +76,7 @@ async def test_job_pods_are_evicted_if_allowed():
     await assert_removes(cluster, 1, skips_unknown_jobs=False)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_pod_under_two_budgets_is_not_drained():
     cluster = await fragmented()
     add_budgets(cluster, 1)
@@ -86,7 +85,7 @@ async def test_pod_under_two_budgets_is_not_drained():
     await assert_removes(cluster, 0)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_safe_to_evict_does_not_override_a_budget():
     cluster = await fragmented()
     add_budgets(cluster, 0)
@@ -95,7 +94,7 @@ async def test_safe_to_evict_does_not_override_a_budget():
     await assert_removes(cluster, 0)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_annotation_set_after_the_taint_cancels_the_drain():
     cluster = await fragmented()
     cluster.start(drain=DrainOptions(after_taint_s=60))
@@ -108,7 +107,7 @@ async def test_annotation_set_after_the_taint_cancels_the_drain():
     assert (cluster.cloud.calls, cluster.cluster.evicted, cluster.tainted) == ([], [], set())
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_idle_host_of_a_tpu_slice_is_not_deleted_alone():
     cluster = await fragmented()
     cluster.deploy("left", 0)
@@ -142,7 +141,7 @@ async def with_plain_nodes(instance_types, used, pods):
     ],
     ids=["safe", "smaller-device", "needs-order", "needs-order-swapped"],
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_whole_gpu_pods_are_evicted_only_if_sure_of_an_equal_device(
     other_type, used, evicted
 ):

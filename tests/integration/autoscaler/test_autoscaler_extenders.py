@@ -6,7 +6,7 @@ from springtide.state.extenders.call_budget import ExtenderCallOptions
 from tests.support.builders.gpu_clusters import HAMI, HAMI_CONFIG
 from tests.support.fakes.cloud import Pool
 from tests.support.fakes.scripted_server import ScriptedReply, scripted_server
-from tests.support.harness.autoscaler import ALLOCATED, AutoscaledCluster, in_virtual_time
+from tests.support.harness.autoscaler import ALLOCATED, AutoscaledCluster
 
 
 def reject_by_path(path, request):
@@ -36,7 +36,7 @@ def with_extenders(server, extenders, **pool):
     return cluster
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f1_f4_o1_o3_o4_o5_o8_o10_extenders_filter_whole_templates_in_order(server):
     cluster = with_extenders(server, {"b": {"ignorable": True}, "a": {"bindVerb": "bind"}})
     cluster.deploy("web", 1, schedulerName=HAMI)
@@ -49,7 +49,7 @@ async def test_f1_f4_o1_o3_o4_o5_o8_o10_extenders_filter_whole_templates_in_orde
     assert cluster.cloud.calls == [("c", 1)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f3_o2_o7_an_extender_for_other_resources_is_not_called(server):
     cluster = with_extenders(server, {"a": {"managedResources": [{"name": "example.com/x"}]}})
     cluster.deploy("web", 1, schedulerName=HAMI)
@@ -61,7 +61,7 @@ async def test_f3_o2_o7_an_extender_for_other_resources_is_not_called(server):
 
 
 @pytest.mark.parametrize("is_ignorable", [True, False])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f5_f6_o6_o16_a_failing_extender_is_counted_and_blocks_unless_ignorable(
     server, is_ignorable
 ):
@@ -77,7 +77,7 @@ async def test_f5_f6_o6_o16_a_failing_extender_is_counted_and_blocks_unless_igno
     )
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_o16_calls_per_loop_are_bounded(server):
     cluster = with_extenders(server, {"abc": {}})
     for index in range(5):
@@ -89,7 +89,7 @@ async def test_o16_calls_per_loop_are_bounded(server):
     assert len(server.requests) == 2
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f12_o9_o19_annotations_separate_pods_and_reasons_reach_events(server):
     cluster = with_extenders(server, {"x": {}})
     for avoided in ("a", "abc"):
@@ -103,7 +103,7 @@ async def test_f12_o9_o19_annotations_separate_pods_and_reasons_reach_events(ser
 
 
 @pytest.mark.parametrize(("rejected", "calls"), [("x", [("a", -1)]), ("b", [])])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f15_o17_scale_down_calls_extenders_without_the_old_allocation(
     server, rejected, calls
 ):

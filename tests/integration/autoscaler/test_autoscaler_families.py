@@ -12,12 +12,11 @@ from tests.support.harness.autoscaler import (
     TICK_S,
     UNSCHEDULABLE,
     AutoscaledCluster,
-    in_virtual_time,
 )
 
 
 @pytest.mark.parametrize("name", SAMPLES)
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_group_scales_up_once_despite_a_slow_driver_and_returns_to_zero(name):
     sample = SAMPLES[name]
     pool = Pool(

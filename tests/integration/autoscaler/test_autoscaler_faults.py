@@ -16,7 +16,7 @@ from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.scaleup.inputs import ScaleUpLimits
 from springtide.wire.k8s.gang_links import GANG_ANNOTATION, GANG_SIZE_ANNOTATION
 from tests.support.fakes.cloud import Pool
-from tests.support.harness.autoscaler import AutoscaledCluster, in_virtual_time
+from tests.support.harness.autoscaler import AutoscaledCluster
 
 NODES_MAX = 12
 SETTINGS = {
@@ -70,7 +70,7 @@ class FaultInjector:
 @pytest.mark.parametrize(
     "seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(8, 500))]
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_faults_break_no_limit_and_strand_no_pod(seed):
     rng = random.Random(seed)
     pools = {"a": Pool(max_size=5, **HEALTHY), "b": Pool(min_size=1, target=1, **HEALTHY)}

@@ -2,9 +2,11 @@
 
 import json
 
+import pytest
+
 from springtide.model.placement_hint import HINT_ANNOTATION
 from tests.support.fakes.cloud import Pool
-from tests.support.harness.autoscaler import AutoscaledCluster, in_virtual_time
+from tests.support.harness.autoscaler import AutoscaledCluster
 
 OPTIMIZE = {"optimize_s": 60, "expanders": ("least-waste",)}
 
@@ -23,7 +25,7 @@ def hints(cluster):
     return [json.loads(pod["metadata"]["annotations"][HINT_ANNOTATION]) for pod in cluster.pending]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_neither_later_loops_nor_a_restart_add_nodes():
     cluster = tight_workload(1, 2, boot_s=600)
     process = cluster.start(**OPTIMIZE)
@@ -39,7 +41,7 @@ async def test_neither_later_loops_nor_a_restart_add_nodes():
     assert len({hint["slot"] for hint in before}) == 6
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_later_pods_share_the_nodes_that_are_starting():
     cluster = tight_workload(1, 2, boot_s=600)
     cluster.deploy("a", 0)
@@ -53,7 +55,7 @@ async def test_later_pods_share_the_nodes_that_are_starting():
     assert [hint["devices"] for hint in hints(cluster)] == [[0]] * 12
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_stock_out_moves_the_hints_to_another_group():
     cluster = tight_workload(1, 2, available=0, stock_out="error")
     cluster.start(**OPTIMIZE)
@@ -64,7 +66,7 @@ async def test_a_stock_out_moves_the_hints_to_another_group():
     assert {hint["group"] for hint in hints(cluster)} == {"dear"}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_pods_run_even_if_the_scheduler_ignores_the_hints():
     cluster = tight_workload(1, 2)
     cluster.start(**OPTIMIZE)
@@ -74,7 +76,7 @@ async def test_pods_run_even_if_the_scheduler_ignores_the_hints():
     assert (cluster.pending, cluster.targets) == ([], {"cheap": 8, "dear": 0})
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_missing_price_is_logged_and_does_not_stop_scale_up():
     cluster = tight_workload(1)
     cluster.start(**OPTIMIZE)

@@ -11,7 +11,6 @@ from tests.support.harness.autoscaler import (
     POD_KIND,
     UNSCHEDULABLE,
     AutoscaledCluster,
-    in_virtual_time,
 )
 
 
@@ -28,7 +27,7 @@ def tainted(key):
         pytest.param({"status": {"allocatable": {GPU: "0"}}}, id="unhealthy"),
     ],
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_group_scales_from_zero_whatever_happened_to_its_last_node(change):
     cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
     cluster.documents = []
@@ -43,7 +42,7 @@ async def test_a_group_scales_from_zero_whatever_happened_to_its_last_node(chang
     assert cluster.cloud.calls == [("a", -1), ("a", 1)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_an_old_node_that_never_got_its_driver_is_no_template():
     def without_driver(name, _cards):
         return plain_node(name, {"vpc.amazonaws.com/pod-eni": 9})
@@ -64,7 +63,7 @@ async def test_an_old_node_that_never_got_its_driver_is_no_template():
 @pytest.mark.parametrize(
     ("add_on", "codes"), [("node.cilium.io", []), ("example.com", ["unexpectedTaint"])]
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_the_startup_taint_of_an_add_on_causes_no_second_scale_up(add_on, codes):
     def starting(name, cards):
         return hami_node(name, cards) | tainted(f"{add_on}/agent-not-ready")
@@ -81,7 +80,7 @@ async def test_the_startup_taint_of_an_add_on_causes_no_second_scale_up(add_on, 
     assert [backoff.error_code for backoff in cluster.status.backoffs.values()] == codes
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_node_with_an_unhealthy_card_is_better_than_no_profile():
     cluster = AutoscaledCluster(a=Pool(target=1, cards=2, boot_s=0, driver_s=0))
     del cluster.documents[1]
@@ -96,7 +95,7 @@ async def test_a_node_with_an_unhealthy_card_is_better_than_no_profile():
 
 
 @pytest.mark.parametrize(("tainted_s", "calls"), [(0, [("a", -1)]), (400, [("a", -1), ("a", 1)])])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_an_empty_group_keeps_only_the_taints_that_its_node_started_with(tainted_s, calls):
     cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
     await cluster.run(1000)
@@ -112,7 +111,7 @@ async def test_an_empty_group_keeps_only_the_taints_that_its_node_started_with(t
 
 
 @pytest.mark.parametrize("fault", ["never joins", "no driver", "unready"])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_broken_instance_does_not_take_the_place_of_the_last_working_node(fault):
     pool = Pool(target=1, min_size=1, boot_s=0, driver_s=0)
     cluster = AutoscaledCluster(a=pool)
@@ -131,7 +130,7 @@ async def test_a_broken_instance_does_not_take_the_place_of_the_last_working_nod
     assert list(pool.machines) == ["a-1"]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_node_that_a_predecessor_left_cordoned_is_named():
     cluster = AutoscaledCluster(a=Pool(target=1, min_size=1, boot_s=0, driver_s=0))
     await cluster.run(5)

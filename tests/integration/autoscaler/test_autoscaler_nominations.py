@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.harness.autoscaler import POD_KIND, in_virtual_time
+from tests.support.harness.autoscaler import POD_KIND
 from tests.support.harness.whole_gpus import WholeGpuCluster, whole_gpu_pool
 
 
@@ -22,7 +22,7 @@ def nominations(cluster):
 
 
 @pytest.mark.parametrize(("nominates", "nodes"), [(True, 4), (False, 6)])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_small_pods_leave_room_for_large_ones_only_with_nominations(nominates, nodes):
     cluster = mixed_sizes()
     cluster.start(nominates_pods=nominates)
@@ -32,7 +32,7 @@ async def test_small_pods_leave_room_for_large_ones_only_with_nominations(nomina
     assert (cluster.pending, cluster.purchases) == ([], nodes)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_pods_that_complement_each_other_are_paired_as_nodes_arrive_one_by_one():
     cluster = WholeGpuCluster(a=whole_gpu_pool())
     cluster.deploy("three", 4, 3)
@@ -47,7 +47,7 @@ async def test_pods_that_complement_each_other_are_paired_as_nodes_arrive_one_by
     assert (cluster.pending, cluster.purchases) == ([], 4)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_pods_of_one_size_are_not_nominated():
     cluster = WholeGpuCluster(a=whole_gpu_pool())
     cluster.deploy("web", 16, 1)
@@ -58,7 +58,7 @@ async def test_pods_of_one_size_are_not_nominated():
     assert (len(cluster.pending), nominations(cluster)) == (16, {})
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_nominated_pods_keep_their_upcoming_nodes_after_a_restart():
     cluster = mixed_sizes(driver_s=600)
     process = cluster.start()
@@ -75,7 +75,7 @@ async def test_nominated_pods_keep_their_upcoming_nodes_after_a_restart():
     assert cluster.purchases == 5
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_nomination_is_withdrawn_when_the_plan_does_not_need_it():
     cluster = mixed_sizes(driver_s=600)
     cluster.start()
@@ -89,7 +89,7 @@ async def test_a_nomination_is_withdrawn_when_the_plan_does_not_need_it():
     assert nominations(cluster) == {}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_nomination_by_the_scheduler_is_not_overwritten():
     cluster = mixed_sizes(driver_s=600)
     cluster.start()
@@ -103,7 +103,7 @@ async def test_a_nomination_by_the_scheduler_is_not_overwritten():
     assert nominations(cluster)[pod] == "elsewhere"
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_no_node_is_added_while_the_scheduler_has_yet_to_fill_the_new_ones():
     cluster = mixed_sizes(boot_s=0, driver_s=0)
     cluster.is_scheduler_down = True

@@ -7,7 +7,7 @@ from springtide.edge.cluster import ForbiddenError
 from springtide.model.provider import InstanceState
 from tests.support.builders.gpu_clusters import plain_node
 from tests.support.fakes.cloud import STOCK_OUT, Pool
-from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster, in_virtual_time
+from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster
 
 
 async def fragmented(**settings):
@@ -29,7 +29,7 @@ async def draining():
     return cluster
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_pods_are_evicted_before_their_node_is_deleted():
     cluster = await draining()
 
@@ -43,7 +43,7 @@ async def test_pods_are_evicted_before_their_node_is_deleted():
 
 
 @pytest.mark.parametrize("failure", ["refused", "budget", "newcomer", "crash", "stale", "provider"])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_an_interrupted_drain_leaves_the_node_usable(failure):
     cluster = await draining()
 
@@ -71,7 +71,7 @@ async def test_an_interrupted_drain_leaves_the_node_usable(failure):
     assert (cluster.cloud.calls, cluster.cluster.evicted, cluster.tainted) == ([], [], set())
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_delay_annotation_postpones_the_deletion():
     cluster = await draining()
     annotations = {"delay-deletion.cluster-autoscaler.kubernetes.io/logs": "true"}
@@ -87,7 +87,7 @@ async def test_a_delay_annotation_postpones_the_deletion():
     assert cluster.cloud.calls == [("a", -1)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_zero_or_max_group_is_added_and_removed_in_one_call():
     cluster = AutoscaledCluster(a=Pool(max_size=3))
     cluster.documents[0]["groups"][0]["zeroOrMax"] = True
@@ -100,7 +100,7 @@ async def test_a_zero_or_max_group_is_added_and_removed_in_one_call():
     assert cluster.cloud.calls == [("a", 3), ("a", -3)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_dry_run_logs_each_decision_once_and_writes_nothing():
     cluster = await fragmented(is_dry_run=True)
     cluster.deploy("big", 1, 20000)
@@ -114,7 +114,7 @@ async def test_a_dry_run_logs_each_decision_once_and_writes_nothing():
     assert (cluster.cloud.calls, cluster.store.version) == ([], version)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_companion_mode_protects_nodes_and_removes_none():
     cluster, protected = await fragmented(), []
 
@@ -128,7 +128,7 @@ async def test_companion_mode_protects_nodes_and_removes_none():
     assert (cluster.cloud.calls, cluster.tainted) == ([], set())
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_node_that_outlives_its_instance_keeps_its_taint():
     cluster = await draining()
     node = cluster.store.read(NODE_KIND, "", min(cluster.tainted))
@@ -143,7 +143,7 @@ async def test_a_node_that_outlives_its_instance_keeps_its_taint():
 
 
 @pytest.mark.parametrize("failure", ["other format", "no ID", "devices lost", "reported as failed"])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_node_with_pods_is_never_deleted_as_unregistered(failure):
     cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
     cluster.deploy("web", 1)
@@ -164,7 +164,7 @@ async def test_a_node_with_pods_is_never_deleted_as_unregistered(failure):
     assert not cluster.cloud.calls
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_taint_that_cannot_be_removed_does_not_stop_scale_ups():
     async def forbid(*_):
         raise ForbiddenError("denied by a webhook")
@@ -180,7 +180,7 @@ async def test_a_taint_that_cannot_be_removed_does_not_stop_scale_ups():
     assert cluster.cloud.calls == [("a", 1)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_pod_that_arrives_after_the_evictions_keeps_its_node():
     cluster = await draining()
     node = min(cluster.tainted)
@@ -195,7 +195,7 @@ async def test_a_pod_that_arrives_after_the_evictions_keeps_its_node():
 
 
 @pytest.mark.parametrize(("outage_s", "calls"), [(30, [("a", -1)]), (200, [])])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_only_a_long_outage_restarts_the_timers(outage_s, calls):
     cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
     cluster.start()

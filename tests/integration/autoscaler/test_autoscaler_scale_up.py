@@ -17,10 +17,10 @@ from springtide.wire.documents import decode
 from springtide.wire.k8s.gang_links import GANG_ANNOTATION, GANG_SIZE_ANNOTATION
 from springtide.wire.source import InputSource
 from tests.support.fakes.cloud import Pool
-from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster, in_virtual_time
+from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f2_f9_o11_o12_a_cold_group_gets_packed_nodes_and_returns_to_zero():
     cluster = AutoscaledCluster(a=Pool(cards=2))
     cluster.start()
@@ -40,7 +40,7 @@ async def test_f2_f9_o11_o12_a_cold_group_gets_packed_nodes_and_returns_to_zero(
     assert cluster.cloud.calls == [("a", 3), ("a", -3)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_o13_o18_o21_a_full_warm_group_needs_no_description_even_back_at_zero():
     cluster = AutoscaledCluster(a=Pool(target=1, boot_s=0, driver_s=0))
     cluster.documents = []
@@ -53,7 +53,7 @@ async def test_o13_o18_o21_a_full_warm_group_needs_no_description_even_back_at_z
     assert cluster.cloud.calls == [("a", 1), ("a", -2), ("a", 1)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_fc_047_o14_a_slow_driver_and_restarts_cause_no_second_scale_up():
     cluster = AutoscaledCluster(a=Pool(driver_s=400), b=Pool(driver_s=400))
     # Placed in queue order, these pods would not fit on the nodes that were planned for them.
@@ -83,7 +83,7 @@ async def test_fc_047_o14_a_slow_driver_and_restarts_cause_no_second_scale_up():
         ({"cards": 1}, "deviceProfileMismatch"),
     ],
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f14_o15_fc_047_a_broken_group_is_backed_off_and_cleaned_up(failure, code):
     cluster = AutoscaledCluster(a=Pool(cards=2), b=Pool())
     vars(cluster.cloud.pools["a"]).update(failure)
@@ -102,7 +102,7 @@ async def test_f14_o15_fc_047_a_broken_group_is_backed_off_and_cleaned_up(failur
 @pytest.mark.parametrize(
     ("stock_out", "seconds"), [("error", 5), ("instance", 5), ("silent", 1900)]
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_fc_055_stock_outs_reach_the_third_choice(stock_out, seconds):
     empty = {"available": 0, "stock_out": stock_out}
     cluster = AutoscaledCluster(a=Pool(**empty), b=Pool(**empty), c=Pool())
@@ -114,7 +114,7 @@ async def test_fc_055_stock_outs_reach_the_third_choice(stock_out, seconds):
     assert cluster.targets == {"a": 0, "b": 0, "c": 1}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_partial_stock_out_moves_only_the_failed_nodes_to_the_next_group():
     cluster = AutoscaledCluster(a=Pool(available=2), b=Pool())
     cluster.deploy("web", 3, 20000)
@@ -125,7 +125,7 @@ async def test_a_partial_stock_out_moves_only_the_failed_nodes_to_the_next_group
     assert cluster.cloud.calls == [("a", 3), ("a", -1), ("b", 1)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_fc_053_an_instance_that_is_too_late_is_deleted():
     cluster = AutoscaledCluster(a=Pool(max_size=1, boot_s=420))
     cluster.deploy("web", 1)
@@ -137,7 +137,7 @@ async def test_fc_053_an_instance_that_is_too_late_is_deleted():
     assert cluster.events("DeleteUnregistered") == ["Removed unregistered node a-1"]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_backoff_survives_a_restart_doubles_and_is_explained_by_why():
     cluster = AutoscaledCluster(a=Pool(available=0))
     cluster.deploy("web", 1)
@@ -155,7 +155,7 @@ async def test_a_backoff_survives_a_restart_doubles_and_is_explained_by_why():
 
 
 @pytest.mark.parametrize(("max_size", "calls"), [(3, []), (4, [("a", 4)])])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_fc_051_a_gang_gets_all_of_its_nodes_or_none(max_size, calls):
     cluster = AutoscaledCluster(a=Pool(max_size=max_size))
     cluster.deploy("train", 4, 20000, {GANG_ANNOTATION: "train", GANG_SIZE_ANNOTATION: "4"})
@@ -175,7 +175,7 @@ async def test_fc_051_a_gang_gets_all_of_its_nodes_or_none(max_size, calls):
     ],
 )
 @pytest.mark.parametrize("seconds", [10, 90])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_upcoming_nodes_count_once_against_limits(limits, seconds):
     cluster = AutoscaledCluster(a=Pool(), b=Pool())
     cluster.deploy("web", 2, 20000)
@@ -189,7 +189,7 @@ async def test_upcoming_nodes_count_once_against_limits(limits, seconds):
     assert cluster.targets == {"a": 2, "b": 1}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f8_o9_oversized_expendable_and_delayed_pods_add_no_node():
     cluster = AutoscaledCluster(a=Pool())
     cluster.deploy("huge", 1, 30000)
@@ -205,7 +205,7 @@ async def test_f8_o9_oversized_expendable_and_delayed_pods_add_no_node():
     assert cluster.cloud.calls == [("a", 1)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_group_is_raised_to_its_minimum_once():
     cluster = AutoscaledCluster(a=Pool(min_size=2))
     cluster.start(scale_up=ScaleUpOptions(raises_to_minimum=True))
@@ -215,7 +215,7 @@ async def test_a_group_is_raised_to_its_minimum_once():
     assert cluster.cloud.calls == [("a", 2)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_an_unhealthy_cluster_is_left_alone():
     cluster = AutoscaledCluster(a=Pool(target=4), b=Pool())
     await cluster.run(1000)
@@ -231,7 +231,7 @@ async def test_an_unhealthy_cluster_is_left_alone():
     assert cluster.status.cluster_wide.health.status == "Unhealthy"
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_only_the_leader_acts_and_a_standby_takes_over():
     cluster = AutoscaledCluster(a=Pool())
     processes = []
@@ -249,7 +249,7 @@ async def test_only_the_leader_acts_and_a_standby_takes_over():
     assert cluster.cloud.calls == [("a", 1)]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_an_increase_that_the_listing_does_not_show_is_not_repeated():
     cluster, calls = AutoscaledCluster(a=Pool(), b=Pool()), []
 
@@ -267,7 +267,7 @@ async def test_an_increase_that_the_listing_does_not_show_is_not_repeated():
     assert calls == ["a", "b"]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_deleted_instance_that_is_still_listed_is_not_deleted_again():
     cluster, calls = AutoscaledCluster(a=Pool(target=1, available=0)), []
 
@@ -282,7 +282,7 @@ async def test_a_deleted_instance_that_is_still_listed_is_not_deleted_again():
     assert calls == [["a-1"]]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_c16_a_long_error_is_truncated_in_the_status():
     async def fail(*_):
         raise ProviderError("x" * 600)
@@ -298,7 +298,7 @@ async def test_c16_a_long_error_is_truncated_in_the_status():
     assert info["errorMessage"] == "x" * 489 + "<truncated>"
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_price_of_zero_is_a_price():
     cluster = AutoscaledCluster(a=Pool(), reserved=Pool())
     for group, price in zip(cluster.documents[0]["groups"], (1, 0), strict=True):
@@ -312,7 +312,7 @@ async def test_a_price_of_zero_is_a_price():
     assert not [record for record in cluster.logs if record.get("is_fault")]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_configuration_without_effect_is_logged():
     cluster = AutoscaledCluster(a=Pool(max_size=10))
     cluster.documents[0]["groups"][0]["maxSize"] = 2
@@ -327,7 +327,7 @@ async def test_configuration_without_effect_is_logged():
     assert logged.count("The profile is ignored") == logged.count("0 to 10 nodes") == 1
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f13_a_cold_group_without_a_profile_is_not_scaled_up():
     cluster = AutoscaledCluster(a=Pool())
     del cluster.documents[1]
@@ -340,7 +340,7 @@ async def test_f13_a_cold_group_without_a_profile_is_not_scaled_up():
     assert "node unregistered" in cluster.events("NotTriggerScaleUp")[0]
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_f10_free_memory_on_different_cards_does_not_add_up():
     cluster = AutoscaledCluster(a=Pool(target=1, cards=2, boot_s=0, driver_s=0))
     cluster.deploy("web", 3, 13000)

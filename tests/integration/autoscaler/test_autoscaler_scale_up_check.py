@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from springtide.engine.autoscaler.scale_up_check import BACKOFF_S_INITIAL
 from springtide.wire.autoscaler_status import describe_activity
 from tests.support.builders.gpu_clusters import GPU, plain_node, stored
-from tests.support.harness.autoscaler import NODE_KIND, POD_KIND, AutoscaledCluster, in_virtual_time
+from tests.support.harness.autoscaler import NODE_KIND, POD_KIND, AutoscaledCluster
 from tests.support.harness.whole_gpus import WholeGpuCluster, whole_gpu_pool
 
 RESERVED = {"reserved": "x"}
@@ -41,7 +41,7 @@ def notes(cluster):
     return " ".join(describe_activity(cluster.status))
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_label_set_by_hand_costs_one_node_and_is_named():
     cluster = await full_node_labelled_by_hand()
     cluster.start()
@@ -60,7 +60,7 @@ async def test_a_label_set_by_hand_costs_one_node_and_is_named():
 
 
 @pytest.mark.parametrize(("is_shared", "purchases"), [(False, 1), (True, 4)])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_label_of_the_only_node_is_tried_on_one_new_node_first(is_shared, purchases):
     cluster = await full_node_labelled_by_hand()
     if is_shared:
@@ -74,7 +74,7 @@ async def test_a_label_of_the_only_node_is_tried_on_one_new_node_first(is_shared
     assert len(cluster.pending) == (0 if is_shared else 4)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_resource_of_one_of_two_nodes_is_tried_on_one_new_node_first():
     cluster = WholeGpuCluster(a=whole_gpu_pool(target=2, boot_s=0, driver_s=0))
     cluster.deploy("old", 2, 8)
@@ -93,7 +93,7 @@ async def test_a_resource_of_one_of_two_nodes_is_tried_on_one_new_node_first():
 
 
 @pytest.mark.parametrize("restart_s", [20, 100, 300, 1100])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_restart_buys_no_second_node_for_the_same_or_other_pods(restart_s):
     cluster = await full_node_labelled_by_hand()
     process = cluster.start()
@@ -122,7 +122,7 @@ async def test_a_restart_buys_no_second_node_for_the_same_or_other_pods(restart_
     ],
     ids=["devices", "taint"],
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_wrong_description_costs_one_node(node, difference):
     cluster = WholeGpuCluster(a=whole_gpu_pool(registered_node=lambda *_: node))
     cluster.deploy("web", 1, 8)
@@ -137,7 +137,7 @@ async def test_a_wrong_description_costs_one_node(node, difference):
     assert difference in notes(cluster)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_group_that_launches_in_another_zone_stops_promising_the_first():
     zone = "topology.kubernetes.io/zone"
     cluster = WholeGpuCluster(a=whole_gpu_pool({zone: "west"}))
@@ -151,7 +151,7 @@ async def test_a_group_that_launches_in_another_zone_stops_promising_the_first()
     assert f"its label {zone} is west, not east" in notes(cluster)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_the_pods_go_to_the_next_group():
     cluster = await full_node_labelled_by_hand(b=whole_gpu_pool(RESERVED))
     cluster.documents[0]["groups"][1]["template"]["labels"] |= RESERVED
@@ -162,7 +162,7 @@ async def test_the_pods_go_to_the_next_group():
     assert (cluster.pending, cluster.cloud.calls) == ([], [("a", 1), ("b", 1)])
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_the_group_still_serves_other_pods():
     cluster = await full_node_labelled_by_hand()
     cluster.start()
@@ -174,7 +174,7 @@ async def test_the_group_still_serves_other_pods():
     assert (len(cluster.pending), cluster.purchases) == (1, 2)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_pods_that_stay_pending_for_an_unknown_reason_release_their_node():
     cluster = WholeGpuCluster(a=whole_gpu_pool())
     cluster.rejected.add("web")
@@ -189,7 +189,7 @@ async def test_pods_that_stay_pending_for_an_unknown_reason_release_their_node()
     assert "seems to fit but stays pending" in notes(cluster)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_scheduler_outage_is_forgotten_once_the_pods_run():
     cluster = WholeGpuCluster(a=whole_gpu_pool())
     cluster.is_scheduler_down = True
@@ -205,7 +205,7 @@ async def test_a_scheduler_outage_is_forgotten_once_the_pods_run():
     assert (cluster.pending, notes(cluster)) == ([], "")
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_node_that_other_pods_took_first_is_no_mismatch():
     cluster = WholeGpuCluster(a=whole_gpu_pool())
     cluster.deploy("web", 1, 8)
@@ -220,7 +220,7 @@ async def test_a_node_that_other_pods_took_first_is_no_mismatch():
     assert (cluster.pending, cluster.purchases, cluster.events("TemplateMismatch")) == ([], 2, [])
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_late_device_plugin_and_a_later_label_are_no_mismatch():
     cluster = wrongly_described(driver_s=500)
     cluster.start()
@@ -232,7 +232,7 @@ async def test_a_late_device_plugin_and_a_later_label_are_no_mismatch():
     assert (cluster.pending, cluster.purchases, cluster.events("TemplateMismatch")) == ([], 1, [])
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_retries_come_at_growing_intervals_and_find_a_repaired_group():
     cluster = wrongly_described()
     cluster.start(scan_s=120)
@@ -245,7 +245,7 @@ async def test_retries_come_at_growing_intervals_and_find_a_repaired_group():
     assert (cluster.pending, cluster.purchases, notes(cluster)) == ([], 3, "")
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_changed_description_is_tried_at_once():
     cluster = wrongly_described()
     process = cluster.start()
@@ -261,7 +261,7 @@ async def test_a_changed_description_is_tried_at_once():
 
 
 @pytest.mark.parametrize("checks", [{"version": 2, "expected": []}, {"version": 1, "expected": []}])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_unreadable_checks_do_not_discard_the_stored_backoffs(checks):
     cluster = WholeGpuCluster(a=whole_gpu_pool())
     backoff = {"until": cluster.wall_clock.unix_s() + 300, "seconds": 300, "errorCode": "timeout"}
@@ -278,7 +278,7 @@ async def test_unreadable_checks_do_not_discard_the_stored_backoffs(checks):
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_young_node_that_dies_is_replaced_at_once(restarts):
     cluster = WholeGpuCluster(a=whole_gpu_pool())
     cluster.deploy("web", 1)
@@ -297,7 +297,7 @@ async def test_a_young_node_that_dies_is_replaced_at_once(restarts):
     assert (cluster.pending, cluster.purchases) == ([], 2)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_pod_that_no_scheduler_tries_is_named_and_keeps_no_node():
     cluster = WholeGpuCluster(a=whole_gpu_pool(target=1, boot_s=0, driver_s=0))
     cluster.is_scheduler_down = True
@@ -315,7 +315,7 @@ async def test_a_pod_that_no_scheduler_tries_is_named_and_keeps_no_node():
     assert (pods.example, "volcanoo" in pods.message) == ("default/typo-0", True)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_group_with_an_invalid_template_is_listed_and_scaled_down():
     cluster = WholeGpuCluster(a=whole_gpu_pool(target=1, boot_s=0, driver_s=0))
     cluster.documents, list_groups = [], cluster.cloud.groups

@@ -6,7 +6,6 @@ import json
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
-from functools import wraps
 
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.server import AutoscalerServer
@@ -27,7 +26,6 @@ from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 from tests.support.builders import profiles
 from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY, node_groups, stored
-from tests.support.fakes import virtual_time
 from tests.support.fakes.cloud import FakeCloud, timestamp
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import ObjectStore
@@ -39,14 +37,6 @@ NODE_KIND, POD_KIND = ("", "nodes"), ("", "pods")
 BUDGET_KIND = ("policy", "poddisruptionbudgets")
 ALLOCATED = "hami.io/vgpu-devices-allocated"
 UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
-
-
-def in_virtual_time(test):
-    @wraps(test)
-    def run(*args, **kwargs):
-        virtual_time.run(test(*args, **kwargs))
-
-    return run
 
 
 class VirtualWallClock:

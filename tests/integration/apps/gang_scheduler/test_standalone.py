@@ -15,7 +15,7 @@ from springtide.wire.source import InputSource
 from tests.support.fakes.cloud import Pool
 from tests.support.fakes.kubernetes.device_plugin import pending_annotations
 from tests.support.fakes.kubernetes.live_fleet import gpu_node
-from tests.support.harness.autoscaler import AutoscaledCluster, in_virtual_time
+from tests.support.harness.autoscaler import AutoscaledCluster
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import RESOURCES, LiveGangs
 
@@ -29,7 +29,7 @@ async def deny_rank_1(name, bind):
 
 
 @pytest.mark.parametrize("is_applied", [True, False])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_chips_stay_taken_while_the_outcome_of_a_bind_is_unknown(is_applied):
     live, late = LiveGangs(GangCluster("a")), []
 
@@ -54,7 +54,7 @@ async def test_chips_stay_taken_while_the_outcome_of_a_bind_is_unknown(is_applie
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_gang_that_cannot_be_completed_is_released(restarts):
     live = LiveGangs(GangCluster("a", "b"))
     live.on_bind = deny_rank_1
@@ -69,7 +69,7 @@ async def test_a_gang_that_cannot_be_completed_is_released(restarts):
     assert live.placement() == {"job-1": None}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_partial_gang_is_completed_before_other_jobs_start():
     live = LiveGangs(GangCluster("a", "b"))
     live.on_bind = deny_rank_1
@@ -82,7 +82,7 @@ async def test_a_partial_gang_is_completed_before_other_jobs_start():
         assert live.placement() == {"job-0": "a", "job-1": "b", "early-0": None}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_raising_the_minimum_releases_nothing():
     live = LiveGangs(GangCluster("a", "b"))
     live.submit("job", 2)
@@ -95,7 +95,7 @@ async def test_raising_the_minimum_releases_nothing():
     assert live.placement() == {"job-0": "a", "job-1": "b", "job-2": None}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_blocked_eviction_is_retried_and_explained():
     live = LiveGangs(GangCluster("a"))
     live.submit("low")
@@ -116,7 +116,7 @@ async def test_a_blocked_eviction_is_retried_and_explained():
 @pytest.mark.parametrize(
     ("damage", "node"), [({}, "b"), ({"cache": "[{"}, "a"), ({"cache": None}, "a")]
 )
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_the_cache_survives_a_restart_and_its_loss_costs_only_the_preference(damage, node):
     live = LiveGangs(GangCluster("b"))
     live.submit("job")
@@ -134,7 +134,7 @@ async def test_the_cache_survives_a_restart_and_its_loss_costs_only_the_preferen
     assert (live.placement(), status["hitRate"]) == ({"job-0": node}, None if damage else 1)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_the_devices_of_hami_are_never_allocated():
     objects = GangCluster("hami", "plain", resource=GPU)
     objects.others.clear()
@@ -151,7 +151,7 @@ async def test_the_devices_of_hami_are_never_allocated():
     assert "allocated by HAMi" in str(live.get("share-0")["status"])
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_only_a_node_shortage_triggers_scale_up_and_pending_jobs_cause_no_writes():
     objects = GangCluster("a")
     objects.add_queue("small", capability={ASCEND_910: 4})
@@ -181,7 +181,7 @@ async def test_only_a_node_shortage_triggers_scale_up_and_pending_jobs_cause_no_
 
 
 @pytest.mark.parametrize("damage", ["node", "report", "no report"])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_unreadable_input_is_not_a_hardware_fault(damage):
     live = LiveGangs(GangCluster("a", "b"))
     live.submit("job", labels={"fault-scheduling": "force"})
@@ -200,7 +200,7 @@ async def test_unreadable_input_is_not_a_hardware_fault(damage):
     assert live.placement() == {"job-0": "a"}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_the_autoscaler_adds_the_nodes_that_a_gang_waits_for():
     scaled, objects = AutoscaledCluster(a=Pool()), GangCluster()
     live = LiveGangs(objects)
@@ -221,7 +221,7 @@ async def test_the_autoscaler_adds_the_nodes_that_a_gang_waits_for():
     assert set(live.placement().values()) == {"a-1", "a-2", "a-3"}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_why_names_the_queue_or_the_preemption():
     objects = GangCluster("a", "b")
     objects.add_queue("small", capability={ASCEND_910: 4})
@@ -249,7 +249,7 @@ async def test_why_names_the_queue_or_the_preemption():
 
 
 @pytest.mark.parametrize(("resource", "node"), [(ASCEND_910, None), ("memory", "a")])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_an_undecodable_pod_with_devices_closes_its_node_until_it_is_gone(resource, node):
     objects = GangCluster("a")
     objects.add_pod("odd", {resource: 8, "cpu": "much"}, spec={"nodeName": "a"})

@@ -11,7 +11,6 @@ import pytest
 from springtide.model.npu import ASCEND_910
 from springtide.state.informers import watched_resources
 from springtide.wire import yaml
-from tests.support.harness.autoscaler import in_virtual_time
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import RESOURCES, LiveGangs
 
@@ -68,7 +67,7 @@ def load_session(live, session):
 
 
 @pytest.mark.parametrize("name", ["gang-decides-victims", "extender-decides-victims"])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_recorded_traffic_replays(name):
     lines = gzip.decompress((RECORDED / f"{name}.jsonl.gz").read_bytes()).splitlines()
     live, planned, accepted = LiveGangs(GangCluster()), {}, Counter()
@@ -99,7 +98,7 @@ async def test_recorded_traffic_replays(name):
     assert {"train-0", "train-1"} <= set(+accepted)
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_only_the_planned_node_is_accepted_and_the_pod_is_annotated_first():
     live = LiveGangs(GangCluster("a", "b"))
 
@@ -116,7 +115,7 @@ async def test_only_the_planned_node_is_accepted_and_the_pod_is_annotated_first(
     assert {ASCEND_910, "predicate-time"} <= live.get("job-1")["metadata"]["annotations"].keys()
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_volcano_cannot_bind_with_the_chips_of_an_earlier_plan():
     objects = GangCluster("a")
     objects.add_pod("pod", 1, annotations={ASCEND_910: "Ascend910-7"})
@@ -127,7 +126,7 @@ async def test_volcano_cannot_bind_with_the_chips_of_an_earlier_plan():
         assert not await veto(live, "pod", "a")
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_node_that_volcano_keeps_rejecting_is_replaced():
     live = LiveGangs(GangCluster("a", "b"))
     live.submit("job")
@@ -139,7 +138,7 @@ async def test_a_node_that_volcano_keeps_rejecting_is_replaced():
 
 
 @pytest.mark.parametrize("is_accepted", [False, True])
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_an_offer_expires_unless_its_bind_may_be_under_way(is_accepted):
     live = LiveGangs(GangCluster("a"))
     live.submit("first")
@@ -153,7 +152,7 @@ async def test_an_offer_expires_unless_its_bind_may_be_under_way(is_accepted):
         assert bool(await veto(live, "second-0", "a")) == is_accepted
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_a_gang_is_evicted_once_volcano_evicts_one_of_its_pods():
     objects = GangCluster("a", "b")
     objects.add_job("low", 2)
@@ -171,7 +170,7 @@ async def test_a_gang_is_evicted_once_volcano_evicts_one_of_its_pods():
         assert not await veto(live, "high-0", "a")
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_r50_the_sidecar_does_nothing_while_volcano_is_silent():
     live = LiveGangs(GangCluster("a"))
 
@@ -198,7 +197,7 @@ def test_the_example_role_allows_every_watch():
     assert allowed == {(resource.group, resource.plural) for resource in watched_resources()}
 
 
-@in_virtual_time
+@pytest.mark.virtual_time
 async def test_malformed_requests_change_nothing():
     live = LiveGangs(GangCluster("a"))
     live.submit("job")
