@@ -6,6 +6,7 @@ import inspect
 from pathlib import Path
 
 import pytest
+import trustme
 from hypothesis import HealthCheck, settings
 
 from tests.support.fakes import virtual_time
@@ -13,6 +14,7 @@ from tests.support.sampling import STRIDE, Sample, exhaustive
 
 HERE = Path(__file__).parent
 NOT_APPLICABLE = "not applicable:"
+TIERS = ("e2e", "soak")
 ASYNC_RUNNERS = {"virtual_time": virtual_time.run, "real_time": asyncio.run}
 
 # Property tests draw the same examples in every run. They have no deadline, because timings on a
@@ -36,6 +38,19 @@ def sample(request):
     return request.param
 
 
+@pytest.fixture(scope="session", autouse=True)
+def _small_trust_store(request, tmp_path_factory):
+    """Spare each TLS context the parsing of the system's roots, which only downloads need."""
+    with pytest.MonkeyPatch.context() as patch:
+        if not any(
+            item.get_closest_marker(tier) for item in request.session.items for tier in TIERS
+        ):
+            path = tmp_path_factory.mktemp("trust") / "unused-ca.pem"
+            trustme.CA().cert_pem.write_to_path(path)
+            patch.setenv("SSL_CERT_FILE", str(path))
+        yield
+
+
 def pytest_addoption(parser):
     parser.addoption(
         "--fail-on-skip",
@@ -47,7 +62,7 @@ def pytest_addoption(parser):
 def pytest_itemcollected(item):
     """Mark the tests in tests/e2e and tests/soak with their tier."""
     folder = item.path.relative_to(HERE).parts[0]
-    if folder in {"e2e", "soak"} and item.get_closest_marker("soak") is None:
+    if folder in TIERS and item.get_closest_marker("soak") is None:
         item.add_marker(folder)
 
 

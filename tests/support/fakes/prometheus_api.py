@@ -118,6 +118,7 @@ class FakePrometheus:
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # or the body waits 40 ms for the ACK of the headers
     timeout: ClassVar[float | None] = 1.0
 
     def do_POST(self) -> None:

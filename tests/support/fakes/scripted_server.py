@@ -96,6 +96,7 @@ class _Server(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # or the body waits 40 ms for the ACK of the headers
     # Keep-alive connections must not block shutdown.
     timeout: ClassVar[float | None] = 1.0
 

@@ -107,7 +107,7 @@ class KubeConnection:
     ) -> None:
         await self._pool.close()
         await self._api.close()
-        if self._has_aborted:
+        if self._has_aborted and not self.server.startswith("http://"):
             # aiohttp does not wait for the TLS shutdown of aborted connections.
             await asyncio.sleep(TLS_SHUTDOWN_S)
 

@@ -20,6 +20,8 @@ _WILDCARDS: Final = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
 BACKLOG: Final = 1024
 TICK_S: Final = 1.0
 """Refresh interval of the `Date` header, which has one-second resolution."""
+CLOSE_S: Final = 0.005
+"""Time at shutdown to notice the clients that have just disconnected."""
 CONNECTIONS_MAX: Final = 1024
 """Includes handshakes. Further clients wait in the backlog."""
 IDLE_S_MAX: Final = 120
@@ -122,7 +124,12 @@ class _Server(uvicorn.Server):
         await asyncio.gather(*self._accept_tasks, return_exceptions=True)
         for limiter in self._limiters:
             limiter.close()
-        await super().shutdown(sockets)
+        for sock in sockets or ():
+            sock.close()
+        # uvicorn always waits a tenth of a second, which a server without clients does not need.
+        await asyncio.sleep(CLOSE_S)
+        if self.server_state.connections or self.server_state.tasks:
+            await super().shutdown()
 
     def _create_protocol(self, release: ReleaseSlot) -> BoundedProtocol:
         return BoundedProtocol(

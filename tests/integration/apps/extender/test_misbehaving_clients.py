@@ -55,6 +55,12 @@ def error_text(path: str, response: RawResponse) -> str:
     return str(body["response"]["status"]["message"])
 
 
+@pytest.fixture(autouse=True)
+def _unbatched_events(monkeypatch):
+    """Each test's shutdown waits for the last batch of events."""
+    monkeypatch.setattr("springtide.apps.extender.api_writer.EVENT_BATCH_S", 0.0)
+
+
 @asynccontextmanager
 async def attacked() -> AsyncIterator[RunningExtender]:
     """Run a one-node extender; on exit, check that it leaked nothing and still serves."""
