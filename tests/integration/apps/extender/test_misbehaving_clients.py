@@ -58,7 +58,7 @@ def error_text(path: str, response: RawResponse) -> str:
 @pytest.fixture(autouse=True)
 def _unbatched_events(monkeypatch):
     """Each test's shutdown waits for the last batch of events."""
-    monkeypatch.setattr("springtide.apps.extender.api_writer.EVENT_BATCH_S", 0.0)
+    monkeypatch.setattr("springtide.apps.extender.api_writer.EVENT_BATCH_S", 0.001)
 
 
 @asynccontextmanager
