@@ -27,6 +27,7 @@ pytestmark = pytest.mark.timeout(900)
 
 L4 = {"pool": "l4"}
 EXTERNAL = L4 | {"simulated-plugin": "l4"}
+SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 COUNTER = itertools.count()
 
 
@@ -172,6 +173,8 @@ def provider(request, sandbox):
 def add_pods(sandbox, count, memory_mib=10_000):
     for _ in range(count):
         pod = shared_gpu_pod(f"pod-{next(COUNTER)}", memory_mib=memory_mib, cores=30)
+        # The stand-in for Cluster Autoscaler ignores these pods as expendable, and would evict them.
+        pod["metadata"].setdefault("annotations", {})[SAFE_TO_EVICT] = "false"
         sandbox.plane.create(PODS, pod)
 
 
