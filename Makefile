@@ -70,7 +70,7 @@ test: setup ## Run the tests that need no cluster, in parallel (ARGS="tests/unit
 	$(PYTEST) -n $(JOBS) -m "not e2e and not exhaustive and not soak" $(ARGS)
 
 .PHONY: exhaustive
-exhaustive: setup ## Run all the recorded and seeded cases of which `make test` runs a sample
+exhaustive: setup ## Run the slow tests, and all the cases of which `make test` runs a sample
 	$(PYTEST) -n $(JOBS) --dist=worksteal -m exhaustive $(ARGS)
 
 .PHONY: coverage

@@ -3,6 +3,8 @@
 import asyncio
 import gc
 import inspect
+from collections import defaultdict
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -64,6 +66,16 @@ def pytest_itemcollected(item):
     folder = item.path.relative_to(HERE).parts[0]
     if folder in TIERS and item.get_closest_marker("soak") is None:
         item.add_marker(folder)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Leave two in three cases of each test marked `sampled` to `make exhaustive`."""
+    counters = defaultdict(count)
+    for item in items:
+        is_quick = item.get_closest_marker("sampled") and not item.get_closest_marker("exhaustive")
+        if is_quick and next(counters[item.path, item.originalname]) % 3:
+            item.add_marker("exhaustive")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -65,6 +65,7 @@ def test_an_unknown_name_is_still_an_import_error():
         from springtide.base import missing  # noqa: F401, PLC0415
 
 
+@pytest.mark.exhaustive
 def test_current_modules_do_not_load_the_alias_table():
     program = """
 import importlib, pkgutil, sys, springtide
@@ -95,6 +96,7 @@ def test_a_star_import_of_the_simulation_formats_provides_the_old_names():
     assert run_python(program).stdout == "True\n"
 
 
+@pytest.mark.exhaustive
 def test_no_submodule_hides_a_released_function_or_class():
     program = """
 import importlib, sys, types, warnings

@@ -49,5 +49,6 @@ def test_scaling_without_faults_serves_every_request_on_the_first_attempt() -> N
     [DeploymentSize(rooms=6, users=1, seconds=60.0), exhaustive(SMALL)],
     ids=["tiny", "small"],
 )
+@pytest.mark.exhaustive
 def test_scenario_is_deterministic_for_a_seed(size: DeploymentSize) -> None:
     assert run_scenario(3, size) == run_scenario(3, size)

@@ -245,6 +245,7 @@ def test_gangs_input_places_one_of_two_gangs() -> None:
 
 
 @pytest.mark.parametrize("name", INPUTS)
+@pytest.mark.sampled
 def test_a_snapshot_plans_like_its_input(name: str) -> None:
     snapshot = run(INPUTS[name], SnapshotOptions())
 

@@ -3,6 +3,8 @@
 import ast
 from pathlib import Path
 
+import pytest
+
 import springtide
 
 
@@ -14,6 +16,7 @@ def shadowed_names(node):
     return members & {name.id for name in used if isinstance(name, ast.Name)}
 
 
+@pytest.mark.exhaustive
 def test_no_member_shadows_a_name_in_the_annotations_of_its_class():
     shadowed = [
         f"{path}: {node.name}.{name}"

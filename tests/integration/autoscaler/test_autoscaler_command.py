@@ -68,6 +68,7 @@ def test_bad_configuration_is_rejected_before_connecting(flags, message, capsys)
     assert message in capsys.readouterr().err
 
 
+@pytest.mark.exhaustive
 def test_the_process_scales_up_reports_its_status_and_releases_its_lease(capsys):
     store = ObjectStore()
     for name, cpu in [("fits", 3), ("huge", 9)]:

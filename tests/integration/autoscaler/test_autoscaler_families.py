@@ -17,6 +17,7 @@ from tests.support.harness.autoscaler import (
 
 @pytest.mark.parametrize("name", SAMPLES)
 @pytest.mark.virtual_time
+@pytest.mark.sampled
 async def test_a_group_scales_up_once_despite_a_slow_driver_and_returns_to_zero(name):
     sample = SAMPLES[name]
     pool = Pool(

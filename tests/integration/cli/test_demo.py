@@ -21,6 +21,7 @@ def test_every_example_runs_from_any_directory(name, tmp_path, monkeypatch, caps
     assert " pending." in capsys.readouterr().out.splitlines()[0]
 
 
+@pytest.mark.exhaustive
 def test_the_wheel_contains_the_examples(tmp_path):
     builder = WheelBuilder(str(Path(__file__).parents[3]))
     (wheel,) = builder.build(directory=str(tmp_path), versions=["standard"])

@@ -55,6 +55,7 @@ async def test_accepts_a_listed_san_and_logs_it_as_the_client(tmp_path: Path) ->
     "endpoint", [endpoint for endpoint in ENDPOINTS if endpoint.path != "/healthz"]
 )
 @pytest.mark.real_time
+@pytest.mark.sampled
 async def test_every_endpoint_but_healthz_requires_a_certificate(
     endpoint: Endpoint, tmp_path: Path
 ) -> None:

@@ -61,6 +61,7 @@ def test_report_lists_every_run_and_their_aggregates(capsys: Captured) -> None:
     assert document["checks"] == []
 
 
+@pytest.mark.exhaustive
 def test_policy_all_selects_every_policy(capsys: Captured) -> None:
     bench("--policy", "fgd,all", "--seeds", "1", "-o", "json")
 
@@ -133,6 +134,7 @@ def test_curve_and_placement_files_have_one_row_per_arrival(
 @pytest.mark.parametrize(
     ("name", "magic"), [("a.svg", b"<?xml"), ("a.SVG", b"<?xml"), ("a.png", b"\x89PNG")]
 )
+@pytest.mark.exhaustive
 def test_plot_format_follows_the_file_suffix(name: str, magic: bytes, tmp_path: Path) -> None:
     path = tmp_path / name
 
@@ -166,6 +168,7 @@ def test_replayed_order_matches_its_recorded_placements(capsys: Captured) -> Non
     assert checks["invariants on default"] == "passed"
 
 
+@pytest.mark.exhaustive
 def test_failed_check_exits_with_1(tmp_path: Path, capsys: Captured) -> None:
     for name in ("arrivals", "noderank", "placements"):
         golden = OPENB / "golden" / f"default_t13_s42_{name}.csv"

@@ -141,6 +141,7 @@ HAMI_FLAGS = (
 
 
 @pytest.mark.parametrize("written_at", ["bind", "filter"])
+@pytest.mark.exhaustive
 def test_process_started_with_the_flags_of_the_hami_chart_schedules_a_pod(
     tmp_path: Path, written_at: str
 ) -> None:

@@ -144,6 +144,7 @@ def test_pod_unknown_to_the_extender_is_a_usage_error(tmp_path: Path, capsys: Ca
         ListReply(body=b"\xff"),
     ],
 )
+@pytest.mark.sampled
 def test_falls_back_to_the_cluster_without_a_usable_extender_response(
     reply: ListReply, tmp_path: Path, capsys: Captured
 ) -> None:

@@ -100,6 +100,7 @@ def test_responses_are_framed_and_connections_reused(
         (OK[:-1], ClusterTimeoutError, "within 1 s"),
     ],
 )
+@pytest.mark.sampled
 def test_a_failed_write_is_not_repeated_and_its_connection_is_dropped(
     run, tmp_path, monkeypatch, *, reply, error, message
 ):

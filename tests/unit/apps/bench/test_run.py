@@ -63,6 +63,7 @@ def test_every_policy_runs_in_every_order() -> None:
     assert [spread.runs for spread in outcome.report.spreads] == [2, 2]
 
 
+@pytest.mark.exhaustive
 def test_results_are_reported_in_request_order() -> None:
     forward, backward = (
         run(request("fgd", "random"), InProcessSweep()),

@@ -42,6 +42,7 @@ def test_times_are_those_of_this_run() -> None:
 
 
 @pytest.mark.parametrize("policy", POLICIES)
+@pytest.mark.sampled
 def test_every_policy_keeps_the_invariants(policy: str) -> None:
     assert run_job(job(policy)).violation is None
 

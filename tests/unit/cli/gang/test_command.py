@@ -105,6 +105,7 @@ def test_every_policy_reaches_the_hit_rate_on_the_tidal_example(gang, churn, min
 
 
 @pytest.mark.parametrize(("churn", "min_hit_rate"), [(0, 1), (0.2, 0.8)])
+@pytest.mark.exhaustive
 def test_vnpus_reach_the_hit_rate(gang, churn, min_hit_rate):
     _, out, _ = gang("simulate", vnpu_tidal_cluster(), "--churn", churn, "-o", "json")
 

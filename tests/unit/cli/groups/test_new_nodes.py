@@ -258,6 +258,7 @@ def test_empty_machine_set_has_its_resources_labels_and_taints(plan):
         ({"instanceStorePolicy": "RAID0"}, 376),
     ],
 )
+@pytest.mark.sampled
 def test_node_class_sets_the_disk(plan, spec, largest_gib):
     cluster = [SYSTEM, G5_POOL, node_class(**spec)]
     assert added(plan([*cluster, *pods(1, {DISK: f"{largest_gib}Gi"})])) == {"gpu": 1}

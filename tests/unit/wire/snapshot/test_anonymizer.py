@@ -262,6 +262,7 @@ def put(value: Any, path: tuple[Any, ...], text: str) -> Any:
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda path: path.name)
 @pytest.mark.parametrize("private", ["Acme7", "acme.k8s.io/gpu"])
+@pytest.mark.exhaustive
 def test_private_string_leaks_from_no_field(folder: Path, private: str, sample) -> None:
     objects = select_objects(files.read([str(folder)], stdin=io.BytesIO())).objects
 

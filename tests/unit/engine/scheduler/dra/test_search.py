@@ -246,6 +246,7 @@ def test_a_request_that_no_device_can_meet_ends_the_search() -> None:
     assert allocate(hopeless, devices) is None
 
 
+@pytest.mark.exhaustive
 def test_search_times_out_at_its_limit() -> None:
     devices = resource_slice(*numbered(*[0] * 16, *[1] * 16))
     endless = prepared_claim(request("a", 8), request("b", 17), constraints=[same("numa", "b")])

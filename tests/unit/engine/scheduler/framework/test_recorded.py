@@ -24,6 +24,7 @@ def topics() -> list[str]:
 
 
 @pytest.mark.parametrize("topic", TOPICS)
+@pytest.mark.sampled
 def test_results_match_the_recording(topic: str, sample) -> None:
     mismatches = {
         case["id"]: differences
