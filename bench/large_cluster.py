@@ -42,7 +42,7 @@ gc.disable()
 from springtide.apps.groups import resolve_groups
 from springtide.cli.input import read_input
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 decoded = read_input((sys.argv[1],), None, reporter=Reporter())
 build_cluster_state(resolve_groups(decoded, label="{POOL}"))
 gc.freeze()

@@ -6,7 +6,7 @@ import random
 import pytest
 
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.gang_input import build_gang_input
+from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 from tests.support.harness.gang_commands import (

@@ -9,7 +9,7 @@ from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.model.gang_job import GangConfig
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.gang_input import build_gang_input
+from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 from tests.support.reference.gang_run import STARVATION_S, STEP_S, Checker, World

@@ -8,7 +8,7 @@ from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.gang_job import GangInput
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.gang_input import build_gang_input
+from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 

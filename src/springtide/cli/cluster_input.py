@@ -13,7 +13,7 @@ from springtide.cli.options import ClusterOptions
 from springtide.edge import kube
 from springtide.edge.machine import MachineWallClock, SeededRng, random_seed
 from springtide.model.problem import InputProblem
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, InputDecoder, admit, decode
 from springtide.wire.k8s.admission_input import DryRunResult, ManifestTemplate
 from springtide.wire.k8s.api_resources import QUEUED_WORKLOADS, ApiResource, planning_resources

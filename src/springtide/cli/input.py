@@ -14,7 +14,7 @@ from springtide.cli.options import ClusterOptions, resolve_inputs
 from springtide.cli.output.progress import READING, reading_message
 from springtide.edge.files import read_lazily
 from springtide.edge.machine import MachineClock
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, InputDecoder, admit
 from springtide.wire.source import InputSource
 

@@ -20,18 +20,18 @@ from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
 from springtide.model.pod_label_index import IndexedPod, to_indexed_pod
 from springtide.model.problem import InputProblem
-from springtide.state.device_models import DeviceModelSelector
-from springtide.state.dra_groups import default_driver
-from springtide.state.gangs import collect_gangs
-from springtide.state.namespace_quotas import charges_of, denied_by_device_quota, quotas_of
-from springtide.state.node_groups import add_node, registered_on, sized_groups, usable_profiles
-from springtide.state.pods import collect_pods, partition_pods, shares_of
-from springtide.state.quota_admission import denied_by_quota
-from springtide.state.registrations import (
+from springtide.state.devices.dra_groups import default_driver
+from springtide.state.devices.models import DeviceModelSelector
+from springtide.state.devices.namespace_quotas import charges_of, denied_by_device_quota, quotas_of
+from springtide.state.devices.registrations import (
     close_stale_registrations,
     unrecorded_note,
     unrecorded_pods,
 )
+from springtide.state.gangs.definition import collect_gangs
+from springtide.state.node_groups import add_node, registered_on, sized_groups, usable_profiles
+from springtide.state.pods import collect_pods, partition_pods, shares_of
+from springtide.state.quota_admission import denied_by_quota
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 

@@ -35,16 +35,16 @@ from springtide.model.rejection import Rejection
 from springtide.model.storage import StorageObjects
 from springtide.state.assemble import indexed_pod_of, queue_order
 from springtide.state.cluster_state import ClusterState, build_cluster_state, with_assigned_capacity
-from springtide.state.device_models import DeviceModelSelector
-from springtide.state.dra_groups import default_driver
+from springtide.state.devices.dra_groups import default_driver
+from springtide.state.devices.models import DeviceModelSelector
+from springtide.state.devices.namespace_quotas import charges_of, quotas_of
+from springtide.state.devices.registrations import without_stale_registrations
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.extenders.clients import open_extenders
-from springtide.state.gangs import collect_gangs, with_implied_groups
+from springtide.state.gangs.definition import collect_gangs, with_implied_groups
 from springtide.state.inputs import families_of
-from springtide.state.namespace_quotas import charges_of, quotas_of
 from springtide.state.node_groups import Registered, registered_on, sized_groups, usable_profiles
 from springtide.state.pods import assigned_node, occupied_node, partition_pods, shares_of
-from springtide.state.registrations import without_stale_registrations
 from springtide.state.registry import PlacementPolicies
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput

@@ -18,9 +18,9 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state import validation
 from springtide.state.assemble import assemble
-from springtide.state.bookings import hold_bookings, with_booked
-from springtide.state.device_annotations import annotation_notes
-from springtide.state.device_models import DeviceModelSelector
+from springtide.state.capacity.bookings import hold_bookings, with_booked
+from springtide.state.devices.annotations import annotation_notes
+from springtide.state.devices.models import DeviceModelSelector
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.extenders.clients import (
     ExtenderClients,
@@ -29,7 +29,7 @@ from springtide.state.extenders.clients import (
 )
 from springtide.state.inputs import families_of
 from springtide.state.registry import POLICIES, PlacementPolicies, policy_table
-from springtide.state.reporter import NULL_REPORTER, Reporter, describe_input
+from springtide.state.reporting.reporter import NULL_REPORTER, Reporter, describe_input
 from springtide.state.schedulers import ClaimObjects, SchedulerFrameworks, build_schedulers
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.state.validation import missing_geometries, validate_device_selectors
@@ -122,7 +122,7 @@ def build_cluster_state(
         unknown, assumed = unknown_manifests(decoded.custom_objects, {p.object for p in problems})
         problems, notes = (*problems, *unknown), (*notes, *assumed)
     if decoded.hyper_nodes:
-        from springtide.state.hyper_nodes import hyper_node_problems  # noqa: PLC0415 - as above
+        from springtide.state.gangs.hyper_nodes import hyper_node_problems  # noqa: PLC0415 - as above
 
         problems = (*problems, *hyper_node_problems(decoded))
     clients = connect(decoded, snapshot, families)

@@ -15,6 +15,7 @@ from typing import Any, Final, Never
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base import kueue_keys
 from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import (
     NODES,
@@ -41,7 +42,6 @@ from springtide.state.extenders.classification import classify_extenders
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.ascend.keys import is_health_config_map
 from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.k8s import kueue
 from springtide.wire.k8s.api_resources import (
     KUEUE_RESOURCES,
     MINDCLUSTER_SELECTORS,
@@ -173,7 +173,7 @@ class ClusterInformers:
     @property
     def queued(self) -> DecodedInput:
         """Return Kueue's objects. `with_queued_pods`, all waiting Workloads have manifests in it."""
-        return self._decoded.get(kueue.GROUP, _EMPTY)
+        return self._decoded.get(kueue_keys.GROUP, _EMPTY)
 
     def is_served(self, resource: ApiResource) -> bool:
         """Return whether a watched kind is installed, as far as is known."""

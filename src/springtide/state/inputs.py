@@ -7,9 +7,9 @@ from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.devices.standard import StandardFamily
 from springtide.engine.scheduler.framework.requests import resource_names
 from springtide.state import validation
-from springtide.state.device_models import HAMI_SCHEDULER
+from springtide.state.devices.models import HAMI_SCHEDULER
 from springtide.state.registry import PlacementPolicies, build_families
-from springtide.state.report import InputReport
+from springtide.state.reporting.sections import InputReport
 from springtide.state.resource_tolerations import toleration_notes
 from springtide.vendors import nvidia
 from springtide.wire.documents import DEVICE_CONFIG, DecodedInput

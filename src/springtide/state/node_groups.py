@@ -24,7 +24,7 @@ from springtide.model.node_group import NodeGroup, PriorityRules, hosts_in_slice
 from springtide.model.node_labels import GKE_TPU_TOPOLOGY
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
-from springtide.state.dra_groups import with_inferred_driver
+from springtide.state.devices.dra_groups import with_inferred_driver
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import InvalidDocumentError
 

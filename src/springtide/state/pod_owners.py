@@ -3,11 +3,11 @@
 from functools import cached_property
 from typing import Final
 
+from springtide.base.kueue_keys import POD_GROUP_LABEL
 from springtide.model.pod import Pod
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
-from springtide.wire.k8s.kueue import POD_GROUP_LABEL
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 _CHILD_KINDS: Final = frozenset({"Job", "StatefulSet", "ReplicaSet"})

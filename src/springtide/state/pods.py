@@ -19,8 +19,8 @@ from springtide.model.pod import Pod, PodClaim, PodSpec
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import DraObjects
-from springtide.state.device_models import DeviceModelSelector
-from springtide.state.dra_groups import is_at_zero
+from springtide.state.devices.dra_groups import is_at_zero
+from springtide.state.devices.models import DeviceModelSelector
 from springtide.state.resource_tolerations import tolerate_extended_resources
 from springtide.wire.documents import DecodedInput
 from springtide.wire.hami import keys

@@ -9,7 +9,7 @@ from springtide.engine.scheduler.preemption import PodsByNode
 from springtide.engine.templates.builder import group_nodes
 from springtide.model.provider import ProviderGroup
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gangs import with_implied_groups
+from springtide.state.gangs.definition import with_implied_groups
 from springtide.state.prediction import scoring_input
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.replacements import replacement_policies

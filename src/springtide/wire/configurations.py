@@ -1,6 +1,6 @@
 """Detects the configurations of kube-scheduler, Kueue and HAMi's devices, also inside ConfigMaps.
 
-`kubescheduler` and `k8s.kueue_objects` decode the first two. The last is passed unchanged to the device families.
+`kubescheduler` and `k8s.kueue` decode the first two. The last is passed unchanged to the device families.
 """
 
 from collections.abc import Iterator, Mapping
@@ -8,8 +8,8 @@ from typing import Final
 
 import msgspec
 
+from springtide.base import kueue_keys
 from springtide.model.scheduler_config import SchedulerConfiguration
-from springtide.wire.k8s import kueue
 from springtide.wire.origin import Origin
 
 SCHEDULER_GROUP: Final = "kubescheduler.config.k8s.io"
@@ -49,6 +49,6 @@ def embedded_configs(config_map: Mapping[str, object]) -> Iterator[tuple[str, st
     data = config_map.get("data")
     for key, text in data.items() if isinstance(data, dict) else ():
         if isinstance(text, str) and (
-            key == DEVICE_CONFIG_KEY or SCHEDULER_KIND in text or kueue.CONFIG_GROUP in text
+            key == DEVICE_CONFIG_KEY or SCHEDULER_KIND in text or kueue_keys.CONFIG_GROUP in text
         ):
             yield key, text

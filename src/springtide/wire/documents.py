@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base import kueue_keys
 from springtide.model.capacity_request import CapacityBuffer, PodTemplate, ProvisioningRequest
 from springtide.model.config_map import ConfigMap
 from springtide.model.device_profile import DeviceProfile
@@ -34,7 +35,7 @@ from springtide.wire import configurations, priorities, yaml
 from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
-from springtide.wire.k8s import kueue, pool_kinds
+from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.admission_input import Admission, DryRunResult, ManifestTemplate
 from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.custom_objects import CustomObject
@@ -331,7 +332,7 @@ class InputDecoder:
             case configurations.SCHEDULER_GROUP, configurations.SCHEDULER_KIND:
                 self._objects.read_counts[kind] += 1
                 self._add_scheduler(bytes(data), origin)
-            case kueue.CONFIG_GROUP, kueue.CONFIG_KIND:
+            case kueue_keys.CONFIG_GROUP, kueue_keys.CONFIG_KIND:
                 self._objects.read_counts[kind] += 1
                 self._add_kueue_config(bytes(data), origin)
             case _ if pool_kinds.is_pool_kind(group, kind):
@@ -376,7 +377,7 @@ class InputDecoder:
                 self._objects.problem(
                     origin.label, name, MalformedObjectError(f'data["{key}"]', str(error))
                 )
-                if kueue.CONFIG_GROUP in text:
+                if kueue_keys.CONFIG_GROUP in text:
                     self._add_kueue_config(b"[]", origin)
                 continue
             for document in embedded:
@@ -421,7 +422,7 @@ class InputDecoder:
         if value.get("kind") == configurations.SCHEDULER_KIND:
             self._add_scheduler(msgspec.json.encode(value), origin)
             return True
-        if group_of(str(value.get("apiVersion"))) == kueue.CONFIG_GROUP:
+        if group_of(str(value.get("apiVersion"))) == kueue_keys.CONFIG_GROUP:
             self._add_kueue_config(msgspec.json.encode(value), origin)
             return True
         if configurations.is_device_config(value):
@@ -431,7 +432,7 @@ class InputDecoder:
 
     def _add_kueue_config(self, data: bytes, origin: Origin) -> None:
         # Imported late to keep start-up fast.
-        from springtide.wire.k8s.kueue_objects.config import merge_config  # noqa: PLC0415
+        from springtide.wire.k8s.kueue.config import merge_config  # noqa: PLC0415
 
         self._kueue_config, error = merge_config(self._kueue_config, data)
         if error is not None:

@@ -40,8 +40,8 @@ ONLINE = {
 }
 OPTIONAL = """
 engine.headroom engine.placement.scorer engine.scaledown.planner engine.scheduler.dra.search
-state.kueue state.topology state.volcano_admission
-wire.catalog wire.config.profile_schema wire.k8s.kueue_objects wire.k8s.kueue_topology
+state.kueue state.gangs.topology state.queues.volcano
+wire.catalog wire.config.profile_schema wire.k8s.kueue
 """
 """Features that are loaded only if the input or a flag calls for them."""
 

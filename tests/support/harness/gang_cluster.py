@@ -9,7 +9,7 @@ from springtide.model.gang_job import GangConfig
 from springtide.model.npu import ASCEND_910
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.gang_input import build_gang_input
+from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.wire.ascend.pods import pod_annotations
 from springtide.wire.ascend.values import format_chips
 from springtide.wire.documents import decode

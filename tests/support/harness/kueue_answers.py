@@ -9,8 +9,8 @@ import json
 from collections import Counter
 from pathlib import Path
 
-from springtide.state.admission import with_admissions
 from springtide.state.cluster_state import build_cluster_state
+from springtide.state.queues.admission import with_admissions
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 

@@ -6,7 +6,7 @@ import pytest
 
 from springtide.apps.snapshot import SnapshotOptions, run
 from springtide.cli import main
-from springtide.state.snapshot_losses import snapshot_problems
+from springtide.state.checks.snapshot_losses import snapshot_problems
 from springtide.wire.documents import decode
 from springtide.wire.snapshot import fields
 from springtide.wire.source import InputSource

@@ -220,7 +220,7 @@ def test_invalid_object_affects_no_other():
 
 
 def test_pods_of_all_objects_are_limited_before_any_is_made(monkeypatch):
-    monkeypatch.setattr("springtide.state.capacity_demand.PODS_MAX", 3)
+    monkeypatch.setattr("springtide.state.capacity.demand.PODS_MAX", 3)
 
     report = report_of("plan", [*cluster(1), WHOLE, request(2), buffer(replicas=2)])
 

@@ -19,10 +19,10 @@ from springtide.engine.templates.builder import is_node_ready
 from springtide.model.capacity_request import is_spare, virtual_owner
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
-from springtide.state.bookings import pack_spare
 from springtide.state.cache import ClusterCache
+from springtide.state.capacity.bookings import pack_spare
+from springtide.state.checks.pods import PodChecks
 from springtide.state.cluster_state import ClusterState
-from springtide.state.pod_checks import PodChecks
 
 
 class OpenBuffer(msgspec.Struct, frozen=True, kw_only=True):

@@ -39,7 +39,7 @@ from springtide.model.capacity_request import (
     is_spare,
 )
 from springtide.model.pod import Pod
-from springtide.state.virtual_pods import PodProjector, VirtualPods, within_quotas
+from springtide.state.capacity.virtual_pods import PodProjector, VirtualPods, within_quotas
 from springtide.wire.autoscaler_status import RequestStatus
 from springtide.wire.k8s.api_resources import CAPACITY_BUFFERS, ApiResource
 from springtide.wire.k8s.capacity_requests import SCALABLE_GROUPS, workload_template

@@ -30,7 +30,7 @@ from springtide.model.capacity_request import (
     virtual_owner,
 )
 from springtide.model.pod import Pod
-from springtide.state.virtual_pods import PodProjector, VirtualPods
+from springtide.state.capacity.virtual_pods import PodProjector, VirtualPods
 from springtide.wire.autoscaler_status import RequestStatus
 from springtide.wire.k8s.api_resources import PROVISIONING_REQUESTS
 

@@ -30,8 +30,8 @@ from springtide.model.gang import Gang, GangMember
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.cache import ClusterCache
+from springtide.state.checks.pods import PodChecks
 from springtide.state.cluster_state import ClusterState
-from springtide.state.pod_checks import PodChecks
 from springtide.state.quota_admission import denied_by_quota
 
 RETRY_S: Final = 30.0

@@ -53,11 +53,11 @@ from springtide.model.provider import ProviderGroup
 from springtide.model.rejection import Rejection
 from springtide.policies.expanders.price import PriceModel
 from springtide.policies.expanders.registry import build_expanders
-from springtide.state.admission import with_admissions, without_held
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_fit import find_policy_jobs
-from springtide.state.policy_planning import plan_with_policies
+from springtide.state.gang_policies.gang_fit import find_policy_jobs
+from springtide.state.gang_policies.policy_planning import plan_with_policies
 from springtide.state.prediction import scoring_input
+from springtide.state.queues.admission import with_admissions, without_held
 from springtide.state.scale_down import catalog_gpu
 
 UNSCHEDULABLE: Final = "Unschedulable"

@@ -26,7 +26,7 @@ from springtide.apps.bench.worker import build_workload, read_trace, run_job
 from springtide.base.errors import SpringtideError
 from springtide.base.verbosity import LogLevel
 from springtide.edge.sweep import Sweep
-from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.wire.source import InputSource
 from springtide.wire.trace import read_placements
 

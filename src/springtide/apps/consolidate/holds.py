@@ -34,15 +34,15 @@ from springtide.model.node_labels import KARPENTER_POOL
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state.bookings import pack_spare
-from springtide.state.cluster_state import ClusterState
-from springtide.state.completeness import (
+from springtide.state.capacity.bookings import pack_spare
+from springtide.state.checks.completeness import (
     UnevaluatedPods,
     missing_cluster,
     unevaluated_pods,
     unevaluated_test,
 )
-from springtide.state.gangs import with_excess_resources
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gangs.definition import with_excess_resources
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.capacity_holds import PoolBudget, zero_budgets
 

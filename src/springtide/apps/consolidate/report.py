@@ -4,7 +4,7 @@ from typing import Literal
 
 import msgspec
 
-from springtide.state.report import InputReport, NotEvaluated, ProblemReport
+from springtide.state.reporting.sections import InputReport, NotEvaluated, ProblemReport
 
 
 class PodMove(msgspec.Struct, frozen=True, kw_only=True):

@@ -18,15 +18,15 @@ from springtide.engine.scaledown.consolidation import Consolidation, consolidate
 from springtide.engine.scaledown.removal import RemovalSimulator
 from springtide.model.prices import HOURS_PER_MONTH
 from springtide.model.problem import InputProblem
-from springtide.state.admission import with_admissions
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.inputs import input_report
-from springtide.state.prices import Price, PriceList, explain_unknown, price_sources
+from springtide.state.queues.admission import with_admissions
 from springtide.state.registry import PlacementPolicies
-from springtide.state.report import not_evaluated, problem_reports
-from springtide.state.reporter import NULL_REPORTER, Reporter, describe_input
+from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
+from springtide.state.reporting.reporter import NULL_REPORTER, Reporter, describe_input
+from springtide.state.reporting.sections import not_evaluated, problem_reports
+from springtide.state.reporting.text import format_hourly
 from springtide.state.scale_down import scale_down_input
-from springtide.state.text import format_hourly
 from springtide.wire.documents import DecodedInput
 
 
@@ -115,7 +115,7 @@ def _with_virtual_pods(decoded: DecodedInput) -> tuple[DecodedInput, list[InputP
     """Return the input with the pods of its requests and buffers, and why some have none."""
     if not (items := decoded.capacity_objects):
         return decoded, []
-    from springtide.state.capacity_demand import CapacityDemand  # noqa: PLC0415 - slow to load
+    from springtide.state.capacity.demand import CapacityDemand  # noqa: PLC0415 - slow to load
 
     demand = CapacityDemand(decoded, items)
     return demand.input(None), [problem for _, problem in demand.problems if problem.is_blocking]

@@ -17,8 +17,8 @@ from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.explain import ChangeKind
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.pod import Pod
+from springtide.state.checks.scheduler_activity import is_untried
 from springtide.state.quota_admission import waits_for_quota
-from springtide.state.scheduler_activity import is_untried
 from springtide.wire.documents import DecodedInput
 
 CHECK: Final = "pending-pods"

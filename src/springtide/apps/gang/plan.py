@@ -11,13 +11,18 @@ from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.model.gang_job import NO_RANK, Assignment, Eviction, Job, Waiting
 from springtide.model.problem import InputProblem
 from springtide.policies.gang.registry import policy_for, policy_name
+from springtide.state.checks.completeness import (
+    denied_pods,
+    is_complete,
+    pending_problems,
+    unplanned_pods,
+)
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.completeness import denied_pods, is_complete, pending_problems, unplanned_pods
-from springtide.state.fatal_evictions import fatal_evictions
-from springtide.state.gang_input import build_gang_input
+from springtide.state.gang_policies.fatal_evictions import fatal_evictions
+from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.inputs import input_report
 from springtide.state.registry import PlacementPolicies
-from springtide.state.report import problem_reports
+from springtide.state.reporting.sections import problem_reports
 from springtide.wire.documents import DecodedInput
 
 

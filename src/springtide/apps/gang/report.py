@@ -5,7 +5,7 @@ from typing import Literal
 import msgspec
 
 from springtide.model.gang_job import EvictionReason, MissReason, WaitReason
-from springtide.state.report import InputReport, ProblemReport
+from springtide.state.reporting.sections import InputReport, ProblemReport
 
 
 class RankReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -33,11 +33,11 @@ from springtide.model.gang_job import Assignment, GangConfig, GangInput, Job
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.policies.gang.registry import policy_for, policy_name
+from springtide.state.checks.completeness import denied_pods, unplanned_pods
 from springtide.state.cluster_state import ClusterState, build_cluster_state
-from springtide.state.completeness import denied_pods, unplanned_pods
-from springtide.state.gang_input import build_gang_input
+from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.inputs import InvalidInputError, input_report
-from springtide.state.report import problem_reports
+from springtide.state.reporting.sections import problem_reports
 from springtide.wire.ascend.keys import REAL_CHIPS_ANNOTATION
 from springtide.wire.ascend.pods import pod_annotations
 from springtide.wire.documents import DecodedInput

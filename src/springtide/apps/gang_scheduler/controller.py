@@ -30,7 +30,7 @@ from springtide.model.gang import GangApi
 from springtide.model.gang_job import Eviction, Job
 from springtide.model.pod import Pod
 from springtide.runtime.events import BACKLOG_MAX, EventRecorder
-from springtide.state.fatal_evictions import fatal_evictions
+from springtide.state.gang_policies.fatal_evictions import fatal_evictions
 from springtide.wire.ascend.keys import FAULT_ANNOTATION
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource

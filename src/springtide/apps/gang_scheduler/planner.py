@@ -26,7 +26,7 @@ from springtide.model.gang_job import Assignment, CycleResult, GangInput, Job, T
 from springtide.model.npu import CHIP_RESOURCES, NpuNode
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_input import GangInputBuilder
+from springtide.state.gang_policies.gang_input import GangInputBuilder
 from springtide.wire.ascend.keys import IN_PLACE_ANNOTATION
 from springtide.wire.ascend.pods import pod_annotations
 from springtide.wire.documents import DecodedInput

@@ -26,7 +26,7 @@ from springtide.engine.gang_scheduler.fair_share import SHORTAGES
 from springtide.model.accelerators import accelerator_family
 from springtide.model.gang_job import EvictionReason, Job, Task, WaitReason
 from springtide.model.pod import Pod
-from springtide.state.gang_jobs import NPU_RESOURCE
+from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE
 from springtide.wire.ascend.keys import IN_PLACE_ANNOTATION, ORDER_ANNOTATION, REAL_CHIPS_ANNOTATION
 from springtide.wire.volcano import (
     PERMIT,

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
 
-from springtide.state.text import join_words
+from springtide.state.reporting.text import join_words
 
 ASSUMED_GROWTH: Final = 1000
 _NAMES_SHOWN: Final = 6

@@ -15,7 +15,7 @@ from springtide.model.device import Device, Inventory
 from springtide.model.device_profile import with_unknown_numa
 from springtide.model.node import Node
 from springtide.model.node_labels import INSTANCE_TYPE
-from springtide.state.device_models import HAMI_SCHEDULER
+from springtide.state.devices.models import HAMI_SCHEDULER
 from springtide.state.inputs import families_of
 from springtide.state.registry import PlacementPolicies
 from springtide.vendors.nvidia.codec import REGISTER

@@ -22,7 +22,7 @@ from springtide.model.node_labels import ZONE
 from springtide.model.problem import InputProblem
 from springtide.state.inputs import InvalidInputError, families_of
 from springtide.state.registry import PlacementPolicies
-from springtide.state.text import join_words
+from springtide.state.reporting.text import join_words
 from springtide.wire.config.nodegroups import (
     API_VERSION,
     KIND,

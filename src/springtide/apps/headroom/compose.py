@@ -18,7 +18,7 @@ from springtide.engine.headroom import ClassHeadroom
 from springtide.model.columns import Int64
 from springtide.model.ledger import Ledger
 from springtide.model.problem import InputProblem
-from springtide.state.report import GangPlaces, InputReport, problem_reports
+from springtide.state.reporting.sections import GangPlaces, InputReport, problem_reports
 
 
 class HeadroomResult(msgspec.Struct, frozen=True, kw_only=True):

@@ -14,7 +14,7 @@ from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.placement.classes import PodClassifier
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import DraObjects
-from springtide.state.device_models import DeviceModelSelector
+from springtide.state.devices.models import DeviceModelSelector
 from springtide.state.registry import PlacementPolicies
 from springtide.state.snapshot import ClusterSnapshot
 

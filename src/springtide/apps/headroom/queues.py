@@ -13,11 +13,11 @@ from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import accelerator_family
 from springtide.model.admission import PodSetUpdate, QueueName, QueueQuota
 from springtide.model.rejection import Rejection
-from springtide.state.admission import describe_hold, updated_pod
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_jobs import accelerator_request
-from springtide.state.queue_quotas import QueueQuotas
-from springtide.state.report import GangPlaces
+from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.state.queues.admission import describe_hold, updated_pod
+from springtide.state.queues.quotas import QueueQuotas
+from springtide.state.reporting.sections import GangPlaces
 
 _PODS: Final = "pods"
 

@@ -7,7 +7,7 @@ from typing import Literal
 
 import msgspec
 
-from springtide.state.report import GangPlaces, InputReport, ProblemReport
+from springtide.state.reporting.sections import GangPlaces, InputReport, ProblemReport
 
 Source = Literal["Given", "Pods", "Ladder"]
 

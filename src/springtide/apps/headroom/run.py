@@ -31,22 +31,22 @@ from springtide.model.capacity_request import virtual_owner
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
-from springtide.state.admission import with_admissions
-from springtide.state.bookings import booked_requests, with_virtual_pods
+from springtide.state.capacity.bookings import booked_requests, with_virtual_pods
+from springtide.state.checks.completeness import headroom_problems
 from springtide.state.cluster_state import ClusterState, open_cluster_state
-from springtide.state.completeness import headroom_problems
-from springtide.state.gang_fit import GangFitCache, find_policy_jobs
+from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.inputs import input_report
-from springtide.state.kueue_admission import kueue_decisions
+from springtide.state.queues.admission import with_admissions
+from springtide.state.queues.kueue import kueue_decisions
 from springtide.state.quota_admission import quota_allowance
-from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.schedulers import scheduler_notes
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
     from springtide.apps.headroom.queues import QueueHeadroom
-    from springtide.state.policy_jobs import PolicyJobs
-    from springtide.state.queue_quotas import QueueQuotas
+    from springtide.state.gang_policies.policy_jobs import PolicyJobs
+    from springtide.state.queues.quotas import QueueQuotas
 
 _COUNT_MAX: Final = 2**62
 _PROBE_UID_PREFIX: Final = "asked about: "
@@ -147,7 +147,7 @@ def _with_queues(
     if not (decoded.queues or decoded.kueue):
         return admitted, None
     # Imported late to keep start-up fast.
-    from springtide.state.queue_quotas import QueueQuotas  # noqa: PLC0415
+    from springtide.state.queues.quotas import QueueQuotas  # noqa: PLC0415
 
     return admitted, QueueQuotas(decoded, admitted, kueue)
 

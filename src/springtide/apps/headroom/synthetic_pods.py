@@ -19,7 +19,7 @@ from springtide.engine.devices.family import DeviceFamily, DevicePortion
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Container, Pod, PodSpec
 from springtide.model.rejection import Rejection
-from springtide.state.device_models import WEBHOOK_IGNORE, WEBHOOK_LABEL, DeviceModelSelector
+from springtide.state.devices.models import WEBHOOK_IGNORE, WEBHOOK_LABEL, DeviceModelSelector
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.pod_specs import DEFAULT_SCHEDULER
 

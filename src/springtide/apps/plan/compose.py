@@ -30,11 +30,11 @@ from springtide.model.admission import Admission
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
-from springtide.state.admission import HoldExplainer
-from springtide.state.completeness import is_complete
-from springtide.state.device_problems import NO_EXTENDER
-from springtide.state.pod_checks import has_hidden_request
-from springtide.state.report import (
+from springtide.state.checks.completeness import is_complete
+from springtide.state.checks.devices import NO_EXTENDER
+from springtide.state.checks.pods import has_hidden_request
+from springtide.state.queues.admission import HoldExplainer
+from springtide.state.reporting.sections import (
     ApartPod,
     ExtenderReport,
     GroupVerdict,
@@ -43,8 +43,8 @@ from springtide.state.report import (
     not_evaluated,
     problem_reports,
 )
+from springtide.state.reporting.text import conjugate_fit, join_words, pluralize_is, with_detail
 from springtide.state.snapshot import ClusterSnapshot
-from springtide.state.text import conjugate_fit, join_words, pluralize_is, with_detail
 
 REASONS_MAX: Final = 3
 # Prefix of the engine's reason for a group that lost only the input-order tie-break.

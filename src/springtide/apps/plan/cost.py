@@ -11,7 +11,7 @@ from springtide.engine.cost.planner import plan_cheapest, single_group_plans, un
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, VerifiedPlan
 from springtide.engine.scaleup.planner import plan
-from springtide.state.prices import PriceList
+from springtide.state.reporting.prices import PriceList
 
 CANDIDATES_MAX: Final = 4
 """At most this many plans of a single group compete with a plan that has spare nodes."""

@@ -12,8 +12,8 @@ from springtide.engine.gang_planning.topology import describe_domains
 from springtide.engine.scaleup.plan_types import GangResult
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.gang import Gang
-from springtide.state.report import GroupVerdict
-from springtide.state.text import conjugate_fit, join_words, with_detail
+from springtide.state.reporting.sections import GroupVerdict
+from springtide.state.reporting.text import conjugate_fit, join_words, with_detail
 
 NAMED_MAX: Final = 3
 

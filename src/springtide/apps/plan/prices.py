@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from springtide.apps.plan.report import PlanReport
 from springtide.model.prices import HOURS_PER_MONTH
-from springtide.state.prices import NO_TYPE, PriceList, price_sources
+from springtide.state.reporting.prices import NO_TYPE, PriceList, price_sources
 
 
 def with_prices(report: PlanReport, prices: PriceList) -> PlanReport:

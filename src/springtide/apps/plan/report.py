@@ -10,7 +10,7 @@ import msgspec
 
 from springtide.model.admission import AdmissionState
 from springtide.model.topology import ChosenDomain
-from springtide.state.report import (
+from springtide.state.reporting.sections import (
     ApartPod,
     ExtenderReport,
     GroupVerdict,

@@ -27,24 +27,24 @@ from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.policies.expanders import PriceExpander, PriceModel, build_expanders
-from springtide.state.bookings import with_virtual_pods
+from springtide.state.capacity.bookings import with_virtual_pods
+from springtide.state.checks.completeness import plan_problems, plannable_state
+from springtide.state.checks.devices import webhook_remedies
+from springtide.state.checks.remedies import remedies
 from springtide.state.cluster_state import ClusterState, open_cluster_state
-from springtide.state.completeness import plan_problems, plannable_state
-from springtide.state.device_problems import webhook_remedies
+from springtide.state.devices.namespace_quotas import exceeded_quota_notes
 from springtide.state.extenders.call_budget import ExtenderCallOptions
-from springtide.state.gang_fit import find_policy_jobs
+from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.inputs import InvalidInputError, input_report
-from springtide.state.namespace_quotas import exceeded_quota_notes
-from springtide.state.prices import PriceList
 from springtide.state.registry import PlacementPolicies
-from springtide.state.remedies import remedies
-from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.state.reporting.prices import PriceList
+from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.schedulers import scheduler_notes
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
-    from springtide.state.policy_jobs import PolicyJobs
+    from springtide.state.gang_policies.policy_jobs import PolicyJobs
 
 BUILTIN_LIMITS = frozenset({CPU, MEMORY, NODES})
 
@@ -104,7 +104,7 @@ def solve(
     solver = PlanSolver(decoded, state, chain, request.optimize_s)
     if jobs := find_policy_jobs(decoded, state):
         # Imported late to keep start-up fast.
-        from springtide.state.policy_planning import plan_with_policies  # noqa: PLC0415
+        from springtide.state.gang_policies.policy_planning import plan_with_policies  # noqa: PLC0415
 
         plan = plan_with_policies(inputs, solver.solve, jobs)
     else:

@@ -9,7 +9,7 @@ from springtide.base.formatting import pluralize
 from springtide.engine.scaleup.plan_types import VerifiedPlan
 from springtide.engine.scaleup.verification import PlanVerifier
 from springtide.model.pod import Pod
-from springtide.state.text import format_price
+from springtide.state.reporting.text import format_price
 
 _BIN_PACKING: Final = (
     "the MostAllocated scoring strategy and no default topology spread (defaultingType: List)"

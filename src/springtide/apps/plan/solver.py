@@ -12,7 +12,7 @@ from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, VerifiedPlan
 from springtide.engine.scaleup.planner import plan
 from springtide.state.cluster_state import ClusterState
-from springtide.state.prices import PriceList
+from springtide.state.reporting.prices import PriceList
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.pod_specs import DEFAULT_SCHEDULER
 

@@ -18,7 +18,7 @@ from springtide.model.problem import InputProblem
 from springtide.model.resource_slices import ResourceSlice
 from springtide.state.inputs import families_of, input_report
 from springtide.state.registry import PlacementPolicies
-from springtide.state.report import problem_reports
+from springtide.state.reporting.sections import problem_reports
 from springtide.wire.documents import DecodedInput
 
 FAILING_VERDICTS: Final = frozenset({Verdict.MISMATCH, Verdict.MALFORMED, Verdict.INVALID})

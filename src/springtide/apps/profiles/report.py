@@ -8,7 +8,7 @@ from typing import Literal
 
 import msgspec
 
-from springtide.state.report import InputReport, ProblemReport
+from springtide.state.reporting.sections import InputReport, ProblemReport
 
 
 class Verdict(StrEnum):

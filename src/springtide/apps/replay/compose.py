@@ -22,8 +22,13 @@ from springtide.base.formatting import pluralize
 from springtide.engine.replay import FamilyFragmentation, OutcomeChange, compare_outcomes
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state.report import ApartPod, InputReport, not_evaluated, problem_reports
-from springtide.state.text import join_words, pluralize_is
+from springtide.state.reporting.sections import (
+    ApartPod,
+    InputReport,
+    not_evaluated,
+    problem_reports,
+)
+from springtide.state.reporting.text import join_words, pluralize_is
 
 DIGITS: Final = 4
 

@@ -27,7 +27,7 @@ from springtide.engine.replay import (
 )
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 
 Limits = tuple[LimitReport, ...]
 

@@ -8,7 +8,7 @@ from typing import Literal
 import msgspec
 
 from springtide.apps.headroom.report import LimitReport
-from springtide.state.report import ApartPod, InputReport, NotEvaluated, ProblemReport
+from springtide.state.reporting.sections import ApartPod, InputReport, NotEvaluated, ProblemReport
 
 
 class ReasonPods(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -22,7 +22,7 @@ from springtide.model.problem import InputProblem
 from springtide.state.cluster_state import ClusterState, open_cluster_state
 from springtide.state.inputs import InvalidInputError, families_of, input_report
 from springtide.state.registry import PlacementPolicies
-from springtide.state.reporter import NULL_REPORTER, Reporter
+from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.schedulers import scheduler_notes
 from springtide.wire.documents import DecodedInput
 from springtide.wire.hami import keys

@@ -10,11 +10,11 @@ from typing import Final
 
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import DraObjects, ExactRequest
-from springtide.state.admission import with_admissions, without_held
+from springtide.state.checks.completeness import unevaluated_pods
+from springtide.state.checks.evidence import contradictions, scheduler_rejections, stalled_binds
+from springtide.state.checks.snapshot_losses import read_markers, snapshot_problems, workload_key
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.completeness import unevaluated_pods
-from springtide.state.evidence import contradictions, scheduler_rejections, stalled_binds
-from springtide.state.snapshot_losses import read_markers, snapshot_problems, workload_key
+from springtide.state.queues.admission import with_admissions, without_held
 from springtide.wire.documents import decode
 from springtide.wire.snapshot_marker import EVERYTHING, Losses
 from springtide.wire.source import InputSource

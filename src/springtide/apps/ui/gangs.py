@@ -14,8 +14,8 @@ from springtide.model.gang import PodGroup
 from springtide.model.gang_job import NO_RANK, GangInput, Job, Task
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState, build_cluster_state
-from springtide.state.gang_input import GangInputBuilder, build_gang_input
-from springtide.state.gang_jobs import NPU_RESOURCE, accelerator_request
+from springtide.state.gang_policies.gang_input import GangInputBuilder, build_gang_input
+from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
 

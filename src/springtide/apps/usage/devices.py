@@ -40,8 +40,8 @@ from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
 from springtide.policies.gang.vnpu import MODELS
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_input import GangInputBuilder
-from springtide.state.gang_jobs import accelerator_request
+from springtide.state.gang_policies.gang_input import GangInputBuilder
+from springtide.state.gang_policies.gang_jobs import accelerator_request
 from springtide.state.node_groups import registered_on
 from springtide.wire.ascend.nodes import chip_resource
 from springtide.wire.documents import DecodedInput

@@ -5,7 +5,7 @@ from typing import Literal
 
 import msgspec
 
-from springtide.state.report import InputReport, ProblemReport
+from springtide.state.reporting.sections import InputReport, ProblemReport
 
 
 class NodeStatus(StrEnum):

@@ -26,22 +26,22 @@ from springtide.apps.usage.report import (
     NodeUsage,
     UsageReport,
 )
+from springtide.base import kueue_keys
 from springtide.base.formatting import pluralize
 from springtide.base.generations import GenerationCache
 from springtide.model.gang import GangApi
 from springtide.model.gang_job import DEFAULT_QUEUE
 from springtide.model.pod import Pod
 from springtide.model.prices import HOURS_PER_MONTH
+from springtide.state.checks.completeness import headroom_problems
+from springtide.state.checks.pods import has_hidden_request
 from springtide.state.cluster_state import ClusterState, build_cluster_state
-from springtide.state.completeness import headroom_problems
 from springtide.state.inputs import input_report
-from springtide.state.pod_checks import has_hidden_request
 from springtide.state.pod_owners import workload_name
-from springtide.state.prices import Price, PriceList, explain_unknown, price_sources
 from springtide.state.registry import PlacementPolicies
-from springtide.state.report import problem_reports
+from springtide.state.reporting.prices import Price, PriceList, explain_unknown, price_sources
+from springtide.state.reporting.sections import problem_reports
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s import kueue
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
 
 _CRON_RUN: Final = re.compile(r"(.+)-([0-9]{8})")
@@ -192,7 +192,7 @@ def _account(node: NodeCells, pods: Sequence[Pod], price: float | None) -> _Node
 
 def _charge_key(pod: Pod) -> _ChargeKey:
     group = next((link.name for link in pod.gang_links), "")
-    return _cron_job(pod) or workload_name(pod), group or pod.labels.get(kueue.QUEUE_LABEL, "")
+    return _cron_job(pod) or workload_name(pod), group or pod.labels.get(kueue_keys.QUEUE_LABEL, "")
 
 
 def _cron_job(pod: Pod) -> str:
@@ -297,7 +297,7 @@ def _queue_finder(decoded: DecodedInput) -> Callable[[Pod], str]:
 
     def queue_of(pod: Pod) -> str:
         workload = find_workload(pod) if find_workload else None
-        if name := (workload and workload.cluster_queue) or pod.labels.get(kueue.ADMITTED_BY):
+        if name := (workload and workload.cluster_queue) or pod.labels.get(kueue_keys.ADMITTED_BY):
             return name
         annotated = pod.annotations.get(QUEUE_ANNOTATION, "")
         for link in pod.gang_links:

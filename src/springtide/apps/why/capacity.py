@@ -16,7 +16,7 @@ from springtide.model.capacity_request import (
     virtual_owner,
 )
 from springtide.model.pod import Pod
-from springtide.state.bookings import booked_requests, with_virtual_pods
+from springtide.state.capacity.bookings import booked_requests, with_virtual_pods
 from springtide.wire.documents import DecodedInput
 
 _ENDED: Final = ("Failed", "CapacityRevoked", "BookingExpired")
@@ -47,7 +47,7 @@ def with_relevant_pods(decoded: DecodedInput, named: Collection[str]) -> Decoded
 
 def pods_of(decoded: DecodedInput, item: ProvisioningRequest | CapacityBuffer) -> list[Pod]:
     """Return an object's virtual pods, and the real ones that stand in for them."""
-    from springtide.state.capacity_demand import CapacityDemand  # noqa: PLC0415 - slow to load
+    from springtide.state.capacity.demand import CapacityDemand  # noqa: PLC0415 - slow to load
 
     pods = [pod for pod in decoded.manifests if virtual_owner(pod) == item.label]
     if isinstance(item, ProvisioningRequest) and item.is_open:

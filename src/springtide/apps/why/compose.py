@@ -27,8 +27,8 @@ from springtide.engine.explain.units import join_truncated
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
 from springtide.model.pod import Pod
-from springtide.state.gang_fit import describe_gang
-from springtide.state.report import GangPlaces, GroupVerdict
+from springtide.state.gang_policies.gang_fit import describe_gang
+from springtide.state.reporting.sections import GangPlaces, GroupVerdict
 
 REASONS_MAX: Final = 3
 NODES_MAX: Final = 3

@@ -15,11 +15,11 @@ from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_sch
 from springtide.engine.scaleup.volume_causes import volume_advice
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+from springtide.state.checks.completeness import is_complete, unevaluated_pods
+from springtide.state.checks.devices import webhook_remedy
+from springtide.state.checks.remedies import accelerator_remedy, config_remedy
 from springtide.state.cluster_state import ClusterState
-from springtide.state.completeness import is_complete, unevaluated_pods
-from springtide.state.device_problems import webhook_remedy
-from springtide.state.gang_fit import GangFitCache
-from springtide.state.remedies import accelerator_remedy, config_remedy
+from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.scale_down import scale_down_input
 from springtide.wire.documents import DecodedInput
 

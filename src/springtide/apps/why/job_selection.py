@@ -7,13 +7,13 @@ import msgspec
 
 from springtide.apps.why.capacity import capacity_objects, pods_of
 from springtide.apps.why.job_names import POD_GROUP, parse_kind
+from springtide.base import kueue_keys
 from springtide.base.errors import SpringtideError
 from springtide.base.suggestions import closest_match
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.pod import Pod
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s import kueue
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
 from springtide.wire.k8s.pods import DEFAULT_NAMESPACE
 
@@ -77,9 +77,9 @@ def new_jobs(decoded: DecodedInput, namespace: str) -> list[SelectedJob]:
             queued[pod.owner.kind, pod.namespace, pod.owner.name].append(pod)
         elif entry := owners.workload(pod):
             by_key[entry.key].append(pod)
-        elif group := pod.labels.get(kueue.POD_GROUP_LABEL):
+        elif group := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
             queued[POD_GROUP, pod.namespace, group].append(pod)
-        elif kueue.QUEUE_LABEL in pod.labels:
+        elif kueue_keys.QUEUE_LABEL in pod.labels:
             queued["Pod", pod.namespace, pod.name].append(pod)
     existing = Ownership(decoded.workloads, decoded.pods).pods if by_key else {}
     return [
@@ -124,7 +124,7 @@ def _matches(
 def _jobs_of(pod: Pod) -> Iterator[tuple[str, str]]:
     """Yield the kinds and names that a pod itself shows. A live cluster's Deployments are not read."""
     yield from ((POD_GROUP, link.name) for link in pod.gang_links)
-    if group := pod.labels.get(kueue.POD_GROUP_LABEL):
+    if group := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
         yield POD_GROUP, group
     if pod.owner:
         yield pod.owner.kind, pod.owner.name

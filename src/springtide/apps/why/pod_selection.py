@@ -11,7 +11,7 @@ from springtide.base.errors import SpringtideError
 from springtide.base.selectors import MalformedSelectorError, parse_selector
 from springtide.base.suggestions import closest_match
 from springtide.model.pod import Pod
-from springtide.state.evidence import is_rejected_by_kubelet
+from springtide.state.checks.evidence import is_rejected_by_kubelet
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 

@@ -11,9 +11,9 @@ from springtide.engine.explain.units import format_memory, join_truncated
 from springtide.model.admission import Admission
 from springtide.model.device import Allocation
 from springtide.model.pod import Pod
-from springtide.state.admission import describe_hold
+from springtide.state.checks.evidence import describe_reservation, quote
 from springtide.state.cluster_state import ClusterState
-from springtide.state.evidence import describe_reservation, quote
+from springtide.state.queues.admission import describe_hold
 
 
 def describe_status(selected: SelectedPod, state: ClusterState) -> PodWhy:

@@ -10,7 +10,7 @@ from typing import Final, Literal
 import msgspec
 
 from springtide.engine.explain.changes import ChangeKind
-from springtide.state.report import (
+from springtide.state.reporting.sections import (
     ExtenderReport,
     GangPlaces,
     GroupVerdict,

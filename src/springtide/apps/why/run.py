@@ -23,24 +23,24 @@ from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.model.admission import Admission
 from springtide.model.overlay import Overlay
 from springtide.model.problem import InputProblem
-from springtide.state.admission import with_admissions
-from springtide.state.cluster_state import ClusterState, open_cluster_state
-from springtide.state.completeness import (
+from springtide.state.checks.completeness import (
     is_complete,
     pending_problems,
     queued_problems,
     scope_problems,
 )
-from springtide.state.evidence import with_quoted_denials
-from springtide.state.gang_fit import GangFitCache, find_policy_jobs
+from springtide.state.checks.evidence import with_quoted_denials
+from springtide.state.checks.pods import has_hidden_request
+from springtide.state.checks.pools import pool_problems
+from springtide.state.checks.scheduler_activity import is_untried
+from springtide.state.cluster_state import ClusterState, open_cluster_state
+from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
 from springtide.state.inputs import input_report
-from springtide.state.pod_checks import has_hidden_request
 from springtide.state.pod_owners import PodOwners
-from springtide.state.pool_problems import pool_problems
+from springtide.state.queues.admission import with_admissions
 from springtide.state.registry import PlacementPolicies
-from springtide.state.report import not_evaluated, problem_reports
-from springtide.state.reporter import NULL_REPORTER, Reporter
-from springtide.state.scheduler_activity import is_untried
+from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
+from springtide.state.reporting.sections import not_evaluated, problem_reports
 from springtide.state.schedulers import scheduler_notes
 from springtide.wire.documents import DecodedInput
 

@@ -33,14 +33,14 @@ from springtide.model.admission import Admission, AdmissionState
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state.admission import describe_hold, updated_pod
+from springtide.state.checks.completeness import without_unplannable
+from springtide.state.checks.pools import pool_problems
 from springtide.state.cluster_state import ClusterState, build_cluster_state
-from springtide.state.completeness import without_unplannable
-from springtide.state.gang_fit import GangFitCache
-from springtide.state.gang_jobs import NPU_RESOURCE, accelerator_request
-from springtide.state.pool_problems import pool_problems
+from springtide.state.gang_policies.gang_fit import GangFitCache
+from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
+from springtide.state.queues.admission import describe_hold, updated_pod
 from springtide.state.registry import PlacementPolicies
-from springtide.state.text import join_words, with_detail
+from springtide.state.reporting.text import join_words, with_detail
 from springtide.wire.documents import DecodedInput
 
 HOLDERS_MAX: Final = 100

@@ -6,7 +6,7 @@ from springtide.apps.consolidate.report import ConsolidationReport, NodeOutcome
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.plan.table import footer, remarks
-from springtide.state.text import format_price, format_sources
+from springtide.state.reporting.text import format_price, format_sources
 
 
 def render(report: ConsolidationReport, timings: CommandTimings, style: TableStyle) -> str:

@@ -18,7 +18,7 @@ from springtide.cli.output.layout import paragraph
 from springtide.cli.output.verbosity import verbose_logger
 from springtide.edge import kube
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng, random_seed
-from springtide.state.reporter import NULL_REPORTER
+from springtide.state.reporting.reporter import NULL_REPORTER
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import DocumentError
 

@@ -17,7 +17,7 @@ from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
 from springtide.cli.output.warning import warn
 from springtide.edge.machine import MachineWallClock
-from springtide.state.report import problem_reports
+from springtide.state.reporting.sections import problem_reports
 
 _COMMENT_WIDTH: Final = 98
 

@@ -21,7 +21,7 @@ from springtide.cli.output.progress import CommandTimings, Stopwatch, open_repor
 from springtide.cli.output.warning import print_problems
 from springtide.edge.files import read, write
 from springtide.model.pod import Pod
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput, decode
 
 ALL: Final = "(all)"

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple, Self, TextIO
 from springtide.base.escaping import escape_controls
 from springtide.cli.output.verbosity import verbose_logger
 from springtide.edge.machine import MachineClock
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 
 QUIET_S: Final = 1.0
 INTERVAL_S: Final = 0.2

@@ -10,7 +10,7 @@ from springtide.cli.output.formats import DisplayFlags
 from springtide.cli.output.layout import paragraph
 from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
-from springtide.state.report import ProblemReport
+from springtide.state.reporting.sections import ProblemReport
 
 _BLOCKING_SHOWN_MAX: Final = 10
 

@@ -20,7 +20,7 @@ from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.quotas import CapacityQuota
 from springtide.engine.scaleup.similarity import GroupSimilarity
 from springtide.state.extenders.call_budget import ExtenderCallOptions
-from springtide.state.report import ExtenderReport
+from springtide.state.reporting.sections import ExtenderReport
 
 
 class PlanFlags(Flags, frozen=True):

@@ -14,8 +14,8 @@ from springtide.base.formatting import pluralize
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
 from springtide.cli.output.names import abbreviate, workloads
 from springtide.cli.output.progress import CommandTimings
-from springtide.state.report import NotEvaluated, ProblemReport
-from springtide.state.text import format_hourly, format_price, format_sources
+from springtide.state.reporting.sections import NotEvaluated, ProblemReport
+from springtide.state.reporting.text import format_hourly, format_price, format_sources
 
 INDENT: Final = "  "
 CLAIMS: Final = "volumes.persistentVolumeClaim"

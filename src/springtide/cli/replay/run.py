@@ -14,7 +14,7 @@ from springtide.cli.output.progress import READING, CommandTimings, Stopwatch, o
 from springtide.cli.output.warning import warn
 from springtide.cli.replay import rows, table
 from springtide.edge.files import read
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput
 from springtide.wire.trace import read_nodes, read_pods
 

@@ -12,7 +12,7 @@ from springtide.cli.output.formats import format_csv
 from springtide.cli.output.layout import TableStyle, paragraph, rows_table
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.plan.table import footer
-from springtide.state.text import format_price, format_sources
+from springtide.state.reporting.text import format_price, format_sources
 
 _NONE: Final = "-"
 _COUNTS: Final = (

@@ -13,7 +13,7 @@ from springtide.apps.why.report import WhyReport
 from springtide.base.annotations import SCHEDULER_ROLE
 from springtide.base.verbosity import LogLevel
 from springtide.cli.exit_codes import UNREACHABLE, USAGE, CommandError
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 
 if TYPE_CHECKING:
     from springtide.edge.kube import ClusterSession

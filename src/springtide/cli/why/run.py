@@ -20,7 +20,7 @@ from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.warning import print_problems
 from springtide.cli.why import remote
 from springtide.cli.why.table import render
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 
 if TYPE_CHECKING:
     from springtide.edge.kube import ClusterSession

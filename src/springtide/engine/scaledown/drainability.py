@@ -323,7 +323,7 @@ class DrainRules:
     def _is_gang_member(self, pod: Pod) -> bool:
         """Return whether other pods depend on this one, which is assumed if its group is unknown.
 
-        One pod's annotation does not settle a minimum: `state.gangs` derives a group from all pods.
+        One pod's annotation does not settle a minimum: `state.gangs.definition` derives a group from all pods.
         """
         for link in pod.gang_links:
             if group := self._pod_groups.get((link.api, pod.namespace, link.name)):

@@ -14,7 +14,7 @@ from springtide.engine.placement.extenders import ExtenderFailure
 from springtide.engine.scheduler.framework.requests import resource_names
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.scheduler_config import Extender
-from springtide.state.report import ExtenderReport
+from springtide.state.reporting.sections import ExtenderReport
 from springtide.wire.configurations import LoadedSchedulerConfig
 
 

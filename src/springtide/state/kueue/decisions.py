@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.base import kueue_keys
 from springtide.base.kueue_keys import TOPOLOGY_GATE
 from springtide.base.taints import Toleration
 from springtide.engine.kueue.doubts import fair_sharing_entries, find_doubts
@@ -30,7 +31,6 @@ from springtide.model.node import HOSTNAME_LABEL
 from springtide.state.kueue.jobs import Job
 from springtide.state.kueue.queues import Hold, KueueQueues, never, unknown, waiting
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s import kueue
 
 SYSTEM: Final = "Kueue"
 _NO_QUOTA: Final = waiting("")
@@ -180,7 +180,7 @@ class KueueDecisions:
         if doubt := self._doubts.get(entry):
             return unknown(f"there is quota for it, but {doubt}", _watch(workload))
         if not job.is_ordered and entry.admitted and entry.admitted.depends_on_order:
-            remedy = f"Name each pod's role in the annotation {kueue.ROLE_HASH}."
+            remedy = f"Name each pod's role in the annotation {kueue_keys.ROLE_HASH}."
             return unknown("which of its pods get which flavor depends on a hash", remedy)
         if self.queues.config.blocks_until_ready and self._unready:
             return waiting(f"the pods of {self._unready.label} must be ready first")
@@ -195,7 +195,7 @@ class KueueDecisions:
                 "the input shows quota for it, but Kueue has found none", _watch(workload)
             )
         if job.is_new and job.is_submitted and not self._objects.has_changes:
-            return unknown("its Workload is not in the input", kinds=kueue.RESOURCES)
+            return unknown("its Workload is not in the input", kinds=kueue_keys.RESOURCES)
         if job.is_gated and self._decoded.has_all_kinds:
             # A controller acts on what Kueue has done, not on what it is about to do.
             return waiting("there is quota for it, but Kueue has not admitted it yet")
@@ -216,7 +216,7 @@ class KueueDecisions:
         is_applied = job.workload.is_admitted and not job.is_gated
         if not is_applied and (absent := flavors.difference(self._objects.flavors)):
             cause = f"ResourceFlavor {min(absent)} is not in the input"
-            yield self._held(job, unknown(cause, kinds=kueue.RESOURCES))
+            yield self._held(job, unknown(cause, kinds=kueue_keys.RESOURCES))
             return
         if not (is_applied or is_uniform or job.pods.keys() <= by_name.keys()):
             yield self._held(job, unknown("it is not known which of its pods get which flavor"))
@@ -242,7 +242,10 @@ class KueueDecisions:
                     ),
                     node_selector=() if job.is_released else flavor.node_labels,
                     tolerations=() if job.is_released else flavor.tolerations,
-                    removed_gates=(kueue.ADMISSION_GATE, *([TOPOLOGY_GATE] if topology else ())),
+                    removed_gates=(
+                        kueue_keys.ADMISSION_GATE,
+                        *([TOPOLOGY_GATE] if topology else ()),
+                    ),
                     flavors=names,
                     topology=topology,
                     topology_request=requests.get(role, requests.get("", b"")),
@@ -363,6 +366,4 @@ def _uids(job: Job) -> tuple[str, ...]:
 
 
 def _watch(workload: Workload) -> str:
-    return (
-        f"`kubectl get workloads.{kueue.GROUP} -n {workload.namespace}` shows what the queue holds."
-    )
+    return f"`kubectl get workloads.{kueue_keys.GROUP} -n {workload.namespace}` shows what the queue holds."

@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base import kueue_keys
 from springtide.base.kueue_keys import GROUP_NAME
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.kueue import KueueConfig, KueueObjects, PodSet, Workload
@@ -18,12 +19,12 @@ from springtide.state.kueue.queues import Hold, namespace_labels, never, unknown
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.k8s import kueue, schema
+from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.fields import to_field
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.gang_links import parse_size
-from springtide.wire.k8s.kueue_objects.config import FRAMEWORKS
-from springtide.wire.k8s.kueue_topology import annotated_levels
+from springtide.wire.k8s.kueue.config import FRAMEWORKS
+from springtide.wire.k8s.kueue.topology import annotated_levels
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 _POD: Final = "pod"
@@ -92,10 +93,12 @@ class _JobFinder:
                 if workload.is_admitted or _is_gated(pod):
                     groups[workload.namespace, workload.name].append(pod)
             elif _is_gated(pod):
-                groups[pod.namespace, pod.labels.get(kueue.POD_GROUP_LABEL) or pod.uid].append(pod)
+                groups[pod.namespace, pod.labels.get(kueue_keys.POD_GROUP_LABEL) or pod.uid].append(
+                    pod
+                )
         by_owner: dict[Hashable, list[Pod]] = defaultdict(list)
         for pod in filterfalse(virtual_owner, self._decoded.manifests):
-            if name := pod.labels.get(kueue.POD_GROUP_LABEL):
+            if name := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
                 groups[pod.namespace, name].append(pod)
             else:
                 by_owner[pod.owner.uid if pod.owner else pod.uid].append(pod)
@@ -123,12 +126,14 @@ class _JobFinder:
         queue = self._queue_name(first, labels, framework, is_stored=is_stored)
         if queue is None or (owner and not is_update and _is_running(owner, framework)):
             return
-        for members in _split(pods, framework, is_group=kueue.POD_GROUP_LABEL in first.labels):
+        for members in _split(pods, framework, is_group=kueue_keys.POD_GROUP_LABEL in first.labels):
             job = self._new_job(members, None if framework in _PER_POD else owner, labels, queue)
             yield replace(job, hold=self._hold(job, labels, stored), replaces=stored)
 
     def stored_workload(self, pod: Pod) -> Workload | None:
-        name = pod.labels.get(kueue.PREBUILT_LABEL) or pod.labels.get(kueue.POD_GROUP_LABEL)
+        name = pod.labels.get(kueue_keys.PREBUILT_LABEL) or pod.labels.get(
+            kueue_keys.POD_GROUP_LABEL
+        )
         if name:
             return self._by_name.get((pod.namespace, name))
         if (workload := self._by_job.get(pod.uid)) or pod.owner is None:
@@ -148,16 +153,16 @@ class _JobFinder:
     ) -> str | None:
         """Return a job's LocalQueue, which may be empty, or None if Kueue leaves the job alone."""
         if _is_gated(pod):
-            return labels.get(kueue.QUEUE_LABEL, kueue.DEFAULT_QUEUE)
+            return labels.get(kueue_keys.QUEUE_LABEL, kueue_keys.DEFAULT_QUEUE)
         if not (self._is_enabled(framework) and self._is_managed(pod.namespace)):
             return None
-        if queue := labels.get(kueue.QUEUE_LABEL):
+        if queue := labels.get(kueue_keys.QUEUE_LABEL):
             return queue
-        has_default = (pod.namespace, kueue.DEFAULT_QUEUE) in self._objects.local_queues
+        has_default = (pod.namespace, kueue_keys.DEFAULT_QUEUE) in self._objects.local_queues
         has_default |= f"LocalQueue/{pod.namespace}/default" in self._objects.malformed
         # Kueue's webhook gives a job the default queue's label only when the job is created.
         if has_default and not is_stored:
-            return kueue.DEFAULT_QUEUE
+            return kueue_keys.DEFAULT_QUEUE
         return "" if self._config.manages_unlabelled else None
 
     def _is_enabled(self, framework: str) -> bool:
@@ -181,17 +186,19 @@ class _JobFinder:
         queue: str,
     ) -> Job:
         first, by_role = pods[0], _by_role(pods)
-        is_group = kueue.POD_GROUP_LABEL in first.labels
+        is_group = kueue_keys.POD_GROUP_LABEL in first.labels
         if is_group:
             by_role = dict(sorted(by_role.items()))
         minimum = ""
         if owner and isinstance(owner.workload, schema.Job):
-            minimum = owner.workload.metadata.annotations.get(kueue.PARTIAL_ADMISSION, "")
+            minimum = owner.workload.metadata.annotations.get(kueue_keys.PARTIAL_ADMISSION, "")
         priorities = (pod.spec.priority for pod in pods if pod.priority_class)
-        priority = self._objects.priorities.get(labels.get(kueue.PRIORITY_LABEL, ""))
+        priority = self._objects.priorities.get(labels.get(kueue_keys.PRIORITY_LABEL, ""))
         workload = Workload(
             namespace=first.namespace,
-            name=owner.key.name if owner else first.labels.get(kueue.POD_GROUP_LABEL, first.name),
+            name=owner.key.name
+            if owner
+            else first.labels.get(kueue_keys.POD_GROUP_LABEL, first.name),
             queue=queue,
             pod_sets=tuple(
                 PodSet(
@@ -214,7 +221,7 @@ class _JobFinder:
             pods=by_role,
             is_new=True,
             is_submitted=is_submitted,
-            is_ordered=not is_group or all(kueue.ROLE_HASH in pod.annotations for pod in pods),
+            is_ordered=not is_group or all(kueue_keys.ROLE_HASH in pod.annotations for pod in pods),
             is_gated=is_gated,
         )
 
@@ -236,10 +243,10 @@ class _JobFinder:
                 "the manifest changes a job that holds quota",
                 "To check it as a new job, give it another name.",
             )
-        size = parse_size(first.annotations.get(kueue.POD_GROUP_SIZE, ""))
-        if kueue.POD_GROUP_LABEL in first.labels and len(pods) < size:
+        size = parse_size(first.annotations.get(kueue_keys.POD_GROUP_SIZE, ""))
+        if kueue_keys.POD_GROUP_LABEL in first.labels and len(pods) < size:
             return waiting(f"its group has {len(pods)} of {size} pods", "Create the other pods.")
-        return self._priority_hold(labels.get(kueue.PRIORITY_LABEL, ""))
+        return self._priority_hold(labels.get(kueue_keys.PRIORITY_LABEL, ""))
 
     def _priority_hold(self, priority_class: str) -> Hold | None:
         objects, name = self._objects, f"WorkloadPriorityClass/{priority_class}"
@@ -248,12 +255,14 @@ class _JobFinder:
         if problem := objects.malformed.get(name):
             return unknown("its priority is not known", problem)
         if "WorkloadPriorityClass" in self._decoded.listed_kinds:
-            return never(f"{name} does not exist", f"Correct the label {kueue.PRIORITY_LABEL}.")
+            return never(
+                f"{name} does not exist", f"Correct the label {kueue_keys.PRIORITY_LABEL}."
+            )
         return unknown(f"{name} is not in the input", kinds=("workloadpriorityclasses",))
 
 
 def _is_gated(pod: Pod) -> bool:
-    return kueue.ADMISSION_GATE in pod.spec.scheduling_gates
+    return kueue_keys.ADMISSION_GATE in pod.spec.scheduling_gates
 
 
 def _is_running(owner: WorkloadEntry, framework: str) -> bool:
@@ -289,9 +298,9 @@ def _by_role(pods: Sequence[Pod]) -> dict[str, list[Pod]]:
     roles: dict[str, list[Pod]] = defaultdict(list)
     shapes: dict[PodSpec, str] = {}
     for pod in pods:
-        if role := pod.annotations.get(kueue.ROLE_HASH):
+        if role := pod.annotations.get(kueue_keys.ROLE_HASH):
             roles[role].append(pod)
-        elif pod.owner is None or kueue.POD_GROUP_LABEL in pod.labels:
+        elif pod.owner is None or kueue_keys.POD_GROUP_LABEL in pod.labels:
             roles[shapes.setdefault(pod.spec, pod.name)].append(pod)
         else:
             # A missing pod is named `<workload>[-<role>]-<number>`.

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from functools import cache, cached_property
 from typing import Final, NamedTuple
 
+from springtide.base import kueue_keys
 from springtide.base.selectors import Selector
 from springtide.engine.kueue.requests import charged_requests
 from springtide.engine.kueue.scheduler import QueueState, build_queues
@@ -12,15 +13,14 @@ from springtide.model.kueue import ClusterQueue, KueueConfig, KueueObjects, Work
 from springtide.model.pod import Pod
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s import kueue
 
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _PLURALS: Final = {
-    "Topology": (f"topologies.{kueue.GROUP}",),
+    "Topology": (f"topologies.{kueue_keys.GROUP}",),
     "AdmissionCheck": ("admissionchecks",),
 }
 _CONFIG_HINT: Final = (
-    f"Add the output of `kubectl get configmap -n kueue-system {kueue.CONFIG_MAP} -o json`, and the "
+    f"Add the output of `kubectl get configmap -n kueue-system {kueue_keys.CONFIG_MAP} -o json`, and the "
     "LimitRanges, to the input."
 )
 
@@ -95,23 +95,21 @@ class KueueQueues:
             return workload.cluster_queue or self._cluster_queue(pod.namespace, workload.queue)
         owner = self._owners.workload(pod)
         labels = owner.workload.metadata.labels if owner else pod.labels
-        name = labels.get(kueue.QUEUE_LABEL) or pod.labels.get(kueue.QUEUE_LABEL, "")
-        return pod.labels.get(kueue.ADMITTED_BY) or self._cluster_queue(pod.namespace, name)
+        name = labels.get(kueue_keys.QUEUE_LABEL) or pod.labels.get(kueue_keys.QUEUE_LABEL, "")
+        return pod.labels.get(kueue_keys.ADMITTED_BY) or self._cluster_queue(pod.namespace, name)
 
     def _resolve(self, namespace: str, name: str) -> QueueState | Hold:
         """Return the ClusterQueue in which the jobs of a LocalQueue compete."""
         if not name:
             return never(
                 "it names no queue, and Kueue manages such jobs too",
-                f"Add the label {kueue.QUEUE_LABEL}.",
+                f"Add the label {kueue_keys.QUEUE_LABEL}.",
             )
         local = self.objects.local_queues.get((namespace, name))
         if local is None:
             hold = self._absent("LocalQueue", f"{namespace}/{name}")
             is_unexpected = hold.state is AdmissionState.NEVER or self.objects.local_queues
-            remedy = (
-                f"Create it in namespace {namespace}, or correct the label {kueue.QUEUE_LABEL}."
-            )
+            remedy = f"Create it in namespace {namespace}, or correct the label {kueue_keys.QUEUE_LABEL}."
             is_malformed = f"LocalQueue/{namespace}/{name}" in self.objects.malformed
             return hold._replace(remedy=remedy) if is_unexpected and not is_malformed else hold
         if local.stop_policy:
@@ -177,7 +175,7 @@ class KueueQueues:
             )
             if hides_usage or hides_head:
                 cause = f"the Workloads of ClusterQueue {name} are not in the input"
-                return unknown(cause, kinds=kueue.RESOURCES)
+                return unknown(cause, kinds=kueue_keys.RESOURCES)
         return None
 
     def _absent_references(self, queue: ClusterQueue) -> Iterator[Hold]:
@@ -197,7 +195,7 @@ class KueueQueues:
             return unknown(f"{kind} {name} cannot be read", problem)
         if self._is_listed(kind):
             return never(f"{kind} {name} does not exist", "Create it, or correct the name.")
-        kinds = _PLURALS.get(kind, kueue.RESOURCES)
+        kinds = _PLURALS.get(kind, kueue_keys.RESOURCES)
         return unknown(f"{kind} {name} is not in the input", kinds=kinds)
 
     def _is_listed(self, kind: str) -> bool:
@@ -225,8 +223,8 @@ class KueueQueues:
             (
                 pod.namespace,
                 pod.owner,
-                pod.labels.get(kueue.ADMITTED_BY),
-                pod.labels.get(kueue.QUEUE_LABEL),
+                pod.labels.get(kueue_keys.ADMITTED_BY),
+                pod.labels.get(kueue_keys.QUEUE_LABEL),
             ): pod
             for pod in self._decoded.pods
             if pod.node_name and not pod.is_finished

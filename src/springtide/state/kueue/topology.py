@@ -6,7 +6,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.base.kueue_keys import POD_SET_LABEL, TOPOLOGY_GATE, WORKLOAD_ANNOTATION
+from springtide.base.kueue_keys import (
+    ADMISSION_GATE,
+    GROUP,
+    POD_SET_LABEL,
+    TOPOLOGY_GATE,
+    WORKLOAD_ANNOTATION,
+)
 from springtide.engine.placement.classes import PodClassifier, bound_holding, held_amounts
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.placement.tables import ClassTables
@@ -17,12 +23,11 @@ from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.topology import TopologyBlock
+from springtide.state.gangs.topology import TopologyError, pod_set_blocks
 from springtide.state.snapshot import ClusterSnapshot
-from springtide.state.topology import TopologyError, pod_set_blocks
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.k8s.kueue import ADMISSION_GATE, GROUP
-from springtide.wire.k8s.kueue_topology import annotated_request, read_assignment, read_request
+from springtide.wire.k8s.kueue.topology import annotated_request, read_assignment, read_request
 
 
 def with_topology_gangs(

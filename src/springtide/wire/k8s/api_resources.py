@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.wire.k8s import kueue
+from springtide.base import kueue_keys
 from springtide.wire.k8s.kinds import API_KINDS, ApiKind
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS
 
@@ -63,7 +63,7 @@ def _resources(kind: ApiKind) -> tuple[ApiResource, ...]:
     if kind.name != "ConfigMap":
         return (resource,)
     labels = (HAMI_SELECTOR, *MINDCLUSTER_SELECTORS)
-    names = (*STATUS_CONFIG_MAPS, VOLCANO_CONFIG_MAP, kueue.CONFIG_MAP)
+    names = (*STATUS_CONFIG_MAPS, VOLCANO_CONFIG_MAP, kueue_keys.CONFIG_MAP)
     return (
         *(replace(resource, selector=label) for label in labels),
         *(replace(resource, field_selector=f"metadata.name={name}") for name in names),
@@ -82,7 +82,8 @@ REPORT_RESOURCES: Final = _listed("report")
 KUEUE_RESOURCES: Final = tuple(
     resource
     for resource in RESOURCES
-    if resource.group == kueue.GROUP or resource.field_selector.endswith(f"={kueue.CONFIG_MAP}")
+    if resource.group == kueue_keys.GROUP
+    or resource.field_selector.endswith(f"={kueue_keys.CONFIG_MAP}")
 )
 """Kueue's objects and configuration, which the autoscaler watches as well."""
 _BY_KIND: Final = {resource.kind: resource for resource in REPORT_RESOURCES}

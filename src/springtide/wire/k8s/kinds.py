@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Any, Final, Literal, Protocol
 
 import msgspec
 
+from springtide.base import kueue_keys
 from springtide.model.capacity_request import GROUP as AUTOSCALING
 from springtide.model.gang import GangApi
 from springtide.wire.k8s import capacity_requests as capacity
-from springtide.wire.k8s import dra_schema, hyper_nodes, kueue, schema, storage_schema
+from springtide.wire.k8s import dra_schema, hyper_nodes, schema, storage_schema
 from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
@@ -64,7 +65,7 @@ _cluster: Final = partial(ApiKind, is_namespaced=False)
 _dra: Final = partial(ApiKind, versions=CLAIM_VERSIONS)
 _report: Final = partial(ApiKind, listing="report")
 _BETA: Final = ("v1beta2", "v1beta1")
-_kueue: Final = partial(_report, kueue.GROUP, field="kueue", versions=_BETA)
+_kueue: Final = partial(_report, kueue_keys.GROUP, field="kueue", versions=_BETA)
 _V1_OR_BETA: Final = ("v1", "v1beta1")
 _ALPHA: Final = ("v1alpha1",)
 _CUSTOM: Final = schema.CustomResource

@@ -15,6 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide._compat.members import deprecated_aliases
+from springtide.base import kueue_keys
 from springtide.model import gang
 from springtide.model.capacity_request import TemplateRef
 from springtide.model.disruption import DisruptionBudget
@@ -28,7 +29,7 @@ from springtide.model.resource_claims import DraObjects
 from springtide.model.storage import StorageObjects
 from springtide.model.workload import DaemonSet
 from springtide.wire.errors import InvalidDocumentError, MalformedObjectError
-from springtide.wire.k8s import kueue, schema
+from springtide.wire.k8s import schema
 from springtide.wire.k8s.admission_collector import AdmissionCollector
 from springtide.wire.k8s.admission_input import Admission, ManifestTemplate
 from springtide.wire.k8s.capacity_requests import SCALABLE_GROUPS, workload_template
@@ -74,7 +75,7 @@ PODS_MAX: Final = 300_000
 """The limit on the pods of one input, including those that workloads would create."""
 NODES_MAX: Final = 30_000
 _LIMITS: Final = {"Pod": PODS_MAX, "Node": NODES_MAX}
-_KUEUE_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.group == kueue.GROUP)
+_KUEUE_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.group == kueue_keys.GROUP)
 # A manifest of these replaces the stored object, whichever is read first.
 _UPDATED_FIELDS: Final = frozenset({"capacity_buffers", "pod_templates"})
 _SKIPPED: Final = "The object is skipped."
@@ -252,7 +253,7 @@ class ObjectCollector:
             return
         if kind == "WorkloadPriorityClass":  # Its value is at the top level.
             resource = replace(resource, spec=msgspec.Raw(raw))
-        item = CustomObject(group=kueue.GROUP, source=source, resource=resource)
+        item = CustomObject(group=kueue_keys.GROUP, source=source, resource=resource)
         self._kueue_items.append(item)
 
     def ignore(self, kind: str) -> None:
@@ -382,7 +383,7 @@ class ObjectCollector:
     def _read_kueue(self, *, with_pods: bool) -> "list[MissingPods]":
         """Decode Kueue's objects, and return the pods that only a Workload describes."""
         # Imported late to keep start-up fast for inputs without Kueue's objects.
-        from springtide.wire.k8s.kueue_objects.reader import KueueReader  # noqa: PLC0415
+        from springtide.wire.k8s.kueue.reader import KueueReader  # noqa: PLC0415
 
         reader = KueueReader(self._kueue_items, self.cache, self.admission.objects)
         self.kueue = reader.objects

@@ -13,7 +13,7 @@ from springtide.base.kueue_keys import SLICE_LAYERS
 from springtide.model.capacity_request import CONSUME_ANNOTATIONS
 from springtide.wire.ascend.keys import BASE_DEVICES_ANNOTATION, ORDER_ANNOTATION
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.k8s.kueue_topology import SliceLayer, annotated_request
+from springtide.wire.k8s.kueue.topology import SliceLayer, annotated_request
 from springtide.wire.snapshot import npu_words, workloads
 from springtide.wire.snapshot.npu_reports import MALFORMED, anonymize_report
 from springtide.wire.snapshot.pseudonyms import Pseudonyms

@@ -18,7 +18,7 @@ from springtide.wire.configurations import DEVICE_CONFIG_KEY
 from springtide.wire.errors import DocumentError, MalformedObjectError
 from springtide.wire.go_regexp import MalformedPatternError, compile_pattern
 from springtide.wire.k8s import platforms
-from springtide.wire.k8s.kueue_topology import read_assignment
+from springtide.wire.k8s.kueue.topology import read_assignment
 from springtide.wire.k8s.pod_admission.namespace_policies import parse_selector
 from springtide.wire.snapshot import annotation_rules, fields, npu_reports, npu_words, statuses
 from springtide.wire.snapshot.expressions import ExpressionAnonymizer

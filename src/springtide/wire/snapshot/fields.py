@@ -15,9 +15,9 @@ from springtide.wire.k8s import capacity_requests, schema
 from springtide.wire.k8s.group_topology import PartitionPolicy
 from springtide.wire.k8s.hyper_nodes import HyperNodeSpec
 from springtide.wire.k8s.kinds import API_KINDS, DECODERS
-from springtide.wire.k8s.kueue_objects import config as kueue_config
-from springtide.wire.k8s.kueue_objects import schema as kueue_schema
-from springtide.wire.k8s.kueue_topology import TopologyRequest
+from springtide.wire.k8s.kueue import config as kueue_config
+from springtide.wire.k8s.kueue import schema as kueue_schema
+from springtide.wire.k8s.kueue.topology import TopologyRequest
 from springtide.wire.kubescheduler.defaults import DEFAULT_PLUGINS
 from springtide.wire.kubescheduler.go_types import ARGUMENTS
 from springtide.wire.snapshot import workloads

@@ -10,11 +10,12 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
+from springtide.base import kueue_keys
 from springtide.wire import kubescheduler, priorities, snapshot_marker
 from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.configurations import embedded_configs, is_device_config
 from springtide.wire.custom_resources import GROUP, KINDS
-from springtide.wire.k8s import kueue, pool_kinds
+from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.api_resources import RESOURCES
 from springtide.wire.k8s.kinds import API_KINDS, group_of
 from springtide.wire.origin import Origin
@@ -28,7 +29,7 @@ NO_KIND: Final = "objects without a kind"
 _KNOWN_KINDS: Final = {kind.key for kind in API_KINDS}
 _CONFIGURATIONS: Final = {
     (kubescheduler.GROUP, kubescheduler.KIND),
-    (kueue.CONFIG_GROUP, kueue.CONFIG_KIND),
+    (kueue_keys.CONFIG_GROUP, kueue_keys.CONFIG_KIND),
 }
 _LISTABLE: Final = {
     (resource.group, resource.kind): resource

@@ -11,7 +11,7 @@ from springtide.base.verbosity import LogLevel
 from springtide.edge.sweep import InProcessSweep
 from springtide.edge.sweep.port import JobT, ResultT
 from springtide.engine.trace import UnusableTraceError
-from springtide.state.reporter import Reporter
+from springtide.state.reporting.reporter import Reporter
 from springtide.wire.source import InputSource
 from tests.support.builders.bench_jobs import request
 

@@ -15,7 +15,7 @@ from springtide.model.gang import GangApi
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import GangLink, Owner, Pod, PodClaim
-from springtide.state.report import GangPlaces
+from springtide.state.reporting.sections import GangPlaces
 from springtide.wire.documents import DecodedInput
 from tests.support.builders.records import card, cards, node, pod
 from tests.support.fakes.clock import FixedClock

@@ -12,7 +12,7 @@ from springtide.engine.explain import ChangeKind
 from springtide.model.gang import GangApi
 from springtide.model.node import Node
 from springtide.model.pod import GangLink, Pod
-from springtide.state.report import GangPlaces
+from springtide.state.reporting.sections import GangPlaces
 from springtide.wire.documents import DecodedInput
 from tests.support.builders.records import card, cards, group, node, pod, replicas
 from tests.support.fakes.clock import FixedClock

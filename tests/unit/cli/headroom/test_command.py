@@ -22,7 +22,7 @@ from springtide.cli.headroom.table import render
 from springtide.cli.main import run
 from springtide.cli.output.layout import ROWS_MAX, TableStyle
 from springtide.cli.output.progress import CommandTimings
-from springtide.state.report import InputReport, ProblemReport
+from springtide.state.reporting.sections import InputReport, ProblemReport
 
 EXAMPLE = str(Path(__file__).resolve().parents[4] / "examples" / "warm-group")
 TIMES = CommandTimings(reading_s=0.084, computing_s=0.021)

@@ -15,7 +15,13 @@ from springtide.cli.output.layout import ROWS_MAX, TableStyle
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.output.warning import problem_text
 from springtide.cli.plan.table import render
-from springtide.state.report import ApartPod, GroupVerdict, InputReport, NotEvaluated, ProblemReport
+from springtide.state.reporting.sections import (
+    ApartPod,
+    GroupVerdict,
+    InputReport,
+    NotEvaluated,
+    ProblemReport,
+)
 
 TIMES = CommandTimings(reading_s=0.084, computing_s=0.021)
 

@@ -23,7 +23,7 @@ from springtide.cli.output.layout import ROWS_MAX, TableStyle
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.replay.command import POLICIES
 from springtide.cli.replay.table import NODES_MAX, REASONS_MAX, render
-from springtide.state.report import ApartPod, InputReport
+from springtide.state.reporting.sections import ApartPod, InputReport
 
 EXAMPLE = str(Path(__file__).resolve().parents[4] / "examples" / "spread-out")
 TIMES = CommandTimings(reading_s=0.084, computing_s=0.021)

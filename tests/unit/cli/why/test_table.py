@@ -17,7 +17,7 @@ from springtide.cli.output.layout import ROWS_MAX, TableStyle
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.why.table import render
 from springtide.engine.explain import ChangeKind
-from springtide.state.report import GroupVerdict, InputReport
+from springtide.state.reporting.sections import GroupVerdict, InputReport
 
 TIMES = CommandTimings(reading_s=0.084, computing_s=0.021)
 REJECTING = NodesVerdict(

@@ -3,7 +3,7 @@ import json
 import pytest
 
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.kueue_admission import kueue_decisions
+from springtide.state.queues.kueue import kueue_decisions
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 from tests.support.builders.kueue import flavor

@@ -7,7 +7,7 @@ import pytest
 from springtide.edge.cluster import ForbiddenError, Interrupted
 from springtide.edge.machine import MachineClock
 from springtide.state.informers import ClusterInformers, watched_resources
-from springtide.state.kueue_admission import kueue_decisions
+from springtide.state.queues.kueue import kueue_decisions
 from springtide.wire.k8s.api_resources import KUEUE_RESOURCES
 from tests.support.builders.kueue import GATE, GROUP, flavor, queue, template, workload
 from tests.support.fakes.memory_cluster import MemoryCluster

@@ -8,7 +8,7 @@ import pytest
 from springtide.cli.main import run
 from springtide.model.admission import AdmissionState
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.kueue_admission import kueue_decisions
+from springtide.state.queues.kueue import kueue_decisions
 from tests.support.builders.kueue import (
     GATE,
     GPU,

@@ -9,7 +9,7 @@ from springtide.apps.snapshot import SnapshotOptions, run
 from springtide.policies.gang.registry import POLICIES
 from springtide.policies.gang.vnpu import MODELS
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.gang_input import build_gang_input
+from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.wire.ascend.init_params import _PARAMETERS
 from springtide.wire.documents import decode
 from springtide.wire.snapshot.npu_words import is_setting

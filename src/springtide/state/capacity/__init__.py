@@ -1,0 +1,1 @@
+"""ProvisioningRequests and CapacityBuffers, as demand and as bookings."""

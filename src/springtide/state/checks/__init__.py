@@ -1,0 +1,1 @@
+"""Checks that a result rests on input that was read and understood."""

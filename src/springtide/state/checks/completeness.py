@@ -1,0 +1,278 @@
+"""Collects what a report could not evaluate, so that a partial result is never an all-clear.
+
+`pod_checks` decides which pods are understood, and `evidence` compares the result with what the
+cluster reports. Only the pods on which a result depends are checked.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from itertools import chain
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.base.formatting import pluralize
+from springtide.engine.scaleup.plan_types import ScaleUpPlan
+from springtide.model.admission import Admission, AdmissionState
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.state.checks.devices import webhook_remedy
+from springtide.state.checks.evidence import (
+    contradictions,
+    scheduler_rejections,
+    stalled_binds,
+    with_quoted_denials,
+)
+from springtide.state.checks.pods import Gap, PodChecks, has_hidden_request
+from springtide.state.checks.pools import pool_problems
+from springtide.state.checks.snapshot_losses import lost_pods, snapshot_problems
+from springtide.state.cluster_state import ClusterState
+from springtide.state.queues.admission import (
+    HoldExplainer,
+    malformed_queue,
+    with_admissions,
+    without_held,
+)
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.controllers.table import TABLE
+
+_WORKLOADS: Final = {"Deployment", "ReplicaSet", "StatefulSet", *(row.kind for row in TABLE)}
+
+
+class UnevaluatedPods(msgspec.Struct, frozen=True):
+    """Pods whose placement depends on something that is missing or not modelled."""
+
+    pods: tuple[Pod, ...]
+    problem: InputProblem
+
+
+def is_complete(problems: Iterable[InputProblem]) -> bool:
+    """Return whether no problem makes the result incomplete."""
+    return not any(problem.is_blocking for problem in problems)
+
+
+def unevaluated_pods(
+    decoded: DecodedInput, state: ClusterState, pods: Iterable[Pod]
+) -> list[UnevaluatedPods]:
+    """Return those of `pods` that cannot be evaluated, by cause. They may be pending or running."""
+    checks, pods = PodChecks(decoded, state), tuple(pods)
+    return [
+        *(UnevaluatedPods(*entry) for entry in lost_pods(decoded, pods)),
+        *_by_cause(decoded, ((pod, gap) for pod in pods for gap in checks.gaps(pod))),
+    ]
+
+
+def unevaluated_test(decoded: DecodedInput, state: ClusterState) -> Callable[[Pod], bool]:
+    """Return whether `unevaluated_pods` would return one of the input's pods, for one at a time."""
+    checks, known = PodChecks(decoded, state), chain(decoded.pods, decoded.manifests)
+    lost = {pod.key for pods, _ in lost_pods(decoded, known) for pod in pods}
+    return lambda pod: pod.key in lost or bool(checks.gaps(pod))
+
+
+def pending_problems(
+    decoded: DecodedInput, state: ClusterState, pods: Sequence[Pod], *, fitting: Iterable[Pod]
+) -> Iterator[InputProblem]:
+    """Yield the problems of a prediction for pending `pods`, of which `fitting` need no new node."""
+    yield from missing_cluster(decoded)
+    yield from _problems(decoded, scheduler_rejections(state, fitting))
+    yield from _problems(decoded, contradictions(decoded, state, pods))
+    yield from (group.problem for group in unevaluated_pods(decoded, state, pods))
+    selector = state.device_models
+    missed = (
+        (pod, remedy)
+        for pod in pods
+        if (remedy := webhook_remedy(pod, selector)) and not selector.opts_out(pod)
+    )
+    yield from (replace(problem, is_blocking=False) for problem in _problems(decoded, missed))
+
+
+def queued_problems(
+    decoded: DecodedInput, state: ClusterState, pods: Iterable[Pod]
+) -> list[InputProblem]:
+    """Return what is unknown about why, or whether, a queue holds these pods."""
+    checks = PodChecks(decoded, state)
+    gaps = ((pod, gap) for pod in pods for gap in checks.queue_gaps(pod))
+    return [group.problem for group in _by_cause(decoded, gaps)]
+
+
+def headroom_problems(
+    decoded: DecodedInput, state: ClusterState, pods: Sequence[Pod]
+) -> Iterator[InputProblem]:
+    """Yield the problems of counting how many more pods like `pods` fit."""
+    checks = PodChecks(decoded, state)
+    yield from pending_problems(
+        decoded, state, [pod for pod in pods if not pod.node_name], fitting=()
+    )
+    # A running pod only lends its shape. A share that its resources do not show has no shape.
+    running = [pod for pod in pods if pod.node_name]
+    requested_uids = {pod.uid for pod in pods}
+    hidden = [
+        pod
+        for pod in (*decoded.pods, *decoded.manifests)
+        if has_hidden_request(pod) and pod.uid not in requested_uids and not pod.is_finished
+    ]
+    gaps = ((pod, gap) for pod in (*running, *hidden) for gap in checks.sharing_gaps(pod))
+    yield from (group.problem for group in _by_cause(decoded, gaps))
+
+
+def plannable_state(decoded: DecodedInput, state: ClusterState) -> ClusterState:
+    """Return the state after the queues' decisions, with only the pods to plan for."""
+    return without_unplannable(decoded, with_admissions(decoded, state))
+
+
+def without_unplannable(decoded: DecodedInput, state: ClusterState) -> ClusterState:
+    """Return the state without the pending pods for which no node must be promised.
+
+    These are the pods that a queue holds back, and those whose real request or gang is unknown.
+    """
+    snapshot = without_held(with_quoted_denials(decoded, state.snapshot))
+    unknown = {pod.uid: pod for pod in snapshot.pending if has_hidden_request(pod)}
+    unknown |= {pod.uid: pod for gang in snapshot.gangs if gang.error for pod in gang.pods}
+    if unknown:
+        snapshot = replace(snapshot.without_pending(unknown), unevaluated=tuple(unknown.values()))
+    return replace(state, snapshot=snapshot)
+
+
+def plan_problems(
+    decoded: DecodedInput, state: ClusterState, plan: ScaleUpPlan, *, namespace: str
+) -> Iterator[InputProblem]:
+    """Yield the problems of the input and of a plan for the pending pods of `namespace`."""
+    snapshot = state.snapshot
+
+    def covers(name: str) -> bool:
+        return namespace in {"", name}
+
+    # The members of a gang that needs new nodes are rejected until those exist.
+    on_new_nodes = {pod.uid for step in plan.steps for node in step.nodes for pod in node.pods}
+    incomplete_gangs = {
+        pod.uid
+        for gang in snapshot.gangs
+        if any(pod.uid in on_new_nodes for pod in gang.pods)
+        for pod in gang.pods
+    }
+    fitting = [pod for pod, _ in plan.on_existing if pod.uid not in incomplete_gangs]
+    pods = (*snapshot.pending, *snapshot.unevaluated)
+    yield from scope_problems(decoded, state.problems, covers)
+    yield from pool_problems(
+        decoded,
+        snapshot,
+        unplaced=[
+            *(pod for obstacle in plan.obstacles for pod in obstacle.pods),
+            *snapshot.unevaluated,
+        ],
+        scaled_up={step.group.name for step in plan.steps},
+    )
+    yield from pending_problems(decoded, state, pods, fitting=(*fitting, *snapshot.unevaluated))
+    yield from queued_problems(decoded, state, (pod for pod, _ in snapshot.queued))
+    yield from _undecided_jobs(decoded, snapshot.held_jobs)
+    yield from unplanned_pods(snapshot.blocked)
+    yield from _problems(
+        decoded,
+        (stalled for stalled in stalled_binds(decoded, state) if covers(stalled[0].namespace)),
+    )
+
+
+def scope_problems(
+    decoded: DecodedInput, problems: Iterable[InputProblem], covers: Callable[[str], bool]
+) -> Iterator[InputProblem]:
+    """Yield the problems; a dropped workload blocks only if the command `covers` its namespace.
+
+    A malformed queue blocks through the jobs that depend on it.
+    """
+    kinds = _WORKLOADS | {"Workload"} | {item.resource.kind for item in decoded.custom_objects}
+    for problem in problems:
+        match problem.object.split("/"):
+            case [kind, namespace, _] if kind in kinds and not covers(namespace):
+                yield replace(problem, is_blocking=False)
+            case _:
+                yield replace(problem, is_blocking=False) if malformed_queue(problem) else problem
+
+
+def unplanned_pods(blocked: Iterable[tuple[Pod, str]]) -> Iterator[InputProblem]:
+    """Yield a blocking problem for the pods that will need a node once their gates or claims allow."""
+    unplanned = [
+        (pod, reason)
+        for pod, reason in blocked
+        if not (pod.is_terminating or pod.is_daemon or pod.nominated_node)
+    ]
+    for pod, reason in unplanned[:1]:
+        others = (
+            f" The plan also omits {pluralize(len(unplanned) - 1, 'such pod')}."
+            if unplanned[1:]
+            else ""
+        )
+        message = (
+            f"it is not planned for, because it {reason}.{others} "
+            f"`springtide why {pod.key}` evaluates it."
+        )
+        yield InputProblem(source="", object=f"Pod/{pod.key}", message=message, is_blocking=True)
+
+
+def denied_pods(denied: Iterable[tuple[Pod, str]]) -> Iterator[InputProblem]:
+    """Yield a blocking problem for each of these rejected pods, with its reason."""
+    for pod, reason in denied:
+        yield InputProblem(source="", object=f"Pod/{pod.key}", message=reason, is_blocking=True)
+
+
+def missing_cluster(decoded: DecodedInput) -> Iterator[InputProblem]:
+    """Yield a blocking problem if the cluster was not read, or a snapshot has lost what all need."""
+    yield from snapshot_problems(decoded, ())
+    has_pods = bool(decoded.pods or decoded.manifests or decoded.held_jobs)
+    if decoded.nodes or (
+        decoded.groups and has_pods and not any(pod.node_name for pod in decoded.pods)
+    ):
+        return
+    cause = f"No {'node' if has_pods else 'node and no pod'} was read."
+    yield InputProblem(
+        source="",
+        object="",
+        message=f"{cause} {_kubectl_hint(('nodes', 'pods'))}",
+        is_blocking=True,
+    )
+
+
+def _undecided_jobs(decoded: DecodedInput, held: Iterable[Admission]) -> Iterator[InputProblem]:
+    """Yield what `queued_problems` would, for jobs whose pods were only named."""
+    explain = HoldExplainer().explain
+    affected: dict[str, list[str]] = defaultdict(list)
+    for admission in held:
+        if admission.state is AdmissionState.UNKNOWN:
+            affected[explain(admission)] += admission.pods
+    for text, keys in affected.items():
+        yield _gap_problem(decoded, Gap(f"it {text}"), keys, ())
+
+
+def _problems(decoded: DecodedInput, causes: Iterable[tuple[Pod, str]]) -> list[InputProblem]:
+    grouped = _by_cause(decoded, ((pod, Gap(message)) for pod, message in causes))
+    return [group.problem for group in grouped]
+
+
+def _by_cause(decoded: DecodedInput, gaps: Iterable[tuple[Pod, Gap]]) -> list[UnevaluatedPods]:
+    affected: dict[Gap, list[Pod]] = defaultdict(list)
+    for pod, gap in gaps:
+        affected[gap].append(pod)
+    # Every message names all that is missing, so that one command completes the input.
+    resources = dict.fromkeys(name for gap in affected for name in gap.resources)
+    return [
+        UnevaluatedPods(tuple(pods), _gap_problem(decoded, gap, [p.key for p in pods], resources))
+        for gap, pods in affected.items()
+    ]
+
+
+def _gap_problem(
+    decoded: DecodedInput, gap: Gap, keys: Sequence[str], resources: Collection[str]
+) -> InputProblem:
+    name = f"Pod/{keys[0]}"
+    count = f" This affects {len(keys)} pods." if len(keys) > 1 else ""
+    remedy = f" {_kubectl_hint(resources)}" if gap.resources else ""
+    return InputProblem(
+        source="" if gap.resources else decoded.sources.get(name, ""),
+        object=name,
+        message=f"{gap.message}{count}{remedy}",
+        is_blocking=True,
+    )
+
+
+def _kubectl_hint(resources: Collection[str]) -> str:
+    return f"Add the output of `kubectl get {','.join(resources)} -A -o json` to the input."

@@ -1,0 +1,310 @@
+"""Decides whether a pod's placement can be predicted from the input.
+
+A pod passes only if its scheduler, queue, gang, topology constraint, claims and way of sharing a
+device are modelled, and the objects that they need were read. A bound pod is checked as its
+replacement would be.
+"""
+
+import re
+from collections.abc import Container, Hashable, Iterator, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from springtide.base import kueue_keys
+from springtide.base.kueue_keys import HARD_ANNOTATIONS, PREFERRED, UNCONSTRAINED
+from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.admission import AdmissionState
+from springtide.model.gang import GangApi
+from springtide.model.node import Node
+from springtide.model.pod import Pod
+from springtide.state.checks.scheduler_activity import SchedulerActivity
+from springtide.state.checks.volumes import VolumeChecks
+from springtide.state.cluster_state import ClusterState
+from springtide.state.extenders.classification import classify_extenders
+from springtide.state.gangs.definition import GangDefinition, define_gangs
+from springtide.state.pod_owners import PodOwners
+from springtide.state.pods import template_key
+from springtide.state.queues.admission import describe_hold
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
+from springtide.wire.k8s.unevaluated import CLAIM_VOLUMES, RESOURCE_CLAIMS
+
+if TYPE_CHECKING:
+    from springtide.state.checks.topology import TopologyChecks
+
+# Pod field -> its description, and the resources needed to evaluate it.
+_CLAIMS: Final = {
+    CLAIM_VOLUMES: ("volume claims", ("pvc", "pv", "storageclasses", "csinodes")),
+    RESOURCE_CLAIMS: (
+        "device claims",
+        ("resourceclaims", "resourceclaimtemplates", "resourceslices", "deviceclasses"),
+    ),
+}
+# Annotations that request a share of a GPU, which the pod's resources do not show.
+_SHARING: Final = {
+    "gpu-fraction": "KAI Scheduler or Run:ai",
+    "gpu-memory": "KAI Scheduler or Run:ai",
+    "tensor-fusion.ai/vram-request": "TensorFusion",
+}
+# Extended resources that stand for a part of a card, so that a node's total says too little.
+_PART_OF_CARD: Final = re.compile(r"/.*(gpu|cuda).*(mem|core|ratio|percent)|^gpu\..*/m(emory|illi)")
+_VOLCANO_GPUS: Final = ("volcano.sh/vgpu-", "volcano.sh/gpu-")
+# Node labels of the sharing modes in which a container gets at most one replica of a GPU.
+_ONE_SHARE: Final = (
+    ("nvidia.com/gpu.sharing-strategy", "mps"),
+    ("cloud.google.com/gke-gpu-sharing-strategy", "time-sharing"),
+)
+_REPLICATED: Final = frozenset({"nvidia.com/gpu", "nvidia.com/gpu.shared"})
+_VOLCANO_TIER: Final = "volcano.sh/network-topology-highest-tier"
+# Annotations that confine a group of pods to one rack, block or other domain.
+_TOPOLOGY: Final = (
+    *sorted(HARD_ANNOTATIONS),
+    "kai.scheduler/topology-required-placement",
+    _VOLCANO_TIER,
+)
+# Kueue pins such a pod to its assigned node, and its replacement too.
+_KUEUE_PLACED: Final = (PREFERRED, UNCONSTRAINED)
+_ANNOTATIONS: Final = frozenset({*_SHARING, *_TOPOLOGY, *_KUEUE_PLACED, QUEUE_ANNOTATION})
+_LABELS: Final = frozenset({kueue_keys.MANAGED_LABEL})
+
+
+class Gap(msgspec.Struct, frozen=True):
+    """Why a pod is not evaluated, and the kubectl resources that would close the gap, if any."""
+
+    message: str
+    resources: tuple[str, ...] = ()
+
+
+class PodChecks:
+    """The checks of one input, with their results cached for equivalent pods."""
+
+    def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
+        self._decoded = decoded
+        self._state = state
+        self._owners = PodOwners(decoded)
+        self._volumes = VolumeChecks(decoded, state)
+        self._schedulers = SchedulerActivity(decoded, state)
+        self._extenders = classify_extenders(decoded.scheduler, state.families)
+        self._cache: dict[Hashable, tuple[Gap, ...]] = {}
+        self._missing: dict[Hashable, tuple[Pod, tuple[Gap, ...]]] = {}
+
+    def gaps(self, pod: Pod) -> tuple[Gap, ...]:
+        """Return what keeps the pod from being evaluated; nothing for nearly all pods."""
+        is_marked = (
+            pod.uid in self._state.snapshot.admissions
+            or not _ANNOTATIONS.isdisjoint(pod.annotations)
+            or not _LABELS.isdisjoint(pod.labels)
+        )
+        if is_marked:
+            return tuple(self._check(pod))
+        state = bool(pod.node_name), self._owners.is_manifest(pod)
+        key = pod.spec, pod.namespace, pod.owner, pod.gang_links, state
+        gaps = self._cache.get(key)
+        if gaps is None:
+            gaps = self._cache[key] = tuple(self._check(pod))
+        return gaps
+
+    def queue_gaps(self, pod: Pod) -> tuple[Gap, ...]:
+        """Return the gaps that matter while a queue holds the pod back."""
+        key = template_key(pod), pod.gang_links
+        if key not in self._missing:
+            # The entry keeps the pod alive, on which its key depends.
+            self._missing[key] = pod, tuple(gap for gap in self.gaps(pod) if gap.resources)
+        return tuple(dict.fromkeys((*self._admission_gaps(pod), *self._missing[key][1])))
+
+    def sharing_gaps(self, pod: Pod) -> Iterator[Gap]:
+        """Yield a gap if the pod shares a device in a way that is not modelled."""
+        for key, product in _SHARING.items():
+            if key in pod.annotations:
+                message = (
+                    f"it shares a GPU through the annotation {key} ({product}), which is not "
+                    "modelled. Check the pod's scheduling events."
+                )
+                yield Gap(message)
+        selector = self._state.device_models
+        if selector.option == "plain":
+            return
+        requested = {name for name, amount in pod_requests(pod.spec).items() if amount}
+        names = sorted(requested - selector.device_resources(pod.spec))
+        if volcano := [name for name in names if name.startswith(_VOLCANO_GPUS)]:
+            yield _counted_only("Volcano vGPU", volcano)
+        elif selector.calls_hami(pod.spec) and (hami := sorted(selector.managed & {*names})):
+            yield _counted_only("These HAMi", hami)
+        elif self._state.extenders.chain is None and (
+            parts := [name for name in names if _PART_OF_CARD.search(name)]
+        ):
+            yield _counted_only("These shared", parts)
+
+    def _check(self, pod: Pod) -> Iterator[Gap]:
+        yield from _field_gaps(pod)
+        if pod.spec.volumes and not pod.node_name:
+            yield from map(Gap, self._volumes.problems(pod))
+        yield from self.sharing_gaps(pod)
+        yield from self._multi_share_gaps(pod)
+        yield from self._scheduler_gaps(pod)
+        yield from self._admission_gaps(pod)
+        yield from _replacement_gaps(pod)
+        yield from self._gang_gaps(pod)
+        yield from self._topology_gaps(pod)
+        yield from self._namespace_selector_gaps(pod)
+
+    def _multi_share_gaps(self, pod: Pod) -> Iterator[Gap]:
+        """Yield a gap if the pod may land where a device plugin grants one share per container."""
+        containers = (*pod.spec.containers, *pod.spec.init_containers)
+        requests = [pair for container in containers for pair in container.requests]
+        name = next((n for n, amount in requests if n in _REPLICATED and amount.value() > 1), "")
+        if not name or not self._has_single_shares:
+            return
+        snapshot, tables = self._state.snapshot, self._state.tables
+        rows = tables.candidates(self._state.classifier.classify(pod)).tolist()
+        nodes = [snapshot.ledger.nodes[row] for row in rows] or self._templates
+        for node in nodes:
+            if label := next((pair for pair in _ONE_SHARE if pair in node.labels.items()), None):
+                yield Gap(
+                    f"a container requests several {name}, which the device plugin rejects on "
+                    f"nodes with {'='.join(label)}. Request 1, or exclude those nodes."
+                )
+                return
+
+    @cached_property
+    def _templates(self) -> list[Node]:
+        templates = (group.template for group in self._state.snapshot.groups)
+        return [template.node for template in templates if isinstance(template, NodeTemplate)]
+
+    @cached_property
+    def _has_single_shares(self) -> bool:
+        nodes = (*self._decoded.nodes, *self._templates)
+        return any(label in node.labels.items() for node in nodes for label in _ONE_SHARE)
+
+    def _scheduler_gaps(self, pod: Pod) -> Iterator[Gap]:
+        name, schedulers = pod.spec.scheduler_name, self._schedulers
+        if not schedulers.is_modelled(name):
+            yield Gap(
+                f'the rules of its scheduler "{name}" are not known, so kube-scheduler\'s defaults '
+                "were applied. Check the name. For a profile of kube-scheduler, add its "
+                "KubeSchedulerConfiguration to the input."
+            )
+        elif self._owners.is_manifest(pod) and schedulers.is_absent(name):
+            yield Gap(
+                f'nothing in the input shows that its scheduler "{name}" is installed. '
+                "Check that it runs, or remove spec.schedulerName."
+            )
+        if self._state.extenders.chain is None:
+            for _, extender in self._extenders.external:
+                if self._extenders.is_interested(extender, pod.spec):
+                    yield Gap(
+                        f"the scheduler extender {extender.url_prefix} may reject nodes, but was "
+                        "not called. `springtide plan --call-extenders` calls it."
+                    )
+
+    def _admission_gaps(self, pod: Pod) -> Iterator[Gap]:
+        admission = self._state.snapshot.admissions.get(pod.uid)
+        if admission and admission.state is AdmissionState.UNKNOWN:
+            message = f"it {describe_hold(admission)}. {admission.remedy}".rstrip()
+            yield Gap(message, admission.missing_kinds)
+        elif admission and admission.caveat:
+            yield Gap(admission.caveat)
+
+    def _gang_gaps(self, pod: Pod) -> Iterator[Gap]:
+        gang = self._gang(pod)
+        for problem in gang.problems if gang else ():
+            yield Gap(problem.message, problem.resources)
+        group = gang.group if gang else None
+        queue = (group and group.queue) or pod.annotations.get(QUEUE_ANNOTATION, "")
+        if queue not in {"", "default"} and not self._decoded.queues and not pod.node_name:
+            message = f"its Volcano queue {queue} is not in the input."
+            yield Gap(message, (f"queues.{GangApi.VOLCANO}",))
+
+    def _topology_gaps(self, pod: Pod) -> Iterator[Gap]:
+        applied: Container[str] = (
+            HARD_ANNOTATIONS if pod.nominated_node and not pod.node_name else ()
+        )
+        if self._topology is not None and (gang := self._topology.gangs.get(pod.uid)):
+            yield from map(Gap, self._topology.problems(pod))
+            own = self._gang(pod)
+            is_stated = own and own.key == gang.identity and own.group and own.group.topology
+            applied = (_VOLCANO_TIER,) if is_stated else HARD_ANNOTATIONS
+        for key in (*_TOPOLOGY, *(_KUEUE_PLACED if pod.node_name else ())):
+            # Kueue releases a pod only after it has added the selector of the pod's domain.
+            is_released = key.startswith(kueue_keys.GROUP) and not (
+                pod.node_name or pod.spec.scheduling_gates or self._owners.is_manifest(pod)
+            )
+            if key in pod.annotations and key not in applied and not is_released:
+                yield Gap(
+                    f"its topology constraint {key}: {pod.annotations[key]} is not evaluated, so "
+                    "the pods may not all fit where they are allowed to."
+                )
+
+    def _namespace_selector_gaps(self, pod: Pod) -> Iterator[Gap]:
+        constraints = pod.spec.neighbours
+        selectors = (
+            term.namespace_selector for term in (*constraints.affinity, *constraints.anti_affinity)
+        )
+        if not self._decoded.namespaces and any(
+            selector is not None and (selector.match_labels or selector.match_expressions)
+            for selector in selectors
+        ):
+            yield Gap("its pod affinity selects namespaces by their labels.", ("namespaces",))
+
+    def _gang(self, pod: Pod) -> GangDefinition | None:
+        if not pod.gang_links:
+            return None
+        if gang := self._gangs.get((pod.namespace, pod.gang_links)):
+            return gang
+        # The pod is hypothetical, such as a shape whose headroom is counted.
+        return next(iter(self._define_gangs([pod])), None)
+
+    def _define_gangs(self, pods: Sequence[Pod]) -> list[GangDefinition]:
+        groups, hyper_nodes = self._decoded.pod_groups, self._decoded.hyper_nodes
+        return define_gangs(pods, groups, allows_missing_groups=True, hyper_nodes=hyper_nodes)
+
+    @cached_property
+    def _topology(self) -> "TopologyChecks | None":
+        if not any(gang.topology for gang in self._state.snapshot.gangs):
+            return None
+        # Imported late to keep start-up fast.
+        from springtide.state.checks.topology import TopologyChecks  # noqa: PLC0415
+
+        return TopologyChecks(self._decoded, self._state)
+
+    @cached_property
+    def _gangs(self) -> dict[Hashable, GangDefinition]:
+        gangs = self._define_gangs((*self._decoded.pods, *self._decoded.manifests))
+        return {(pod.namespace, pod.gang_links): gang for gang in gangs for pod in gang.pods}
+
+
+def has_hidden_request(pod: Pod) -> bool:
+    """Return whether a pod needs devices that the filters cannot see, and looks like a CPU pod."""
+    return RESOURCE_CLAIMS in pod.spec.fields or not _SHARING.keys().isdisjoint(pod.annotations)
+
+
+def _replacement_gaps(pod: Pod) -> Iterator[Gap]:
+    if pod.node_name and kueue_keys.MANAGED_LABEL in pod.labels:
+        queue = (
+            f"{pod.namespace}/{pod.labels.get(kueue_keys.QUEUE_LABEL, kueue_keys.DEFAULT_QUEUE)}"
+        )
+        yield Gap(
+            f"Kueue's queue {queue} would have to admit its replacement, which is not evaluated."
+        )
+
+
+def _field_gaps(pod: Pod) -> Iterator[Gap]:
+    """Yield a gap for each field that can rule out nodes and that the filters did not see."""
+    for field in pod.spec.fields:
+        if field in _CLAIMS:
+            claims, resources = _CLAIMS[field]
+            message = f"its {claims} were not evaluated, because objects are missing."
+            yield Gap(message, resources)
+        elif not field.endswith(".preferred"):
+            yield Gap(f"its field {field} can rule out nodes, but is not evaluated.")
+
+
+def _counted_only(vendor: str, resources: list[str]) -> Gap:
+    return Gap(
+        f"{vendor} devices are not supported: requests for {', '.join(resources)} were "
+        "only counted against each node's allocatable, so the result may be wrong. Check the pod's "
+        "scheduling events, or pass --device-model plain to accept counting."
+    )

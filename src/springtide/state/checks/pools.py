@@ -1,0 +1,414 @@
+"""Finds what the input leaves unknown about the nodes that could be added.
+
+A pod that the plan cannot place depends on an unknown node only if no known template has the labels,
+taints and size for it. Otherwise a quota, a limit or another pod is the obstacle.
+"""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from springtide.base.formatting import join_truncated, pluralize
+from springtide.base.resource_names import EPHEMERAL_STORAGE
+from springtide.base.selectors import term_matches
+from springtide.base.taints import first_untolerated
+from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scheduler.dra.cards import idle_cards
+from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.engine.templates.builder import NodeTemplate, TemplateSource
+from springtide.model.accelerators import (
+    DRIVER_RESOURCES,
+    accelerator_evidence,
+    accelerator_family,
+    has_accelerators,
+)
+from springtide.model.node import HOSTNAME_LABEL, Node
+from springtide.model.node_group import is_multi_host_tpu
+from springtide.model.node_labels import GKE_COMPUTE_CLASS, POOL_LABELS, ZONE
+from springtide.model.pod import Pod, PodSpec
+from springtide.model.problem import InputProblem
+from springtide.model.resources import amounts, lookup
+from springtide.model.template_devices import is_estimated
+from springtide.state.checks.pool_sources import (
+    DESCRIBE_GROUP,
+    missing_pools,
+    unmodelled_provisioner,
+)
+from springtide.state.reporting.text import join_words
+from springtide.state.snapshot import ClusterSnapshot
+from springtide.wire.cel import CelEvaluator
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.platforms import DEFAULT_COMPUTE_CLASS
+from springtide.wire.k8s.unevaluated import RESOURCE_CLAIMS
+
+if TYPE_CHECKING:
+    from springtide.engine.scheduler.dra.allocator import ClaimAllocator
+
+_ZONE_LABEL: Final = re.compile(r".*/zone(-id)?")
+
+
+def pool_problems(
+    decoded: DecodedInput,
+    snapshot: ClusterSnapshot,
+    *,
+    unplaced: Sequence[Pod],
+    scaled_up: Collection[str],
+) -> Iterator[InputProblem]:
+    """Yield the problems on which a result depends.
+
+    `unplaced` are the pods that fit no existing or new node, and `scaled_up` the names of the
+    groups whose new nodes the result relies on.
+    """
+    for item in snapshot.groups:
+        if item.group.name in scaled_up and (message := _renamed_devices(item, decoded.nodes)):
+            yield InputProblem(source="", object="", message=message, is_blocking=True)
+    unknowns = _UnknownNodes(decoded, snapshot.groups, scaled_up)
+    messages: dict[tuple[PodSpec, str], str] = {}
+    affected: defaultdict[str, list[str]] = defaultdict(list)
+    for pod in unplaced:
+        key = (pod.spec, pod.namespace)
+        if key not in messages:
+            messages[key] = unknowns.describe(pod)
+        if messages[key]:
+            affected[messages[key]].append(pod.key)
+    for message, keys in affected.items():
+        others = f" This also affects {pluralize(len(keys) - 1, 'more pod')}." if keys[1:] else ""
+        yield InputProblem(
+            source="", object=f"Pod/{min(keys)}", message=message + others, is_blocking=True
+        )
+
+
+def _renamed_devices(item: SizedGroup, nodes: Sequence[Node]) -> str:
+    """Describe a catalog estimate whose devices the pool's real nodes offer under other names."""
+    template = item.template
+    if not isinstance(template, NodeTemplate) or template.source is not TemplateSource.INPUT:
+        return ""
+    key = next((key for key in POOL_LABELS if key in template.node.labels), "")
+    pool = template.node.labels.get(key)
+    if not (pool and item.group.instance_type):
+        return ""
+    siblings = (node for node in nodes if node.labels.get(key) == pool)
+    offered = {name for node in siblings for name, amount in node.allocatable if amount.nano}
+    for name, _ in template.node.allocatable:
+        family = accelerator_family(name)
+        others = sorted(other for other in offered if accelerator_family(other) == family)
+        if family and others and name not in others:
+            return (
+                f"A new node of group {item.group.name} is assumed to offer {name}, but the "
+                f"nodes of pool {pool} offer {join_words(others)} instead. Request that, or "
+                "set template.capacity in the output of `springtide groups`."
+            )
+    return ""
+
+
+def _dra_gap(decoded: DecodedInput, groups: Sequence[SizedGroup], spec: PodSpec) -> str:
+    """Name the empty groups whose devices might satisfy a pod's claims, or return ''."""
+    # A template without any device may hide some if it was derived, or no group shows any.
+    may_hide = bool(decoded.pool_objects) or not (
+        decoded.device_objects.slices
+        or any(template.node.device_slices for template in _scalable_templates(groups))
+    )
+    names = [
+        template.group.name
+        for template in _scalable_templates(groups)
+        if template.source is TemplateSource.INPUT
+        and not template.node.device_slices
+        # The catalog lists hardware, but a written template lists what a device plugin offers.
+        and (
+            has_accelerators(template.node)
+            if template.group.instance_type
+            else may_hide and not has_accelerators(template.node)
+        )
+        and _is_suitable(template, spec)
+    ]
+    if not names:
+        return ""
+    return (
+        f"its device claims were not evaluated for group {join_truncated(names, limit=3)}, because a group without "
+        "nodes has no ResourceSlices. Set template.draDriver in the output of `springtide groups`, "
+        "or start one node and add the output of `kubectl get nodes,resourceslices -o json`."
+    )
+
+
+class _UnknownNodes:
+    """Finds the missing fact that could make a new node fit a pod."""
+
+    def __init__(
+        self, decoded: DecodedInput, groups: Sequence[SizedGroup], scaled_up: Collection[str]
+    ) -> None:
+        self._decoded = decoded
+        self._groups = groups
+        self._scaled_up = scaled_up
+
+    def describe(self, pod: Pod) -> str:
+        """Return the fact and how to supply it, or '' if the result does not depend on one."""
+        spec = pod.spec
+        if pod.is_daemon or not _selects(spec, {}, lambda key: key != HOSTNAME_LABEL):
+            return ""
+        has_claims = bool(spec.device_claims) or RESOURCE_CLAIMS in spec.fields
+        if message := self._unknown_devices(pod) or (
+            has_claims and _dra_gap(self._decoded, self._groups, spec)
+        ):
+            return message
+        suitable = [
+            (item, item.template)
+            for item in self._groups
+            if isinstance(item.template, NodeTemplate)
+            and (item.template.node.device_slices or not spec.device_claims)
+            and _is_suitable(item.template, spec)
+        ]
+        if message := self._zone_gap(spec):
+            return message
+        if not suitable:
+            return (
+                self._template_gap(spec)
+                or self._undescribed_group(pod, ())
+                or self._provisioner
+                or self._missing_pools
+            )
+        if all(
+            not _may_scale_up(item) or item.group.name in self._scaled_up for item, _ in suitable
+        ):
+            exhausted = [template for _, template in suitable]
+            # A provisioner respects the maximum of a pool, but creates a pool for each TPU slice.
+            are_slices = all(is_multi_host_tpu(template.node) for template in exhausted)
+            return self._undescribed_group(pod, exhausted) or (
+                self._provisioner if are_slices else ""
+            )
+        # A provisioner also launches nodes in zones that have none.
+        return self._provisioner if spec.volumes or spec.neighbours.spread else ""
+
+    def _unknown_devices(self, pod: Pod) -> str:
+        """Describe what the pod's claims read that a template's DRA devices cannot show."""
+        for template in _scalable_templates(self._groups):
+            if (
+                is_estimated(template.node.device_slices)
+                and _is_suitable(template, pod.spec)
+                and (names := self._allocator.unknown_properties(pod, template.node))
+            ):
+                return (
+                    f"its device claims depend on {join_words(names)}, which the template of group "
+                    f"{template.group.name} does not describe. Start one node of the group, or set "
+                    "template.resourceSlices in the output of `springtide groups`."
+                )
+        return ""
+
+    @cached_property
+    def _allocator(self) -> "ClaimAllocator":
+        from springtide.engine.scheduler.dra.allocator import ClaimAllocator  # noqa: PLC0415
+
+        return ClaimAllocator(self._decoded.device_objects, CelEvaluator())
+
+    @cached_property
+    def _provisioner(self) -> str:
+        return unmodelled_provisioner(self._decoded)
+
+    @cached_property
+    def _missing_pools(self) -> str:
+        return missing_pools(self._decoded)
+
+    def _zone_gap(self, spec: PodSpec) -> str:
+        """Describe a discovered group whose definition names no zone, if the pod may need one."""
+        rules = spec.neighbours
+        keys = [term.topology_key for term in (*rules.affinity, *rules.anti_affinity)]
+        keys += [term.topology_key for term in rules.spread if term.is_hard]
+        needs_zone = (spec.volumes and self._decoded.storage.claims) or any(map(_is_zone, keys))
+        for template in _scalable_templates(self._groups):
+            group = template.group
+            if (
+                group.is_discovered
+                and group.instance_type
+                and ZONE not in template.node.labels
+                and _is_suitable(template, spec, is_unknown_label=_is_zone)
+                and (needs_zone or not _is_suitable(template, spec))
+            ):
+                return (
+                    f"the zone of a new node of group {group.name} is unknown. Set {ZONE} in its "
+                    "template.labels in the output of `springtide groups`, and pass that file with "
+                    "--groups."
+                )
+        return ""
+
+    def _template_gap(self, spec: PodSpec) -> str:
+        gaps = (
+            _catalog_gap(template, spec)
+            if template.source is TemplateSource.INPUT
+            else _device_plugin_gap(template, spec)
+            for template in _scalable_templates(self._groups)
+        )
+        return next(filter(None, gaps), "")
+
+    def _undescribed_group(self, pod: Pod, exhausted: Sequence[NodeTemplate]) -> str:
+        """Describe the groups of unknown size that accept a pod, in pools that are not exhausted."""
+        names = []
+        for item in filter(_may_scale_up, self._groups):
+            node = item.group.template
+            if node is None or isinstance(item.template, NodeTemplate):
+                continue
+            labels = node.labels
+            is_exhausted = any(
+                labels.items() <= template.node.labels.items() for template in exhausted
+            )
+            if (labels and is_exhausted) or not _may_accept(node, pod.spec):
+                continue
+            if GKE_COMPUTE_CLASS not in labels:
+                names.append(item.group.name)
+            elif self._uses_compute_class(pod, labels[GKE_COMPUTE_CLASS]):
+                return (
+                    f"GKE may create a node of ComputeClass {labels[GKE_COMPUTE_CLASS]} for it, and "
+                    f"the size of such a node is unknown. {DESCRIBE_GROUP}"
+                )
+        if not names:
+            return ""
+        return (
+            f"it was not evaluated on a new node of group {join_truncated(names, limit=3)}, whose size is unknown. "
+            f"{DESCRIBE_GROUP}"
+        )
+
+    def _uses_compute_class(self, pod: Pod, name: str) -> bool:
+        namespace = self._decoded.namespaces.get(pod.namespace, {})
+        is_default = name == namespace.get(DEFAULT_COMPUTE_CLASS, "default")
+        return is_default or not _selects(pod.spec, {}, lambda key: key != GKE_COMPUTE_CLASS)
+
+
+def _catalog_gap(template: NodeTemplate, spec: PodSpec) -> str:
+    """Describe what the instance catalog does not know, if nothing else excludes the pod."""
+    group, node = template.group, template.node
+    if not group.instance_type:
+        return ""
+    from springtide.wire import catalog  # noqa: PLC0415 - rarely needed
+
+    instance = catalog.instance_type(group.instance_type)
+    assert instance is not None, "the group was validated"
+    # HAMi's device resources are in the inventory, not in the capacity.
+    shared = {name.partition("/")[0] for name, _ in node.capacity} if template.inventories else ()
+    resources = [
+        name
+        for name in pod_requests(spec)
+        if "/" in name
+        and name.partition("/")[0] not in shared
+        and lookup(node.capacity, name) is None
+        and name not in _dra_cards(node)
+        and instance.may_have(name)
+    ]
+    disk = lookup(node.capacity, EPHEMERAL_STORAGE)
+    if disk is not None and disk.value() == instance.default_disk_gib * 2**30:
+        resources.append(EPHEMERAL_STORAGE)
+
+    def is_unknown(key: str) -> bool:
+        return key not in node.labels and instance.may_have_label(key)
+
+    may_suit = _is_suitable(
+        template, spec, unknown_resources=resources, is_unknown_label=is_unknown
+    )
+    if not may_suit or _is_suitable(template, spec):
+        return ""
+    lacking = [name for name in _shortages(template, spec) if name in resources]
+    subject = f"a new {instance.name} node of group {group.name}"
+    if lacking == [EPHEMERAL_STORAGE]:
+        remedy = (
+            "Add the output of `kubectl get ec2nodeclasses -o json` to the input, or set"
+            if instance.cloud == catalog.AWS
+            else "Set"
+        )
+        return (
+            f"the disk of {subject} is unknown, and {instance.default_disk_gib} GiB was assumed. "
+            f"{remedy} template.capacity in the output of `springtide groups`."
+        )
+    fact, field = (
+        (f"how much {join_words(lacking)}", "capacity")
+        if lacking
+        else ("which of the labels that the pod selects", "labels")
+    )
+    return (
+        f"the instance catalog does not say {fact} {subject} has. Set template.{field} in the output "
+        "of `springtide groups`, and pass that file with --groups."
+    )
+
+
+def _device_plugin_gap(template: NodeTemplate, spec: PodSpec) -> str:
+    """Describe a copied node that has the requested kind of device, but does not advertise any."""
+    node = template.node
+    if has_accelerators(node) or template.inventories:
+        return ""
+    families = (accelerator_family(name) for name in _shortages(template, spec))
+    family = next((name for name in families if name and accelerator_evidence(node, name)), "")
+    devices = list(filter(accelerator_family, pod_requests(spec)))
+    if not family or not _is_suitable(template, spec, unknown_resources=devices):
+        return ""
+    return (
+        f"the number of {family} devices on a new node of group {template.group.name} is unknown, "
+        f"because node {template.origin} advertises none. Repair its device plugin, or give the group "
+        "a template in the output of `springtide groups`."
+    )
+
+
+def _is_suitable(
+    template: NodeTemplate,
+    spec: PodSpec,
+    *,
+    unknown_resources: Collection[str] = (),
+    is_unknown_label: Callable[[str], bool] = lambda _: False,
+) -> bool:
+    """Return whether a template has the labels, taints and size for a pod, unknown facts aside."""
+    node = template.node
+    return (
+        _selects(spec, node.labels, is_unknown_label)
+        and first_untolerated(node.taints, spec.tolerations) is None
+        and all(name in unknown_resources for name in _shortages(template, spec))
+    )
+
+
+def _may_accept(node: Node, spec: PodSpec) -> bool:
+    """Return whether a pod may run on a node of which only the taints and some labels are known."""
+    return first_untolerated(node.taints, spec.tolerations) is None and _selects(
+        spec, node.labels, lambda key: key not in node.labels
+    )
+
+
+def _dra_cards(node: Node) -> Mapping[str, int]:
+    """Count a template's DRA cards by the resource that a DeviceClass may back with them."""
+    return Counter(DRIVER_RESOURCES.get(card.driver, "") for card in idle_cards(node.device_slices))
+
+
+def _shortages(template: NodeTemplate, spec: PodSpec) -> Iterator[str]:
+    allocatable = {**_dra_cards(template.node), **amounts(template.node.allocatable)}
+    for name, requested in pod_requests(spec).items():
+        used = sum(pod_requests(daemon.spec).get(name, 0) for daemon in template.pods)
+        if requested and requested > allocatable.get(name, 0) - used:
+            yield name
+
+
+def _selects(spec: PodSpec, labels: Mapping[str, str], is_unknown: Callable[[str], bool]) -> bool:
+    """Return whether a pod may select a new node, if its unknown labels are as the pod needs them."""
+    if any(labels.get(key) != value and not is_unknown(key) for key, value in spec.node_selector):
+        return False
+    terms = (
+        replace(
+            term, expressions=tuple(expr for expr in term.expressions if not is_unknown(expr.key))
+        )
+        for term in spec.required_node_terms or ()
+        if term.expressions or term.fields
+    )
+    return spec.required_node_terms is None or any(
+        not (term.expressions or term.fields) or term_matches(term, labels, name="")
+        for term in terms
+    )
+
+
+def _is_zone(key: str) -> bool:
+    return _ZONE_LABEL.fullmatch(key) is not None
+
+
+def _may_scale_up(item: SizedGroup) -> bool:
+    return item.blocked_by is None and item.size < item.group.max_size
+
+
+def _scalable_templates(groups: Sequence[SizedGroup]) -> Iterator[NodeTemplate]:
+    for item in filter(_may_scale_up, groups):
+        if isinstance(item.template, NodeTemplate):
+            yield item.template

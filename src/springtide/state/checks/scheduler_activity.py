@@ -1,0 +1,91 @@
+"""Infers from the stored pods which schedulers a cluster has, and whether they are working."""
+
+from functools import cached_property
+from typing import Final
+
+from springtide.base.annotations import NODE
+from springtide.model.pod import Pod
+from springtide.state.cluster_state import ClusterState
+from springtide.state.devices.models import HAMI_SCHEDULER
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.pod_specs import DEFAULT_SCHEDULER
+
+# Profiles of the control plane's own kube-scheduler, which runs no pod in a managed cluster.
+_BUILT_IN: Final = frozenset(
+    {DEFAULT_SCHEDULER, "gke.io/default-scheduler", "gke.io/optimize-utilization-scheduler"}
+)
+_MODELLED: Final = _BUILT_IN | {
+    HAMI_SCHEDULER,
+    "volcano",
+    "springtide-gang",
+    "scheduler-plugins-scheduler",
+}
+
+
+class SchedulerActivity:
+    """What the input shows of each scheduler. The pods are scanned once, on first use."""
+
+    def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
+        self._decoded = decoded
+        self._profiles = state.frameworks.by_name.keys()
+
+    def is_modelled(self, name: str) -> bool:
+        """Return whether the scheduler's rules are known. HAMi's is recognized under any name."""
+        return name in _MODELLED or name in self._profiles or name in self._device_schedulers
+
+    def is_absent(self, name: str) -> bool:
+        """Return whether a dump has no trace of a scheduler that users install themselves."""
+        if name in _BUILT_IN or name in self._profiles or not self.has_conditions:
+            return False
+        decoded = self._decoded
+        if {"volcano": decoded.queues, HAMI_SCHEDULER: decoded.profiles}.get(name):
+            return False
+        return name not in self._newest_handled and not any(
+            name in pod.name for pod in self._decoded.pods if pod.node_name
+        )
+
+    def is_ignored(self, pod: Pod) -> bool:
+        """Return whether a stored pod's scheduler has handled neither it nor any later pod."""
+        name = pod.spec.scheduler_name
+        if not is_untried(pod) or self._newest_handled.get(name, "") >= pod.created:
+            return False
+        # kube-scheduler reacts within moments, so only a pod from an earlier minute is evidence.
+        minute = len("2000-01-01T00:00")
+        return name not in _BUILT_IN or (
+            self.has_conditions and pod.created[:minute] < self._newest[:minute]
+        )
+
+    @cached_property
+    def _newest_handled(self) -> dict[str, str]:
+        """Return, by scheduler, the creation time of the newest pod that it bound or rejected."""
+        newest: dict[str, str] = {}
+        for pod in self._decoded.pods:
+            if pod.node_name or (pod.scheduled_reason and not pod.spec.scheduling_gates):
+                name = pod.spec.scheduler_name
+                newest[name] = max(pod.created, newest.get(name, ""))
+        return newest
+
+    @cached_property
+    def _newest(self) -> str:
+        return max(pod.created for pod in self._decoded.pods)
+
+    @cached_property
+    def _device_schedulers(self) -> frozenset[str]:
+        pods = self._decoded.pods
+        return frozenset(pod.spec.scheduler_name for pod in pods if NODE in pod.annotations)
+
+    @cached_property
+    def has_conditions(self) -> bool:
+        """Return whether pods carry conditions; in a hand-written input, none says nothing."""
+        return any(pod.ready or pod.scheduled_reason for pod in self._decoded.pods)
+
+
+def is_untried(pod: Pod) -> bool:
+    """Return whether a stored pod could be scheduled, but no scheduler has reported on it."""
+    return bool(pod.created) and not (
+        pod.node_name
+        or pod.scheduled_reason
+        or pod.nominated_node
+        or pod.spec.scheduling_gates
+        or NODE in pod.annotations
+    )

@@ -1,0 +1,1 @@
+"""The devices of nodes and node groups, and their quotas."""

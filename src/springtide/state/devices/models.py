@@ -1,0 +1,166 @@
+"""Selects the device model of each pod from the evidence in the input."""
+
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.base.annotations import NODE
+from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.devices.stock_plugins import WholeDevices
+from springtide.engine.placement.admission import admit_pod
+from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, resource_names
+from springtide.model.device_model import HAMI_MODEL, DeviceModel, DeviceModelOption
+from springtide.model.pod import Pod, PodSpec
+from springtide.model.rejection import Rejection
+from springtide.state.devices.nodes import DeviceNodes
+from springtide.state.extenders.classification import classify_extenders
+from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.pod_specs import DEFAULT_SCHEDULER
+
+HAMI_SCHEDULER: Final = "hami-scheduler"
+WEBHOOK_LABEL: Final = "hami.io/webhook"
+WEBHOOK_IGNORE: Final = "ignore"
+
+
+class DeviceModelSelector:
+    """Decides for each pod whether HAMi's rules apply on all nodes, on HAMi nodes, or not at all.
+
+    `profiles` are the configured scheduler names, `managed` the resources of their HAMi extender,
+    and `hami_scheduler` is the name that HAMi's webhook writes into pods.
+    """
+
+    def __init__(
+        self,
+        decoded: DecodedInput,
+        families: Mapping[str, DeviceFamily],
+        option: DeviceModelOption = "auto",
+    ) -> None:
+        self.option = option
+        self.nodes = DeviceNodes(decoded, {} if option == "plain" else families)
+        self._families = families
+        self._namespaces = decoded.namespaces
+        self._resources = frozenset(
+            name for family in families.values() for name in family.resource_names()
+        )
+        self._annotations = frozenset(
+            name for family in families.values() for name in family.relevant_annotations()
+        )
+        extenders = classify_extenders(decoded.scheduler, families)
+        self.profiles = extenders.schedulers
+        self.managed = frozenset(
+            resource.name
+            for _, extender in extenders.simulated
+            for resource in extender.managed_resources
+        )
+        # The extender's own cache has no scheduler configuration.
+        self._is_extender_cache = decoded.has_own_extender and not self.profiles
+        is_renamed = bool(self.managed) and HAMI_SCHEDULER not in self.profiles
+        self.hami_scheduler = min(self.profiles) if is_renamed else HAMI_SCHEDULER
+        is_mixed = option == "auto" and not self.nodes.plain_resources.isdisjoint(self._resources)
+        self._whole = WholeDevices(families) if decoded.has_own_extender and is_mixed else None
+        self._by_spec: dict[PodSpec, DeviceModel] = {}
+
+    def select(self, pod: Pod) -> DeviceModel:
+        """Return the device model of a stored or admitted pod."""
+        model = self._by_spec.get(pod.spec)
+        if model is None:
+            model = self._by_spec[pod.spec] = self._select_for_spec(pod.spec)
+        if self.bypasses_hami(pod):
+            return DeviceModel(is_plain=True, counted=resource_names(pod.spec))
+        if self._whole and self.calls_hami(pod.spec) and (whole := self._whole.model(pod)):
+            return replace(whole, counted=whole.counted | model.counted)
+        if model.per_node and (
+            NODE in pod.annotations or not self._annotations.isdisjoint(pod.annotations)
+        ):
+            return HAMI_MODEL
+        return model
+
+    def admit(self, manifest: Pod) -> Pod | Rejection:
+        """Return a manifest's pod after HAMi's webhook, if that applies, or the webhook's denial."""
+        if not self.device_resources(manifest.spec):
+            return manifest
+        if (
+            self.managed
+            and self._uses_plain_default_scheduler(manifest.spec)
+            and not self.opts_out(manifest)
+            and self.option != "plain"
+        ):
+            manifest = replace(manifest, spec=_with_scheduler(manifest.spec, self.hami_scheduler))
+        model = self.select(manifest)
+        is_mutated = model.requires_hami or model.needs_plugin
+        return admit_pod(manifest, self._families) if is_mutated else manifest
+
+    def passes_webhook(self, admitted: Pod) -> bool:
+        """Return whether the input shows HAMi's scheduler, and its webhook takes this new pod."""
+        return (
+            self.option != "plain"
+            and admitted.spec.scheduler_name in self.profiles
+            and self.calls_hami(admitted.spec)
+            and bool(self.device_resources(admitted.spec))
+            and not self.opts_out(admitted)
+            # A hand-written pod with an allocation stands for one that is already running.
+            and NODE not in admitted.annotations
+        )
+
+    def device_resources(self, spec: PodSpec) -> frozenset[str]:
+        """Return the pod's resources that belong to a device family."""
+        return resource_names(spec) & self._resources
+
+    def calls_hami(self, spec: PodSpec) -> bool:
+        """Return whether the pod's scheduler is known to call HAMi's extender for it."""
+        if spec.scheduler_name in self.profiles:
+            return not self.managed.isdisjoint(resource_names(spec))
+        if self._is_extender_cache:
+            return spec.scheduler_name != DEFAULT_SCHEDULER
+        return spec.scheduler_name == HAMI_SCHEDULER
+
+    def opts_out(self, pod: Pod) -> bool:
+        """Return whether a label of the pod or its namespace turns HAMi's webhook off."""
+        namespace = self._namespaces.get(pod.namespace, {})
+        return WEBHOOK_IGNORE in {pod.labels.get(WEBHOOK_LABEL), namespace.get(WEBHOOK_LABEL)}
+
+    def bypasses_hami(self, pod: Pod) -> bool:
+        """Return whether a device pod stays with a default scheduler that has no HAMi extender."""
+        if self.option != "auto" or not self._uses_plain_default_scheduler(pod.spec):
+            return False
+        names = self.device_resources(pod.spec)
+        if not names or NODE in pod.annotations:
+            return False
+        if self.managed or self.opts_out(pod):
+            return True
+        # A scheduler with HAMi's extender never looks for HAMi-only resources on nodes.
+        return "Insufficient" in pod.scheduled_message and any(
+            f"Insufficient {name}" in pod.scheduled_message
+            for name in names.difference(self.nodes.family_of)
+        )
+
+    def _uses_plain_default_scheduler(self, spec: PodSpec) -> bool:
+        return spec.scheduler_name == DEFAULT_SCHEDULER and DEFAULT_SCHEDULER not in self.profiles
+
+    def _select_for_spec(self, spec: PodSpec) -> DeviceModel:
+        names = self.device_resources(spec)
+        unsupported = (resource_names(spec) - names) & self.managed
+        if self.option == "plain":
+            return DeviceModel(is_plain=True, counted=names | unsupported)
+        if not names or self.option == "hami" or self._requires_hami(spec, names):
+            return DeviceModel(counted=unsupported)
+        if names.isdisjoint(self.nodes.hami_resources):
+            # A configured profile specifies for itself which resources it ignores.
+            counted = unsupported if spec.scheduler_name in self.profiles else names | unsupported
+            return DeviceModel(is_plain=True, counted=counted)
+        per_node = tuple((name, self.nodes.family_of[name]) for name in sorted(names))
+        return DeviceModel(counted=names | unsupported, per_node=per_node)
+
+    def _requires_hami(self, spec: PodSpec, names: frozenset[str]) -> bool:
+        nodes = self.nodes
+        has_hami_only_resource = not names <= nodes.family_of.keys()
+        has_only_hami_nodes = names <= nodes.hami_resources - nodes.plain_resources
+        return self.calls_hami(spec) or has_hami_only_resource or has_only_hami_nodes
+
+
+@lru_cache(maxsize=SPEC_CACHE_ENTRIES)
+def _with_scheduler(spec: PodSpec, name: str) -> PodSpec:
+    """Cached, so that replicas keep sharing one spec."""
+    return replace(spec, scheduler_name=name)

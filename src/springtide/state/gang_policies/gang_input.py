@@ -1,0 +1,179 @@
+"""Builds the input of a gang scheduling cycle. A malformed node or job affects only itself."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.base.generations import GenerationCache
+from springtide.model.config_map import ConfigMap
+from springtide.model.gang_job import GangConfig, GangInput, Job
+from springtide.model.node import Node
+from springtide.model.npu import NPU_CORE, ChipGrant, NpuNode, chip_mask, free_mask
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.model.resources import amounts
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_policies.gang_jobs import accelerator_request, collect_jobs
+from springtide.state.gang_policies.volcano_settings import ignored_settings
+from springtide.state.pods import with_unique_uids
+from springtide.wire.ascend.health import HealthReports, NodeReports
+from springtide.wire.ascend.init_params import read_volcano_config
+from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY
+from springtide.wire.ascend.nodes import chip_resource, read_npu_node
+from springtide.wire.ascend.pods import read_grant
+from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import MalformedObjectError
+
+
+class _NodeEntry(msgspec.Struct, frozen=True):
+    """What one node contributes to the input."""
+
+    npu: NpuNode | None = None
+    grants: dict[str, ChipGrant] = {}
+    problems: tuple[InputProblem, ...] = ()
+
+
+def build_gang_input(
+    decoded: DecodedInput,
+    state: ClusterState,
+    *,
+    config: GangConfig | None = None,
+    scheduler_name: str = "",
+) -> GangInput:
+    """Return the input of one cycle, as `GangInputBuilder.build`. Pods may be manifests."""
+    # Pending manifests are taken from the snapshot, where admission has filled in defaults.
+    admitted = {pod.uid: pod for pod in state.snapshot.pending}
+    pods = with_unique_uids([*decoded.pods, *decoded.manifests], [])
+    decoded = replace(decoded, pods=tuple(admitted.get(pod.uid, pod) for pod in pods))
+    return GangInputBuilder().build(decoded, state, config=config, scheduler_name=scheduler_name)
+
+
+class GangInputBuilder:
+    """Builds the input of successive cycles, reading only the jobs and nodes that changed."""
+
+    def __init__(self) -> None:
+        self._jobs = GenerationCache[Job]()
+        self._nodes = GenerationCache[_NodeEntry]()
+
+    def build(
+        self,
+        decoded: DecodedInput,
+        state: ClusterState,
+        *,
+        config: GangConfig | None = None,
+        scheduler_name: str = "",
+    ) -> GangInput:
+        """Return the jobs, NPU nodes and held chips of a cluster's stored pods.
+
+        `config` overrides the Volcano configuration in the input. With a `scheduler_name`, only
+        pods that name it form jobs; the chips of all pods count.
+        """
+        problems: list[InputProblem] = []
+        config = config or _read_config(decoded.config_maps, problems)
+        pods_by_node: dict[str, list[Pod]] = defaultdict(list)
+        managed = []
+        for pod in decoded.pods:
+            pods_by_node[pod.node_name].append(pod)
+            if scheduler_name in {"", pod.spec.scheduler_name} and not pod.is_daemon:
+                managed.append(pod)
+        reports = HealthReports(decoded.config_maps, uses_clusterd=config.uses_clusterd)
+        self._nodes.advance()
+        entries = [
+            self._nodes.get(
+                node.name,
+                _node_entry,
+                node,
+                pods_by_node[node.name],
+                reports.for_node(node.name),
+                config,
+            )
+            for node in decoded.nodes
+        ]
+        problems += [problem for entry in entries for problem in entry.problems]
+        jobs = collect_jobs(
+            managed,
+            decoded.pod_groups,
+            priorities=dict(decoded.priority_classes),
+            schedulable={pod.uid for pod in state.snapshot.pending},
+            classifier=state.classifier,
+            cache=self._jobs,
+            hyper_nodes=decoded.hyper_nodes,
+        )
+        return GangInput(
+            config=config,
+            jobs=jobs,
+            npu_nodes={entry.npu.name: entry.npu for entry in entries if entry.npu},
+            grants={uid: grant for entry in entries for uid, grant in entry.grants.items()},
+            queues=decoded.queues,
+            budgets=decoded.budgets,
+            problems=tuple(
+                replace(problem, source=decoded.sources.get(problem.object, ""))
+                for problem in (
+                    *problems,
+                    *reports.problems,
+                    *ignored_settings(jobs, decoded.queues),
+                )
+            ),
+        )
+
+
+def _read_config(config_maps: Iterable[ConfigMap], problems: list[InputProblem]) -> GangConfig:
+    config = None
+    for config_map in config_maps:
+        if VOLCANO_CONFIG_KEY in config_map.data:
+            name = f"ConfigMap/{config_map.namespace}/{config_map.name}"
+            parsed, errors = read_volcano_config(config_map.data[VOLCANO_CONFIG_KEY])
+            config = config or parsed
+            if parsed != config:
+                errors = [MalformedObjectError("", "an earlier Volcano configuration differs.")]
+            problems.extend(_problem(name, error, "It is ignored.") for error in errors)
+    return config or GangConfig()
+
+
+def _node_entry(
+    node: Node, pods: Sequence[Pod], reports: NodeReports, config: GangConfig
+) -> _NodeEntry:
+    resource = chip_resource(node)
+    try:
+        return _read_node(node, resource, pods, reports, config) if resource else _NodeEntry()
+    except MalformedObjectError as error:
+        problem = _problem(f"Node/{node.name}", error, "The node takes no NPU pods.")
+        npu = NpuNode(name=node.name, resource=resource, error="its NPU data is malformed")
+        return _NodeEntry(npu, problems=(problem,))
+
+
+def _read_node(
+    node: Node, resource: str, pods: Sequence[Pod], reports: NodeReports, config: GangConfig
+) -> _NodeEntry:
+    grants: dict[str, ChipGrant] = {}
+    active, free_count = [], amounts(node.allocatable).get(resource, 0)
+    for pod in pods:
+        requested, count = accelerator_request(pod.spec)
+        if requested not in {resource, NPU_CORE}:
+            continue
+        try:
+            grant = read_grant(pod, requested, node)
+        except MalformedObjectError as error:
+            if pod.is_finished:
+                continue
+            raise MalformedObjectError(f"pod {pod.key}, {error.field}", error.reason) from error
+        grants[pod.uid] = grant
+        if not pod.is_finished:
+            active.append(grant)
+            free_count -= count
+    in_use = chip_mask(chip for grant in active for chip in grant.chips)
+    npu = read_npu_node(
+        node, resource, reports, in_use=in_use, tracks_free_chips=config.tracks_free_chips
+    )
+    if not all(grant.chips for grant in active):
+        npu = replace(npu, error="a pod holds chips that its annotations do not name")
+    elif not npu.cores_per_chip and free_mask(npu, active).bit_count() > max(free_count, 0):
+        npu = replace(npu, error="the device list and the kubelet disagree on the free chips")
+    return _NodeEntry(npu, grants)
+
+
+def _problem(name: str, error: MalformedObjectError, effect: str) -> InputProblem:
+    message = f"{error.reason} {effect}"
+    return InputProblem(source="", object=name, field=error.field, message=message)

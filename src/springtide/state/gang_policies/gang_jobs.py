@@ -1,0 +1,197 @@
+"""Groups pods into the jobs of the gang scheduler. A malformed job carries its own error."""
+
+import re
+from collections import Counter
+from collections.abc import Container, Iterable, Mapping, Sequence
+from functools import lru_cache
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from springtide.base.annotations import NODE
+from springtide.base.generations import GenerationCache
+from springtide.engine.placement.classes import PodClassifier
+from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
+from springtide.model.accelerators import accelerator_family
+from springtide.model.gang import PodGroup
+from springtide.model.gang_job import DEFAULT_QUEUE, NO_RANK, Job, Task
+from springtide.model.pod import Pod, PodSpec
+from springtide.model.topology import HyperNode
+from springtide.model.workload import HASH_LABEL
+from springtide.state.gangs.definition import SUCCEEDED, GangDefinition, define_gangs, is_member
+from springtide.wire.ascend.jobs import read_ranks, read_recovery
+from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, RANK_ANNOTATION
+from springtide.wire.ascend.values import parse_integer
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION, role_of
+
+NPU_RESOURCE: Final = re.compile(r"huawei\.com/(npu(-core)?|Ascend(910|310P?)(-[0-9]+c.*)?)")
+
+
+class _Members(msgspec.Struct):
+    """The pods of one job, and their gang if they have one."""
+
+    gang: GangDefinition | None = None
+    pods: list[Pod] = []
+    pending: set[str] = set()
+    uses_hami: bool = False
+    priority: int | None = None
+
+
+@lru_cache(maxsize=SPEC_CACHE_ENTRIES)
+def accelerator_request(spec: PodSpec) -> tuple[str, int]:
+    """Return the accelerator resource that a pod requests and its amount, or ('', 0)."""
+    for name, count in sorted(pod_requests(spec).items()):
+        if count and (NPU_RESOURCE.fullmatch(name) or accelerator_family(name)):
+            return name, count
+    return "", 0
+
+
+def collect_jobs(
+    pods: Sequence[Pod],
+    groups: Iterable[PodGroup],
+    *,
+    priorities: Mapping[str, int],
+    schedulable: Container[str],
+    classifier: PodClassifier,
+    cache: GenerationCache[Job],
+    hyper_nodes: tuple[HyperNode, ...] = (),
+) -> tuple[Job, ...]:
+    """Return the jobs, oldest first. `schedulable` has the uids of pods that wait for a node."""
+    by_name: dict[tuple[str, str], _Members] = {}
+    for gang in define_gangs(pods, groups, allows_missing_groups=False, hyper_nodes=hyper_nodes):
+        api, namespace, name = gang.key
+        priority = priorities.get(gang.group.priority_class) if gang.group else None
+        by_name[f"{namespace}/{name}", api] = _Members(gang, list(gang.pods), priority=priority)
+    for pod in pods:
+        if not pod.gang_links:
+            key = _ungrouped_name(pod)
+            (by_name.get(key) or by_name.setdefault(key, _Members())).pods.append(pod)
+    for members in by_name.values():
+        for pod in members.pods:
+            if pod.uid in schedulable:
+                members.pending.add(pod.uid)
+                # The device model depends on the nodes, so it can change for the same pods.
+                members.uses_hami |= bool(classifier.classify(pod).device_requests)
+    names = Counter(name for name, _ in by_name)
+    cache.advance()
+    jobs = [
+        cache.get((name, kind), _build_job, name if names[name] == 1 else f"{name}.{kind}", members)
+        for (name, kind), members in by_name.items()
+    ]
+    # Several pod groups of one owner each count their ranks from 0.
+    owners = Counter(job.owner for job in jobs if job.group and HASH_LABEL not in job.labels)
+    jobs = [
+        replace(job, owner=f"{job.owner}/{job.key}") if owners[job.owner] > 1 else job
+        for job in jobs
+    ]
+    return tuple(sorted(jobs, key=lambda job: (job.created, job.key)))
+
+
+def _ungrouped_name(pod: Pod) -> tuple[str, str]:
+    """Return the name of a pod's job, and what distinguishes it from other jobs of that name."""
+    return (f"{pod.namespace}/{pod.owner.name}", pod.owner.uid) if pod.owner else (pod.key, "Pod")
+
+
+def _build_job(key: str, members: _Members) -> Job:
+    gang = members.gang
+    group = gang.group if gang else None
+    tasks = _tasks(members.pods)
+    live = [task for task in tasks if not (task.pod.is_terminating or task.pod.is_finished)]
+    workers = [task for task in live if task.count]
+    first = (workers or [task for task in tasks if task.count] or tasks)[0].pod
+    resource, _ = accelerator_request(first.spec)
+    counted = gang.members if gang else filter(is_member, members.pods)
+    succeeded_roles = [role_of(pod) for pod in counted if pod.phase == SUCCEEDED]
+    ended = [task for task in tasks if not is_member(task.pod)]
+    priority = max(task.pod.spec.priority for task in live or tasks)
+    job = Job(
+        key=key,
+        owner=_owner(key, first, gang),
+        group=group,
+        minimum=(gang and gang.minimum) or 1,
+        role_minimums=tuple(
+            (role, max(count - succeeded_roles.count(role), 0))
+            for role, count in (group.task_minimums if group else ())
+        ),
+        queue=(group and group.queue) or first.annotations.get(QUEUE_ANNOTATION) or DEFAULT_QUEUE,
+        priority=priority if members.priority is None else members.priority,
+        created=(group and group.created) or min(pod.created for pod in members.pods),
+        resource=resource,
+        # HAMi uses some of the same resource names.
+        is_npu=bool(NPU_RESOURCE.fullmatch(resource))
+        and not (members.uses_hami or NODE in first.annotations),
+        labels={**first.labels, **group.labels} if group else first.labels,
+        annotations={**first.annotations, **group.annotations} if group else first.annotations,
+        tasks=tuple(live),
+        pending=tuple([task for task in live if task.pod.uid in members.pending]),
+        running=tuple([task for task in live if task.pod.node_name]),
+        terminating=tuple([task for task in ended if task.pod.is_terminating]),
+        failed=tuple([task for task in ended if not task.pod.is_terminating]),
+        succeeded=len(succeeded_roles),
+        is_distributed=gang is not None and len(workers) > 1,
+        topology=gang.topology if gang else None,
+    )
+    if gang and gang.error:
+        # No pod of such a gang may be preempted as a surplus.
+        return replace(job, error=gang.error, minimum=max(len(gang.members), 1))
+    try:
+        job = replace(job, minimum=_mindcluster_minimum(job))
+    except MalformedObjectError as error:
+        return replace(job, error=str(error), is_minimum_known=False)
+    try:
+        job = replace(job, recovery=read_recovery(job.labels, job.annotations))
+        _validate(job)
+    except MalformedObjectError as error:
+        return replace(job, error=str(error))
+    return job
+
+
+def _tasks(pods: Sequence[Pod]) -> list[Task]:
+    counts = {pod.uid: accelerator_request(pod.spec)[1] for pod in pods}
+    ranks = read_ranks([pod for pod in pods if counts[pod.uid]])
+    tasks = [
+        Task(pod=pod, rank=ranks.get(pod.uid, NO_RANK), role=role_of(pod), count=counts[pod.uid])
+        for pod in pods
+    ]
+    return sorted(tasks, key=lambda task: (task.rank, task.pod.name))
+
+
+def _owner(key: str, pod: Pod, gang: GangDefinition | None) -> str:
+    """Return the key in the affinity cache, which must survive the recreation of the pod group."""
+    owner = (gang.group.owner if gang and gang.group else None) or pod.owner
+    if owner is None:
+        return key if gang else ""
+    if owner.kind == "ReplicaSet" and (revision := pod.labels.get(HASH_LABEL)):
+        return f"{pod.namespace}/Deployment/{owner.name.removesuffix(f'-{revision}')}"
+    return owner.uid
+
+
+def _mindcluster_minimum(job: Job) -> int:
+    """Return the minimum of a job, which MindCluster raises for NPU jobs that have none."""
+    if job.minimum > 1 or not job.is_npu:
+        return job.minimum
+    if (text := job.annotations.get(MINIMUM_ANNOTATION)) is not None:
+        return parse_integer(text, f'metadata.annotations["{MINIMUM_ANNOTATION}"]', 1)
+    # MindCluster runs the replicas of a Deployment as one distributed job.
+    is_deployment = job.group and job.group.owner and job.group.owner.kind == "ReplicaSet"
+    return len(job.tasks) if is_deployment else 1
+
+
+def _validate(job: Job) -> None:
+    group = job.group
+    if group is not None and group.unevaluated_fields:
+        reason = "the constraint is not supported; remove it."
+        raise MalformedObjectError(group.unevaluated_fields[0], reason)
+    if job.labels.get("tor-affinity", "null") != "null":
+        reason = "switch affinity is not supported; use the multilevel policy instead."
+        raise MalformedObjectError('metadata.labels["tor-affinity"]', reason)
+    for task in job.pending:
+        pod = task.pod
+        if text := pod.annotations.get(RANK_ANNOTATION):
+            parse_integer(text, f'pod {pod.name}, metadata.annotations["{RANK_ANNOTATION}"]')
+        resource, _ = accelerator_request(pod.spec)
+        if resource not in {"", job.resource} and (job.is_npu or NPU_RESOURCE.fullmatch(resource)):
+            reason = f"the job mixes {resource} and {job.resource}; split it into two jobs."
+            raise MalformedObjectError(f"pod {pod.name}", reason)

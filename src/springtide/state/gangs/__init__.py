@@ -1,0 +1,1 @@
+"""Which pods form a gang, and the topology that it needs."""

@@ -1,0 +1,1 @@
+"""Admission of jobs by Kueue's and Volcano's queues."""

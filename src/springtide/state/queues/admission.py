@@ -1,0 +1,216 @@
+"""Applies the queues of Kueue and Volcano to a snapshot. Every report and the autoscaler use this."""
+
+from collections.abc import Hashable, Iterable
+from operator import attrgetter
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from springtide.base.formatting import pluralize
+from springtide.base.selectors import NodeSelectorTerm
+from springtide.model.admission import Admission, AdmissionState, PodSetUpdate
+from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
+from springtide.state.assemble import queue_order
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gangs.definition import collect_gangs
+from springtide.state.pod_owners import PodOwners
+from springtide.state.pods import partition_pods
+from springtide.state.queues.kueue import kueue_decisions
+from springtide.state.reporting.text import format_quantity, format_resource, join_words
+from springtide.state.snapshot import ClusterSnapshot
+from springtide.wire.documents import DecodedInput
+
+if TYPE_CHECKING:
+    from springtide.state.kueue.decisions import KueueDecisions
+
+HOLDERS_MAX: Final = 3
+_WORDED_FIELDS: Final = attrgetter(
+    "state", "system", "queue", "reason", "remedy", "behind", "quote", "cause"
+)
+_VOLCANO_GATE: Final = "scheduling.volcano.sh/queue-allocation-gate"
+
+
+def with_admissions(
+    decoded: DecodedInput, state: ClusterState, kueue: "KueueDecisions | None" = None
+) -> ClusterState:
+    """Return the state with the queues' decisions, and with admitted pods as they will be.
+
+    `kueue` is the result of `kueue_decisions`, if the caller has it already.
+    """
+    # Kueue comes first: Volcano sees only the pods that Kueue has released.
+    if kueue := kueue or kueue_decisions(decoded, state):
+        state = _record(decoded, state, kueue.admissions())
+        state = replace(state, snapshot=replace(state.snapshot, held_jobs=tuple(kueue.held_jobs())))
+    if decoded.queues:
+        state = _without_volcano_gates(decoded, state)
+    malformed = {name: item for item in decoded.problems if (name := malformed_queue(item))}
+    if (decoded.queues or malformed) and state.snapshot.pending:
+        # Imported late to keep start-up fast.
+        from springtide.state.queues.volcano import volcano_admissions  # noqa: PLC0415
+
+        released = replace(state, snapshot=without_held(state.snapshot))
+        state = _record(decoded, state, volcano_admissions(decoded, released, malformed))
+    return state
+
+
+def malformed_queue(problem: InputProblem) -> str:
+    """Return the name of the Volcano queue that this problem made the reader skip, or ''."""
+    kind, _, name = problem.object.partition("/")
+    return name if kind == "Queue" and problem.is_blocking and "/" not in name else ""
+
+
+def _without_volcano_gates(decoded: DecodedInput, state: ClusterState) -> ClusterState:
+    """Make pods pending whose only gate Volcano removes as soon as their queue has room."""
+    # A controller acts on what Volcano has done, not on what it is about to do.
+    blocked = () if decoded.has_all_kinds else state.snapshot.blocked
+    uids = tuple(
+        pod.uid
+        for pod, _ in blocked
+        if pod.spec.scheduling_gates == (_VOLCANO_GATE,)
+        and pod.annotations.get(_VOLCANO_GATE) == "true"
+        and pod.spec.scheduler_name == "volcano"
+    )
+    if not uids:
+        return state
+    updates = dict.fromkeys(uids, PodSetUpdate(pods=uids, removed_gates=(_VOLCANO_GATE,)))
+    return replace(state, snapshot=_apply_updates(decoded, state.snapshot, updates))
+
+
+def without_held(snapshot: ClusterSnapshot) -> ClusterSnapshot:
+    """Move the pods that their queue holds back to `queued`, so that no node is planned for them."""
+    explain = HoldExplainer().explain
+    held = {uid: explain(item) for uid, item in snapshot.admissions.items() if item.holds_pods}
+    if not held:
+        return snapshot
+    unscheduled = (*snapshot.pending, *(pod for pod, _ in snapshot.blocked))
+    return replace(
+        snapshot.without_pending(held),
+        blocked=tuple(entry for entry in snapshot.blocked if entry[0].uid not in held),
+        queued=tuple((pod, held[pod.uid]) for pod in unscheduled if pod.uid in held),
+    )
+
+
+class HoldExplainer:
+    """Words each distinct hold once. Thousands of jobs may wait for the same quota."""
+
+    def __init__(self) -> None:
+        self._texts: dict[Hashable, tuple[str, Admission]] = {}
+
+    def explain(self, admission: Admission) -> str:
+        """Return `describe_hold`, followed by the remedy."""
+        # Shortfalls are slow to hash. The entry keeps them alive, on which their IDs depend.
+        key = _WORDED_FIELDS(admission), *map(id, admission.shortfalls)
+        if (entry := self._texts.get(key)) is None:
+            text = f"{describe_hold(admission)}. {admission.remedy}".rstrip()
+            entry = self._texts[key] = text, admission
+        return entry[0]
+
+
+def describe_hold(admission: Admission) -> str:
+    """Return why a queue holds pods back, as a clause that follows "it"."""
+    is_short = admission.state is AdmissionState.WAITING and admission.shortfalls
+    text = _describe_shortfalls(admission) if is_short else admission.reason
+    if admission.state is AdmissionState.NEVER and admission.cause:
+        text = f"can never start in {_queue_name(admission)}: {admission.cause}"
+    return f'{text}. {admission.system} reports: "{admission.quote}"' if admission.quote else text
+
+
+def _describe_shortfalls(admission: Admission) -> str:
+    # Devices come first: they are what users wait for.
+    shortfalls = sorted(admission.shortfalls, key=lambda item: "/" not in item.resource)
+    amounts = [format_resource(item.resource, item.missing, "more") for item in shortfalls]
+    first = shortfalls[0]
+    holders = [
+        f"{job} ({format_quantity(first.resource, size)})"
+        for job, size in first.holders[:HOLDERS_MAX]
+    ]
+    if others := len(first.holders) - len(holders):
+        holders.append(pluralize(others, "other job"))
+    needed = join_words(list(dict.fromkeys(amounts)))
+    held = f", held by {join_words(holders)}" if holders else ""
+    behind = f"; {admission.behind} is ahead of it" if admission.behind else ""
+    return f"waits for {needed} of quota in {_queue_name(admission)}{held}{behind}"
+
+
+def _queue_name(admission: Admission) -> str:
+    # A job that names no queue has only its namespace.
+    if admission.queue.endswith("/"):
+        return admission.system
+    return f"{admission.system}'s queue {admission.queue}"
+
+
+def updated_pod(pod: Pod, update: PodSetUpdate) -> Pod:
+    """Return a pod as admission leaves it."""
+    spec, terms = pod.spec, pod.spec.required_node_terms
+    if added := update.node_requirements:
+        terms = tuple(
+            replace(term, expressions=(*term.expressions, *added))
+            for term in ((NodeSelectorTerm(),) if terms is None else terms)
+        )
+    own = spec.tolerations if update.own_tolerations is None else update.own_tolerations
+    spec = replace(
+        spec,
+        required_node_terms=terms,
+        node_selector=tuple(sorted(dict((*spec.node_selector, *update.node_selector)).items())),
+        tolerations=tuple(dict.fromkeys((*own, *update.tolerations))),
+        scheduling_gates=tuple(
+            gate for gate in spec.scheduling_gates if gate not in update.removed_gates
+        ),
+    )
+    return pod if spec == pod.spec else replace(pod, spec=spec)
+
+
+def _record(
+    decoded: DecodedInput, state: ClusterState, admissions: Iterable[Admission]
+) -> ClusterState:
+    if not (admissions := tuple(admissions)):
+        return state
+    updates = {uid: item for entry in admissions for item in entry.updates for uid in item.pods}
+    snapshot = _apply_updates(decoded, state.snapshot, updates) if updates else state.snapshot
+    by_uid = dict(snapshot.admissions)
+    for admission in admissions:
+        # A second queue that merely agrees must not hide what the first one said.
+        is_news = admission.holds_pods or admission.caveat
+        by_uid |= {uid: admission for uid in admission.pods if is_news or uid not in by_uid}
+    snapshot = replace(snapshot, admissions=by_uid)
+    if confined := [item for item in admissions if any(update.topology for update in item.updates)]:
+        from springtide.state.kueue.topology import with_topology_gangs  # noqa: PLC0415 - as above
+
+        snapshot = with_topology_gangs(decoded, snapshot, confined)
+    return replace(state, snapshot=snapshot)
+
+
+def _apply_updates(
+    decoded: DecodedInput, snapshot: ClusterSnapshot, updates: dict[str, PodSetUpdate]
+) -> ClusterSnapshot:
+    pending = [
+        updated_pod(pod, updates[pod.uid]) if pod.uid in updates else pod
+        for pod in snapshot.pending
+    ]
+    gated = [
+        updated_pod(pod, updates[pod.uid]) for pod, _ in snapshot.blocked if pod.uid in updates
+    ]
+    _, released, blocked = partition_pods(gated, snapshot.ledger.rows, decoded.device_objects)
+    blocked += [entry for entry in snapshot.blocked if entry[0].uid not in updates]
+    if released:
+        pending += released
+        pending = queue_order(pending, list(filter(PodOwners(decoded).is_manifest, pending)))
+    gangs = snapshot.gangs
+    if any(pod.gang_links and pod.uid in updates for pod in pending):
+        unbound = (*pending, *(pod for pod, _ in (*blocked, *snapshot.denied)))
+        uids = {pod.uid for pod in unbound}
+        pods = (
+            *unbound,
+            *(pod for pod in (*decoded.pods, *decoded.manifests) if pod.uid not in uids),
+        )
+        placed, _, _ = partition_pods(pods, snapshot.ledger.rows, decoded.device_objects)
+        gangs = collect_gangs(
+            pods,
+            decoded.pod_groups,
+            placed=placed,
+            pending=pending,
+            allows_missing_groups=not decoded.has_all_kinds,
+            hyper_nodes=decoded.hyper_nodes,
+        ).gangs
+    return replace(snapshot, pending=tuple(pending), blocked=tuple(blocked), gangs=gangs)

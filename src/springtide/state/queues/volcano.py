@@ -1,0 +1,342 @@
+"""Decides what Volcano's queues admit, with the queue accounting of the gang scheduler.
+
+Only a `capability` holds a job back. The limits that derive from the size of the cluster grow with
+it, so a job that they block is demand.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cache, partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from springtide.base.selectors import NodeSelectorRequirement
+from springtide.engine.gang_scheduler.allocate import missing_pods, required_first
+from springtide.engine.gang_scheduler.node_groups import NODE_GROUP_LABEL
+from springtide.engine.gang_scheduler.queues import (
+    QueueShares,
+    min_resources,
+    requested,
+    share_resource,
+    uncreated,
+)
+from springtide.engine.gang_scheduler.session import Session
+from springtide.model.admission import (
+    Admission,
+    AdmissionState,
+    PodSetUpdate,
+    QueueQuota,
+    QuotaShortfall,
+)
+from springtide.model.gang import GANG_SCHEDULER, GangApi
+from springtide.model.gang_job import DEFAULT_QUEUE, Job, Task, WaitReason
+from springtide.model.problem import InputProblem
+from springtide.model.queue import ROOT_QUEUE, NodeGroupAffinity, Queue
+from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_policies.policy_jobs import open_session
+from springtide.state.gangs.definition import is_enqueued
+from springtide.state.pod_owners import PodOwners
+from springtide.state.reporting.text import format_resource, join_words
+from springtide.wire.documents import DecodedInput
+
+SYSTEM: Final = "Volcano"
+_VOLCANO: Final = "volcano"
+_SCHEDULERS: Final = frozenset({_VOLCANO, GANG_SCHEDULER})
+
+
+def volcano_admissions(
+    decoded: DecodedInput, state: ClusterState, malformed: Mapping[str, InputProblem]
+) -> Iterator[Admission]:
+    """Yield the decisions on the pending pods. `malformed` has the skipped queues by name."""
+    return _VolcanoQueues(open_session(decoded, state), malformed).admit_all(PodOwners(decoded))
+
+
+class VolcanoQuotas:
+    """What the running jobs leave to each queue. `queue_by_uid` has the queue of each pod."""
+
+    def __init__(self, decoded: DecodedInput, state: ClusterState) -> None:
+        session = open_session(decoded, state)
+        self._queues = decoded.queues
+        self._jobs = jobs = list(filter(_is_queued, session.jobs.values()))
+        self._shares = QueueShares(session, (), jobs)
+        self.queue_by_uid = {task.pod.uid: job.queue for job in jobs for task in job.tasks}
+
+    def left(self, resources: Collection[str]) -> Iterator[QueueQuota]:
+        """Yield each queue's quota of the resources that it limits, and of these."""
+        shares = self._shares
+        for queue in self._queues:
+            if shares.tree.children[queue.name]:
+                continue
+            problem = shares.tree.problem(queue.name)
+            free = {} if problem else shares.available(queue.name)
+            jobs = [job for job in self._jobs if job.queue == queue.name]
+            for resource in sorted({*free, *resources}):
+                yield QueueQuota(
+                    system=SYSTEM,
+                    queue=queue.name,
+                    resource=resource,
+                    used=sum(requested(job.running, resource) for job in jobs),
+                    available=0 if problem else free.get(resource),
+                    node_requirements=_node_requirements(shares.tree.affinity(queue.name)),
+                    problem=problem,
+                )
+
+
+class _VolcanoQueues:
+    """Lets the jobs draw on their queues: first those that Volcano has enqueued, then by priority."""
+
+    def __init__(self, session: Session, malformed: Mapping[str, InputProblem]) -> None:
+        queues = session.input.queues
+        self._jobs = jobs = list(filter(_is_queued, session.jobs.values()))
+        open_shares = partial(QueueShares, session, (), jobs)
+        self._shares = open_shares(queues=[replace(queue, guarantee={}) for queue in queues])
+        self._with_guarantees = open_shares() if any(queue.guarantee for queue in queues) else None
+        # By queue and resource: what each job holds of it.
+        self._holders: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+        self._ranked: dict[tuple[str, str], tuple[tuple[str, int], ...]] = {}
+        for job in jobs:
+            self._record(job, job.running)
+        self._malformed = malformed
+        # The malformed queues that have running jobs, whose usage may count for any parent.
+        self._unaccounted = sorted(
+            {name for job in jobs if job.running for name in self._malformed_above(job)}
+        )
+
+    def admit_all(self, owners: PodOwners) -> Iterator[Admission]:
+        jobs = [job for job in self._jobs if job.pending]
+        jobs.sort(key=lambda job: (not is_enqueued(job.group), job.sort_key))
+        decisions = [(job, admission) for job in jobs for admission in self._admit(job)]
+        held = {uid for _, item in decisions if item.holds_pods for uid in item.pods}
+        stored: dict[str, list[Task]] = defaultdict(list)
+        for job in jobs:
+            stored[job.queue] += (
+                t for t in job.pending if t.pod.uid in held and not owners.is_manifest(t.pod)
+            )
+        idle_shares = cache(partial(self._idle_shares, stored))
+        for job, admission in decisions:
+            is_promised = not (admission.holds_pods or admission.caveat)
+            if is_promised and job.pending[0].pod.spec.scheduler_name == _VOLCANO:
+                caveat = self._share_caveat(job, idle_shares(share_resource(job)))
+                yield replace(admission, caveat=caveat)
+            else:
+                yield admission
+
+    def _idle_shares(self, held: Mapping[str, Sequence[Task]], resource: str) -> dict[str, int]:
+        """Return, by queue, the fair share that Volcano gives to pods which cannot start."""
+        shares = self._shares
+        return {
+            queue: amount
+            for queue, tasks in held.items()
+            if tasks and queue in shares.by_name
+            for demand in (requested(tasks, resource),)
+            if (amount := min(demand, shares.available(queue).get(resource, demand)))
+        }
+
+    def _share_caveat(self, job: Job, idle_shares: Mapping[str, int]) -> str:
+        resource, shares = share_resource(job), self._shares
+        others = {queue: amount for queue, amount in idle_shares.items() if queue != job.queue}
+        spare = shares.capacity[resource] - shares.by_name[ROOT_QUEUE].used[resource]
+        if not others or sum(others.values()) <= spare:
+            return ""
+        return (
+            f"Volcano's fair share may keep {format_resource(resource, sum(others.values()))} free "
+            f"for pods that cannot start, as in queue {min(others)}. Remove those pods, or add nodes."
+        )
+
+    def _admit(self, job: Job) -> Iterator[Admission]:
+        shares = self._shares
+        if doubt := self._doubt(job):
+            reason = f"waits for Volcano's queue {job.queue}, whose decision is not known: {doubt}"
+            yield _decision(job, job.pending, AdmissionState.UNKNOWN, reason=reason)
+            return
+        if problem := shares.problem(job):
+            yield _decision(
+                job,
+                job.pending,
+                AdmissionState.NEVER,
+                reason=f"can never start in Volcano: {problem}",
+                remedy="Submit the job to an open queue without children.",
+            )
+            return
+        required = required_first(job, job.pending)[: max(missing_pods(job, ()), 1)]
+        needed = self._needed(job, required)
+        if rejection := self._never(job, needed):
+            yield rejection
+            return
+        capped, limit = shares.admit(job)
+        is_short = shares.exceeded(job, needed) or (limit and missing_pods(job, capped.pending))
+        admitted = () if is_short else capped.pending
+        if admitted:
+            yield self._admitted(job, admitted)
+            self._charge(job, admitted)
+            self._record(job, admitted)
+        uids = {task.pod.uid for task in admitted}
+        if held := [task for task in job.pending if task.pod.uid not in uids]:
+            has_started = admitted or not missing_pods(job, ())
+            yield self._waiting(job, held, self._requests(job, held) if has_started else needed)
+
+    def _malformed_above(self, job: Job) -> list[str]:
+        return [name for name in self._shares.tree.lineage(job.queue) if name in self._malformed]
+
+    def _doubt(self, job: Job) -> str:
+        """Return the fault among the queues that the job depends on, or ''."""
+        tree = self._shares.tree
+        if names := self._malformed_above(job):
+            problem = self._malformed[names[0]]
+            return f"queue {names[0]} is malformed: {problem.field}: {problem.message.rstrip('.')}"
+        if self._unaccounted and any(q.capability for q in tree.paths.get(job.queue, ())[1:]):
+            return f"queue {self._unaccounted[0]} is malformed, and may share its parent's quota"
+        return tree.cycle(job.queue)
+
+    def _requests(self, job: Job, tasks: Sequence[Task]) -> dict[str, int]:
+        path = self._shares.tree.paths[job.queue]
+        return {name: requested(tasks, name) for queue in path for name in queue.capability}
+
+    def _needed(self, job: Job, required: Sequence[Task]) -> dict[str, int]:
+        """Return what the job must get at once, of the resources that its queue limits."""
+        group = {} if job.running or job.succeeded else min_resources(job.group)
+        requests = self._requests(job, required)
+        return {name: max(amount, group.get(name, 0)) for name, amount in requests.items()}
+
+    def _never(self, job: Job, needed: dict[str, int]) -> Admission | None:
+        for resource, amount in needed.items():
+            queue = self._shares.tree.tightest(job.queue, resource)
+            total = amount + (requested(job.running, resource) if missing_pods(job, ()) else 0)
+            if queue and total > (capability := queue.capability[resource]):
+                needs, limit = (format_resource(resource, size) for size in (total, capability))
+                return _decision(
+                    job,
+                    job.pending,
+                    AdmissionState.NEVER,
+                    reason=f"can never start in Volcano: it needs {needs} at once, and queue {queue.name} is limited to {limit}",
+                    remedy=f"Raise the capability of queue {queue.name} to {needs}, or request at most {limit}.",
+                    shortfalls=(
+                        QuotaShortfall(
+                            resource=resource, requested=total, missing=total - capability
+                        ),
+                    ),
+                )
+        return None
+
+    def _admitted(self, job: Job, tasks: Sequence[Task]) -> Admission:
+        admission = _decision(job, tasks, AdmissionState.ADMITTED)
+        if requirements := _node_requirements(self._shares.tree.affinity(job.queue)):
+            update = PodSetUpdate(pods=admission.pods, node_requirements=requirements)
+            admission = replace(admission, updates=(update,))
+        shares = self._with_guarantees
+        if shares and (limit := shares.admit(replace(job, pending=tuple(tasks)))[1]):
+            is_kept_free = any(
+                amount > account.used[resource]
+                for account in shares.accounts
+                if account.queue not in shares.tree.paths[job.queue]
+                for resource, amount in account.queue.guarantee.items()
+            )
+            if is_kept_free:
+                caveat = f"{limit}. New nodes raise that limit, but none is planned for it."
+                return replace(admission, caveat=caveat)
+        return admission
+
+    def _waiting(self, job: Job, held: Sequence[Task], needed: dict[str, int]) -> Admission:
+        shortfalls, raises = [], defaultdict(list)
+        for resource, amount in needed.items():
+            if not amount or (queue := self._fullest(job, resource)) is None:
+                continue
+            total = self._shares.by_name[queue.name].used[resource] + amount
+            if (missing := total - queue.capability[resource]) > 0:
+                shortfalls.append(
+                    QuotaShortfall(
+                        resource=resource,
+                        requested=amount,
+                        missing=missing,
+                        holders=self._ranked_holders(queue, resource),
+                    )
+                )
+                raises[queue.name].append(format_resource(resource, total))
+        change = join_words([f"of queue {name} to {join_words(to)}" for name, to in raises.items()])
+        return _decision(
+            job,
+            held,
+            AdmissionState.WAITING,
+            reason=f"waits for Volcano's queue {job.queue}",
+            remedy=f"To start it now, raise the capability {change}." if raises else "",
+            shortfalls=tuple(shortfalls),
+        )
+
+    def _fullest(self, job: Job, resource: str) -> Queue | None:
+        accounts = self._shares.by_name
+        return min(
+            (queue for queue in self._shares.tree.paths[job.queue] if resource in queue.capability),
+            key=lambda queue: queue.capability[resource] - accounts[queue.name].used[resource],
+            default=None,
+        )
+
+    def _charge(self, job: Job, tasks: Sequence[Task]) -> None:
+        later = {} if job.running else {n: uncreated(job, n) for n in min_resources(job.group)}
+        for shares in filter(None, (self._shares, self._with_guarantees)):
+            shares.charge(job, tasks)
+            shares.charge_amounts(job, later)
+
+    def _record(self, job: Job, tasks: Sequence[Task]) -> None:
+        name = (
+            f"{job.key.partition('/')[0]}/{owner.name}"
+            if (owner := job.group and job.group.owner)
+            else job.key
+        )
+        for queue in self._shares.tree.paths.get(job.queue, ()):
+            for resource in queue.capability:
+                if amount := requested(tasks, resource):
+                    self._holders[queue.name, resource][name] += amount
+                    self._ranked.pop((queue.name, resource), None)
+
+    def _ranked_holders(self, queue: Queue, resource: str) -> tuple[tuple[str, int], ...]:
+        key = queue.name, resource
+        if key not in self._ranked:
+            self._ranked[key] = tuple(self._holders[key].most_common())
+        return self._ranked[key]
+
+
+def _decision(
+    job: Job,
+    tasks: Sequence[Task],
+    state: AdmissionState,
+    *,
+    reason: str = "",
+    remedy: str = "",
+    shortfalls: tuple[QuotaShortfall, ...] = (),
+) -> Admission:
+    return Admission(
+        state=state,
+        system=SYSTEM,
+        queue=job.queue,
+        pods=tuple(task.pod.uid for task in tasks),
+        reason=reason,
+        remedy=remedy,
+        shortfalls=shortfalls,
+    )
+
+
+def _is_queued(job: Job) -> bool:
+    """Return whether a job is known to be in a queue; the pods of other schedulers are not."""
+    return (
+        bool(job.group and (job.group.queue or job.group.api == GangApi.VOLCANO))
+        or job.queue != DEFAULT_QUEUE
+        or any(
+            task.pod.spec.scheduler_name in _SCHEDULERS
+            or task.pod.scheduled_reason == WaitReason.QUEUE
+            for task in job.tasks
+        )
+    )
+
+
+def _node_requirements(affinity: NodeGroupAffinity | None) -> tuple[NodeSelectorRequirement, ...]:
+    """Return a queue's node groups as node affinity, which also selects among new nodes."""
+    if affinity is None:
+        return ()
+    is_open = affinity.allows(None)
+    named = {*affinity.required, *affinity.preferred, *affinity.forbidden, *affinity.avoided}
+    values = tuple(sorted(group for group in named if affinity.allows(group) != is_open))
+    if is_open and not values:
+        return ()
+    operator = "NotIn" if is_open else "In"
+    return (NodeSelectorRequirement(key=NODE_GROUP_LABEL, operator=operator, values=values),)

@@ -1,0 +1,1 @@
+"""Records, wording and prices that the reports share."""
