@@ -1,6 +1,5 @@
 """Gives a job one verdict, from its queue's decision and the plan that `plan` would make."""
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import Final
@@ -8,10 +7,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.plan.compose import format_added
-from springtide.apps.plan.gang_report import gang_report
-from springtide.apps.plan.run import PlanRequest, SolvedPlan, solve
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.idle_cluster import idle_input, with_queue_gangs
+from springtide.apps.why.job_plan import JobPlan
 from springtide.apps.why.job_selection import SelectedJob
 from springtide.apps.why.pod_selection import SelectedPod
 from springtide.apps.why.report import (
@@ -24,91 +22,25 @@ from springtide.apps.why.report import (
 )
 from springtide.base.clock import Clock
 from springtide.base.formatting import pluralize
-from springtide.edge.machine import SeededRng
 from springtide.engine.explain import ChangeKind
 from springtide.engine.gang_planning.target import ExistingNodes
-from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult, ScaleUpPlan
+from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state.checks.completeness import without_unplannable
 from springtide.state.checks.pools import pool_problems
 from springtide.state.cluster_state import ClusterState, build_cluster_state
 from springtide.state.gang_policies.gang_fit import GangFitCache
 from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
 from springtide.state.queues.admission import describe_hold, updated_pod
 from springtide.state.registry import PlacementPolicies
-from springtide.state.reporting.text import join_words, with_detail
+from springtide.state.reporting.text import join_words
 from springtide.wire.documents import DecodedInput
 
 HOLDERS_MAX: Final = 100
 _NOT_CHANGES: Final = frozenset({ChangeKind.ADD_NODE, ChangeKind.FREE_PODS, ChangeKind.MOVE_PODS})
-
-
-class _Planned:
-    """A plan for all pending pods of a state, indexed by pod."""
-
-    def __init__(
-        self, decoded: DecodedInput, state: ClusterState, policies: PlacementPolicies, clock: Clock
-    ) -> None:
-        self.decoded = decoded
-        self.state = without_unplannable(decoded, state)
-        request = PlanRequest(policies=policies)
-        self.solved: SolvedPlan = solve(decoded, self.state, request, clock=clock, rng=SeededRng(0))
-        self.plan: ScaleUpPlan = self.solved.plan
-        snapshot = self.state.snapshot
-        self.now = {pod.key for pod, _ in self.plan.on_existing}
-        self.now.update(pod.key for pod, _ in snapshot.blocked if pod.nominated_node)
-        self.new_nodes = {
-            pod.key: (step.group.name, node.name)
-            for step in self.plan.steps
-            for node in step.nodes
-            for pod in node.pods
-        }
-        # A gang starts with its last pod.
-        for gang in snapshot.gangs:
-            on_existing = sum(pod.key in self.now for pod in gang.pods)
-            if gang.scheduled_count + on_existing < gang.minimum:
-                self.new_nodes |= {pod.key: ("", "") for pod in gang.pods if pod.key in self.now}
-                self.now.difference_update(pod.key for pod in gang.pods)
-        self.denied = {pod.key: reason for pod, reason in snapshot.denied}
-        self.blocked = {pod.key: reason for pod, reason in snapshot.blocked}
-        self.blocked |= {pod.key: "could not be evaluated" for pod in snapshot.unevaluated}
-
-    def unplaced(self, pods: Sequence[Pod]) -> list[Pod]:
-        return [pod for pod in pods if pod.key not in self.now and pod.key not in self.new_nodes]
-
-    def added(self, pods: Sequence[Pod]) -> dict[str, int]:
-        """Return the new nodes that these pods need, by group."""
-        keys = {pod.key for pod in pods}
-        if keys >= self.new_nodes.keys():
-            # This includes spare nodes, and those of a group that can only grow as a whole.
-            return {name: after - size for name, size, after in self.plan.sizes if after > size}
-        nodes = {self.new_nodes[key] for key in keys & self.new_nodes.keys()}
-        return dict(Counter(group for group, _ in sorted(nodes) if group))
-
-    def short_gang(self, pod: Pod) -> GangResult | None:
-        short = (result for result in self.plan.gangs if not result.is_met)
-        return next((item for item in short if any(p.key == pod.key for p in item.gang.pods)), None)
-
-    def obstacle(self, pod: Pod) -> UnschedulablePods | None:
-        if result := self.short_gang(pod):
-            return result.obstacle
-        stuck = self.plan.unschedulable
-        return next((item for item in stuck if any(p.key == pod.key for p in item.pods)), None)
-
-    def cause(self, pod: Pod) -> str:
-        """Return why the plan leaves a pod out, as a clause."""
-        if result := self.short_gang(pod):
-            if result.constraint_kind is ConstraintKind.DOMAIN:
-                return f"it {result.constraint.rstrip('.')}"
-            return f"its gang is {gang_report(result).why.rstrip('.')}"
-        obstacle = self.obstacle(pod)
-        if obstacle and (rejection := dict(obstacle.on_groups).get(obstacle.closest)):
-            return f"a new node of {obstacle.closest} does not help: {with_detail(rejection)}"
-        return obstacle.message.rstrip(".") if obstacle and not obstacle.on_nodes else ""
 
 
 class JobEvaluator:
@@ -161,8 +93,8 @@ class JobEvaluator:
         return self._starting(entry, pods, admissions)
 
     @cached_property
-    def _planned(self) -> _Planned:
-        return _Planned(self._decoded, self._state, self._policies, self._clock)
+    def _planned(self) -> JobPlan:
+        return JobPlan(self._decoded, self._state, self._policies, self._clock)
 
     def _admissions(self, pods: Sequence[Pod]) -> list[Admission]:
         by_uid = self._state.snapshot.admissions
@@ -234,7 +166,7 @@ class JobEvaluator:
         decoded = idle_input(self._decoded, list(self._as_admitted(job)))
         state = build_cluster_state(decoded, policies=self._policies)
         state = replace(state, snapshot=with_queue_gangs(state.snapshot, self._state.snapshot))
-        idle = _Planned(decoded, state, self._policies, self._clock)
+        idle = JobPlan(decoded, state, self._policies, self._clock)
         unplaced = idle.unplaced([pod for pod in job.pods if pod.key in self._unscheduled])
         # An elastic job that reaches its minimum runs its other pods in turns.
         started = {result.gang.name for result in idle.plan.gangs if result.is_met}
@@ -264,7 +196,7 @@ class JobEvaluator:
             yield replace(admitted, spec=replace(admitted.spec, scheduling_gates=()))
 
     def _explain_never(
-        self, idle: _Planned, entry: JobWhy, unplaced: Sequence[Pod]
+        self, idle: JobPlan, entry: JobWhy, unplaced: Sequence[Pod]
     ) -> tuple[str, str]:
         """Return the answer and the smallest change."""
         state, fitting = idle.state, len(entry.pending) - len(unplaced)
@@ -314,7 +246,7 @@ def _constraint_remedy(result: GangResult | None) -> str:
 
 
 def _too_large(
-    idle: _Planned, never: str, pending: int, unplaced: Sequence[Pod], obstacle: UnschedulablePods
+    idle: JobPlan, never: str, pending: int, unplaced: Sequence[Pod], obstacle: UnschedulablePods
 ) -> tuple[str, str]:
     """Describe a job whose pods fit one by one, but not together."""
     result = next((item for item in idle.plan.gangs if item.obstacle is obstacle), None)

@@ -1,0 +1,81 @@
+"""The plan on which verdicts rest."""
+
+from collections import Counter
+from collections.abc import Sequence
+
+from springtide.apps.plan.gang_report import gang_report
+from springtide.apps.plan.run import PlanRequest, SolvedPlan, solve
+from springtide.base.clock import Clock
+from springtide.edge.machine import SeededRng
+from springtide.engine.scaleup.plan_types import ConstraintKind, GangResult, ScaleUpPlan
+from springtide.engine.scaleup.unschedulable import UnschedulablePods
+from springtide.model.pod import Pod
+from springtide.state.checks.completeness import without_unplannable
+from springtide.state.cluster_state import ClusterState
+from springtide.state.registry import PlacementPolicies
+from springtide.state.reporting.text import with_detail
+from springtide.wire.documents import DecodedInput
+
+
+class JobPlan:
+    """A plan for all pending pods of a state, indexed by pod."""
+
+    def __init__(
+        self, decoded: DecodedInput, state: ClusterState, policies: PlacementPolicies, clock: Clock
+    ) -> None:
+        self.decoded = decoded
+        self.state = without_unplannable(decoded, state)
+        request = PlanRequest(policies=policies)
+        self.solved: SolvedPlan = solve(decoded, self.state, request, clock=clock, rng=SeededRng(0))
+        self.plan: ScaleUpPlan = self.solved.plan
+        snapshot = self.state.snapshot
+        self.now = {pod.key for pod, _ in self.plan.on_existing}
+        self.now.update(pod.key for pod, _ in snapshot.blocked if pod.nominated_node)
+        self.new_nodes = {
+            pod.key: (step.group.name, node.name)
+            for step in self.plan.steps
+            for node in step.nodes
+            for pod in node.pods
+        }
+        # A gang starts with its last pod.
+        for gang in snapshot.gangs:
+            on_existing = sum(pod.key in self.now for pod in gang.pods)
+            if gang.scheduled_count + on_existing < gang.minimum:
+                self.new_nodes |= {pod.key: ("", "") for pod in gang.pods if pod.key in self.now}
+                self.now.difference_update(pod.key for pod in gang.pods)
+        self.denied = {pod.key: reason for pod, reason in snapshot.denied}
+        self.blocked = {pod.key: reason for pod, reason in snapshot.blocked}
+        self.blocked |= {pod.key: "could not be evaluated" for pod in snapshot.unevaluated}
+
+    def unplaced(self, pods: Sequence[Pod]) -> list[Pod]:
+        return [pod for pod in pods if pod.key not in self.now and pod.key not in self.new_nodes]
+
+    def added(self, pods: Sequence[Pod]) -> dict[str, int]:
+        """Return the new nodes that these pods need, by group."""
+        keys = {pod.key for pod in pods}
+        if keys >= self.new_nodes.keys():
+            # This includes spare nodes, and those of a group that can only grow as a whole.
+            return {name: after - size for name, size, after in self.plan.sizes if after > size}
+        nodes = {self.new_nodes[key] for key in keys & self.new_nodes.keys()}
+        return dict(Counter(group for group, _ in sorted(nodes) if group))
+
+    def short_gang(self, pod: Pod) -> GangResult | None:
+        short = (result for result in self.plan.gangs if not result.is_met)
+        return next((item for item in short if any(p.key == pod.key for p in item.gang.pods)), None)
+
+    def obstacle(self, pod: Pod) -> UnschedulablePods | None:
+        if result := self.short_gang(pod):
+            return result.obstacle
+        stuck = self.plan.unschedulable
+        return next((item for item in stuck if any(p.key == pod.key for p in item.pods)), None)
+
+    def cause(self, pod: Pod) -> str:
+        """Return why the plan leaves a pod out, as a clause."""
+        if result := self.short_gang(pod):
+            if result.constraint_kind is ConstraintKind.DOMAIN:
+                return f"it {result.constraint.rstrip('.')}"
+            return f"its gang is {gang_report(result).why.rstrip('.')}"
+        obstacle = self.obstacle(pod)
+        if obstacle and (rejection := dict(obstacle.on_groups).get(obstacle.closest)):
+            return f"a new node of {obstacle.closest} does not help: {with_detail(rejection)}"
+        return obstacle.message.rstrip(".") if obstacle and not obstacle.on_nodes else ""
