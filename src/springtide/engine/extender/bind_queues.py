@@ -176,10 +176,13 @@ class BindQueues:
     def _move_owner_to_front(self, bind: BindState) -> None:
         """Move the lock owner to the front of the queue to avoid a deadlock.
 
-        Its lock was left by a killed process or an abandoned bind.
+        Its lock was left by a killed process, an abandoned bind or an earlier pod of that name.
         """
         queue = self._queues.get(bind.node)
         if bind.phase is not BindPhase.WAITING or not queue or queue[0] != bind.uid:
+            return
+        if is_own(bind.lock, bind.owner):
+            # It waits for the kubelet or for another lock, as any bind in its place would.
             return
         owner = next((uid for uid in queue if is_own(bind.lock, self._binds[uid].owner)), None)
         if owner is not None:

@@ -99,6 +99,24 @@ def test_pod_deleted_before_its_admission_delays_the_next_bind() -> None:
     assert (before, bound(cluster)) == ("a", "ab")
 
 
+@pytest.mark.parametrize("uids", [["second"], ["second", "third"]])
+def test_pod_that_returns_under_its_name_waits_for_the_deleted_one(uids: list[str]) -> None:
+    cluster = one_node()
+    schedule(cluster, "a")
+    cluster.delete("default/a")
+    for uid in uids:
+        # The watch has yet to show that the previous pod of this name is gone.
+        cluster.pods.pop("second", None)
+        cluster.filter(replace(gpu_pod("a"), uid=uid))
+        cluster.bind(uid, "n1")
+
+    cluster.wait(DELETION_GRACE_S - 1)
+    before = cluster.bind_results.get(uids[-1])
+    cluster.wait(1)
+
+    assert (before, cluster.bind_results[uids[-1]]) == (None, "")
+
+
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_restarted_scheduler_waits_for_the_pod_of_its_predecessor(*, is_deleted: bool) -> None:
     cluster = one_node()
