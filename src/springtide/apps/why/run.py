@@ -6,7 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.why.autoscaler import autoscaler_notes
-from springtide.apps.why.capacity import capacity_objects, with_relevant_pods, with_status
+from springtide.apps.why.capacity import with_relevant_pods
 from springtide.apps.why.competition import find_competition
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.job_names import job_label
@@ -193,14 +193,12 @@ def _verdicts(
     if not jobs:
         return [], []
     # Imported late to keep start-up fast.
-    from springtide.apps.why.verdict import JobEvaluator, with_problems  # noqa: PLC0415
+    from springtide.apps.why.verdict import JobEvaluator  # noqa: PLC0415
 
     evaluator, verdicts, added = JobEvaluator(decoded, state, policies, clock), [], []
-    objects = capacity_objects(decoded)
     for job in jobs:
-        entry, problems = evaluator.evaluate(job)
-        entry = with_status(entry, objects.get(job.label))
-        verdicts.append(with_problems(entry, (*problems_of(job), *problems)))
+        entry, problems = evaluator.evaluate(job, problems_of(job))
+        verdicts.append(entry)
         added += problems
     return verdicts, added
 

@@ -7,6 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.plan.compose import format_added
+from springtide.apps.why.capacity import capacity_objects, with_status
 from springtide.apps.why.explainer import PodExplainer
 from springtide.apps.why.idle_cluster import idle_input, with_queue_gangs
 from springtide.apps.why.job_plan import JobPlan
@@ -53,12 +54,15 @@ class JobEvaluator:
         self._state = state
         self._policies = policies
         self._clock = clock
+        self._capacity_objects = capacity_objects(decoded)
         snapshot = state.snapshot
         others = (pod for pod, _ in (*snapshot.blocked, *snapshot.denied))
         self._unscheduled = {pod.key: pod for pod in (*snapshot.pending, *others)}
 
-    def evaluate(self, job: SelectedJob) -> tuple[JobWhy, list[InputProblem]]:
-        """Return the verdict, and the problems of the plan on which it rests."""
+    def evaluate(
+        self, job: SelectedJob, known: Sequence[InputProblem]
+    ) -> tuple[JobWhy, list[InputProblem]]:
+        """Return the verdict, and the problems that its plan adds to the `known` ones."""
         surplus = {
             uid for item in self._admissions(job.pods) if item.is_surplus for uid in item.pods
         }
@@ -67,7 +71,8 @@ class JobEvaluator:
         if surplus:
             note = f"Kueue lowers its parallelism from {len(job.pods)} to {len(rest)}."
             entry = replace(entry, answer=f"{entry.answer} {note}")
-        return entry, problems
+        entry = with_status(entry, self._capacity_objects.get(job.label))
+        return with_problems(entry, (*known, *problems)), problems
 
     def _evaluate(self, job: SelectedJob) -> tuple[JobWhy, list[InputProblem]]:
         pods = [self._unscheduled[pod.key] for pod in job.pods if pod.key in self._unscheduled]
