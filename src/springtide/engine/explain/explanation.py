@@ -39,6 +39,7 @@ from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scaleup.causes import holder_cause
 from springtide.engine.scaleup.device_causes import DeviceCauses
 from springtide.engine.scaleup.plan_types import SizedGroup
+from springtide.engine.scaleup.quotas import CapacityTracker, build_tracker, shared_quotas
 from springtide.engine.scaleup.volume_causes import volume_cause
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
 from springtide.engine.scheduler.preemption import EvictablePods
@@ -69,6 +70,12 @@ class ExplainInput(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     def device_causes(self) -> DeviceCauses:
         tables = self.tables
         return DeviceCauses(tables.ledger, self.evictable.residents, tables.framework.devices)
+
+    @cached_property
+    def tracker(self) -> CapacityTracker:
+        """Return what the existing nodes leave of the limits that groups share."""
+        quotas = shared_quotas(sized.group for sized in self.groups)
+        return build_tracker(self.tables.ledger, quotas)
 
 
 class RowsVerdict(msgspec.Struct, frozen=True, kw_only=True):
@@ -126,6 +133,7 @@ def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
         scene.groups,
         tables=tables,
         overlay=scene.overlay,
+        tracker=scene.tracker,
         clock=scene.clock,
     )
     changes = list(_changes(pod, pod_class, results, scene))

@@ -99,7 +99,7 @@ def _fewest(
     candidates = [
         victims
         for group in filter(None, groups)
-        for victims in find_victims(evaluator, group, budgets=evictable.budgets)
+        for victims in find_victims(evaluator, group, budgets=evictable.budget_index)
         if isinstance(victims, NodeVictims) and victims.pods
     ]
     return min(candidates, key=_cost, default=None)

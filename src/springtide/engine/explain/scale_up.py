@@ -14,7 +14,7 @@ from springtide.engine.scaleup.estimation_context import EstimationContext, prep
 from springtide.engine.scaleup.estimator import estimate
 from springtide.engine.scaleup.limits import EstimationLimiter, EstimationThreshold
 from springtide.engine.scaleup.plan_types import SizedGroup
-from springtide.engine.scaleup.quotas import build_tracker, shared_quotas
+from springtide.engine.scaleup.quotas import CapacityTracker
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -45,6 +45,7 @@ def evaluate_groups(
     *,
     tables: ClassTables,
     overlay: Overlay,
+    tracker: CapacityTracker,
     clock: Clock,
 ) -> list[NewNodeResult]:
     templates = [sized.template for sized in groups if isinstance(sized.template, NodeTemplate)]
@@ -53,7 +54,6 @@ def evaluate_groups(
         for context in prepare_estimates(templates, tables, overlay, [pod_class])
     }
     batch = PodBatch(pod_class, (pod,))
-    tracker = build_tracker(overlay.ledger, shared_quotas(sized.group for sized in groups))
     results = []
     for sized in groups:
         context = contexts.get(sized.group.name)

@@ -1,30 +1,12 @@
-"""PodDisruptionBudget accounting for preemption.
-
-In kube-scheduler, a missing or empty selector matches no pod, and a pod without labels matches no
-budget.
-"""
+"""PodDisruptionBudget accounting, for evictions and for preemption."""
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from springtide.base.selectors import NOTHING, MalformedSelectorError, Selector, compile_selector
 from springtide.base.selectors.index import SelectorIndex
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.pod import Pod
-
-
-def split_by_violation(
-    pods: Iterable[Pod], budgets: Sequence[DisruptionBudget]
-) -> tuple[list[Pod], list[Pod]]:
-    """Split pods into those that violate a budget and the rest, evicting in this order."""
-    counters = [_BudgetCounter(budget) for budget in budgets]
-    violating: list[Pod] = []
-    others: list[Pod] = []
-    for pod in pods:
-        # Charge every budget, even after a violation.
-        violations = [counter.charge(pod) for counter in counters]
-        (violating if any(violations) else others).append(pod)
-    return violating, others
 
 
 class EvictionBudgets:
@@ -89,28 +71,23 @@ class EvictionBudgets:
         return permitted
 
 
-class _BudgetCounter:
-    """The remaining disruptions of one budget."""
+def split_by_violation(
+    pods: Iterable[Pod], budgets: EvictionBudgets
+) -> tuple[list[Pod], list[Pod]]:
+    """Split pods into those that violate a budget and the rest, preempting in this order.
 
-    def __init__(self, budget: DisruptionBudget) -> None:
-        self._budget = budget
-        self._remaining = budget.allowed
-        self._selector = _selector(budget)
-
-    def charge(self, pod: Pod) -> bool:
-        """Charge a matching pod and return whether it violates the budget."""
-        budget, selector = self._budget, self._selector
-        if selector is None or pod.namespace != budget.namespace or not pod.labels:
-            return False
-        if pod.name in budget.disrupted_pods or not selector.matches(pod.labels):
-            return False
-        self._remaining -= 1
-        return self._remaining < 0
-
-
-def _selector(budget: DisruptionBudget) -> Selector | None:
-    try:
-        selector = compile_selector(budget.selector)
-    except MalformedSelectorError:
-        return None
-    return None if selector.is_empty else selector
+    In kube-scheduler, an empty selector matches no pod, and a pod without labels matches no budget.
+    """
+    used: Counter[str] = Counter()
+    violating: list[Pod] = []
+    others: list[Pod] = []
+    for pod in pods:
+        is_violation = False
+        for budget in budgets.matching(pod) if pod.labels else ():
+            if pod.name in budget.disrupted_pods or compile_selector(budget.selector).is_empty:
+                continue
+            # Charge every budget, even after a violation.
+            used[budget.key] += 1
+            is_violation |= used[budget.key] > budget.allowed
+        (violating if is_violation else others).append(pod)
+    return violating, others

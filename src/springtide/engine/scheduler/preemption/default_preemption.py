@@ -7,6 +7,7 @@ called.
 
 from collections import Counter
 from collections.abc import Sequence
+from functools import cached_property
 from typing import Final
 
 import msgspec
@@ -15,6 +16,7 @@ import numpy as np
 from springtide.engine.scheduler.framework.fit_error import fit_error
 from springtide.engine.scheduler.framework.framework import PASSES
 from springtide.engine.scheduler.framework.nominated import FilterRunner
+from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.engine.scheduler.preemption.node_selection import best_candidate
 from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
 from springtide.engine.scheduler.preemption.victims import NodeVictims, find_victims
@@ -35,11 +37,15 @@ NOT_HELPFUL: Final = Rejection(
 )
 
 
-class EvictablePods(msgspec.Struct, frozen=True, kw_only=True):
+class EvictablePods(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """Potential victims and their disruption budgets."""
 
     residents: PodsByNode
     budgets: tuple[DisruptionBudget, ...] = ()
+
+    @cached_property
+    def budget_index(self) -> EvictionBudgets:
+        return EvictionBudgets(self.budgets)
 
 
 class PreemptionResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -151,7 +157,7 @@ class _DryRun:
 
     def _try_rows(self, rows: Sequence[int]) -> None:
         lower = [(row, self._evictable.residents.below(self._priority, row)) for row in rows]
-        results = find_victims(self._runner, lower, budgets=self._evictable.budgets)
+        results = find_victims(self._runner, lower, budgets=self._evictable.budget_index)
         for row, result in zip(rows, results, strict=True):
             if isinstance(result, Rejection):
                 self._rejections[result] += 1

@@ -12,9 +12,8 @@ import msgspec
 import numpy as np
 
 from springtide.engine.scheduler.framework.framework import PASSES, FilterResults
-from springtide.engine.scheduler.preemption.budgets import split_by_violation
+from springtide.engine.scheduler.preemption.budgets import EvictionBudgets, split_by_violation
 from springtide.model.columns import Rows
-from springtide.model.disruption import DisruptionBudget
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -63,7 +62,7 @@ def find_victims(
     runner: VictimFilter,
     lower: Sequence[tuple[int, Sequence[Pod]]],
     *,
-    budgets: Sequence[DisruptionBudget],
+    budgets: EvictionBudgets,
 ) -> list[NodeVictims | Rejection]:
     """Return each row's victims among its `lower` pods, or why eviction does not help.
 
@@ -107,7 +106,7 @@ class _NodeDryRun:
         self._protected: frozenset[str] = frozenset()
         self._victims: list[Pod] = []
 
-    def order_reprieves(self, budgets: Sequence[DisruptionBudget]) -> None:
+    def order_reprieves(self, budgets: EvictionBudgets) -> None:
         """Set the reprieve order."""
         protected, others = split_by_violation(sorted(self._lower, key=importance), budgets)
         self._protected = frozenset(pod.uid for pod in protected)
