@@ -5,14 +5,17 @@ import json
 import pytest
 from msgspec.structs import replace
 
+from springtide.edge.cluster.kinds import PROFILES
 from springtide.engine.autoscaler.scale_up_check import BACKOFF_S_INITIAL
 from springtide.engine.scaledown import ScaleDownOptions
 from springtide.wire.autoscaler_status import describe_activity
 from tests.support.builders.gpu_clusters import GPU, plain_node, stored
+from tests.support.builders.node_groups import device_profile
 from tests.support.harness.autoscaler import NODE_KIND, POD_KIND, AutoscaledCluster
 from tests.support.harness.whole_gpus import WholeGpuCluster, whole_gpu_pool
 
 RESERVED = {"reserved": "x"}
+PROFILE_KIND = ("springtide.io", "deviceprofiles")
 STATUS_KIND = ("", "configmaps")
 
 
@@ -305,6 +308,45 @@ async def test_a_changed_description_is_tried_at_once():
     await cluster.run(200)
 
     assert (cluster.pending, cluster.purchases) == ([], 2)
+
+
+@pytest.mark.virtual_time
+async def test_a_mismatch_survives_an_upgrade_from_0_2_0_and_a_profile_of_another_pool():
+    cluster = wrongly_described()
+    cluster.documents.append(device_profile("other"))
+    process = cluster.start()
+    await cluster.run(1100)
+    process.cancel()
+    (mismatch,) = cluster.status.scale_up_checks["mismatches"]
+    (config_map,) = cluster.store.list_objects(STATUS_KIND)
+    released = config_map["data"]["status"].replace(mismatch["source"], "8859cc222ece")
+    name = config_map["metadata"]["name"]
+    cluster.store.merge(STATUS_KIND, "kube-system", name, {"data": {"status": released}})
+
+    process = cluster.start()
+    await cluster.run(60)
+    process.cancel()
+    cluster.documents.append(device_profile("third"))
+    cluster.start()
+    await cluster.run(200)
+
+    assert cluster.purchases == 1
+    assert cluster.status.scale_up_checks["mismatches"] == [mismatch]
+
+
+@pytest.mark.virtual_time
+async def test_a_profile_of_another_pool_leaves_what_the_last_node_of_a_group_has_shown():
+    cluster = WholeGpuCluster(a=whole_gpu_pool(RESERVED, target=1, boot_s=0, driver_s=0))
+    cluster.resources += (PROFILES,)
+    cluster.start()
+    await cluster.run(1000)
+    assert cluster.targets == {"a": 0}
+
+    cluster.store.create(PROFILE_KIND, "", device_profile("other"))
+    cluster.deploy("web", 1, nodeSelector=RESERVED)
+    await cluster.run(200)
+
+    assert (cluster.pending, cluster.purchases) == ([], 1)
 
 
 @pytest.mark.parametrize("checks", [{"version": 2, "expected": []}, {"version": 1, "expected": []}])

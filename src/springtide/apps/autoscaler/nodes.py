@@ -21,6 +21,7 @@ from springtide.engine.autoscaler.readiness import (
     unexpected_taint,
 )
 from springtide.engine.autoscaler.registry import DEVICE_TIMEOUT, NodeStatus
+from springtide.engine.autoscaler.stored_hashes import own_profile
 from springtide.engine.profiles.node_status import unix_s
 from springtide.engine.scaledown.drainability import DELETION_TAINT
 from springtide.engine.scaleup.plan_types import SizedGroup
@@ -234,7 +235,7 @@ class NodeTracker:
         for provided in groups:
             entry = None if provided.is_configured else configured.get(provided.name)
             group = self._configure(provided.group, entry)
-            origin = group.template, group.profile, objects.profiles
+            origin = group.template, group.profile, own_profile(group, objects.profiles)
             if provided.name in self._learned and self._learned[provided.name][0] != origin:
                 del self._learned[provided.name]
             usable = (

@@ -4,13 +4,14 @@ No provider describes such devices in full, so a group at zero could otherwise n
 that selects among them.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
-from springtide.engine.autoscaler.scale_up_check import digest
+from springtide.engine.autoscaler.stored_hashes import is_template_source, template_source
 from springtide.engine.scheduler.dra.node_copy import are_complete
 from springtide.model.accelerators import has_accelerators, is_accelerator_driver
+from springtide.model.device_profile import DeviceProfile
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.template_devices import (
@@ -22,7 +23,7 @@ from springtide.wire.stored_templates import StoredTemplate, decode_templates, e
 
 
 class TemplateStore:
-    """A template is used for as long as its group's description stays the same."""
+    """A template is used for as long as its group's description and own profile stay the same."""
 
     def __init__(self) -> None:
         self._templates: dict[str, StoredTemplate] = {}
@@ -43,12 +44,13 @@ class TemplateStore:
         for name in self._templates.keys() - groups:
             self._set(name, None)
 
-    def describe(self, group: NodeGroup, profiles: object) -> NodeGroup:
+    def describe(self, group: NodeGroup, profiles: Sequence[DeviceProfile]) -> NodeGroup:
         """Return the group with the devices, or else the whole node, that it had last."""
         stored = self._templates.get(group.name)
-        if stored is None or stored.source != _source(group, profiles):
+        if stored is None or not is_template_source(stored.source, group, profiles):
             self._set(group.name, None)
             return group
+        self._set(group.name, replace(stored, source=template_source(group, profiles)))
         node, slices = group.template, stored.node.device_slices
         if node is None:
             node = stored.node
@@ -58,7 +60,7 @@ class TemplateStore:
             node = replace(node, device_slices=slices)
         return replace(group, template=node)
 
-    def learn(self, group: NodeGroup, profiles: object, node: Node) -> None:
+    def learn(self, group: NodeGroup, profiles: Sequence[DeviceProfile], node: Node) -> None:
         """Record the template that was copied from one of the group's nodes."""
         slices = node.device_slices
         # Only a description says whether a device plugin is HAMi's, whose devices are not stored.
@@ -67,7 +69,7 @@ class TemplateStore:
             self._set(group.name, None)
         elif slices and are_complete(slices) and not is_estimated(slices):
             node = replace(node, annotations={})
-            self._set(group.name, StoredTemplate(_source(group, profiles), node))
+            self._set(group.name, StoredTemplate(template_source(group, profiles), node))
 
     def optional_drivers(self, group: str) -> set[str]:
         """Return the stored drivers that a new node may lack, because they may be uninstalled."""
@@ -79,9 +81,3 @@ class TemplateStore:
             self._templates.pop(group, None)
             self._templates |= {group: template} if template else {}
             self._text = None
-
-
-def _source(group: NodeGroup, profiles: object) -> str:
-    node = group.template
-    described = node and (node.labels, node.taints, node.allocatable, node.device_slices)
-    return digest(described, group.instance_type, group.profile, profiles)

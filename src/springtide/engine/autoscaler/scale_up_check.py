@@ -5,20 +5,23 @@ seems to accept them while the scheduler leaves them pending. The group then add
 workloads, and its template is corrected, until one of these happens:
 
 - a pod of the workloads runs on that node or on a later one
-- the group's description or a device profile changes
+- the group's description or its own device profile changes
 - a backoff ends, which doubles with each repetition
 """
 
-import hashlib
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from functools import lru_cache
 from itertools import islice
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from springtide.engine.autoscaler.stored_hashes import (
+    is_mismatch_source,
+    mismatch_source,
+    workload_key,
+)
 from springtide.engine.placement import extenders
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.tables import ClassTables
@@ -34,10 +37,11 @@ from springtide.engine.templates.correction import (
 )
 from springtide.engine.templates.sanitize import sanitize_node
 from springtide.model.accelerators import plain_accelerators
+from springtide.model.device_profile import DeviceProfile
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
-from springtide.model.pod import Owner, Pod, PodSpec
+from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from springtide.model.template_mismatch import ScaleUpChecks, TemplateMismatch
 
@@ -76,7 +80,7 @@ class CheckInput(msgspec.Struct, frozen=True, kw_only=True):
     started: Mapping[str, Sequence[StartedNode]]
     starting_s: Mapping[str, float]
     template_before: Callable[[str, float], NodeTemplate | Rejection]
-    profiles: object
+    profiles: Sequence[DeviceProfile]
     tables: ClassTables
     classifier: PodClassifier
     overlay: Overlay
@@ -147,7 +151,8 @@ class ScaleUpChecker:
         if not self.watched_groups:
             return CheckResult(groups=tuple(inputs.groups.values()))
         workloads = _by_workload(pending)
-        self._forget(inputs, workloads)
+        self._forget_expectations(inputs, workloads)
+        self._forget_mismatches(inputs)
         held: list[tuple[Sequence[Pod], str]] = []
         doubted: set[str] = set()
         for group in self._expected.keys() & inputs.groups.keys():
@@ -180,8 +185,8 @@ class ScaleUpChecker:
                 expected = self._expected.setdefault(name, {})
                 expected.setdefault(key, _Expectation(since_s, now_s)).template = template
 
-    def _forget(self, inputs: CheckInput, pending: Collection[str]) -> None:
-        """Drop the expectations that are met or stale, and the mismatches that are disproved."""
+    def _forget_expectations(self, inputs: CheckInput, pending: Collection[str]) -> None:
+        """Drop the expectations that are met or stale."""
         now_s = inputs.now_s
         for group, expected in list(self._expected.items()):
             is_complete = all(key in pending for key in expected)
@@ -195,11 +200,19 @@ class ScaleUpChecker:
                     expectation.rejected_s = None
             if not expected:
                 del self._expected[group]
-        self.mismatches = [
-            mismatch
-            for mismatch in self.mismatches[-_MISMATCHES_MAX:]
-            if now_s < mismatch.until + BACKOFF_S_MAX and not _is_disproved(mismatch, inputs)
-        ]
+
+    def _forget_mismatches(self, inputs: CheckInput) -> None:
+        """Drop the mismatches that are old or disproved, or whose group is described differently."""
+        kept = []
+        for mismatch in self.mismatches[-_MISMATCHES_MAX:]:
+            if inputs.now_s >= mismatch.until + BACKOFF_S_MAX or _is_disproved(mismatch, inputs):
+                continue
+            sized = inputs.groups.get(mismatch.group)
+            if sized is None:
+                kept.append(mismatch)
+            elif is_mismatch_source(mismatch.source, sized.group, inputs.profiles):
+                kept.append(replace(mismatch, source=mismatch_source(sized.group, inputs.profiles)))
+        self.mismatches = kept
 
     def _check_group(
         self, group: str, inputs: CheckInput, pending: Mapping[str, Sequence[Pod]]
@@ -331,7 +344,7 @@ class ScaleUpChecker:
             nodes=tuple(nodes[:_NODES_STORED_MAX]),
             workloads=tuple(keys),
             message=message,
-            source=_source(group, inputs),
+            source=mismatch_source(inputs.groups[group].group, inputs.profiles),
             since=inputs.now_s,
             until=inputs.now_s + min(max(expired, default=BACKOFF_S_INITIAL), BACKOFF_S_MAX),
         )
@@ -368,8 +381,6 @@ def _promised(
 
 
 def _is_disproved(mismatch: TemplateMismatch, inputs: CheckInput) -> bool:
-    if mismatch.group in inputs.groups and mismatch.source != _source(mismatch.group, inputs):
-        return True
     nodes = (
         started
         for started in inputs.started.get(mismatch.group, ())
@@ -394,16 +405,6 @@ def _corrected(
     return replace(sized, template=replace(template, excluded=excluded))
 
 
-def _source(name: str, inputs: CheckInput) -> str:
-    group = inputs.groups[name].group
-    node = group.template and (
-        group.template.labels,
-        group.template.taints,
-        group.template.allocatable,
-    )
-    return digest(node, group.instance_type, group.profile, group.ignored_taints, inputs.profiles)
-
-
 def _workload_pods(started: StartedNode) -> Iterator[Pod]:
     return (pod for pod in started.pods if not (pod.is_daemon or pod.is_mirror))
 
@@ -418,17 +419,5 @@ def _by_workload(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
         replicas[pod.namespace, pod.owner, pod.spec].append(pod)
     workloads: dict[str, list[Pod]] = {}
     for identity, members in replicas.items():
-        workloads.setdefault(_workload_key(*identity), []).extend(members)
+        workloads.setdefault(workload_key(*identity), []).extend(members)
     return workloads
-
-
-@lru_cache(maxsize=16_384)
-def _workload_key(namespace: str, owner: Owner | None, spec: PodSpec) -> str:
-    """Return a key that a pod shares with its replacements, and with the next Job of a CronJob."""
-    return digest(namespace, owner and (owner.kind, owner.name.rstrip("0123456789")), spec)
-
-
-def digest(*values: object) -> str:
-    """Return a hash that is the same in every process."""
-    encoded = msgspec.json.encode(values, enc_hook=str, order="deterministic")
-    return hashlib.sha256(encoded).hexdigest()[:12]

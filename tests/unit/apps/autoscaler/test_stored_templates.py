@@ -10,7 +10,7 @@ from springtide.model.node_group import NodeGroup
 from springtide.wire.errors import DocumentError
 from tests.support.builders import dra_manifests as dra
 from tests.support.builders.gpu_clusters import GPU
-from tests.support.builders.node_groups import decoded, node_group, node_groups
+from tests.support.builders.node_groups import decoded, device_profile, node_group, node_groups
 from tests.support.builders.records import node
 
 COUNTERS = {"memory": {"value": "40Gi"}}
@@ -62,6 +62,28 @@ def test_changed_description_discards_what_was_learned():
 
     assert store.describe(described("16"), ()) == described("16")
     assert store.encode() is None
+
+
+@pytest.mark.parametrize(("pool", "is_kept"), [("elsewhere", True), ("gpu", False)])
+def test_only_its_own_profile_discards_what_a_group_has_learned(pool, is_kept):
+    (labelled,) = decoded(node_groups(node_group("gpu", {"pool": "gpu"}))).groups
+    store = restarted(labelled)
+
+    group = store.describe(labelled, decoded(device_profile(pool)).profiles)
+
+    assert (bool(group.template.device_slices), bool(store.encode())) == (is_kept, is_kept)
+
+
+def test_template_of_release_0_2_0_is_used_and_stored_with_the_current_hash():
+    current = restarted(described()).encode()
+    (entry,) = json.loads(current)["objects"]
+    store = TemplateStore()
+    store.restore(current.replace(entry["source"], "83fdba265979"))
+
+    group = store.describe(described(), decoded(device_profile("elsewhere")).profiles)
+
+    assert group.template.device_slices
+    assert store.encode() == current
 
 
 def test_node_with_a_device_plugin_discards_what_was_learned():
